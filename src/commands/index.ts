@@ -56,4 +56,4 @@ export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';
 export { toolsAsCalled } from './tools/tools-as-called.ts';
 export { otherSettings, toolSettings } from './tools/user-settings.ts';
-export { viewNeedsOf } from './view-needs.ts';
+export { programWithoutView } from './view-needs.ts';

@@ -5,20 +5,17 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
 import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { userFiles } from '../platform/files/user-files.ts';
-import { withParents } from '../platform/files/with-parents.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import type { Variables } from '../util/index.ts';
 import { type ReasonToStay, stayForMissing } from './outside-files.ts';
 import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';
+import { whyAlsoBound } from './rules/classes/containers.ts';
 import { classifyInvocation } from './rules/classes/invocation-class.ts';
 import type { TaskCall } from './rules/classes/task-calls.ts';
 import { tasksOf } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
-import { makefileOfJustfile } from './rules/recipes/justfile.ts';
-import { recipesOf } from './rules/recipes/recipes.ts';
-import { type Invocation, walkCommand } from './rules/shell/command-walk.ts';
+import type { Invocation } from './rules/shell/command-walk.ts';
 import { callsOf } from './tools/followed-calls.ts';
-import { lookupIn, readScripts } from './tools/project-files.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 /** What `[classes]` lets go counts neither as `bound` nor as `unknown`. */
@@ -118,48 +115,16 @@ async function examineScript(
   };
 }
 
+/** A container tool is named last, since it alone would not keep the command from its engine. */
 const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undefined =>
+  whyAlsoBound(calls, lists) ??
   calls
     .map((call) => classifyInvocation(call.invocation, lists))
     .find((found) => found?.class === 'bound')?.reason;
 
-const JUST_CALLS_MAX = 16;
-
 /** The call itself, and then what its recipes run, through further makefiles and scripts. */
-async function seenToRun(invocation: Invocation, around: Surroundings): Promise<ToolCall[]> {
-  const calls = await callsOf([invocation], around.cwd, around.reader, around.env);
-
-  // The loop also reaches the calls that it adds, since one justfile may call another.
-  let justCalls = 0;
-  for (const call of calls) {
-    if (call.program !== 'just' || justCalls >= JUST_CALLS_MAX) continue;
-    justCalls += 1;
-    calls.push(...(await callsOfJustfile(call, around)));
-  }
-  return calls;
-}
-
-const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
-
-async function callsOfJustfile(call: ToolCall, { reader, env }: Surroundings): Promise<ToolCall[]> {
-  const namedFile = valueAfter(call, '-f', '--justfile');
-  const paths =
-    namedFile === undefined
-      ? withParents(call.folder).flatMap((folder) => JUSTFILES.map((name) => join(folder, name)))
-      : [resolve(call.folder, namedFile)];
-
-  for (const path of paths) {
-    const text = await reader.text(path);
-    if (text === null) continue;
-
-    const context = { env, scripts: lookupIn(await readScripts(dirname(path), reader)) };
-    const { lines } = recipesOf(makefileOfJustfile(text), tasksOf(call.invocation) ?? []);
-    const walks = lines.map((line) => walkCommand({ kind: 'line', line }, context));
-    const invocations = walks.flatMap((walk) => walk.invocations);
-    return callsOf(invocations, dirname(path), reader, env);
-  }
-  return [];
-}
+const seenToRun = (invocation: Invocation, around: Surroundings): Promise<ToolCall[]> =>
+  callsOf([invocation], around.cwd, around.reader, around.env);
 
 const valueAfter = ({ words }: ToolCall, ...options: readonly string[]): string | undefined =>
   words.find((_, at) => options.includes(words[at - 1] ?? ''));

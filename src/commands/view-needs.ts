@@ -1,4 +1,4 @@
-// Finds the programs of a command that don't work in a view, or need its help.
+// Finds the programs of a command that don't work in a view.
 import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
 import { CONTAINER_CLIENTS, USER_SWITCHERS } from './rules/environment/server-tools.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
@@ -16,16 +16,13 @@ const failsInView = ({ name, onPath, hasOwnSearchPath }: Invocation): boolean =>
  * @param own what the command's words and package scripts run
  * @param all also what its makefiles and shell scripts run
  */
-export function viewNeedsOf(
+export function programWithoutView(
   required: readonly string[],
   own: readonly Invocation[],
   all: readonly Invocation[],
-): ViewNeeds {
+): ViewNeeds['without_view'] {
   const certainProgram =
     required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
   const program = certainProgram ?? all.find(failsInView)?.name;
-
-  const containers = all.some(({ name }) => CONTAINER_CLIENTS.includes(name));
-  if (program === undefined) return { containers };
-  return { containers, without_view: { program, is_certain: certainProgram !== undefined } };
+  return program === undefined ? undefined : { program, is_certain: certainProgram !== undefined };
 }

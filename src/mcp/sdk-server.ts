@@ -369,7 +369,7 @@ function toCallResult(
 /** What the model reads about the server as a whole. Clients cut it off after 2,048 characters. */
 export const INSTRUCTIONS = `meshwork runs commands on the best of the user's own machines, which may be this one, as if they ran here.
 
-Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s, unless you were told that meshwork already routes your shell's commands: then type them as usual. Use the plain shell for git, docker, servers, watchers, package installs and quick commands. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines.
+Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s, unless you were told that meshwork already routes your shell's commands: then type them as usual. Use the plain shell for git, servers, watchers, package installs and quick commands. Use cluster_bash for docker or podman if that shell lacks them. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines.
 
 - Pass an absolute cwd inside the project.
 - Shell state does not persist: cd, variables and functions last for one command. stdin is empty. What a command leaves running is ended when it exits.

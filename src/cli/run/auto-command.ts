@@ -111,6 +111,13 @@ export async function refusalOf(result: JobHandle['result']): Promise<string | n
   }
 }
 
+/** Whether a refused command lacks a tool here, and elsewhere only the user's word on secrets. */
+export async function waitsForSecrets(api: ApiClient, spec: JobSpec): Promise<boolean> {
+  const report = await api.call('explain', { spec }).catch(nullIfRefused);
+  const codes = report?.rejected.map(({ reasons }) => reasons[0]?.code) ?? [];
+  return codes.includes('secrets') && codes.includes('tool_missing');
+}
+
 /**
  * Runs a command here that needs no job, or can't get one. With MESHWORK=off, the daemon is told
  * before and after the run: if the command has just failed on another node, its exit code here

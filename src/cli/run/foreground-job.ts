@@ -5,7 +5,7 @@ import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
 import type { ApiClient, JobEvent, JobSpec, RunObject } from '../../client/types.ts';
 import { isNullDevice } from '../../platform/shared-streams.ts';
-import { mayRunInPlace, refusalOf } from './auto-command.ts';
+import { mayRunInPlace, refusalOf, waitsForSecrets } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
 import { exitCodeAfterSignal, onSignal } from './exit-code.ts';
@@ -107,7 +107,7 @@ async function fallbackIfRefused(
 
   // Only a job can hold a lock.
   const needsLock = (await allLocks(api, asked)) !== undefined;
-  if (needsLock) return null;
+  if (needsLock || (await waitsForSecrets(api, asked))) return null;
 
   const unusedInput = handle.unusedInput();
   if (unusedInput === null) return null;

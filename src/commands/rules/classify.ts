@@ -6,7 +6,7 @@ import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import { bounded } from '../../util/index.ts';
 import { onlyChecksBuildsAndTasks } from './classes/checks-and-builds.ts';
 import { type ClassLists, isStricter, matchClass } from './classes/class-lists.ts';
-import { type Containers, containersOf } from './classes/containers.ts';
+import { type Containers, containersOf, type SeenCall } from './classes/containers.ts';
 import { classifyInvocation, workingCommandsOf } from './classes/invocation-class.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
 import { type TaskCall, taskCallsOf } from './classes/task-calls.ts';
@@ -28,6 +28,8 @@ export interface ClassContext extends Pick<WalkContext, 'scripts' | 'scriptsAt' 
   readonly lists: ClassLists;
   /** Whether a person sits at the command's terminal. */
   readonly isAttended?: boolean;
+  /** The command's calls with those of its makefiles and shell scripts, if these were read. */
+  readonly calls?: readonly SeenCall[];
 }
 
 export interface Classification extends LineNeeds {
@@ -49,7 +51,7 @@ export interface Classification extends LineNeeds {
   /** The same, if its tasks turn out to be checks or builds once their makefiles are read. */
   readonly isCheckOrBuildButForTasks: boolean;
   readonly taskCalls: readonly TaskCall[];
-  /** Null if it runs no container tool, such as docker. */
+  /** Null if it is not seen to run a container tool, such as docker. */
   readonly containers: Containers | null;
 }
 
@@ -63,6 +65,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
   const { class: lineClass, reason } = classOfLine(walk, context);
   const working = workingCommandsOf(walk, lists);
   const taskCalls = taskCallsOf(walk, lists);
+  const containers = containersOfLine(walk, context);
 
   const hasPurpose = lineClass !== 'bound' && lineClass !== 'light';
   const isCheckOrBuildButForTasks =
@@ -71,7 +74,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
 
   return {
     class: lineClass,
-    reason: asShortLine(reason),
+    reason: asShortLine(lineClass === 'bound' ? (containers?.alsoBound ?? reason) : reason),
     ...needsOf(walk),
     invocations: walk.invocations,
     typed: typedOf(walk),
@@ -80,8 +83,15 @@ export function classify(command: Command, context: ClassContext): Classificatio
     isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
     isCheckOrBuildButForTasks,
     taskCalls,
-    containers: containersOf(walk, working, lists),
+    containers,
   };
+}
+
+const TOO_MANY_COMMANDS = 'it runs more commands, or deeper ones, than are looked at';
+
+function containersOfLine(walk: Walk, { calls, lists }: ClassContext): Containers | null {
+  const found = containersOf(calls ?? walk.invocations.map((one) => ({ invocation: one })), lists);
+  return found !== null && walk.hasHitLimit ? { ...found, alsoBound: TOO_MANY_COMMANDS } : found;
 }
 
 /** A task that nothing is known of may be heavy, whatever the class of its tool. */
@@ -116,7 +126,7 @@ function classOfLine(walk: Walk, context: ClassContext): ClassWithReason {
 
   // Any command may be in what was not searched, so the line has to stay on this machine.
   if (walk.hasHitLimit && strictest.class !== 'bound')
-    return { class: 'bound', reason: 'it runs more commands, or deeper ones, than are looked at' };
+    return { class: 'bound', reason: TOO_MANY_COMMANDS };
   if (walk.hasSyntaxError && strictest.class === 'light')
     return { class: 'other', reason: 'a shell would refuse the line as it is' };
   return strictest;

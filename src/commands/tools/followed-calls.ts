@@ -1,10 +1,13 @@
-// Lists the programs that a command runs, by also reading the makefiles and shell scripts that it
-// calls.
+// Lists the programs that a command runs, by also reading the makefiles, justfiles and shell scripts
+// that it calls.
 import { homedir } from 'node:os';
-import { dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { RecentMap, type Variables } from '../../util/index.ts';
+import { tasksOf } from '../rules/classes/tasks.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
+import { makefileOfJustfile } from '../rules/recipes/justfile.ts';
 import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';
 import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
 import { SHELLS } from '../rules/shell/inner-commands.ts';
@@ -31,11 +34,13 @@ interface Source {
   readonly text: string;
   /** Null for a shell script. */
   readonly goals: readonly string[] | null;
+  /** Where its lines run, if that is not the folder of the call. */
+  readonly folder?: string;
 }
 
 /** What a makefile or a shell script runs. */
-interface Followed extends Omit<Recipes, 'lines'> {
-  readonly invocations: readonly Invocation[];
+interface Followed extends Omit<Recipes, 'lines' | 'guessed'> {
+  readonly calls: readonly { readonly invocation: Invocation; readonly isGuess: boolean }[];
   readonly changes: readonly NamedFile[];
 }
 
@@ -53,36 +58,59 @@ export async function callsOf(
   // The loop also reaches the calls that it adds.
   const queue = invocations
     .slice(0, CALLS_MAX)
-    .map((invocation) => ({ invocation, start: ofCommand }));
-  for (const { invocation, start } of queue) {
-    const call = callOf(invocation, start, env['HOME'] ?? homedir());
+    .map((invocation) => ({ invocation, start: ofCommand, isGuess: false }));
+  for (const { invocation, start, isGuess } of queue) {
+    const call = { ...callOf(invocation, start, env['HOME'] ?? homedir()), isGuess };
     const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
     if (source === null || followedKeys.has(source.key)) {
-      calls.push(call);
+      calls.push({ ...call, isRead: source !== null });
       continue;
     }
 
     followedKeys.add(source.key);
-    const followed = await follow(source, call.folder, reader, { ...env, ...call.variables });
-    calls.push(withFindings(call, followed));
+    const { folder = call.folder } = source;
+    const followed = await follow(source, folder, reader, { ...env, ...call.variables });
+    calls.push(withFindings({ ...call, folder }, followed));
 
-    const ofSource = { cwd: call.folder, inherited: { ...call.variables, ...followed.exported } };
-    const inner = followed.invocations.slice(0, CALLS_MAX - queue.length);
-    queue.push(...inner.map((one) => ({ invocation: one, start: ofSource })));
+    const ofSource = { cwd: folder, inherited: { ...call.variables, ...followed.exported } };
+    for (const inner of followed.calls.slice(0, CALLS_MAX - queue.length))
+      queue.push({ ...inner, start: ofSource, isGuess: isGuess || inner.isGuess });
   }
   return calls;
 }
 
 const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   ...call,
+  isRead: followed.calls.some(({ isGuess }) => !isGuess),
   changes: followed.changes,
   goalKinds: followed.goalKinds,
   usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
 });
 
 /** Null if the call runs no makefile and no shell script. */
-const sourceOf = (call: ToolCall, reader: SmallFileReader): Promise<Source | null> =>
-  call.program === 'make' ? makefileOf(call, reader) : scriptOf(call, reader);
+function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+  if (call.program === 'make') return makefileOf(call, reader);
+  return call.program === 'just' ? justfileOf(call, reader) : scriptOf(call, reader);
+}
+
+const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
+
+async function justfileOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+  const named = plainOptionValue(call.words, /^(?:-f|--justfile)$/);
+  const paths =
+    named === undefined
+      ? withParents(call.folder).flatMap((folder) => JUSTFILES.map((name) => join(folder, name)))
+      : [resolve(call.folder, named)];
+
+  const goals = tasksOf(call.invocation) ?? [];
+  for (const path of paths) {
+    const text = await reader.text(path);
+    if (text === null) continue;
+    const key = `${path} ${goals.join(' ')}`;
+    return { key, text: makefileOfJustfile(text), goals, folder: dirname(path) };
+  }
+  return null;
+}
 
 const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
 const INCLUDE = /^[-s]?include[ \t]+([^\s$]+)/gm;
@@ -168,20 +196,27 @@ function walkSource(
   scripts: Readonly<Record<string, string>>,
   env: Variables,
 ): Followed {
-  const { lines, ...recipes } = goals === null ? asOneRecipe(text) : recipesOf(text, goals, env);
+  const { lines, guessed, ...recipes } =
+    goals === null ? asOneRecipe(text) : recipesOf(text, goals, env);
 
   // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.
   const context = { env: { DESTDIR: '', ...env }, scripts: lookupIn(scripts) };
-  const walks = lines.map((line) => walkCommand({ kind: 'line', line }, context));
+  const walks = lines.map((line) => ({
+    ...walkCommand({ kind: 'line', line }, context),
+    isGuess: guessed.has(line),
+  }));
   return {
     ...recipes,
-    invocations: walks.flatMap(({ invocations }) => invocations),
+    calls: walks.flatMap(({ invocations, isGuess }) =>
+      invocations.map((invocation) => ({ invocation, isGuess })),
+    ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
   };
 }
 
 const asOneRecipe = (script: string): Recipes => ({
   lines: [script],
+  guessed: new Set(),
   usedVariables: new Set(),
   exported: {},
   goalKinds: new Map(),

@@ -6,6 +6,7 @@ import type { SmallFileReader } from '../../platform/files/small-file-reader.ts'
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../util/index.ts';
+import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
@@ -17,7 +18,7 @@ import { wordSet } from '../rules/word-lists.ts';
  * A program that a command runs, itself or by way of a package script, a makefile or a shell
  * script.
  */
-export interface ToolCall {
+export interface ToolCall extends SeenCall {
   /** The program as the command calls it. */
   readonly name: string;
   /** The program's canonical name. */
@@ -26,7 +27,6 @@ export interface ToolCall {
   readonly operands: readonly string[];
   /** The absolute path of the folder in which it works. */
   readonly folder: string;
-  readonly invocation: Invocation;
   /**
    * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
    */

@@ -33,7 +33,15 @@ import {
   parseNote,
   stampOf,
 } from './prepare-stamps.ts';
-import { copiedText, keptText, labelOf, refusalOfStep, unmadeNotices } from './prepare-texts.ts';
+import {
+  copiedText,
+  keptText,
+  labelOf,
+  NO_INSTALL_HINT,
+  refusalOfStep,
+  unmadeNotices,
+  withoutInstallText,
+} from './prepare-texts.ts';
 import type { StepJobs } from './step-jobs.ts';
 import type { TreePackages } from './tree-packages.ts';
 
@@ -64,6 +72,8 @@ interface WaitingCommand {
   /** The environment of its steps. */
   readonly env: Readonly<Record<string, string>>;
   readonly signal: AbortSignal;
+  /** It runs even if a step fails, as a container command does. */
+  readonly doesWithout: boolean;
 }
 
 /** What the tree's note says of a step that has to run. */
@@ -120,7 +130,12 @@ export class Preparation {
     const noticesOnPackages: string[] = [];
     for (const step of steps) {
       const outcome = await this.#installStep(step, cutOff?.key === keyOf(step));
-      if (!outcome.ok) return err(refusalOfStep(step, outcome.error));
+      if (!outcome.ok) {
+        const refusal = refusalOfStep(step, outcome.error);
+        if (!this.#command.doesWithout || this.#command.signal.aborted) return err(refusal);
+        notices.push(withoutInstallText(refusal.message), NO_INSTALL_HINT);
+        continue;
+      }
 
       const compared = this.#packages.compareWithOrigin(step);
       if (!compared.ok) return compared;

@@ -18,6 +18,12 @@ export function refusalOfStep(step: PrepareStep, refusal: TreeRefusal): TreeRefu
   return { ...refusal, message: `${labelOf(step)} ${refusal.message}`.slice(0, REFUSAL_CHARS_MAX) };
 }
 
+export const withoutInstallText = (why: string): string =>
+  `the command runs without the project's dependencies: ${why}`;
+
+export const NO_INSTALL_HINT =
+  'if your containers bring their own, `[prepare] run = false` in .meshwork.toml saves the install';
+
 export function unmadeNotices(step: PrepareStep, made: readonly string[]): string[] {
   const missing = step.makes.filter((path) => !made.includes(path));
   if (missing.length === 0) return [];

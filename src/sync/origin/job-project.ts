@@ -82,17 +82,29 @@ export interface JobProject extends Scanned {
 
 type DependencyTerms = Pick<
   JobProject,
-  'survey' | 'settings' | 'sync' | 'installPlan' | 'toolVersions' | 'mayInstall'
+  'survey' | 'settings' | 'sync' | 'installPlan' | 'toolVersions' | 'mayInstall' | 'containers'
 >;
+
+interface DependencyPlan extends SendingPlan {
+  readonly prepare: JobProject['installPlan'];
+  /** Why nothing can be installed, for a command that runs all the same. */
+  readonly whyNoInstall?: string;
+}
 
 /**
  * Which of a job's dependencies go to a node as they are installed, and the steps that make the
- * others there.
+ * others there. A container command does without those steps, since most images bring their own.
  */
-export function dependenciesTo(
+export function dependenciesTo(receiver: Receiver | null, terms: DependencyTerms): DependencyPlan {
+  const plan = allDependenciesTo(receiver, terms);
+  if (plan.prepare.ok || terms.containers === null) return plan;
+  return { ...plan, prepare: ok([]), whyNoInstall: plan.prepare.error.message };
+}
+
+function allDependenciesTo(
   receiver: Receiver | null,
   { survey, settings, sync, installPlan, toolVersions, mayInstall }: DependencyTerms,
-): SendingPlan & { readonly prepare: JobProject['installPlan'] } {
+): DependencyPlan {
   // It is unknown what a custom `prepare.run` installs. So no dependencies are sent then, and it
   // must install all.
   const hasOwnCommand = Array.isArray(settings.prepare.run);

@@ -41,7 +41,14 @@ function classOfSourced([file]: readonly CommandArg[]): ClassWithReason | null {
   return { class: 'light', reason: 'activating a virtualenv is light' };
 }
 
-const FETCHERS = new Set(['curl', 'wget', 'http', 'https', 'xh', 'httpie']);
+export const FETCHERS: ReadonlySet<string> = new Set([
+  'curl',
+  'wget',
+  'http',
+  'https',
+  'xh',
+  'httpie',
+]);
 const LOCAL_URL =
   /^(?:[a-z+]+:\/\/)?(?:[^/@\s]*@)?(?:localhost|[\w.-]+\.localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])(?::\d+)?(?:[/?#]|$)/i;
 /** HTTPie and xh take `:3000` for that port of localhost. */

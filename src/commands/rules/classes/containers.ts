@@ -1,47 +1,99 @@
-// Finds out what a line does with docker and its like. Such a line is bound, but it may go to
+// Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
 import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
-import type { Invocation, Walk } from '../shell/command-walk.ts';
+import type { Invocation } from '../shell/command-walk.ts';
 import { itemsBefore, wordSet } from '../word-lists.ts';
+import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
-import type { WorkingCommand } from './invocation-class.ts';
+import { classifyInvocation } from './invocation-class.ts';
 
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
 export const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
+const STARTS_WORK = wordSet('build up run exec');
+const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
+  config pull version info`);
+const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
-export interface Containers {
-  /** The names by which the command calls these tools on the PATH. */
-  readonly tools: readonly string[];
-  readonly makesImages: boolean;
-  /** True if the container tools are the only reason why the command is bound. */
-  readonly areAllThatBinds: boolean;
+/** A program that a command runs, maybe by way of a makefile or a shell script. */
+export interface SeenCall {
+  readonly invocation: Invocation;
+  /** Its makefile or script was read, and what that runs is among the calls, too. */
+  readonly isRead?: boolean;
+  /** Nothing shows that the goals of its makefile need it (see `Recipes.guessed`). */
+  readonly isGuess?: boolean;
 }
 
-/** Null if the line runs no container tool. */
-export function containersOf(
-  { invocations, hasHitLimit }: Walk,
-  working: readonly WorkingCommand[],
-  lists: ClassLists,
-): Containers | null {
-  const used = invocations.filter(
-    (one) => isContainerTool(one) && (one.onPath || one.hasOwnSearchPath),
-  );
-  if (used.length === 0) return null;
+export interface Containers {
+  /** The names by which the command calls these tools on the PATH, without guesses. */
+  readonly tools: readonly string[];
+  readonly makesImages: boolean;
+  /** Why the command is bound for another reason than its containers; null if it is not. */
+  readonly alsoBound: string | null;
+  /** Apart from light commands, it runs only container tools. */
+  readonly runsNothingElse: boolean;
+  /** And these only look at what the engine has, or end it. */
+  readonly onlyManages: boolean;
+}
 
-  const bound = working.filter((one) => one.class === 'bound').map((one) => one.invocation);
-  // If the user's settings list the tool as bound, the user wants it to stay here.
-  const isOnlyBoundByItsEngine = (one: Invocation): boolean =>
-    isContainerTool(one) && matchClass(lists.settings, one.name, one.args) === null;
+/** Null if none of the calls is of a container tool. */
+export function containersOf(calls: readonly SeenCall[], lists: ClassLists): Containers | null {
+  if (!calls.some(isContainerCall)) return null;
+  const used = calls
+    .filter((call) => isContainerCall(call) && call.isGuess !== true)
+    .map(({ invocation }) => invocation);
+  const ofPath = used.filter((one) => one.onPath || one.hasOwnSearchPath);
+
+  const runsNothingElse = otherWorkOf(calls, lists).length === 0;
   return {
-    tools: [...new Set(used.map(({ name }) => name))],
+    tools: [...new Set(ofPath.map(({ name }) => name))],
     makesImages: used.some(makesImages),
-    areAllThatBinds: !hasHitLimit && bound.every(isOnlyBoundByItsEngine),
+    alsoBound: whyAlsoBound(calls, lists),
+    runsNothingElse,
+    onlyManages: runsNothingElse && used.every(onlyManages),
   };
 }
 
-const isContainerTool = ({ name }: Invocation): boolean => CONTAINER_TOOLS.has(canonicalName(name));
+export const isContainerCall = ({ invocation }: SeenCall): boolean =>
+  CONTAINER_TOOLS.has(canonicalName(invocation.name));
+
+/** The calls that are neither light nor of a container tool, and do more than run others. */
+const otherWorkOf = (calls: readonly SeenCall[], lists: ClassLists): SeenCall[] =>
+  calls.filter((call) => {
+    const found = classifyInvocation(call.invocation, lists)?.class ?? 'light';
+    return found !== 'light' && !isContainerCall(call) && call.isRead !== true;
+  });
+
+/** Why the first call is bound that could not go along to the engine's node; null if all could. */
+export function whyAlsoBound(calls: readonly SeenCall[], lists: ClassLists): string | null {
+  const classOf = ({ invocation }: SeenCall) => classifyInvocation(invocation, lists);
+  // As for a package script, a name such as `make up` binds only the programs that no list knows.
+  const runsUnknownProgram = otherWorkOf(calls, lists).some(
+    (call) => classOf(call)?.class === 'other' && !usesLocalPort(call),
+  );
+
+  for (const call of calls) {
+    const found = classOf(call);
+    if (found?.class !== 'bound') continue;
+
+    const { name, args } = call.invocation;
+    const isBoundByUser = matchClass(lists.settings, name, args) !== null;
+    const isOnlyAName = call.isRead === true && !runsUnknownProgram;
+    const mayGoAlong = isContainerCall(call) || usesLocalPort(call) || isOnlyAName;
+    if (isBoundByUser || !mayGoAlong) return found.reason;
+  }
+  return null;
+}
+
+/** On the engine's node, such a port is a container's, or it leads back to its server here. */
+function usesLocalPort({ invocation: { name, args } }: SeenCall): boolean {
+  const words = args.map(({ text }) => text);
+  const isServer = false;
+  const namesPort = PORT_CLIENTS.has(name) && localPortsInWords(name, words, isServer).length > 0;
+  return namesPort || FETCHERS.has(name);
+}
 
 function makesImages({ name, args }: Invocation): boolean {
   const { operands } = operandsOf(name, args);
@@ -49,3 +101,7 @@ function makesImages({ name, args }: Invocation): boolean {
   const own = itemsBefore(operands, (word) => word === 'run' || word === 'exec');
   return own.some((word) => MAKES_IMAGES.has(word));
 }
+
+const onlyManages = ({ args }: Invocation): boolean =>
+  args.some(({ text }) => ONLY_MANAGES.has(text)) &&
+  !args.some(({ text }) => STARTS_WORK.has(text));

@@ -452,6 +452,7 @@ const light = [
   ...list(
     'make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls',
   ),
+  ...list('just --list, just -l, just --summary'),
   ...of('tsc', '--version, -v, --showConfig, --init'),
   ...list('node --check, eslint --print-config, jest --showConfig'),
 ];

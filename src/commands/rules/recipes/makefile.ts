@@ -14,6 +14,8 @@ const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
 const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
 /** A variable such as `$(shell which gcc)` is taken to hold the first program that it looks for. */
 const PROGRAM_SEARCH = /^\$\(shell (?:command -v|which) ([\w.-]+)/;
+/** One that chooses between the two spellings of compose is taken to hold the newer one. */
+const COMPOSE_CHOICE = /^\$\(shell .*\becho ["']?(docker compose)\b/;
 const DEFINE = /^define[ \t]+([\w.-]+)[ \t:=]*\r?\n([^]{0,4096}?)^endef/gm;
 const CALL = /\$\(call ([\w.-]+)(?:,(?:[^()]|\([^()]*\))*)?\)/g;
 
@@ -67,7 +69,7 @@ export class MakeVariables {
     const earlier = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
     const withoutComment = value.replace(/\s+#.*|\s+$/, '');
     const text = withoutComment.replace(`$(${name})`, () => earlier);
-    this.values.set(name, PROGRAM_SEARCH.exec(value)?.[1] ?? text);
+    this.values.set(name, (COMPOSE_CHOICE.exec(value) ?? PROGRAM_SEARCH.exec(value))?.[1] ?? text);
   }
 
   /** @param budget is reduced by the characters that are filled in, so several calls may share one */

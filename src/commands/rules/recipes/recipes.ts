@@ -23,6 +23,11 @@ export interface Recipes {
   /** The shell lines that may run. */
   readonly lines: readonly string[];
   /**
+   * Those of them that the goals are not seen to need: the commands in `$(shell …)` of assignments,
+   * and the recipes of computed targets and of patterns that only may fit.
+   */
+  readonly guessed: ReadonlySet<string>;
+  /**
    * The variables of the environment that the lines use, or that make's built-in rules for
    * compiling may use.
    */
@@ -55,16 +60,17 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const makefile = readMakefile(text, assignments, env);
   const { variables, rules, shellCommands } = makefile;
 
-  const { lines, mayCompile } = linesFor(
-    goals.length > 0 ? goals : [defaultGoalOf(makefile)],
-    rules,
-  );
+  const targets = goals.length > 0 ? goals : [defaultGoalOf(makefile)];
+  const { lines, mayCompile } = linesFor(targets, rules, mayMake);
+  const needed = new Set(linesFor(targets, rules, fitsPattern).lines);
   const distinctLines = [...new Set([...shellCommands, ...lines])].slice(0, LINES_MAX);
   const expanded = distinctLines.map((line) => variables.expand(line));
   const ofBuiltInRules = mayCompile ? [variables.expand('$(CC) $(CXX)')] : [];
+  const shellLines = expanded.map((line) => withChangedPath(forShell(line.text), variables));
 
   return {
-    lines: expanded.map((line) => withChangedPath(forShell(line.text), variables)),
+    lines: shellLines,
+    guessed: new Set(shellLines.filter((_, at) => !needed.has(distinctLines[at] ?? ''))),
     usedVariables: new Set([...ofBuiltInRules, ...expanded].flatMap((one) => one.ofEnvironment)),
     goalKinds: kindsOf(goals, rules),
     exported: exportedOf(variables),
@@ -81,7 +87,7 @@ function defaultGoalOf({ variables, rules }: Makefile): string {
 /**
  * A view intercepts docker by a wrapper script on the PATH. A makefile that puts an absolute folder
  * first in PATH may bypass it. So its container commands get the prefix `PATH=;`, by which
- * `viewNeedsOf` sees the changed PATH.
+ * `programWithoutView` sees the changed PATH.
  */
 function withChangedPath(line: string, variables: MakeVariables): string {
   const putsAbsoluteFolderFirst = variables.values.get('PATH')?.startsWith('/') === true;
@@ -160,6 +166,7 @@ const outsideGlobOf = (pattern: string): string | null =>
 function linesFor(
   goals: readonly string[],
   rules: RulesByTarget,
+  fits: (pattern: string, target: string) => boolean,
 ): { readonly lines: readonly string[]; readonly mayCompile: boolean } {
   const patterns = [...rules.keys()].filter((target) => /[%$]/.test(target)).slice(0, LINES_MAX);
   const phony = phonyTargetsOf(rules);
@@ -171,7 +178,7 @@ function linesFor(
   const lines: string[] = [];
   let mayCompile = false;
   for (const target of wanted) {
-    for (const pattern of patterns) if (mayMake(pattern, target)) wanted.add(pattern);
+    for (const pattern of patterns) if (fits(pattern, target)) wanted.add(pattern);
 
     const own = rules.get(target) ?? [];
     const unfollowed = new Set(own.filter((rule) => !followed.has(rule)));

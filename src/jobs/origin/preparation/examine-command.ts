@@ -4,9 +4,9 @@ import {
   type Caller,
   callsOf,
   examineTasks,
+  programWithoutView,
   type ServerAccess,
   type TaskFindings,
-  viewNeedsOf,
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
@@ -54,7 +54,7 @@ export interface PreparationContext
     TrackStore,
     'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'
   >;
-  readonly origin: Pick<Origin, 'canRunHere'>;
+  readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;
   readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
 }
@@ -127,11 +127,13 @@ export async function examineCommand(
 
   const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
   const required = requiredTools(spec.requires);
-  const viewNeeds = viewNeedsOf(required, directInvocations, directAndNestedInvocations);
+  const blocker = programWithoutView(required, directInvocations, directAndNestedInvocations);
+  const containers = classified.containers !== null;
 
-  const isChosenByMeshwork = routing.mayLeaveAutomatically && !routing.isPlacedByUser;
+  const isChosenByMeshwork = routing.mayLeaveAutomatically && routing.mustLeave === undefined;
   const tasks = isChosenByMeshwork ? await examineTasks(classified, caller, context.lists) : null;
-  const isCheckOrBuild = tasks?.isCheckOrBuild ?? classified.isCheckOrBuild;
+  const isCheckOrBuild =
+    tasks?.isCheckOrBuild ?? (classified.isCheckOrBuild && routing.mustLeave !== 'containers');
   // A run with `--local` is judged like any other, although its makefiles are not read.
   const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
 
@@ -141,7 +143,7 @@ export async function examineCommand(
     classified: { ...classified, isCheckOrBuild },
     routing,
     caller,
-    viewNeeds,
+    viewNeeds: { containers, ...(blocker && { without_view: blocker }) },
     tasks,
     checks: mayBeCheck ? lineChecksOf(spec.command) : undefined,
   };

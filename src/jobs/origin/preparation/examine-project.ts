@@ -67,9 +67,10 @@ export async function examineProject(
     terms: scan.terms,
     isNamed: routing.isPlacedByUser,
   };
-  const servers = mayRunElsewhere(routing)
-    ? await findLocalServers(outgoing, context.servers)
-    : { ...NO_SERVERS, workspace: scan.terms };
+  const servers =
+    mayRunElsewhere(routing) && mayUseServersHere(command)
+      ? await findLocalServers(outgoing, context.servers)
+      : { ...NO_SERVERS, workspace: scan.terms };
 
   const hasNodeToGoTo = mayGoToSomeNode(command, context);
   const mayGoWithoutFiles = hasNodeToGoTo && servers.workspace === null;
@@ -88,6 +89,15 @@ export async function examineProject(
   };
 }
 
+/**
+ * In a container, localhost is its own, unless it has the network `host`. A way back would only
+ * take from it the port that it is to publish.
+ */
+function mayUseServersHere({ classified, caller }: ExaminedCommand): boolean {
+  if (classified.containers?.runsNothingElse !== true) return true;
+  return caller.calls.some(({ words }) => /--net(?:work)?[= ]host\b/.test(words.join(' ')));
+}
+
 async function scanProject(
   command: ExaminedCommand,
   { projects, environments }: PreparationContext,
@@ -96,6 +106,7 @@ async function scanProject(
   let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
   if (routing.isTooShortToSend) return { terms: null, files };
 
+  const getsSecondTry = onlyChecks(classified) && routing.mustLeave === undefined;
   let stayForVariables: Promise<StaysHere | null> | undefined;
   // `scanForPlacement` may call this once it has found the project, so that it need not scan for a
   // job that stays. If it does not, `files` remains 'not examined'.
@@ -103,7 +114,7 @@ async function scanProject(
     files = await examineFiles(command, { kind: 'synced', roots });
     // The search for variables runs beside the scan.
     if (files.reasonToStay === null)
-      stayForVariables = environments.whyStay(command, roots, onlyChecks(classified));
+      stayForVariables = environments.whyStay(command, roots, getsSecondTry);
     return files.reasonToStay?.reason ?? null;
   };
   const needs = {

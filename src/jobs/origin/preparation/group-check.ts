@@ -82,9 +82,9 @@ function haveSameEffect(a: ReasonToStay | null, b: ReasonToStay | null): boolean
  * @throws MeshError `refused`
  */
 export function checkItemsAreIndependent(
-  { classified, viewNeeds }: ExaminedCommand,
+  { viewNeeds }: ExaminedCommand,
   notices: readonly string[],
 ): void {
   const needsSpecialView = viewNeeds.containers || viewNeeds.without_view;
-  if (notices.length > 0 || classified.containers !== null || needsSpecialView) throw notAlike();
+  if (notices.length > 0 || needsSpecialView) throw notAlike();
 }

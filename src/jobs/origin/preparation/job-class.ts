@@ -1,7 +1,8 @@
 // Finds the class of a job's command, and whether this machine could run it at all.
-import { directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
+import { callsOf, directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
 import { type Classification, classify, mayBeHeavy } from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
+import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
 import { hasRequirements, type MustLeave } from '../../../commands/rules/placement-request.ts';
@@ -25,7 +26,10 @@ const INTERACTIVE_SHELL: JobSpec['command'] = { kind: 'argv', argv: ['sh', '-i']
 /** In place of the submitter's variables, this has tools searched in the login PATH. */
 const LOGIN_ENVIRONMENT = null;
 
-/** Classifies a command by its words, and by the package scripts and shell functions it runs. */
+/**
+ * Classifies a command by its words, and by the package scripts and shell functions it runs. Its
+ * `containers` also have what its makefiles and shell scripts run.
+ */
 export async function classifyInProject(
   spec: JobSpec,
   lists: ClassLists,
@@ -42,22 +46,30 @@ export async function classifyInProject(
     const scripts = scriptsByFolder.get(folder) ?? {};
     return Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
   };
-  const classifyWithKnownScripts = (): Classification =>
+  const variables = { ...environment, ...env };
+  const classifyWithKnownScripts = (calls?: readonly SeenCall[]): Classification =>
     classify(command, {
       lists,
+      ...(calls && { calls }),
       isAttended: terminal !== null && env['CI'] === undefined,
-      env: { ...environment, ...env },
+      env: variables,
       scripts: (name) => scriptIn(cwd, name),
       scriptsAt: (folder, name) => scriptIn(directoryFrom(cwd, folder), name),
     });
 
   // The first pass knows no scripts, and shows in which folders they are looked for.
   const withoutScripts = classifyWithKnownScripts();
-  if (askedFolders.size === 0) return withoutScripts;
-
   for (const folder of [...askedFolders].slice(0, SCRIPT_FOLDERS_MAX))
     scriptsByFolder.set(folder, await readScripts(folder, reader));
-  return classifyWithKnownScripts();
+  const classified = askedFolders.size === 0 ? withoutScripts : classifyWithKnownScripts();
+  // `make -n` runs no recipe.
+  if (classified.class === 'light') return classified;
+
+  const calls = await callsOf(classified.invocations, cwd, reader, variables);
+  const hasInnerCalls = calls.length > classified.invocations.length;
+  return hasInnerCalls && calls.some(isContainerCall)
+    ? classifyWithKnownScripts(calls)
+    : classified;
 }
 
 interface ClassSources {
@@ -91,14 +103,13 @@ export async function hasEarnedSlot(
  */
 export async function whyItMustLeave(
   spec: JobSpec,
-  { class: jobClass, containers }: Classification,
+  { containers, tools: typedTools }: Classification,
   probe: NodeProbe,
   variables: ClientEnvironment | null,
 ): Promise<MustLeave | undefined> {
   if (!isAutomatic(spec)) return undefined;
 
-  const isBoundOnlyByContainers = jobClass === 'bound' && containers?.areAllThatBinds === true;
-  const containerTools = isBoundOnlyByContainers ? containers.tools : [];
+  const containerTools = containers?.alsoBound === null ? containers.tools : [];
   const wanted = [...requiredTools(spec.requires), ...containerTools];
   const found = await findToolsHere(wanted, spec.cwd, probe, variables);
 
@@ -109,7 +120,12 @@ export async function whyItMustLeave(
   const load = null;
   const unmetRequirements = requirementReasons(spec.requires, facts, load, isHere);
   if (unmetRequirements.length > 0) return 'requirement';
-  return containerTools.every(isHere) ? undefined : 'containers';
+
+  // A script that names docker and podman mostly takes whichever it finds.
+  const needed = containerTools.filter(
+    (tool) => typedTools.includes(tool) || !containerTools.some(isHere),
+  );
+  return needed.every(isHere) ? undefined : 'containers';
 }
 
 async function findToolsHere(
@@ -144,7 +160,8 @@ export async function classOf(
   const needsSlot = mayBeHeavy(classified) || (await hasEarnedSlot(spec, classified, sources));
   const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !needsSlot);
   const belongsHere =
-    jobClass === 'bound' ? mustLeave === undefined : isLight && !hasRequirements(spec.requires);
+    mustLeave === undefined &&
+    (jobClass === 'bound' || (isLight && !hasRequirements(spec.requires)));
   // Only a job can hold a lock, or tell of a fault in the project's settings.
   const needsJob = locks.length > 0 || settingsFault !== null;
 

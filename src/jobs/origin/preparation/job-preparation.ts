@@ -121,10 +121,16 @@ async function requestForPlacement(
   );
   const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
 
+  // A recipe may never reach its container tool, so it is not refused if its files keep it here.
+  const isKeptByFiles =
+    routing.mustLeave === 'containers' &&
+    command.classified.class !== 'bound' &&
+    project.files.reasonToStay !== null;
+
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
-    mustLeave: routing.mustLeave,
+    mustLeave: isKeptByFiles ? undefined : routing.mustLeave,
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),

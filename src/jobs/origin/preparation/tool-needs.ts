@@ -24,10 +24,10 @@ type ToolNeeds = Pick<
 export async function toolNeedsOf(
   command: ExaminedCommand,
   root: string | null,
-  { probe, login }: PreparationContext,
+  { probe, login, origin }: PreparationContext,
 ): Promise<ToolNeeds> {
   const { spec, caller } = command;
-  const directTools = directToolsOf(command);
+  const directTools = directToolsOf(command, origin);
   const required = requiredTools(spec.requires);
   if (!mayRunElsewhere(command.routing)) {
     const found = await toolsHere(probe, [...directTools, ...required]);
@@ -58,13 +58,18 @@ export async function toolNeedsOf(
   };
 }
 
-/** The tools that the command's own words ask for. */
-function directToolsOf({ classified, routing }: ExaminedCommand): string[] {
-  // For a job that must leave, container tools count even if a package script calls them: it may
-  // find its other programs in node_modules, but never these.
-  const containerTools =
-    routing.mustLeave === undefined ? [] : (classified.containers?.tools ?? []);
-  return [...new Set([...classified.tools, ...containerTools])];
+/** The tools that the command's own words ask for, and the container tools for which it leaves. */
+function directToolsOf(
+  { classified, routing }: ExaminedCommand,
+  origin: PreparationContext['origin'],
+): readonly string[] {
+  if (routing.mustLeave === undefined || classified.containers === null) return classified.tools;
+
+  // A script may choose among them, so one that no node has is not required beside others.
+  const { tools } = classified.containers;
+  const nodes = origin.candidates();
+  const inMesh = tools.filter((tool) => nodes.some(({ facts }) => tool in facts.tools));
+  return [...new Set([...classified.tools, ...(inMesh.length > 0 ? inMesh : tools)])];
 }
 
 /** Of all tools that are called, also by scripts, those that a version manager may provide. */

@@ -168,7 +168,8 @@ function chooseCapable(
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node
   // with its tool.
-  if (here === undefined || here.exclusions.length > 0 || request.mustLeave === 'containers')
+  const belongsToEngine = request.mustLeave === 'containers' && hasToLeave(request, assessed);
+  if (here === undefined || here.exclusions.length > 0 || belongsToEngine)
     return { nodes: [], explanation: { kind: 'capable', note } };
   const lack = objectionText('this node', here.missingTools);
   return {

@@ -71,13 +71,18 @@ export async function planDependencyInstall(
 /**
  * Whether a command must wait for these install steps. One of class `light` need not, unless it
  * runs a script or program of the project, or names what the steps install: without them it would
- * behave differently than here.
+ * behave differently than here. Nor need `docker ps` and its like.
  */
 export function needsDependencyInstall(
   command: Command,
-  { class: jobClass, invocations }: Pick<Classification, 'class' | 'invocations'>,
+  {
+    class: jobClass,
+    invocations,
+    containers,
+  }: Pick<Classification, 'class' | 'invocations' | 'containers'>,
   steps: readonly PrepareStep[],
 ): boolean {
+  if (containers?.onlyManages === true) return false;
   if (jobClass !== 'light') return true;
 
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');

@@ -1,6 +1,7 @@
 // Decides which dependencies a job's tree is sent and which its node installs, and tells the user.
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { ok, type Result } from '../../../util/index.ts';
+import { withoutInstallText } from '../../executor/prepare-texts.ts';
 import type { PrepareRefusal } from '../../rules/prepare-steps.ts';
 import type { Receiver } from '../../rules/sent-dependencies.ts';
 import type { TreeTerms } from '../../thread/origin-interface.ts';
@@ -33,7 +34,7 @@ export function planStart(
   scanned: JobProject,
   { grant, receiver }: { readonly grant: TreeGrant; readonly receiver: Receiver | null },
 ): Result<StartPlan, PrepareRefusal> {
-  const { prepare: stepsOrRefusal, ...sending } = dependenciesTo(receiver, scanned);
+  const { prepare: stepsOrRefusal, whyNoInstall, ...sending } = dependenciesTo(receiver, scanned);
   if (!stepsOrRefusal.ok) return stepsOrRefusal;
 
   const neededSteps = stepsOrRefusal.value;
@@ -49,7 +50,10 @@ export function planStart(
     sending,
     steps: [...neededSteps, ...scanned.stepsOnDemand],
   });
-  return ok({ terms, neededSteps, installSteps, notices: withheldIgnoredNotices(terms) });
+  const notices = withheldIgnoredNotices(terms);
+  if (whyNoInstall !== undefined && scanned.waitsForInstall([]))
+    notices.push(withoutInstallText(whyNoInstall));
+  return ok({ terms, neededSteps, installSteps, notices });
 }
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {

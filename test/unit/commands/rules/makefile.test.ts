@@ -1,14 +1,14 @@
 import { expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import { recipesOf } from '../../../../src/commands/rules/recipes/recipes.ts';
-import { viewNeedsOf } from '../../../../src/commands/view-needs.ts';
+import { programWithoutView } from '../../../../src/commands/view-needs.ts';
 
 /** The program of a makefile's first goal for which the command runs without its view. */
-function programWithoutView(text: string): string | undefined {
+function blockerOf(text: string): string | undefined {
   const all = recipesOf(text, []).lines.flatMap(
     (line) => walkCommand({ kind: 'line', line }, { scripts: () => null }).invocations,
   );
-  return viewNeedsOf([], [], all).without_view?.program;
+  return programWithoutView([], [], all)?.program;
 }
 
 it.each([
@@ -16,7 +16,7 @@ it.each([
   ['define r =\r\nsudo true\r\nendef\r\nall:\r\n\t$(r)\r\n', 'sudo'],
   ['define r\nsudo true\nendef\nall:\n\techo\ninstall:\n\t$(r)\n', undefined],
 ])('the reader of makefiles follows the canned recipes of %j', (text, program) =>
-  expect(programWithoutView(text)).toBe(program),
+  expect(blockerOf(text)).toBe(program),
 );
 
 it.each([
@@ -27,5 +27,5 @@ it.each([
   ['PATH = /usr/bin:/bin\nall:\n\tcc a.c\n', undefined],
 ])(
   'the reader of makefiles sees whether the PATH of %j passes by the wrapper of docker',
-  (text, program) => expect(programWithoutView(text)).toBe(program),
+  (text, program) => expect(blockerOf(text)).toBe(program),
 );

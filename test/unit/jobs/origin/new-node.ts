@@ -26,7 +26,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'lists' | 'probe
     nodesUnfitForFirstTry: () => new Map(),
     nodesUnfitForGroup: () => new Map(),
   },
-  origin: { canRunHere: () => false },
+  origin: { canRunHere: () => false, candidates: () => [] },
   servers: {
     sentToAnyNode: () => ({}),
     mayMention: async () => true,

@@ -1,0 +1,220 @@
+// Where container commands go from a machine without an engine.
+import { beforeAll, describe, expect, it } from 'vitest';
+import {
+  classListsWith,
+  defaultClassLists,
+} from '../../../../src/commands/rules/classes/class-lists.ts';
+import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import { classifyInProject, classOf } from '../../../../src/jobs/origin/preparation/job-class.ts';
+import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
+import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import { InstalledVersions } from '../../../../src/platform/machine/installed-versions.ts';
+import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import { needsDependencyInstall } from '../../../../src/sync/origin/installs/install-plan.ts';
+import type { JobId } from '../../../../src/util/ids.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
+import { folderOfRun } from '../../../fixtures/run-folder.ts';
+import { writeTree } from '../../../fixtures/temporary-folder.ts';
+import { candidate, FACTS } from '../rules/scheduling/nodes.ts';
+import { NEW_NODE } from './new-node.ts';
+
+const MAKEFILE = `DOCKER ?= docker
+COMPOSE := $(DOCKER) compose
+EITHER := $(shell docker compose version && echo docker compose || echo docker-compose)
+test: up
+\tpytest
+up:
+\t@$(COMPOSE) up -d
+\tuntil pg_isready -h localhost -p 5432; do sleep 1; done
+logs:
+\t$(COMPOSE) logs
+down:
+\t$(EITHER) down
+nested:
+\t$(MAKE) up
+lint:
+\truff check
+app: $(wildcard *.c)
+\tcc -o app *.c
+image-%:
+\tdocker build -t $* .
+$(addprefix run-,a b):
+\tdocker run $@
+show: up
+\topen http://localhost:8080
+tag: up
+\tgit push
+deploy: up
+\t./ship.py
+check-outside: up
+\techo done > ~/report.txt
+`;
+
+const JUSTFILE = `compose := "docker compose"
+up:
+  {{compose}} up -d
+test: up
+  pytest
+lint:
+  ruff check
+`;
+
+let cwd: string;
+beforeAll(() => {
+  cwd = folderOfRun('containers-');
+  writeTree(cwd, {
+    Makefile: MAKEFILE,
+    justfile: JUSTFILE,
+    'sub/a.txt': '',
+    'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
+    'scripts/db': '#!/bin/sh\ndocker compose exec db psql\n',
+    'scripts/either.sh': 'if command -v podman; then podman run a; else docker run a; fi\n',
+    'scripts/asks.sh': 'command -v docker || echo none\n',
+    'package.json': JSON.stringify({ scripts: { test: 'make test' } }),
+  });
+});
+
+const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
+const ENGINES = ['docker', 'docker-compose', 'podman'];
+
+/** A machine with these engines and all other tools, in a mesh whose builder has docker. */
+function machineWith(engines: readonly string[]): PreparationContext {
+  const probe = {
+    refreshManagers: async () => undefined,
+    lookFor: async () => undefined,
+    managers: new InstalledVersions({}, '/', async () => ''),
+    hasTool: async (tool: string) => engines.includes(tool) || !ENGINES.includes(tool),
+    facts: () => FACTS,
+  } as unknown as NodeProbe;
+  const builder = candidate('builder', { facts: { tools: { docker: '27.0' } } });
+  return {
+    ...NEW_NODE,
+    probe,
+    lists: defaultClassLists,
+    directories: { evidence: async () => ({}) } as unknown as LocalDirectories,
+    projects: { ...NEW_NODE.projects, mayLeave: () => true },
+    origin: { ...NEW_NODE.origin, candidates: () => [builder] },
+    servers: { ...NEW_NODE.servers, serversAmong: async (ports) => new Set(ports) },
+  };
+}
+
+const specOf = (line: string, more: Partial<JobSpec> = {}): JobSpec =>
+  lineSpec(line, { cwd, target: { kind: 'bash' }, ...more });
+
+async function placementOf(line: string, context = machineWith([]), more: Partial<JobSpec> = {}) {
+  return (await prepareJob(JOB, specOf(line, more), context)).placement;
+}
+
+const NEED_DOCKER = [
+  'make test',
+  'make up',
+  'make logs',
+  'make down',
+  'make nested',
+  'make image-app',
+  'just test',
+  'cd sub && just up',
+  'npm test',
+  'scripts/test.sh',
+  'bash scripts/test.sh',
+  'scripts/db',
+  'sh scripts/either.sh',
+  'docker compose up -d && curl localhost:8080',
+];
+
+describe('a command that calls docker', () => {
+  it.each(NEED_DOCKER)('`%s` leaves a machine without it, for a node with it', async (line) => {
+    const placement = await placementOf(line);
+
+    expect(placement.mustLeave).toBe('containers');
+    expect(placement.tools.filter((tool) => ENGINES.includes(tool))).toEqual(['docker']);
+  });
+
+  it.each(NEED_DOCKER)('`%s` is not run in place by shims and hooks', async (line) => {
+    const history = { loadProject: async () => undefined, worksLong: () => false };
+    const { stays } = await classOf(specOf(line), { ...machineWith([]), history }, null, false);
+
+    expect(stays).toBe(false);
+  });
+
+  it.each(NEED_DOCKER)('`%s` stays on a machine that has it', async (line) => {
+    const { mustLeave, jobClass, staysHere } = await placementOf(line, machineWith(['docker']));
+
+    expect(mustLeave).toBeUndefined();
+    expect(jobClass === 'bound' || staysHere !== undefined).toBe(true);
+  });
+
+  it.each([{ kind: 'node', node: 'builder' }, { kind: 'local' }] as const)(
+    'a makefile is seen to use containers with the target $kind',
+    async (target) => {
+      const placement = await placementOf('make test', machineWith(['docker']), { target });
+
+      expect(placement.usesContainers).toBe(true);
+    },
+  );
+
+  it.each([
+    'make lint',
+    'make app',
+    'make -n test',
+    'just lint',
+    'just --list',
+    'sh scripts/asks.sh',
+  ])('`%s` is not sent for the sake of docker', async (line) =>
+    expect((await placementOf(line)).mustLeave).toBeUndefined(),
+  );
+
+  it.each([
+    { line: 'make tag', cause: '`git` is bound' },
+    { line: 'make show', cause: '`open` is bound' },
+    { line: 'make deploy', cause: '`make deploy*` is bound' },
+    { line: 'make check-outside', cause: '~/report.txt' },
+    { line: 'docker build . && git push', cause: '`git` is bound' },
+    { line: 'docker compose up -d && psql app', cause: '`psql` is bound' },
+    { line: 'sudo docker ps', cause: '`sudo` is bound' },
+  ])('`$line` stays, and names $cause', async ({ line, cause }) => {
+    const { mustLeave, classReason, staysHere } = await placementOf(line);
+
+    expect(mustLeave).toBeUndefined();
+    expect(staysHere?.text ?? classReason).toContain(cause);
+  });
+
+  it.each(['make test', 'docker'])('the setting that binds `%s` keeps it here', async (pattern) => {
+    const lists = classListsWith({ bound: [pattern] });
+    if (!lists.ok) throw new Error(lists.error);
+
+    const placement = await placementOf('make test', { ...machineWith([]), lists: lists.value });
+
+    expect(placement.mustLeave).toBeUndefined();
+  });
+});
+
+it.each([
+  { line: 'docker compose exec app curl localhost:8080', back: undefined },
+  { line: 'docker run -e URL=http://localhost:8080 -p 8080:80 app', back: undefined },
+  { line: 'docker run --network host app curl localhost:8080', back: [8080] },
+  { line: 'docker compose up -d && curl localhost:8080', back: [8080] },
+])('of the servers here, `$line` gets a way back to $back', async ({ line, back }) => {
+  const spec = specOf(line, { target: { kind: 'node', node: 'builder' } });
+
+  const { context } = await prepareJob(JOB, spec, machineWith([]));
+
+  expect(context?.ports?.back).toEqual(back);
+});
+
+it.each([
+  { line: 'docker ps', waits: false },
+  { line: 'docker compose -f a.yaml logs app | tail', waits: false },
+  { line: 'podman-compose down', waits: false },
+  { line: 'make logs', waits: false },
+  { line: 'docker compose down && docker compose up -d', waits: true },
+  { line: 'docker run --rm app ps', waits: true },
+  { line: 'docker compose restart', waits: true },
+  { line: 'docker ps && npx jest', waits: true },
+])('`$line` waits for an install: $waits', async ({ line, waits }) => {
+  const spec = specOf(line);
+  const classified = await classifyInProject(spec, defaultClassLists, null);
+
+  expect(needsDependencyInstall(spec.command, classified, [])).toBe(waits);
+});
