@@ -4,7 +4,12 @@
  */
 export { ensureHome } from '../settings/ensure-home.ts';
 export { hasNode, homeAt, resolveHome, type Home } from '../settings/home-paths.ts';
-export { nodeOwnedPaths, removeHome, uncheckedWork } from '../settings/remove-home.ts';
+export {
+  handBackTrees,
+  nodeOwnedPaths,
+  removeHome,
+  uncheckedWork,
+} from '../settings/remove-home.ts';
 export {
   missingFolders,
   noteMadeFolders,

@@ -5,7 +5,7 @@ import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
-import { type NodeId, sumOf } from '../util/index.ts';
+import { type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { answerSecrets } from './secret-requests.ts';
@@ -15,7 +15,8 @@ import { checkWorkspaces } from './workspace-check.ts';
 import { writeLogHandlers } from './write-log-requests.ts';
 
 export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
-  readonly files: ProjectFiles & Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies'>;
+  readonly files: ProjectFiles &
+    Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies' | 'leftovers'>;
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly triesByHand: TriesByHand;
   readonly track: Pick<TrackStore, 'circumstances' | 'unmark'>;
@@ -81,7 +82,7 @@ async function listWorkspaces(
   const origins = trees.map(({ origin }) => origin);
   const onlyCopies = trees.flatMap((tree) => tree.onlyCopies);
   return {
-    notices: onlyCopyNotices(options, onlyCopies),
+    notices: [...onlyCopyNotices(options, onlyCopies), ...(await leftoverNotices(options))],
     workspaces,
     projects,
     unfetched: unfetchedJobsOf(origins, options),
@@ -97,6 +98,13 @@ function unfetchedJobsOf(origins: readonly NodeId[], { attempts, mesh }: Project
     .filter(({ end }) => end?.acked === false)
     .filter(({ from }) => origins.includes(from) && mesh().trust.members.has(from))
     .map(({ job }) => job);
+}
+
+async function leftoverNotices({ files }: ProjectRequestsOptions): Promise<string[]> {
+  return (await files.leftovers()).map(
+    (folder) =>
+      `files of another user are left of a removed copy: \`sudo rm -rf ${quoteWord(folder)}\` deletes them`,
+  );
 }
 
 function onlyCopyNotices({ nameIfKnown, self }: ThisNode, trees: readonly OnlyCopies[]): string[] {
@@ -118,7 +126,8 @@ async function removeWorkspaces(
   const removed = [...trees.removed, ...stores.removed];
 
   const namesNotRemoved = names.filter((name) => !removed.includes(name));
-  const notices = [...onlyCopyNotices(options, trees.kept), ...stores.notices];
+  const leftovers = await leftoverNotices(options);
+  const notices = [...onlyCopyNotices(options, trees.kept), ...leftovers, ...stores.notices];
   if (namesNotRemoved.length > 0)
     notices.unshift(
       `not removed, since a job uses it or it is unknown: ${namesNotRemoved.join(', ')}`,

@@ -40,6 +40,17 @@ export function removeHome(home: Home): string | null {
   return isUsersHome(home) ? 'it is your home directory' : removeIfEmpty(home.path);
 }
 
+/** Call this if `removeHome` has failed: containers may have left other users' folders in trees. */
+export async function handBackTrees(home: Home): Promise<void> {
+  // Every command loads this file, and few need the schemas of engines.
+  const { handBackForRemoval } = await import('../platform/hand-back.ts');
+  const account = { env: process.env, user: null };
+  for (const path of nodeOwnedPaths(home).filter(isTreeOrShelf)) {
+    const folder = ifThere(() => realpathSync(join(home.path, path)));
+    if (folder !== null) await handBackForRemoval(folder, folder, account);
+  }
+}
+
 /** Goes on after a fault, and returns all faults. */
 function removeContents(home: Home): MeshError[] {
   const faults: MeshError[] = [];

@@ -4,7 +4,7 @@ import { hasCode, MeshError, cliCommand, withSequel } from '../../util/index.ts'
 import { bringDown, installedService } from '../../client/daemon-control.ts';
 import { type CliContext, withApi, withDaemon } from '../command-context.ts';
 import { printAnswer } from '../output/print.ts';
-import { removeHome, uncheckedWork } from '../../client/home-paths.ts';
+import { handBackTrees, type Home, removeHome, uncheckedWork } from '../../client/home-paths.ts';
 import type { ApiClient } from '../../client/types.ts';
 
 interface LeaveOptions {
@@ -115,7 +115,7 @@ export async function removeNode(context: CliContext): Promise<string> {
   const copyOfServiceFile = service?.hasForeignFile === true ? copyAside(service.file) : null;
   await service?.remove();
 
-  const whyItStays = removeHome(home);
+  const whyItStays = await removeHomeWithTrees(home);
   const removed =
     whyItStays === null
       ? `removed ${home.path}`
@@ -123,6 +123,16 @@ export async function removeNode(context: CliContext): Promise<string> {
   return copyOfServiceFile === null
     ? removed
     : `${removed}. The service was changed by hand, so its text is kept in ${copyOfServiceFile}`;
+}
+
+async function removeHomeWithTrees(home: Home): Promise<string | null> {
+  try {
+    return removeHome(home);
+  } catch {
+    // A fault that has another cause is thrown by the second try.
+    await handBackTrees(home);
+    return removeHome(home);
+  }
 }
 
 /**

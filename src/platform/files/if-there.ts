@@ -33,6 +33,7 @@ export const UNREADABLE: readonly string[] = [
   'EOPNOTSUPP',
   'ESTALE',
 ];
+export const DENIED: readonly string[] = ['EACCES', 'EPERM'];
 export const NO_ROOM: readonly string[] = ['ENOSPC', 'EDQUOT'];
 /** Error codes to tolerate for a write that this process can do without. */
 export const UNWRITABLE: readonly string[] = [...NO_ACCESS, ...NO_ROOM, 'EROFS'];

@@ -82,6 +82,8 @@ export type Placing = z.infer<typeof placingSchema>;
  * system's error code.
  */
 export type PlacingResult = boolean | string;
+/** In place of such a code: the path belongs to the user of a container that runs. */
+export const USED_BY_CONTAINER = 'a running container owns it';
 
 /**
  * A receipt has one character for each placing of a call (sync/endpoint/receipts.ts). Unknown ones

@@ -6,7 +6,7 @@ import { closingAsync } from '../../platform/files/descriptors.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
-import { hashFileInSlices } from '../files/file-content.ts';
+import { hashFileInSlices, isClosedFile } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { pathIn, TreeFolders } from '../files/tree-folders.ts';
@@ -109,6 +109,7 @@ class FreshWalk {
       const where = this.#folders.find(path);
       const stat = where === null ? undefined : freshStat(where);
       if (where === null || stat === undefined) return null;
+      if (isClosedFile(where, stat)) return { path, kind: 'unreadable' };
       if (stat.isFile()) return { path, kind: 'file', stat, hash: () => this.#hashOf(path, stat) };
       if (stat.isSymbolicLink())
         return { path, kind: 'link', stat, target: readlinkSync(where, 'latin1') };

@@ -14,7 +14,7 @@ import {
 } from 'node:fs';
 import { basename, join } from 'node:path';
 import { bytesOfText, HOUR_MS, MeshError, sumOf } from '../../util/index.ts';
-import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { DENIED, ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -111,7 +111,29 @@ export interface Endpoint {
   ): Promise<readonly PlacingResult[]>;
 }
 
+export interface WantedChange {
+  readonly path: string;
+  /** The right to write into the path's folder is not enough. */
+  readonly needsOwning: boolean;
+}
+
+/** Gets a tree's endpoint the rights over paths of other users, as far as that can be done. */
+export interface Lender {
+  /** `use` must leave alone the paths that are in use by a container. */
+  whileLent<T>(
+    changes: readonly WantedChange[],
+    use: (isInUse: (path: string) => boolean) => Promise<T>,
+  ): Promise<T>;
+  emptyTrash(trash: string): Promise<void>;
+}
+
+const NO_LENDER: Lender = {
+  whileLent: (_, use) => use(() => false),
+  emptyTrash: (trash) => new Remover(trash).empty(),
+};
+
 export interface FolderEndpointOptions {
+  readonly lender?: Lender;
   readonly side: 'here' | 'there';
   readonly root: string;
   /** A folder in MESHWORK_HOME for this endpoint alone. */
@@ -356,18 +378,23 @@ export class FolderEndpoint implements Endpoint {
   }
 
   async clear(paths: readonly string[]): Promise<void> {
-    const { side, privateFolder } = this.#options;
-    const remover = side === 'there' ? new Remover(join(privateFolder, 'trash')) : null;
-    await this.#withFolders(async (folders) => {
-      for (const path of paths) {
-        const prefix = folders.enter(folderOf(path));
-        if (prefix === null) continue;
+    const { side, privateFolder, lender = NO_LENDER } = this.#options;
+    const trash = join(privateFolder, 'trash');
+    const remover = side === 'there' ? new Remover(trash) : null;
+    const changes = paths.map((path) => ({ path, needsOwning: true }));
+    await lender.whileLent(changes, (isInUse) =>
+      this.#withFolders((folders) => {
+        for (const path of paths) {
+          const prefix = isInUse(path) ? null : folders.enter(folderOf(path));
+          if (prefix === null) continue;
 
-        folders.unlock();
-        if (remover === null) removeIfPossible(pathIn(prefix, nameOf(path)));
-        else await remover.removeInSlices(prefix, [nameOf(path)], new TimeSlice());
-      }
-    });
+          folders.unlock();
+          if (remover === null) removeIfPossible(pathIn(prefix, nameOf(path)));
+          else ifThere(() => remover.moveAway(prefix, [nameOf(path)]), DENIED);
+        }
+      }),
+    );
+    if (remover !== null) await lender.emptyTrash(trash);
   }
 
   async place(
@@ -376,8 +403,15 @@ export class FolderEndpoint implements Endpoint {
     areClocksApart: boolean,
     id?: string,
   ): Promise<readonly PlacingResult[]> {
-    return this.receipts.withReceipt(id, placings.length, () =>
-      this.#place(placings, body, areClocksApart),
+    const { lender = NO_LENDER } = this.#options;
+    const changes = placings.map(({ path, seen, entry }) => ({
+      path,
+      needsOwning: seen !== undefined && entry !== undefined,
+    }));
+    return lender.whileLent(changes, (isInUse) =>
+      this.receipts.withReceipt(id, placings.length, () =>
+        this.#place(placings, body, areClocksApart, isInUse),
+      ),
     );
   }
 
@@ -385,6 +419,7 @@ export class FolderEndpoint implements Endpoint {
     placings: readonly Placing[],
     body: Uint8Array,
     areClocksApart: boolean,
+    isInUse: (path: string) => boolean,
   ): Promise<readonly PlacingResult[]> {
     const clock = {
       nowUs: Date.now() * 1000,
@@ -409,6 +444,7 @@ export class FolderEndpoint implements Endpoint {
         linkedToInstalls,
         isQuiet,
         latestUsOf,
+        isInUse,
       });
 
       const results = await this.#placeEach(placer, placings, body, isQuiet);

@@ -29,7 +29,11 @@ import {
   ignoredRootOfEntry,
   isProductEntry,
 } from '../../protocol/sync/file-entry.ts';
-import type { PlacingResult, Placing } from '../../protocol/sync/tree-calls.ts';
+import {
+  type PlacingResult,
+  type Placing,
+  USED_BY_CONTAINER,
+} from '../../protocol/sync/tree-calls.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { KIB, systemCodeOf } from '../../util/index.ts';
 import { bufferOf, isTemporary } from '../files/byte-files.ts';
@@ -39,6 +43,7 @@ import { copyWithHoles, writeFileWithHoles, writeWithHoles } from '../files/spar
 import { runAtOnce } from '../files/time-slice.ts';
 import { pathIn, type TreeFolders } from '../files/tree-folders.ts';
 import { isText } from '../rules/round/merge-kinds.ts';
+import { foldersAbove } from '../rules/round/path-states.ts';
 import { hasDependencyName } from '../rules/sent-dependencies.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
 import type { HashedFile } from '../scan/file-entries.ts';
@@ -93,6 +98,8 @@ export interface PlacerOptions extends AttributeOptions {
   readonly linkedToInstalls: ReadonlySet<number>;
   /** No job runs in the tree, so nobody reads or writes what is placed. */
   readonly isQuiet: boolean;
+  /** Whether a container that runs would lose its own file or folder by a change of the path. */
+  readonly isInUse: (path: string) => boolean;
 }
 
 /**
@@ -116,6 +123,8 @@ export class Placer {
   readonly #options: PlacerOptions;
   readonly #attributes: FileAttributes;
   readonly #twins: TwinLinks;
+  /** The folders of a tree that can't go, since a path in them has failed with this code. */
+  readonly #stuckFolders = new Map<string, string>();
 
   constructor(options: PlacerOptions) {
     this.#options = options;
@@ -135,6 +144,17 @@ export class Placer {
    * @throws the system's error if the disk is full
    */
   place(placing: Placing, bytes: Uint8Array | null): PlacingResult {
+    const { path, entry } = placing;
+    const { side, isInUse } = this.#options;
+    const whyStuck = entry?.kind === 'folder' ? undefined : this.#stuckFolders.get(path);
+    const result =
+      whyStuck ?? (isInUse(path) ? USED_BY_CONTAINER : this.#tryToPlace(placing, bytes));
+    if (side === 'there' && typeof result === 'string')
+      for (const folder of foldersAbove(path)) this.#stuckFolders.set(folder, result);
+    return result;
+  }
+
+  #tryToPlace(placing: Placing, bytes: Uint8Array | null): PlacingResult {
     try {
       return this.#place(placing, bytes, AS_IT_IS);
     } catch (error) {

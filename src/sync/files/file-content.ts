@@ -17,6 +17,7 @@ import type { TimeSlice } from './time-slice.ts';
 
 /** O_NONBLOCK keeps a FIFO in a file's place from blocking the open. */
 export const READ_FLAGS = constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK;
+const OTHERS_READ = 0o004;
 const READ_BYTES = 256 * 1024;
 const buffer = Buffer.allocUnsafe(READ_BYTES);
 
@@ -39,6 +40,18 @@ export function openRegular(where: Buffer): { readonly fd: number; readonly stat
   if (stat.isFile()) return { fd, stat };
   closeSync(fd);
   return null;
+}
+
+/** Root may do anything with any file, so for root this is never true. */
+export function isOfOtherUser({ uid }: Stats): boolean {
+  const ownUid = process.geteuid?.() ?? 0;
+  return ownUid !== 0 && uid !== ownUid;
+}
+
+/** Whether this is another user's file that this process may not read. */
+export function isClosedFile(where: string | Buffer, stat: Stats): boolean {
+  if ((stat.mode & OTHERS_READ) !== 0 || !stat.isFile() || !isOfOtherUser(stat)) return false;
+  return ifThere(() => closeSync(openSync(where, READ_FLAGS)), ['EACCES']) === null;
 }
 
 /**

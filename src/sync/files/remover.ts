@@ -1,8 +1,18 @@
-import { chmodSync, lstatSync, mkdirSync, renameSync, rmdirSync, unlinkSync } from 'node:fs';
-import { ifThere } from '../../platform/files/if-there.ts';
+import {
+  chmodSync,
+  lstatSync,
+  mkdirSync,
+  realpathSync,
+  renameSync,
+  rmdirSync,
+  unlinkSync,
+} from 'node:fs';
+import type { EngineAccount } from '../../platform/container-engines.ts';
+import { DENIED, ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { handBackForRemoval } from '../../platform/hand-back.ts';
 import { bytesOfText, systemCodeOf } from '../../util/index.ts';
 import { OWNER_ALL } from './folder-modes.ts';
-import { runAtOnce, type TimeSlice } from './time-slice.ts';
+import { TimeSlice } from './time-slice.ts';
 import { entriesIn, pathIn } from './tree-folders.ts';
 
 /**
@@ -14,35 +24,21 @@ export class Remover {
   /** What moves to the trash is named by a number. */
   #nextNumber = 0;
 
-  /**
-   * @param trash private to this process, on the same file system
-   * @param leftovers what to do with old trash
-   */
-  constructor(trash: string, leftovers: 'removed' | 'kept' = 'removed') {
+  /** @param trash private to this process, on the same file system */
+  constructor(trash: string) {
     mkdirSync(trash, { recursive: true, mode: OWNER_ALL });
     this.#trash = bytesOfText(`${trash}/`);
-    if (leftovers === 'removed') runAtOnce(this.#removalSteps(this.#leftovers()));
   }
 
-  async emptyInSlices(slice: TimeSlice): Promise<void> {
-    await this.removeInSlices(this.#trash, this.#leftovers(), slice);
+  /** Deletes with pauses for other operations. Another user's folders stay. */
+  empty(): Promise<void> {
+    const names = entriesIn(this.#trash).map((entry) => entry.name.toString('latin1'));
+    return new TimeSlice().runInSlices(this.#removalSteps(names));
   }
 
-  #leftovers(): string[] {
-    return entriesIn(this.#trash).map((entry) => entry.name.toString('latin1'));
-  }
-
-  /** Moves the entries to the trash at once, then deletes them with pauses for other operations. */
-  removeInSlices(prefix: string, names: readonly string[], slice: TimeSlice): Promise<void> {
-    return slice.runInSlices(this.#removalSteps(this.moveAway(prefix, names)));
-  }
-
-  /**
-   * Moves the entries to the trash, without deleting them.
-   * @returns their names there
-   */
-  moveAway(prefix: string, names: readonly string[]): readonly string[] {
-    return names.flatMap((name) => (exists(prefix, name) ? [this.#moveToTrash(prefix, name)] : []));
+  /** Moves the entries to the trash, without deleting them. */
+  moveAway(prefix: string, names: readonly string[]): void {
+    for (const name of names) if (exists(prefix, name)) this.#moveToTrash(prefix, name);
   }
 
   /**
@@ -60,7 +56,8 @@ export class Remover {
     for (let folder = foldersToEmpty.pop(); folder !== undefined; folder = foldersToEmpty.pop()) {
       const prefix = `${this.#trash}${folder}/`;
       // This follows links, but nobody else can put one into the trash.
-      chmodSync(pathIn(this.#trash, folder), OWNER_ALL);
+      const unlock = (): void => chmodSync(pathIn(this.#trash, folder), OWNER_ALL);
+      if (ifThere(unlock, DENIED) === null) continue;
 
       for (const entry of entriesIn(this.#trash + folder)) {
         const child = entry.name.toString('latin1');
@@ -68,7 +65,7 @@ export class Remover {
         ifThere(() => {
           if (entry.isDirectory()) foldersToEmpty.push(this.#moveToTrash(prefix, child));
           else unlinkSync(pathIn(prefix, child));
-        });
+        }, ['ENOENT', ...DENIED]);
         yield;
       }
 
@@ -101,6 +98,25 @@ export class Remover {
       if (!exists(this.#trash, name)) return name;
     }
   }
+}
+
+/**
+ * Empties a trash. With an `account`, an engine hands back the folders of other users.
+ * @param usedAt see `handBackForRemoval`
+ * @returns whether nothing is left
+ */
+export async function emptyTrash(
+  trash: string,
+  usedAt: string,
+  account: EngineAccount | null,
+): Promise<boolean> {
+  const isEmpty = (): boolean => namesIn(trash, NO_ACCESS).length === 0;
+  if (!isEmpty()) await new Remover(trash).empty();
+  if (isEmpty() || account === null) return isEmpty();
+
+  await handBackForRemoval(realpathSync(trash), realpathSync(usedAt), account);
+  await new Remover(trash).empty();
+  return isEmpty();
 }
 
 const exists = (prefix: string, name: string): boolean =>

@@ -9,6 +9,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { childPath, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { isTemporary, nativePath, readIgnoreFile } from '../files/byte-files.ts';
 import { isSettled, mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
+import { isClosedFile } from '../files/file-content.ts';
 import { isLocked, OWNER_READS_FOLDER, unlock } from '../files/folder-modes.ts';
 import { freshStat, isOnLocalDisk } from '../files/fresh-stat.ts';
 import type { TimeSlice } from '../files/time-slice.ts';
@@ -21,7 +22,7 @@ import { type Repository, type Scope, tracksBelow } from './scope.ts';
 import type { SecretFilter } from './secret-filter.ts';
 import { isShallowEqual } from './snapshot-map.ts';
 import { exclusionForBadName, isSpecialFile, listingOfSpecialFile } from './special-files.ts';
-import { excludedAs, type FolderTreatment, type Treatment } from './treatment.ts';
+import { excludedAs, type FolderTreatment, type Listing, type Treatment } from './treatment.ts';
 import {
   emptyFolder,
   type Folder,
@@ -429,7 +430,8 @@ export class Walk {
     const treatment = classifier.file(scope, path, isLink);
     const listing = isSpecialFile(stat, target)
       ? listingOfSpecialFile(path, scope, treatment)
-      : (secretFilter?.check(scope, path, treatment, target) ?? treatment);
+      : (secretFilter?.check(scope, path, treatment, target) ??
+        this.#unlessClosed(item, stat, treatment));
 
     const isExcluded = listing.excluded !== null;
     const wasFolder = item.folder !== null;
@@ -448,6 +450,13 @@ export class Walk {
 
     setStamp(item, stat);
     this.#planNextCheck(item, stat, scope, isLink);
+  }
+
+  /** A tree's scan leaves out a file that another user has closed to this account. */
+  #unlessClosed(item: Item, stat: Stats, treatment: Treatment): Listing {
+    if (this.#options.side === 'here' || treatment.excluded !== null) return treatment;
+    const isClosed = this.#traced(item, (native) => isClosedFile(native, stat));
+    return isClosed ? excludedAs('unreadable') : treatment;
   }
 
   #planNextCheck(item: Item, stat: Stats, scope: Scope, isLink: boolean): void {

@@ -96,7 +96,10 @@ export class ExecutorOperations {
 
   constructor(settings: ThreadSettings) {
     this.settings = settings;
-    this.trees = new TreeRegistry(settings.folder, settings.user);
+    this.trees = new TreeRegistry(settings.folder, settings.user, {
+      env: settings.env,
+      user: null,
+    });
     this.trees.onRemove = (tree) => this.#closeServer(tree);
     const contentsOfOldOrigin = (tree: Tree) => this.contentsOfOldOrigin(tree);
     this.spare = new SpareTrees(this.trees, { env: settings.env, contentsOfOldOrigin });
@@ -375,6 +378,11 @@ export class ExecutorOperations {
       return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
     const named = this.#projects().filter(({ name }) => names.includes(name));
     return this.#removeEach(named, (tree) => this.spare.giveUp(tree));
+  }
+
+  /** The folders that still hold something of removed trees, after one more try to delete it. */
+  leftovers(): Promise<string[]> {
+    return this.trees.emptyTrash();
   }
 
   /**

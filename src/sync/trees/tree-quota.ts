@@ -76,11 +76,8 @@ export class TreeQuota {
       // Measuring updates the recorded size, by which `#shrink` decides below.
       if (tree.leases.size === 0) await this.bytesOf(tree);
     }
-    for (const origin of this.#trees.origins()) {
-      for (const project of this.#trees.projects(origin))
-        await this.#trees.emptyTrash(origin, project);
-      await this.#shrink(origin, this.#quotaBytes, null);
-    }
+    await this.#trees.emptyTrash();
+    for (const origin of this.#trees.origins()) await this.#shrink(origin, this.#quotaBytes, null);
   }
 
   /** The size of a tree, measured anew if it may have changed. */

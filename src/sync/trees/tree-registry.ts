@@ -6,12 +6,12 @@ import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
-import { Remover } from '../files/remover.ts';
+import { emptyTrash, Remover } from '../files/remover.ts';
 import { chownAll, ownerFor, type TreeOwner } from '../files/tree-folders.ts';
-import { TimeSlice } from '../files/time-slice.ts';
 import { ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
-import { namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
+import type { EngineAccount } from '../../platform/container-engines.ts';
+import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 
 /** This is more than any machine has job slots. */
@@ -19,6 +19,7 @@ export const TREES_PER_PROJECT_MAX = 1024;
 const SIBLINGS_MAX = 8;
 const OWNER_MAY_PASS = 0o100;
 const OTHERS_MAY_PASS = 0o001;
+const READABLE_FOLDER_MODE = 0o755;
 const LABEL_BYTES_MAX = 200;
 
 const projectRecordSchema = z.object({
@@ -37,9 +38,14 @@ export class TreeRegistry {
   readonly #loaded = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
   readonly #emptying = new KeyedQueue();
+  readonly #account: EngineAccount | null;
 
-  /** @param owner the account that commands run as, if it is not the daemon's own */
-  constructor(workspaces: string, owner: TreeOwner) {
+  /**
+   * @param owner the account that commands run as, if it is not the daemon's own
+   * @param account calls the container engine that helps to remove trees
+   */
+  constructor(workspaces: string, owner: TreeOwner, account: EngineAccount | null = null) {
+    this.#account = account;
     this.#folders = new ProjectFolders(workspaces);
     this.owner = owner;
   }
@@ -180,7 +186,9 @@ export class TreeRegistry {
     for (const folder of [parentFolder, root]) ensureUsableFolder(folder);
 
     this.#updateOwner(tree);
-    if (this.owner === null) return;
+    if (this.owner === null) return openToContainers(tree);
+    // That account has to pass the folder above, so only the root can keep the others out.
+    chmodSync(root, PRIVATE_FOLDER_MODE);
     chmodSync(parentFolder, TRAVERSABLE_FOLDER_MODE);
     chownSync(root, this.owner.uid, this.owner.gid);
   }
@@ -228,9 +236,20 @@ export class TreeRegistry {
     return this.#remove(tree.origin, tree.project, [tree.name]);
   }
 
-  /** Deletes the rest of trees whose removal a crash has interrupted. */
-  emptyTrash(origin: NodeId, project: string): Promise<void> {
-    return this.#remove(origin, project, []);
+  /**
+   * Deletes the rest of trees whose removal a crash, or another user's folder, has interrupted.
+   * @returns the folders in which something is left
+   */
+  async emptyTrash(): Promise<string[]> {
+    const left: string[] = [];
+    for (const origin of this.origins()) {
+      for (const project of this.projects(origin)) {
+        await this.#remove(origin, project, []);
+        const trash = join(this.#folders.folderOf(origin, project), 'trash');
+        if (namesIn(trash, NO_ACCESS).length > 0) left.push(trash);
+      }
+    }
+    return left;
   }
 
   /**
@@ -242,12 +261,8 @@ export class TreeRegistry {
     await this.#emptying.run(`${origin}/${project}`, async () => {
       // While this call waited for its turn, the project may have got another folder.
       const folder = this.#folders.folderOf(origin, project);
-      const trash = join(folder, 'trash');
-      if (namesIn(trash, NO_ACCESS).length > 0)
-        await new Remover(trash, 'kept').emptyInSlices(new TimeSlice());
-
-      const isEmpty = treeNamesIn(folder).length === 0 && namesIn(trash, NO_ACCESS).length === 0;
-      if (isEmpty) this.#folders.remove(origin, project);
+      const isEmptied = await emptyTrash(join(folder, 'trash'), folder, this.#account);
+      if (isEmptied && treeNamesIn(folder).length === 0) this.#folders.remove(origin, project);
     });
   }
 
@@ -275,6 +290,20 @@ function rootNameIn(parentFolder: string, expected: string): string {
   return candidates.includes(expected) ? expected : (candidates[0] ?? expected);
 }
 
+/**
+ * A container that mounts the root may run as any user. The folder above is not mounted, and keeps
+ * the other accounts out.
+ */
+function openToContainers({ parentFolder, root }: Tree): void {
+  const modeOf = (folder: string): number => statSync(folder).mode & 0o777;
+  // Some file systems have no permission bits.
+  const setMode = (folder: string, mode: number): unknown =>
+    ifThere(() => chmodSync(folder, mode), ['EPERM', 'ENOTSUP', 'ENOSYS']);
+
+  if (modeOf(parentFolder) !== PRIVATE_FOLDER_MODE) setMode(parentFolder, PRIVATE_FOLDER_MODE);
+  if (modeOf(root) === PRIVATE_FOLDER_MODE) setMode(root, READABLE_FOLDER_MODE);
+}
+
 function ensureUsableFolder(folder: string): void {
   const stat = lstatSync(folder, { throwIfNoEntry: false });
   if (stat?.isDirectory() === true) {
@@ -292,7 +321,7 @@ function moveToTrash(projectFolder: string, names: readonly string[]): void {
   const entries = names.flatMap((name) => [name, `${name}.slot`]);
   if (entries.length === 0) return;
 
-  const remover = new Remover(join(projectFolder, 'trash'), 'kept');
+  const remover = new Remover(join(projectFolder, 'trash'));
   remover.moveAway(bytesOfText(`${projectFolder}/`), entries);
 }
 

@@ -47,6 +47,7 @@ import {
   type AnswerAhead,
   type ScanWithDifference,
 } from './files-ahead.ts';
+import { OtherOwners } from './other-owners.ts';
 import { ScanRequestFile, type TreeScanRequest } from './scan-request-file.ts';
 import { noteSentSecrets } from './sent-secrets.ts';
 import { offeredFileOf, packsOfSiblings, SiblingFiles } from './sibling-files.ts';
@@ -99,6 +100,7 @@ export class TreeServer {
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
   readonly #agreed: AgreedRecord;
+  readonly #otherOwners: OtherOwners;
   readonly #scanRequest: ScanRequestFile;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
@@ -127,7 +129,9 @@ export class TreeServer {
     this.scanner = scannerThere({ root, hashFile });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
+    this.#otherOwners = new OtherOwners(tree, { env: context.env, user: null });
     this.endpoint = new FolderEndpoint({
+      lender: this.#otherOwners,
       side: 'there',
       root,
       privateFolder: meta,
@@ -327,10 +331,14 @@ export class TreeServer {
     this.#saveForEarlyScans(call);
     const isEarlyScanEnough =
       call.depth === 'watched' && isAtRest(start) && this.scanner.wasJustScannedEarly;
-    const scanned = await this.scanner.scan(
-      rulesOf(call),
-      isEarlyScanEnough ? 'hinted' : call.depth,
-    );
+    let scanned = await this.scanner.scan(rulesOf(call), isEarlyScanEnough ? 'hinted' : call.depth);
+    // The rounds of every second leave what they can't read to one that somebody waits for.
+    if (
+      scanned.ok &&
+      call.depth !== 'hinted' &&
+      (await this.#otherOwners.handBackUnreadable(scanned.value))
+    )
+      scanned = await this.scanner.scan(rulesOf(call), 'thorough');
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });
     const { identity, entries, excluded, repositories, foldsNames } = scanned.value;
     const marks = this.#noteAndFingerprintRepositories(call, scanned.value);

@@ -17,6 +17,7 @@ import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } 
 import { explainLeft } from './ways-home.ts';
 
 const INSTALLS_NAMED_MAX = 3;
+const UNREADABLE_NOTED_MAX = 256;
 
 /**
  * Reports to ended jobs which of their changes are not here, and notes as pending those that
@@ -33,14 +34,30 @@ export async function reportAndNoteLeft(
 
   reportOpenHere(round, situation, decided);
   const { left, unsearchedForWrites } = await findLeft(round, situation, decided, outputs);
-  reportLeftFiles(round, left);
+  const isNews = noteUnreadable(round.syncState, situation.scans);
+  reportLeftFiles(
+    round,
+    left.filter(({ path }) => isNews(path)),
+  );
   noteUnfitBuilds(round, situation, left);
   keepExcludedPending(round.syncState, left);
 
   reportOpenThere(round, decided, left);
-  reportNewlyUnsearched(round, unsearchedForWrites);
+  reportNewlyUnsearched(round, unsearchedForWrites.filter(isNews));
   if (doProductsTravel) reportInstalls(round, situation.scans);
   reportInterruptedAmongOthers(round.request, round.report, situation);
+}
+
+/**
+ * A path that can't be read there is named once, since it may be a database's for weeks.
+ * @returns a test of whether a path is still to be named
+ */
+function noteUnreadable(syncState: SyncState, { there }: Scans): (path: string) => boolean {
+  const named = new Set(syncState.facts.namedUnreadable);
+  const unreadable = pathsWhere(there.excluded, (why) => why === 'unreadable');
+  if (named.size + unreadable.length > 0)
+    syncState.update({ namedUnreadable: unreadable.slice(0, UNREADABLE_NOTED_MAX) });
+  return (path) => !named.has(path);
 }
 
 function reportLeftFiles(

@@ -1,7 +1,16 @@
 // Tells a starting job which files it does not get in their newest version. The outcome of the
 // round says which files these are; the causes that are known only choose the words.
-import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import { addCount, append, formatDuration } from '../../../util/index.ts';
+import { DENIED } from '../../../platform/files/if-there.ts';
+import { USED_BY_CONTAINER } from '../../../protocol/sync/tree-calls.ts';
+import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
+import {
+  addCount,
+  append,
+  formatDuration,
+  pathWord,
+  quoteWord,
+  textOfBytes,
+} from '../../../util/index.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import {
   type EndpointName,
@@ -12,9 +21,10 @@ import {
 import { undeliveredPaths } from '../../rules/round/undelivered.ts';
 import type { RoundOutcome, RoundRequest } from '../../thread/origin-interface.ts';
 import type { Situation } from '../situation.ts';
+import type { CompletedPass } from '../state/record-pass.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { Decided } from '../steps/decide.ts';
-import { namesOfPaths, pluralize } from './report.ts';
+import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand } from './report.ts';
 
 /** If more files of one ignored folder are missing, a notice names the folder. */
 const NAMED_PER_FOLDER_MAX = 3;
@@ -37,12 +47,11 @@ const UNKNOWN_CAUSE: Cause = {
 export function startNoticesOf(
   request: RoundRequest,
   syncState: SyncState,
-  situation: Situation,
-  decided: Decided,
+  pass: CompletedPass,
 ): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
   return {
-    startNotices: undeliveredNotices(request, syncState, situation, decided),
-    boundHere: unportableBuildsNewerHere(situation).map((folder) => shownPath(folder)),
+    startNotices: undeliveredNotices(request, syncState, pass),
+    boundHere: unportableBuildsNewerHere(pass.situation).map((folder) => shownPath(folder)),
   };
 }
 
@@ -59,13 +68,12 @@ function unportableBuildsNewerHere({ states }: Situation): string[] {
 function undeliveredNotices(
   request: RoundRequest,
   syncState: SyncState,
-  situation: Situation,
-  decided: Decided,
+  { situation, decided, placed }: CompletedPass,
 ): string[] {
   const missed = missedPaths(request, syncState, situation, decided);
   if (missed.length === 0) return [];
 
-  const causes = causesOf(request, situation, decided);
+  const causes = [...otherOwnersCauses(request, placed), ...causesOf(request, situation, decided)];
   const pathsByCause = new Map<Cause, string[]>();
   for (const path of missed) {
     const cause = causes.find(({ explains }) => explains(path)) ?? UNKNOWN_CAUSE;
@@ -107,6 +115,29 @@ function causesOf(request: RoundRequest, { states, scans }: Situation, decided: 
     openFilesCause(decided, 'there'),
     openFilesCause(decided, 'here'),
     causeAt(scans.there.excluded.keys(), 'something that does not travel is in the way there'),
+  ];
+}
+
+function otherOwnersCauses(
+  request: RoundRequest,
+  { unplacedThere }: CompletedPass['placed'],
+): Cause[] {
+  const used = pathsWhere(unplacedThere, (code) => code === USED_BY_CONTAINER);
+  const denied = pathsWhere(unplacedThere, (code) => DENIED.includes(String(code)));
+  const folders = new Set(denied.map((path) => folderOf(path) || path));
+  const topmost = [...folders].filter((path) => !isWithin(folderOf(path), folders));
+  const words = topmost.slice(0, NAMED_PATHS_MAX).map((path) => pathWord(textOfBytes(path)));
+  const line = quoteWord(`sudo chown -hR "$(id -u)" ${words.join(' ')}`);
+  const command = quotedCommand(`run --on ${request.nodeName} -- sh -c ${line}`);
+  return [
+    causeAt(
+      used,
+      'the user of a running container owns it there: it follows once that has stopped',
+    ),
+    causeAt(
+      denied,
+      `another user owns it there: ${command} in the project's top folder mends that`,
+    ),
   ];
 }
 

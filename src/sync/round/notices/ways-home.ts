@@ -60,7 +60,7 @@ function wordReasonAndWay(
     case 'too_many':
       return `since ${it} has too many files to travel: ${ways.archive}`;
     case 'unreadable':
-      return `since ${it} can't be read there or here: once it can be read there, ${ways.archive}`;
+      return `since ${it} can't be read there or here: ${ways.archiveAsRoot}`;
     case 'special':
       return `since FIFOs, sockets, devices and some names can't travel: only a command there can use or rename ${it}`;
     case 'unknown':
@@ -79,7 +79,7 @@ function wordReasonAndWay(
 function waysFor(
   { nodeName: node, tree }: RoundRequest,
   paths: readonly string[],
-): Record<'out' | 'copy' | 'archive' | 'next', string> {
+): Record<'out' | 'copy' | 'archive' | 'archiveAsRoot' | 'next', string> {
   const [first = ''] = paths;
   const wordOf = (path: string): string => pathWord(textOfBytes(path));
   const firstAsWord = wordOf(first);
@@ -93,16 +93,16 @@ function waysFor(
   };
 
   const itOrFirst = pluralize(paths, 'it', 'the first');
+  const tar = `tar -cf ${wordOf(`${copyPath}.tar`)} ${firstAsWord}`;
   return {
     out: byCommand(
       `--out ${pathWord(literalGlob(textOfBytes(first)))} -- true`,
       `puts ${itOrFirst} here`,
     ),
     copy: byCommand(`-- cp -R ${firstAsWord} ${wordOf(copyPath)}`, `brings a copy of ${itOrFirst}`),
-    archive: byCommand(
-      `-- tar -cf ${wordOf(`${copyPath}.tar`)} ${firstAsWord}`,
-      `brings ${itOrFirst} as an archive`,
-    ),
+    archive: byCommand(`-- ${tar}`, `brings ${itOrFirst} as an archive`),
+    // A change of its owner would break a database.
+    archiveAsRoot: byCommand(`-- sudo ${tar}`, `brings ${itOrFirst} as an archive`),
     next: byCommand('-- true', `brings ${itOrFirst}, like every command there`),
   };
 }

@@ -81,16 +81,12 @@ function whyChangesAreMissing(
  */
 async function informStartingJobs(
   round: Round,
-  { situation, decided }: CompletedPass,
+  pass: CompletedPass,
 ): Promise<Pick<Conclusion, 'startNotices' | 'boundHere'>> {
+  const { situation, decided } = pass;
   keepStartScan(round.syncState, situation, round.atMs);
 
-  const { startNotices, boundHere } = startNoticesOf(
-    round.request,
-    round.syncState,
-    situation,
-    decided,
-  );
+  const { startNotices, boundHere } = startNoticesOf(round.request, round.syncState, pass);
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,

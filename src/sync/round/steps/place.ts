@@ -5,6 +5,8 @@ import {
   type ExclusionReason,
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
+import { DENIED } from '../../../platform/files/if-there.ts';
+import { USED_BY_CONTAINER } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import {
   type EndpointName,
@@ -36,6 +38,8 @@ export interface PlacedFiles {
   readonly unplaced: Unplaced;
   /** The paths at which the tree has changed. */
   readonly sent: readonly string[];
+  /** The paths that could not be placed there, with the reason. */
+  readonly unplacedThere: Unplaced;
 }
 
 /**
@@ -73,6 +77,7 @@ export async function placeFiles(
   const placed = {
     unplaced: new Map([...changedWhileSent, ...unplacedHere]),
     sent: [...renamed.sent, ...resultThere.sent],
+    unplacedThere: resultThere.unplaced,
   };
 
   const failed = [...unplacedHere.keys(), ...resultThere.unplaced.keys()];
@@ -195,7 +200,8 @@ function refuseIfMissing(
     );
   }
   for (const [path, code] of unplaced) {
-    if (code === CHANGED_MEANWHILE) continue;
+    // The command that would mend another user's path must be able to run. It gets a notice.
+    if (code === CHANGED_MEANWHILE || code === USED_BY_CONTAINER || DENIED.includes(code)) continue;
     const problem = `${shownPath(path)} cannot be written on ${node} (${code})`;
     throw new RoundError('refused', `${problem}; nothing was run. Rename it, ${orLeaveItOut}.`);
   }
