@@ -350,7 +350,12 @@ export class LocalNode {
     const { originJobs, executorJobs } = this.#services;
     this.isGoingDown = true;
     const openJobCount = this.#openJobCount;
-    if (waitsForJobs) await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
+    if (waitsForJobs) {
+      // Containers may run for weeks, and do so without the jobs that follow them.
+      originJobs.cancelFollowers();
+      executorJobs.cancelStandbys();
+      await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
+    }
     // The answer goes out before the node goes down.
     setImmediate(() => this.#resolveDown({ why: STOPPED_ON_REQUEST, comesBack: false }));
     return { jobs_ended: waitsForJobs ? 0 : openJobCount };

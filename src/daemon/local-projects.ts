@@ -63,7 +63,14 @@ export interface LocalProjectsOptions extends ThisNode {
   readonly executor: Pick<Executor, 'holdsLease'>;
   readonly originJobs: () => Pick<
     OriginService,
-    'post' | 'isOpen' | 'isAboutToStart' | 'noteSync' | 'announce' | 'showNotice' | 'parentOf'
+    | 'post'
+    | 'isOpen'
+    | 'isAboutToStart'
+    | 'noteSync'
+    | 'announce'
+    | 'showNotice'
+    | 'parentOf'
+    | 'followed'
   >;
   readonly executorJobs: () => Pick<ExecutorService, 'runningJobs' | 'post'>;
 }
@@ -119,6 +126,7 @@ export class LocalProjects implements ProjectSync {
     const rounds = new RoundQueue({
       ...shared,
       projects,
+      hasContainers: (node, root) => options.originJobs().followed.mayWriteInto(node, root),
       tell: (job, text) => options.originJobs().showNotice(job, text),
     });
     this.rounds = rounds;
@@ -285,6 +293,10 @@ export class LocalProjects implements ProjectSync {
 
   linkDown(peer: NodeId): void {
     this.sessions.linkDown(peer);
+  }
+
+  projectOf(job: JobId): Project | null {
+    return this.service.scannedFor(job)?.project ?? null;
   }
 
   /** Forgets what was kept for a job's files, except changes that may still be applied. */

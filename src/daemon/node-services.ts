@@ -37,6 +37,7 @@ import {
   TriesByHand,
   EnvironmentFilter,
   ExecutorService,
+  findContainers,
   type HistoryStore,
   isForExecutor,
   JobLinks,
@@ -206,6 +207,7 @@ export function buildServices(
     ports,
     prepare,
     store: openJobStore(setup),
+    askForContainers: (...question) => later().jobs.askForContainers(...question),
     busyShareOf: (job) => later().executorJobs.memory.busyShareOf(job),
   });
   const explain = new ExplainService(origin, basis, originJobs.send);
@@ -227,7 +229,8 @@ export function buildServices(
   });
 
   const answering = { originJobs, executorJobs, projects, loadReporter, drain, upgrades };
-  const jobs = new MeshJobs({ ...node, ...answering, runnerHost });
+  const onContainersAsked = (): void => ports.executor.published.outdate();
+  const jobs = new MeshJobs({ ...node, ...answering, runnerHost, attempts, onContainersAsked });
   const toolSearch = new ToolSearch({ ...node, origin, jobs }, TOOL_RULES);
 
   const services: NodeServices = {
@@ -308,6 +311,7 @@ function newPortService(
     ...node,
     accessRefusal,
     running: () => later().executorJobs.processTrees,
+    findContainers: (...question) => findContainers(later(), ...question),
     knownJob: (job) => knownJobOf(later(), job),
     shownCommand,
     ancestorsOf: (job) => {

@@ -7,11 +7,13 @@
 // With their journals, both take over running jobs after a restart. `rules/history` remembers how
 // long commands took, for the ranking, and `rules/tries` decides when a failure on another node
 // counts. `queries/` answers `jobs`, `logs`, `wait` and `cancel` for any job of the mesh, from any
-// node. `cluster/` offers a Slurm cluster as one node. Begin with "The way of a job" in
-// ARCHITECTURE.md, then with `rules/scheduling/origin.ts`.
+// node. `cluster/` offers a Slurm cluster as one node, and `containers/` follows the containers that
+// a command has left. Begin with "The way of a job" in ARCHITECTURE.md,
+// then with `rules/scheduling/origin.ts`.
 
 export { clusterNotices } from './cluster/notices.ts';
 export { openLauncher } from './cluster/open-launcher.ts';
+export { findContainers } from './containers/container-finder.ts';
 export { AttemptJournal } from './executor/attempt-journal.ts';
 export { ExecutorService } from './executor/executor-service.ts';
 export { checkJob } from './executor/job-check.ts';

@@ -12,7 +12,7 @@ export interface Container {
   readonly name: string;
   /** By the wall clock. */
   readonly startedAtMs: number;
-  /** False if the command that has started it may still wait for its end. */
+  /** False if it may run in the foreground of a `docker run`. */
   readonly isDetached: boolean;
   /** The real paths of what it mounts from this machine. */
   readonly mounts: readonly string[];
@@ -27,6 +27,8 @@ const ANSWER_BYTES_MAX = 32 * MIB;
 const FAULT_CHARS_MAX = 200;
 const CONTAINER_ID = /^[0-9a-f]{64}$/gm;
 const COMPOSE_FOLDER_LABEL = 'com.docker.compose.project.working_dir';
+/** `compose run` sets this. */
+const ONE_OFF_LABEL = 'com.docker.compose.oneoff';
 const REACHED_BY_LOCALHOST = ['', '0.0.0.0', '127.0.0.1', '::', '::1'];
 const DETACH_OPTION = /^(?:-[it]*d[it]*|--detach(?:=true)?)$/;
 
@@ -91,16 +93,17 @@ function containerOf(inspected: z.infer<typeof inspectedSchema>): Container {
   const bindings = Object.entries(inspected.NetworkSettings?.Ports ?? {})
     .flatMap(([inside, outside]) => (inside.endsWith('/tcp') ? (outside ?? []) : []))
     .filter(({ HostIp: address }) => REACHED_BY_LOCALHOST.includes(address));
+  const composeFolder = config.Labels?.[COMPOSE_FOLDER_LABEL] ?? null;
+  const isService = composeFolder !== null && config.Labels?.[ONE_OFF_LABEL] !== 'True';
+  const hasDetachOption = config.CreateCommand?.some((word) => DETACH_OPTION.test(word));
 
   return {
     id,
     name: name.replace(/^\//, ''),
     startedAtMs: Date.parse(state.StartedAt),
-    isDetached:
-      config.CreateCommand?.some((word) => DETACH_OPTION.test(word)) ??
-      config.AttachStdout === false,
+    isDetached: isService || (hasDetachOption ?? config.AttachStdout === false),
     mounts: (mounts ?? []).flatMap((mount) => (mount.Type === 'bind' ? (mount.Source ?? []) : [])),
-    composeFolder: config.Labels?.[COMPOSE_FOLDER_LABEL] ?? null,
+    composeFolder,
     ports: [...new Set(bindings.map(({ HostPort: port }) => Number(port)))],
   };
 }

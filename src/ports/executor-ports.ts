@@ -15,6 +15,7 @@ import type { Config } from '../settings/config-schema.ts';
 import type { AuditLog } from '../mesh/index.ts';
 import { JobListeners } from './job-listeners.ts';
 import { isOfOwnAccount, listenOnLoopback, LOCALHOST, type LoopbackHost } from './loopback.ts';
+import { PublishedPorts, type PublishedPortsOptions } from './published-ports.ts';
 import type { HeldPort } from './taken-ports.ts';
 import { type Destination, type Tunnels } from './tunnels.ts';
 
@@ -27,7 +28,7 @@ const UNASKED_MS_MAX = 2000;
 type AskedJob = TunnelMessageOf<'port.ask'>['jobs'][number];
 type ReportOfJob = TunnelMessageOf<'port.list'>['jobs'][number];
 
-export interface ExecutorPortsOptions {
+export interface ExecutorPortsOptions extends PublishedPortsOptions {
   readonly log: Logger;
   /** The attempts that run here, each with its origin. */
   readonly running: () => readonly (JobTree & { readonly from: NodeId })[];
@@ -57,6 +58,7 @@ interface BackPort {
  * lead back to them.
  */
 export class ExecutorPorts {
+  readonly published: PublishedPorts;
   readonly #options: ExecutorPortsOptions;
   readonly #tunnels: Tunnels;
   readonly #listeners: JobListeners;
@@ -77,6 +79,7 @@ export class ExecutorPorts {
   constructor(options: ExecutorPortsOptions, tunnels: Tunnels) {
     this.#options = options;
     this.#tunnels = tunnels;
+    this.published = new PublishedPorts(options);
     this.#listeners = new JobListeners(options.running);
   }
 
@@ -143,6 +146,7 @@ export class ExecutorPorts {
   /** The origin resets the connections that are left. */
   ended(job: JobId): void {
     this.#forwards.delete(job);
+    this.published.forget(job);
     if (!this.#jobsWithTriedPorts.delete(job)) return;
 
     for (const { jobs } of this.#backPorts.values()) jobs.delete(job);
@@ -167,7 +171,8 @@ export class ExecutorPorts {
   admit({ node, job, port }: Destination): readonly LoopbackHost[] | null {
     const tree = this.#runningJob(node, job);
     if (tree === undefined || this.#options.accessRefusal(node) !== null) return null;
-    if (this.#forwardOf(node, job) === port) return LOCALHOST;
+    if (this.#forwardOf(node, job) === port || this.published.of(job).includes(port))
+      return LOCALHOST;
     return this.#listeners.of(tree).get(port) ?? null;
   }
 
@@ -196,6 +201,8 @@ export class ExecutorPorts {
           await this.openBackPorts(origin, job, wantedBack);
         const back = this.#keepOnlyBackPorts(job, wantedBack);
 
+        if (one.containers !== undefined && !isRefused)
+          await this.published.refresh(origin, { job, attempt }, one.containers);
         const ports = isRefused ? [] : this.#reachablePortsOf(origin, one);
         const listens = ports.slice(0, PORTS_MAX);
         jobs.push({ job, attempt, back, listens, unlisted: ports[PORTS_MAX] });
@@ -217,10 +224,11 @@ export class ExecutorPorts {
     return wanted.filter((port) => this.#backPorts.get(port)?.jobs.has(job) === true);
   }
 
-  /** The one port that a job of `ports open` forwards, or else those on which the job listens. */
+  /** The one port that a job of `ports open` forwards, or else those of the job's servers. */
   #reachablePortsOf(origin: NodeId, asked: AskedJob): number[] {
     const forwarded = this.#forwardOf(origin, asked.job);
-    return forwarded === undefined ? [...this.#listeners.of(asked).keys()] : [forwarded];
+    if (forwarded !== undefined) return [forwarded];
+    return [...new Set([...this.#listeners.of(asked).keys(), ...this.published.of(asked.job)])];
   }
 
   stop(): void {

@@ -5,7 +5,7 @@
 // server at the origin that the command names is reached from the executor.
 //
 // The executor finds out on which ports a job's processes listen
-// (`job-listeners.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
+// (`job-listeners.ts`) and which its containers publish (`published-ports.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
 // for that list, and opens the ports on its own machine (`origin-ports.ts`). Each TCP connection is
 // a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
 // outlives a lost link. `users-servers.ts` tells a server of the user's from a port that a test has

@@ -12,6 +12,7 @@ import {
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { ApiResults, ListedPort } from '../protocol/control-reports.ts';
+import type { ContainerSearch } from '../protocol/jobs/containers.ts';
 import type { JobPort } from '../protocol/jobs/job-record.ts';
 import { type JobSpec, PORTS_MAX } from '../protocol/jobs/job-spec.ts';
 import { JOBS_ASKED_MAX, type TunnelMessageOf } from '../protocol/ports.ts';
@@ -48,6 +49,8 @@ export interface RemoteJob extends AttemptKey {
    * that.
    */
   readonly forward?: JobSpec['forward'];
+  /** Set if the ports that the job's containers publish count as its own. */
+  readonly containers?: ContainerSearch | undefined;
   /** Shows a notice to the job's client, if the job has one. */
   readonly notify: (line: string) => void;
 }
@@ -158,6 +161,12 @@ export class OriginPorts {
     return { ports: openPortsOf(watched), notices: validNoticesOf(watched) };
   }
 
+  /** The notice on a port of that node, once a job has tried to open it here; else null. */
+  noticeOn(node: NodeId, there: number): string | null {
+    const watched = this.#jobsOn(node).find((one) => one.comeHere && one.opened.has(there));
+    return watched ? noticeOf(watched, there, watched.opened.get(there) ?? null) : null;
+  }
+
   /**
    * Whether this port is forwarded to a job's same port on `node`, or is that job's own if `node`
    * is this machine.
@@ -265,8 +274,12 @@ export class OriginPorts {
       report?.back.includes(port),
     );
 
+    // A container may count for several jobs. Its port opens here for the oldest of them.
+    const jobs = this.#jobsOn(watched.node);
+    const older = jobs.slice(0, jobs.indexOf(watched)).filter((one) => one.comeHere);
     const isWanted = (port: number): boolean =>
-      watched.comeHere || port === watched.forward?.port_there;
+      port === watched.forward?.port_there ||
+      (watched.comeHere && !older.some(({ listening }) => listening.includes(port)));
     watched.listening = report?.listens ?? [];
     const listeningThere = watched.listening.filter(isWanted);
     closeAllBut(watched, listeningThere);
@@ -328,6 +341,7 @@ export class OriginPorts {
       ...attemptKey(watched),
       back: wantedBackPortsOf(watched),
       forward: watched.forward?.port_there,
+      containers: watched.containers,
     }));
     this.#tunnels.linkTo(node)?.send({ t: 'port.ask', jobs });
   }

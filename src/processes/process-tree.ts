@@ -71,6 +71,12 @@ export function isServerOfView(pid: number, environment: string): boolean {
   return SERVER_MARKERS.some((sign) => text.includes(sign));
 }
 
+/** Podman gives one of these to each process that it starts to serve a container. */
+const PODMAN_VARIABLES = ['\0_CONTAINERS_USERNS_CONFIGURED=', '\0_OCI_SYNCPIPE='];
+
+const isOfPodman = (environment: string): boolean =>
+  PODMAN_VARIABLES.some((variable) => environment.includes(variable));
+
 /**
  * Finds and ends the processes of one job. It remembers all it has seen, to reach children that
  * init has adopted.
@@ -109,7 +115,7 @@ export class ProcessTree {
       carriesCookie(environmentOf(row.pid), this.#tree);
     const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#knownStartTags, isOurs);
 
-    const servers = this.#serversOfViewAmong(found, environmentOf);
+    const servers = this.#serversAmong(found, environmentOf);
     for (const { pid } of servers) if (inCgroup.has(pid)) this.#cgroup?.moveOut(pid);
 
     const members = found.filter((row) => !servers.has(row));
@@ -117,13 +123,21 @@ export class ProcessTree {
     return members;
   }
 
-  /** The build servers that the job has started for all commands of its view, with their children. */
-  #serversOfViewAmong(
+  /**
+   * The processes that outlive the job, with their children: the build servers of its view, and
+   * those that podman has left to serve a container, which end with that container.
+   */
+  #serversAmong(
     found: readonly ProcessRow[],
     environmentOf: (pid: number) => string,
   ): ReadonlySet<ProcessRow> {
-    const isServer = ({ pid, sid }: ProcessRow): boolean =>
-      sid !== this.#tree.leaderPid && isServerOfView(pid, environmentOf(pid));
+    const { leaderPid } = this.#tree;
+    const pids = new Set(found.map(({ pid }) => pid));
+    const isServer = ({ pid, ppid, pgid, sid }: ProcessRow): boolean => {
+      const isDetached = pgid !== leaderPid && !pids.has(ppid);
+      if (isDetached && isOfPodman(environmentOf(pid))) return true;
+      return sid !== leaderPid && isServerOfView(pid, environmentOf(pid));
+    };
     return new Set(membersOf(found, null, new Map(), isServer));
   }
 
@@ -232,11 +246,13 @@ function withRowsOf(
   return [...table, ...more.filter((row) => row !== null)];
 }
 
-/** Finds a living process whose cookie names one of these jobs. */
+/** Finds a living process whose cookie names one of these jobs, other than a helper of podman. */
 export async function findProcessOf(jobs: ReadonlySet<string>): Promise<ProcessRow | undefined> {
   const environmentOf = await system.environments();
   const { rows } = await system.processes();
-  return rows.find(({ pid }) => jobs.has(jobIn(environmentOf(pid))));
+  return rows.find(
+    ({ pid }) => jobs.has(jobIn(environmentOf(pid))) && !isOfPodman(environmentOf(pid)),
+  );
 }
 
 /**

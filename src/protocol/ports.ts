@@ -1,6 +1,7 @@
 // Messages about the TCP ports of jobs, and about connections through them
 // (docs/reference/protocol.md, "Ports").
 import { z } from 'zod';
+import { containerSearchSchema } from './jobs/containers.ts';
 import { PORTS_MAX, portSchema } from './jobs/job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs/jobs.ts';
 
@@ -37,6 +38,8 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
            * it.
            */
           forward: portSchema.optional(),
+          /** Finds the containers whose published ports count as the attempt's. */
+          containers: containerSearchSchema.optional(),
         }),
       )
       .max(JOBS_ASKED_MAX),

@@ -172,7 +172,10 @@ export const LATER_FIELDS: LaterFields = {
     'job.start': ['spec.notes_codes'],
     'job.ended': ['check_codes'],
   },
-  8: {},
+  8: {
+    'job.reserve': ['standby'],
+    'port.ask': ['jobs.containers'],
+  },
 };
 
 /** The message without fields that a node of that version does not know. */

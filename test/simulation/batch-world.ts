@@ -271,6 +271,7 @@ export class BatchWorld {
       }),
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
       store: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
+      askForContainers: () => Promise.resolve({ ok: true, value: [] }),
       jobLinks: {
         executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
       },
@@ -309,6 +310,7 @@ export class BatchWorld {
     return {
       sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
       firstCopies: { send: () => Promise.resolve() },
+      projectOf: () => null,
       finished: nothing,
       takeBack: () => Promise.resolve([]),
       outdateUntilEnd: () => Promise.resolve(true),

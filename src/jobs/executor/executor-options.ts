@@ -14,7 +14,10 @@ import type { ThisNode } from '../../mesh/index.ts';
 export interface ExecutorServiceOptions extends ThisNode {
   readonly executor: Executor;
   readonly attempts: AttemptJournal;
-  readonly runnerHost: Pick<RunnerHost, 'replaceIfOutdated' | 'settledRunner'>;
+  readonly runnerHost: Pick<
+    RunnerHost,
+    'isDueForReplacement' | 'replaceIfOutdated' | 'settledRunner'
+  >;
   readonly jobLinks: Pick<JobLinks, 'origin'>;
   readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<CheckResult>;
   readonly accessRefusal: (origin: NodeId) => string | null;

@@ -179,6 +179,12 @@ export class ExecutorService {
     return true;
   }
 
+  /** Ends the jobs that only stand by. Their origins submit them again. */
+  cancelStandbys(): void {
+    for (const { job, grant } of this.#options.attempts.records.running)
+      if (grant.standby) this.post({ kind: 'cancel', job });
+  }
+
   /** Ends the commands, including background ones, of nodes that are no longer members. */
   cancelNonMembers(isMember: (node: NodeId) => boolean): void {
     for (const { job, from } of this.#options.attempts.records.running) {
@@ -281,6 +287,7 @@ export class ExecutorService {
     const { executor, runnerHost, attempts } = this.#options;
     const jobs = (): Set<JobId> => new Set(attempts.records.find(ANY_JOB).map(({ job }) => job));
     if (executor.isIdle) runnerHost.replaceIfOutdated(jobs);
+    else if (!executor.isAtWork && runnerHost.isDueForReplacement) this.cancelStandbys();
     await runnerHost.settledRunner();
   }
 

@@ -65,16 +65,21 @@ export class RunnerHost {
     return this.#runner;
   }
 
+  /** Whether the runner is of another release, and would be replaced if it were idle. */
+  get isDueForReplacement(): boolean {
+    if (this.#runner?.isOutdated !== true || this.#outgoing !== null) return false;
+    // An upgrade that fails its proof goes back, and needs the old runner then.
+    if (this.#options.isUpgrading()) return false;
+    return this.#leftover === undefined || !system.mayBeAlive(this.#leftover);
+  }
+
   /**
    * Call this only while no slot is granted, and grant none before `settledRunner` resolves.
    * @param jobs gives the jobs that have run here
    */
   replaceIfOutdated(jobs: () => ReadonlySet<string>): void {
     const runner = this.#runner;
-    if (runner?.isOutdated !== true || !runner.isIdle || this.#outgoing !== null) return;
-    // An upgrade that fails its proof goes back, and needs the old runner then.
-    if (this.#options.isUpgrading()) return;
-    if (this.#leftover !== undefined && system.mayBeAlive(this.#leftover)) return;
+    if (runner?.isIdle !== true || !this.isDueForReplacement) return;
 
     this.#outgoing = runner;
     this.#replacement = this.#replaceUnlessNeeded(runner, jobs())

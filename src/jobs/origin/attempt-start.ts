@@ -11,6 +11,7 @@ import {
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
+import { FOLLOWER_WAIT_MS } from '../containers/followed-containers.ts';
 import type { JobLink } from '../job-links.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
@@ -21,6 +22,7 @@ import {
   type ScheduledStage,
 } from './active-job.ts';
 import { notifyClient } from './client-answers.ts';
+import { containerSearchOf } from './container-ends.ts';
 import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
@@ -161,11 +163,12 @@ function journalStart(
 
 /** Makes this attempt the one that the job's streams and messages belong to. */
 function connectAttempt(
-  { config }: SharedState,
+  { config, followed }: SharedState,
   { active, stage, attempt, place, link }: LinkedAttempt,
   request: ConnectedAttempt['request'],
 ): ConnectedAttempt {
-  active.longWaitMs = longWaitMsAt(link, active.spec, config);
+  const isFollower = followed.of(active.job) !== undefined;
+  active.longWaitMs = isFollower ? FOLLOWER_WAIT_MS : longWaitMsAt(link, active.spec, config);
   stage.connectedAttempt = { node: place.node, attempt, mux: link.mux, request };
   return stage.connectedAttempt;
 }
@@ -195,6 +198,8 @@ function watchPorts(
 
   // The ports of a check or build are its own affair, and the same command may need them here.
   const wasSentAway = isAutomatic(active.spec) && active.prepared?.isCheckOrBuild === true;
+  const mayPublish = active.prepared?.containers?.mayPublish || shared.followed.of(job);
+  const containers = mayPublish && !wasSentAway ? containerSearchOf(shared, active, node) : null;
   shared.ports?.origin.watch({
     job,
     attempt,
@@ -203,6 +208,7 @@ function watchPorts(
     comeHere: active.spec.ports === undefined && !wasSentAway,
     mayMissServers: active.portAdvice?.lateServers.isAwaiting === true,
     forward: active.spec.forward,
+    containers: containers ?? undefined,
     back,
     notify: (notice) => notifyClient(active, 'running', name, notice),
   });

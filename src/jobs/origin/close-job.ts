@@ -31,6 +31,8 @@ export function closeJob(
   if (result.kind === 'unknown')
     keepAttemptUnresolved(shared, active, record.attempt, result.place);
   shared.store.note({ e: 'finished', record });
+  // A follower of containers that has run was replaced when its node told of them.
+  shared.followed.replace(job, null, 0);
 
   const placeOfRun = result.kind === 'ended' ? result.place : null;
   shared.projects?.finished(job, placeOfRun?.node ?? null);
@@ -117,12 +119,13 @@ function learnWhetherToStay(
  * node is in reach, unless its job is in the background and nobody has asked for the end.
  */
 function keepAttemptUnresolved(
-  { store }: SharedState,
+  { store, followed }: SharedState,
   { job, spec, endRequest }: ActiveJob,
   attempt: number,
   place: AttemptPlace,
 ): void {
-  const mustBeEnded = endRequest !== null || !runsInBackground(spec);
+  const isReplaced = followed.of(job) !== undefined;
+  const mustBeEnded = endRequest !== null || !runsInBackground(spec) || isReplaced;
   store.noteUnresolved({ job, attempt, place: placeEntryOf(place), mustBeEnded });
 }
 

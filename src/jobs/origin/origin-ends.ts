@@ -13,6 +13,7 @@ import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts'
 import { hasFailedByItself, outcomeOfChecks, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
 import { closeItems, closeJob } from './close-job.ts';
+import { followContainers } from './container-ends.ts';
 import {
   begunEvent,
   begunItems,
@@ -69,9 +70,24 @@ export class OriginEnds {
 
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
     if (isDueForSecondTry(this.#shared, active, result))
-      void this.#holdChangesAndRunHere(active, result, drafts, returns);
-    else if (returns === null) this.#closeWithoutChanges(active, result, drafts);
-    else this.#bringChangesBack(active, result, drafts, returns);
+      return void this.#holdChangesAndRunHere(active, result, drafts, returns);
+
+    const onContainers = followContainers(this.#shared, active, result);
+    if (returns !== null) this.#bringChangesBack(active, result, drafts, returns, onContainers);
+    else if (onContainers === null) this.#closeWithoutChanges(active, result, drafts);
+    else void this.#closeAfterContainers(active, result, drafts, onContainers);
+  }
+
+  async #closeAfterContainers(
+    active: ActiveJob,
+    result: EndedResult,
+    drafts: DraftRecords,
+    onContainers: Promise<string[]>,
+  ): Promise<void> {
+    enterReturningStage(active, drafts.job, result.place.name);
+    const job = withNotices(drafts.job, await onContainers);
+    if (!this.#shared.isDaemonEnding())
+      this.#closeWithoutChanges(active, result, { ...drafts, job });
   }
 
   /** Finishes the items of a group that have ended, while its last item keeps running. */
@@ -156,6 +172,7 @@ export class OriginEnds {
     result: EndedResult,
     drafts: DraftRecords,
     returns: Returns,
+    onContainers: Promise<string[]> | null,
   ): void {
     // This is read first, since the next line replaces the stage that has it.
     const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
@@ -168,15 +185,19 @@ export class OriginEnds {
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
-    const draftsAndChanges = Promise.all([
-      finalDrafts,
-      returns.bringBack({ ...result.ended, outcome, isNodeDown: endedByShutdown(drafts.job) }),
-    ]);
-    void draftsAndChanges.then(([records, returned]) =>
-      isDueForSecondTry(this.#shared, active, result, returned)
+    const end = { ...result.ended, outcome, isNodeDown: endedByShutdown(drafts.job) };
+    const stopsContainers = this.#shared.followed.of(active.job)?.verb === 'stop';
+    // Containers that `cancel` stops write their last files before the round.
+    const returning = stopsContainers
+      ? Promise.resolve(onContainers).then(() => returns.bringBack(end))
+      : returns.bringBack(end);
+
+    void Promise.all([finalDrafts, returning, onContainers]).then(([final, returned, notices]) => {
+      const records = { ...final, job: withNotices(final.job, notices ?? []) };
+      return isDueForSecondTry(this.#shared, active, result, returned)
         ? this.#runHereAgain(active, result, records.job, { returned, endedMs: Date.now() })
-        : this.#closeWithChanges(active, result, records, returned),
-    );
+        : this.#closeWithChanges(active, result, records, returned);
+    });
   }
 
   /** Has the changes of a failed first try held, before the second one begins. */

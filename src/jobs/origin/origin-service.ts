@@ -23,6 +23,7 @@ import {
   type NodeId,
   nothingRun,
 } from '../../util/index.ts';
+import { FollowedContainers } from '../containers/followed-containers.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
 import { Acknowledgements } from './acknowledgements.ts';
@@ -70,6 +71,7 @@ export class OriginService {
   readonly #idleCallbacks: (() => void)[] = [];
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
+  readonly followed: FollowedContainers;
   readonly #shared: SharedStateWithEnds;
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
@@ -85,8 +87,14 @@ export class OriginService {
       if (!this.#isDaemonEnding) post(input);
     };
 
+    this.followed = new FollowedContainers({
+      ...options,
+      isOpen: (job) => this.#jobs.has(job),
+      submit: (spec) => this.submit(spec, null, () => undefined).job,
+    });
     const shared: SharedState = {
       ...options,
+      followed: this.followed,
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
       copyLeases: new CopyLeases(this.send, newJobId),
@@ -123,6 +131,7 @@ export class OriginService {
    */
   restore(): void {
     this.#restore.begin();
+    this.followed.start();
   }
 
   compact(): void {
@@ -143,8 +152,14 @@ export class OriginService {
   }
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
-  cancelAll(): void {
-    for (const job of this.openJobs) endJob(this.#shared, this.#restore, job, { kind: 'shutdown' });
+  cancelAll(jobs = this.openJobs): void {
+    this.followed.stop();
+    for (const job of jobs) endJob(this.#shared, this.#restore, job, { kind: 'shutdown' });
+  }
+
+  /** Ends only the jobs that follow containers, for `down --drain`. The containers run on. */
+  cancelFollowers(): void {
+    this.cancelAll(this.followed.all.flatMap(({ job }) => job ?? []));
   }
 
   /**
@@ -153,6 +168,7 @@ export class OriginService {
    */
   async release(): Promise<void> {
     this.#isDaemonEnding = true;
+    this.followed.stop();
     clearInterval(this.#compaction);
     this.#shared.track?.close();
     await this.#shared.store.close();
@@ -163,10 +179,11 @@ export class OriginService {
   /**
    * Submits a job. A background job is answered once it is on the disk and the first nodes have
    * answered.
+   * @param client null for a background job of this daemon's own
    */
   submit(
     requestedSpec: JobSpec,
-    client: ClientStreams,
+    client: ClientStreams | null,
     onEvent: OnEvent,
     parent: ParentJob | null = null,
     environment: ClientEnvironment | null = null,
@@ -185,7 +202,7 @@ export class OriginService {
     };
     const active = activeJobOf(entry, environment, new StepTimes(nowMs()));
     const result = addJobWithClient(this.#shared, active, onEvent);
-    openClientStreams(this.#shared, active, client);
+    if (client !== null) openClientStreams(this.#shared, active, client);
 
     if (isBackground) {
       stopReadingOutput(active);
@@ -297,6 +314,7 @@ export class OriginService {
    * @returns false if it is unknown or has finished
    */
   cancel(job: JobId): boolean {
+    this.followed.noteCancelled(job);
     const group = this.#runningGroupWithLastItem(job);
     return endJob(this.#shared, this.#restore, group?.job ?? job, { kind: 'cancelled' });
   }
@@ -525,6 +543,7 @@ export class OriginService {
   linkUp(node: NodeId): void {
     this.#shared.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
+    this.followed.linkUp(node);
   }
 
   linkDown(node: NodeId): void {

@@ -32,8 +32,11 @@ function withDaemonDetails(
   link: JobLink,
 ): JobMessage {
   switch (message.t) {
-    case 'job.reserve':
-      return adaptedToRelease(message, link, contextForNode(shared, to, message.context));
+    case 'job.reserve': {
+      const isFollower = shared.followed.of(message.job)?.verb === 'wait';
+      const reserve = { ...message, ...(isFollower && { standby: true as const }) };
+      return adaptedToRelease(reserve, link, contextForNode(shared, to, message.context));
+    }
     case 'job.cancel': {
       const signal = shared.jobs.get(message.job)?.stopSignal ?? null;
       return signal === null ? message : { ...message, signal };

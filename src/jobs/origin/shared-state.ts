@@ -1,10 +1,12 @@
 // What the origin needs from the rest of the daemon, and what the files of this folder share.
 import type { ThisNode } from '../../mesh/index.ts';
 import type { OriginPorts, PortService } from '../../ports/index.ts';
+import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
-import type { FirstCopies, JobEnds, JobStarts } from '../../sync/index.ts';
-import type { JobId, NodeId } from '../../util/index.ts';
+import type { FirstCopies, JobEnds, JobStarts, Project } from '../../sync/index.ts';
+import type { AttemptKey, JobId, NodeId, Result } from '../../util/index.ts';
+import type { FollowedContainers } from '../containers/followed-containers.ts';
 import type { JobLinks } from '../job-links.ts';
 import type { OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
@@ -39,6 +41,8 @@ export interface ProjectSync {
     | 'noticesOnUnknownOutcome'
     | 'giveUp'
   >;
+  /** Null if the job's files are not sent. */
+  projectOf(job: JobId): Project | null;
   /**
    * Called when the job has finished and its journal says so.
    * @param ranOn the node that ran it; null if none did
@@ -76,6 +80,11 @@ export interface OriginServiceOptions extends ThisNode {
     environment: ClientEnvironment | null,
   ) => Promise<PreparedJob>;
   readonly projects?: ProjectSync;
+  readonly askForContainers: (
+    node: NodeId,
+    key: AttemptKey,
+    search: ContainerSearch,
+  ) => Promise<Result<FoundContainer[], string>>;
   /** Knows where commands have passed. Without it, every failure counts. */
   readonly track?: Pick<
     TrackStore,
@@ -95,7 +104,10 @@ export interface OriginServiceOptions extends ThisNode {
   /** If missing, other nodes get only the variables that a job's spec names. */
   readonly environments?: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports?: Pick<PortService, 'held' | 'servers'> & {
-    readonly origin: Pick<OriginPorts, 'watch' | 'forget' | 'of' | 'isForwardedTo' | 'isServedAt'>;
+    readonly origin: Pick<
+      OriginPorts,
+      'watch' | 'forget' | 'of' | 'noticeOn' | 'isForwardedTo' | 'isServedAt'
+    >;
   };
 }
 
@@ -105,6 +117,7 @@ export interface SharedState extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
   readonly copyLeases: CopyLeases;
+  readonly followed: FollowedContainers;
   /** Undefined without `ports`. */
   readonly backPorts: BackPortsFile | undefined;
   /** Gives an input to the scheduler. */

@@ -1,4 +1,15 @@
-import { isJobId, MeshError, type NodeId } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  attemptKey,
+  err,
+  isJobId,
+  MeshError,
+  type NodeId,
+  ok,
+  type Result,
+} from '../../util/index.ts';
+import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
+import { findContainers } from '../containers/container-finder.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { PlainQuestion, QueryMessage } from '../../protocol/jobs/job-query.ts';
@@ -23,6 +34,7 @@ const ONLY_COPIES_MS_MAX = 120_000;
 const WATCH_MS_MAX = 10_000;
 /** The first protocol version that has the `watch` question. */
 const WATCH_PROTOCOL = 3;
+const CONTAINERS_MS_MAX = 20_000;
 const TREE_ROOT_MS_MAX = 10_000;
 /** The first protocol version that has the `tree_root` question. */
 const TREE_ROOT_PROTOCOL = 5;
@@ -150,6 +162,20 @@ export class MeshJobs {
     if ((this.#options.link(node)?.protocol ?? 0) < TREE_ROOT_PROTOCOL) return null;
     const answer = await this.questions.ask(node, { kind: 'tree_root', project }, TREE_ROOT_MS_MAX);
     return answer.kind === 'tree_root' ? answer.root : null;
+  }
+
+  /** Asks this node, or one of protocol 8, for the running containers of an attempt. */
+  async askForContainers(
+    node: NodeId,
+    key: AttemptKey,
+    search: ContainerSearch,
+  ): Promise<Result<FoundContainer[], string>> {
+    if (node === this.#options.self()) return findContainers(this.#options, node, key, search);
+
+    const question = { kind: 'containers', ...attemptKey(key), search } as const;
+    const answer = await this.questions.ask(node, question, CONTAINERS_MS_MAX);
+    if (answer.kind === 'containers') return ok(answer.containers);
+    return err(answer.kind === 'error' ? answer.message : 'it answered something else');
   }
 
   receive(from: NodeId, message: QueryMessage): void {

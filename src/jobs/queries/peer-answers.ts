@@ -16,6 +16,7 @@ import type {
 } from '../../protocol/jobs/job-query.ts';
 import type { UpgradeStep } from '../../protocol/mesh/upgrade.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { findContainers, type FindingNode } from '../containers/container-finder.ts';
 import { OutputSink } from './output-sink.ts';
 import { errorAnswer, type LocalJobs } from './own-jobs.ts';
 import type { ThisNode } from '../../mesh/index.ts';
@@ -43,7 +44,9 @@ const LISTS_BURST = 40;
  */
 const MAY_ASK = ['submit', 'admin'] as const;
 
-export interface JobAnswersOptions extends ThisNode {
+export interface JobAnswersOptions extends ThisNode, Pick<FindingNode, 'attempts'> {
+  /** Called when an origin asks for containers, since its command may have changed them. */
+  readonly onContainersAsked: () => void;
   readonly own: LocalJobs;
   readonly localSteering: Pick<LocalSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
@@ -172,6 +175,12 @@ export class PeerAnswers {
       case 'tools':
         await this.#options.probe.lookFor(question.names);
         return { kind: 'tools', tools: this.#options.facts().tools };
+      case 'containers': {
+        this.#options.onContainersAsked();
+        const found = await findContainers(this.#options, from, question, question.search);
+        if (!found.ok) return errorAnswer('io', found.error);
+        return { kind: 'containers', containers: found.value };
+      }
       case 'steer':
         return this.#options.localSteering.answer(from, question);
       case 'upgrade':

@@ -3,6 +3,7 @@
 import { z } from 'zod';
 import { onlyCopiesSchema, TREES_REPORTED_MAX } from '../sync/only-copies.ts';
 import { projectKeySchema } from '../sync/tree-session.ts';
+import { CONTAINERS_MAX, containerSearchSchema, foundContainerSchema } from './containers.ts';
 import { PATH_CHARS_MAX } from './job-spec.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
 import { factsSchema } from '../mesh/facts.ts';
@@ -120,6 +121,8 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
    * `stranded`.
    */
   z.object({ kind: z.literal('stranded'), node: nodeIdSchema }),
+  /** Sent to an executor, since version 8. Answered by `containers`: those that still run. */
+  z.object({ kind: z.literal('containers'), ...attemptShape, search: containerSearchSchema }),
   /** Sent by an admin, since version 4. Answered by `upgrade`. */
   z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
 ]);
@@ -133,6 +136,7 @@ export type PlainQuestion = Exclude<
   JobQuestion,
   | DrainQuestion
   | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tools' | 'tree_root' | 'upgrade' }
+  | { kind: 'containers' }
 >;
 
 /**
@@ -172,6 +176,10 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
     root: z.string().max(PATH_CHARS_MAX).startsWith('/').nullable(),
   }),
   z.object({ kind: z.literal('tools'), tools: factsSchema.shape.tools }),
+  z.object({
+    kind: z.literal('containers'),
+    containers: z.array(foundContainerSchema).max(CONTAINERS_MAX),
+  }),
   upgradeAnswerSchema,
   z.object({
     kind: z.literal('error'),

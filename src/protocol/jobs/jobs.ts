@@ -266,6 +266,11 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     memory_peak_bytes: z.number().positive().optional(),
     /** The job needs no slot, unless the executor has SLOTLESS_MAX such jobs already. */
     slotless: z.boolean().optional(),
+    /**
+     * The job only waits, and its origin replaces it if it ends. So it keeps no machine awake, and
+     * is ended where it would be waited for.
+     */
+    standby: z.literal(true).optional(),
   }),
   /**
    * Executor → origin: a slot is reserved for `ttl_ms`. `instance` names the present process of its

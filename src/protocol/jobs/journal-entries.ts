@@ -168,6 +168,7 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
     /** The attempt whose slot this one borrows. */
     lender: z.strictObject(attemptShape).nullable(),
     slotless: z.literal(true).optional(),
+    standby: z.literal(true).optional(),
     ...ancestorsField,
     ...locksField,
     reconnect_ms: z.number().positive().optional(),

@@ -131,7 +131,9 @@ export class ProjectService {
     const unscanned = await describeUnscanned(project, submission, this.#options.config);
     const scanned = await this.#scanProject(unscanned, spec, submittedMs);
     if (!scanned.ok) return cannotBeSent(scanned.error);
-    this.#jobs.set(job, isPlacedByUser ? this.#withLargeProducts(scanned.value) : scanned.value);
+    // The user has not named the node of a job that meshwork submits for itself.
+    const getsAll = isPlacedByUser && spec.serves === undefined;
+    this.#jobs.set(job, getsAll ? this.#withLargeProducts(scanned.value) : scanned.value);
 
     const terms = await this.#placementTerms(scanned.value, submission);
     return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };

@@ -24,8 +24,13 @@ import {
   type RoundRecordsOptions,
   TREES_MAX,
 } from './round-records.ts';
-import { type Demand, type DueRound, roundJobOf, roundRequestOf } from './round-request.ts';
-import type { SecretDecisions } from './secret-decisions.ts';
+import {
+  type Demand,
+  type DueRound,
+  type RequestSources,
+  roundJobOf,
+  roundRequestOf,
+} from './round-request.ts';
 import { hadFinalRound, projectKeyOf, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
 
 /** How long a node may be silent in a round before a job's start, or for a first copy. */
@@ -38,9 +43,8 @@ const RETRIED_ROUND_TIMEOUT_MS = 2000;
  */
 const ROUND_REUSE_MS = 1000;
 
-export interface RoundQueueOptions extends ThisNode, RoundRecordsOptions {
+export interface RoundQueueOptions extends ThisNode, RoundRecordsOptions, RequestSources {
   readonly files: Pick<ProjectFiles, 'round' | 'check'>;
-  readonly secrets: SecretDecisions;
 }
 
 interface QueuedDemand extends Demand {

@@ -1,5 +1,5 @@
 // Joins all that is demanded of a tree into the one request that the sync thread gets for a round.
-import { bytesOfText, type JobId } from '../../util/index.ts';
+import { bytesOfText, type JobId, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
@@ -81,9 +81,10 @@ export interface DueRound {
   readonly hasJobsUnderWay: boolean;
 }
 
-interface RequestSources extends Pick<ThisNode, 'config' | 'home'> {
+export interface RequestSources extends Pick<ThisNode, 'config' | 'home'> {
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
+  readonly hasContainers?: (node: NodeId, root: string) => boolean;
 }
 
 export function roundRequestOf(due: DueRound, sources: RequestSources): RoundRequest {
@@ -104,6 +105,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     isThorough: kind === 'overwrite' || needsThoroughScan(due),
     isRetry: isDemandedFor(due, 'end') && !jobs.some(hasEnded),
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
+    hasContainers: sources.hasContainers?.(node, scan.project.root) === true,
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
     includedByStarting: demands.flatMap((demand) =>

@@ -224,6 +224,8 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
    * it just failed.
    */
   readonly isRetry?: boolean;
+  /** A container may write into the tree, so that a change there needs no job as its cause. */
+  readonly hasContainers?: boolean;
   readonly jobs: readonly RoundJob[];
   /**
    * Dependencies were installed in the tree. Sources that the install has changed are made like

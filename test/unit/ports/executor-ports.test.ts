@@ -9,7 +9,12 @@ import { PORTS_MAX } from '../../../src/protocol/jobs/job-spec.ts';
 import type { StreamMux } from '../../../src/protocol/streams/stream-mux.ts';
 import { Tunnels } from '../../../src/ports/tunnels.ts';
 
-const ACCEPTING = { log, audit: { append: () => undefined }, accessRefusal: () => null };
+const ACCEPTING = {
+  findContainers: () => Promise.resolve({ ok: true, value: [] as never[] } as const),
+  log,
+  audit: { append: () => undefined },
+  accessRefusal: () => null,
+};
 
 it('an executor admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
@@ -143,7 +148,11 @@ it.each([{ deny: [] }, { deny: ['psql'] }])(
 /** An executor with a job whose origin has asked to forward port 5432, and then port 5433. */
 async function askToForwardTwice() {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
-  const key = { job: asked.job, attempt: 1 };
+  const key = {
+    ...ACCEPTING,
+    job: asked.job,
+    attempt: 1,
+  };
   const append = vi.fn();
   const access = { refusal: null as string | null };
   const ports = new ExecutorPorts(

@@ -119,6 +119,7 @@ const LATER_QUESTIONS = new Set<unknown>([
   'steer',
   'watch',
   'upgrade',
+  'containers',
 ]);
 /** Later reasons for a refusal, which answer only requests with a later field. */
 const LATER_REASONS = new Set<unknown>(['locked']);

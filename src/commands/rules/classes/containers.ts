@@ -12,9 +12,11 @@ import { classifyInvocation } from './invocation-class.ts';
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
 export const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
+const STARTS_CONTAINER = wordSet('run start restart play');
+const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
-  config pull version info`);
+  config pull version info wait`);
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
 /** A program that a command runs, maybe by way of a makefile or a shell script. */
@@ -30,6 +32,10 @@ export interface Containers {
   /** The names by which the command calls these tools on the PATH, without guesses. */
   readonly tools: readonly string[];
   readonly makesImages: boolean;
+  /** It may start a container that is no service of compose. */
+  readonly startsAny: boolean;
+  /** It may start a container of any kind, and so publish ports. */
+  readonly mayPublish: boolean;
   /** Why the command is bound for another reason than its containers; null if it is not. */
   readonly alsoBound: string | null;
   /** Apart from light commands, it runs only container tools. */
@@ -47,9 +53,12 @@ export function containersOf(calls: readonly SeenCall[], lists: ClassLists): Con
   const ofPath = used.filter((one) => one.onPath || one.hasOwnSearchPath);
 
   const runsNothingElse = otherWorkOf(calls, lists).length === 0;
+  const startsAny = used.some((one) => hasWordOf(STARTS_CONTAINER, one));
   return {
     tools: [...new Set(ofPath.map(({ name }) => name))],
     makesImages: used.some(makesImages),
+    startsAny,
+    mayPublish: startsAny || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
     alsoBound: whyAlsoBound(calls, lists),
     runsNothingElse,
     onlyManages: runsNothingElse && used.every(onlyManages),
@@ -102,6 +111,8 @@ function makesImages({ name, args }: Invocation): boolean {
   return own.some((word) => MAKES_IMAGES.has(word));
 }
 
-const onlyManages = ({ args }: Invocation): boolean =>
-  args.some(({ text }) => ONLY_MANAGES.has(text)) &&
-  !args.some(({ text }) => STARTS_WORK.has(text));
+const onlyManages = (invocation: Invocation): boolean =>
+  hasWordOf(ONLY_MANAGES, invocation) && !hasWordOf(STARTS_WORK, invocation);
+
+const hasWordOf = (words: ReadonlySet<string>, { args }: Invocation): boolean =>
+  args.some(({ text }) => words.has(text));

@@ -9,6 +9,7 @@ import {
 } from '../../../commands/index.ts';
 import { installerAmong } from '../../../commands/rules/line-needs.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
+import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
 import {
   type PlacementRequest,
@@ -26,6 +27,7 @@ import {
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
+import { requiredTools } from '../../executor/tools-here.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
@@ -49,7 +51,11 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly checks?: ExaminedCommand['checks'];
+  /** Absent unless the command is seen to use containers, or is a shell. */
+  readonly containers?: ContainerUse;
 }
+
+type ContainerUse = Pick<Containers, 'tools' | 'startsAny' | 'mayPublish'>;
 
 interface Findings {
   readonly command: ExaminedCommand;
@@ -85,6 +91,7 @@ export async function prepareJob(
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
   const sentContext = await sentContextOf(findings, context);
   if (group !== undefined) checkItemsAreIndependent(command, notices);
+  const containers = command.classified.containers ?? unseenContainerUse(spec);
 
   return {
     job,
@@ -95,11 +102,18 @@ export async function prepareJob(
     ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
+    ...(containers !== null && { containers }),
     ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),
     ...(project.silentPorts.length > 0 && { silentPorts: project.silentPorts }),
     ...(group !== undefined && { group }),
   };
+}
+
+/** What a shell does is not seen, nor what a program does with the engine that it requires. */
+function unseenContainerUse({ shell, requires }: JobSpec): ContainerUse | null {
+  const tools = requiredTools(requires).filter((tool) => CONTAINER_TOOLS.has(tool));
+  return shell === true || tools.length > 0 ? { tools, startsAny: false, mayPublish: true } : null;
 }
 
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */

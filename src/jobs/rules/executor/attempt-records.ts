@@ -267,17 +267,18 @@ function factsOfStartedAttempt(entry: EntryOf<'started'>): AttemptFacts {
     locks,
     lender,
     slotless,
+    standby,
     durable: isBackground,
     ...facts
   } = fields;
-  const grant = { cpus, memoryBytes, parent, ancestors, locks, lender, slotless };
+  const grant = { cpus, memoryBytes, parent, ancestors, locks, lender, slotless, standby };
   return { ...facts, isBackground, grant, reconnectMs, startedAtMs, end: null };
 }
 
 export function startedEntry(facts: Omit<AttemptFacts, 'end'>): EntryOf<'started'> {
   const { job, attempt, mesh, from, isBackground, cwd, command, instance, nesting } = facts;
-  const { cpus, memoryBytes, parent, ancestors, locks, lender, slotless } = facts.grant;
-  const grant = { cpus, memory_bytes: memoryBytes, parent, ancestors, locks, lender, slotless };
+  const { memoryBytes, memoryPeakBytes: _notKept, ...granted } = facts.grant;
+  const grant = { ...granted, memory_bytes: memoryBytes };
   const rest = {
     at_ms: facts.startedAtMs,
     reconnect_ms: facts.reconnectMs,

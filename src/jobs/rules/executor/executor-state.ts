@@ -44,6 +44,8 @@ export interface Grant {
   readonly lender: AttemptKey | null;
   /** The attempt takes no slot, as with a shell, so it has none to lend. */
   readonly slotless?: true | undefined;
+  /** The attempt only waits, and its origin replaces it: see `job.reserve`. */
+  readonly standby?: true | undefined;
 }
 
 /** What is known of an attempt from its start on, whether it still runs or not. */

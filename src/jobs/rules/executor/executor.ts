@@ -111,9 +111,14 @@ export class Executor {
     return this.#attempts.grantHolders().length === 0;
   }
 
+  /** True if an attempt that does more than stand by runs, or has a lease. */
+  get isAtWork(): boolean {
+    return this.#attempts.grantHolders().some(({ grant }) => !grant.standby);
+  }
+
   get worksForOthers(): boolean {
     const self = this.#options.self();
-    return this.#attempts.grantHolders().some(({ from }) => from !== self);
+    return this.#attempts.grantHolders().some(({ from, grant }) => from !== self && !grant.standby);
   }
 
   get runnerAnswers(): boolean {

@@ -189,5 +189,6 @@ export function grantOf(reserve: Reserve, lender: AttemptKey | null): Grant {
     ancestors,
     locks,
     lender,
+    standby: reserve.standby,
   };
 }

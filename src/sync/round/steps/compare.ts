@@ -150,7 +150,7 @@ function reasonToDistrustTree(
   // This node does not know the jobs of an earlier release, or those of a lost journal.
   const { running, isUnsettled: hasUnfetchedWork } = scans.there;
   const unknownJobMayHaveRun = running.length > 0 || (states.lacksAgreedState && hasUnfetchedWork);
-  if (jobs.length === 0 && unknownJobMayHaveRun) return null;
+  if (jobs.length === 0 && (unknownJobMayHaveRun || request.hasContainers === true)) return null;
 
   return whyAllHeld(jobs);
 }

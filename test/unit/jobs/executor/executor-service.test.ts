@@ -168,6 +168,7 @@ class Rig {
       }),
       executor,
       runnerHost: {
+        isDueForReplacement: false,
         replaceIfOutdated: () => void (this.offersToReplace += 1),
         settledRunner: () => this.replacement.then(() => runner),
       },

@@ -128,6 +128,7 @@ export class OriginRig {
       }),
       origin: this.origin,
       store: this.store,
+      askForContainers: () => Promise.resolve({ ok: true, value: [] }),
       jobLinks: {
         executor: () => {
           const { link } = this;

@@ -91,6 +91,8 @@ class FakeNode implements OriginJobs, LocalOutput {
     this.answers = new PeerAnswers({
       ...node,
       own,
+      attempts: { records: { get: () => undefined } },
+      onContainersAsked: () => undefined,
       executorJobs: { forget: () => Promise.resolve() },
       projects: {
         forget: () => Promise.resolve({ remaining: this.stillUsed, kept: [] }),

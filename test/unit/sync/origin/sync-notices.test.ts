@@ -14,6 +14,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
   const ignore = (): void => undefined;
   return {
     sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
+    projectOf: () => null,
     returns: {
       nodeOf: () => (runsInTree ? BETA : null),
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),

@@ -1,0 +1,85 @@
+// The executor's side of containers: asks the engines which containers belong to an attempt.
+import type { ThisNode } from '../../mesh/index.ts';
+import { type Container, runningContainers } from '../../platform/container-engines.ts';
+import { realPathOrNull } from '../../platform/files/user-files.ts';
+import {
+  CONTAINER_NAME_CHARS_MAX,
+  CONTAINERS_MAX,
+  type ContainerSearch,
+  type Engine,
+  type FoundContainer,
+} from '../../protocol/jobs/containers.ts';
+import { PORTS_MAX } from '../../protocol/jobs/job-spec.ts';
+import { type AttemptKey, err, type NodeId, ok, type Result } from '../../util/index.ts';
+import { tieOf } from '../rules/containers.ts';
+import type { AttemptRecords } from '../rules/executor/attempt-records.ts';
+
+export interface FindingNode extends Pick<ThisNode, 'home' | 'login' | 'user' | 'launcher'> {
+  readonly attempts: { readonly records: Pick<AttemptRecords, 'get'> };
+  readonly projects: { treeRootOf(origin: NodeId, project: string): Promise<string | null> };
+}
+
+type Tie = (container: Container) => ReturnType<typeof tieOf>;
+
+/** @returns the running containers of an origin's attempt, or why they are unknown */
+export async function findContainers(
+  node: FindingNode,
+  origin: NodeId,
+  key: AttemptKey,
+  search: ContainerSearch,
+): Promise<Result<FoundContainer[], string>> {
+  // The containers of a cluster's commands run on other hosts.
+  if (node.launcher.elsewhere !== null) return ok([]);
+
+  const tie = await tieFor(node, origin, key, search);
+  if (tie === null) return err('it has no record of that job');
+
+  // `docker` may be a script that runs podman, and both then list the same containers.
+  const found = new Map<string, FoundContainer>();
+  const faults: string[] = [];
+  for (const engine of search.engines) {
+    const running = await runningContainers(engine, { env: node.login.env, user: node.user });
+    if (!running.ok) faults.push(running.error);
+    for (const container of running.ok ? running.value : []) {
+      const by = tie(container);
+      if (by !== null) found.set(container.id, described(engine, container, by === 'tree'));
+    }
+  }
+
+  const hasNoneAnswered = faults.length > 0 && faults.length === search.engines.length;
+  return hasNoneAnswered
+    ? err(faults.join('; '))
+    : ok([...found.values()].slice(0, CONTAINERS_MAX));
+}
+
+async function tieFor(
+  { attempts, projects, home }: FindingNode,
+  origin: NodeId,
+  key: AttemptKey,
+  { ids, project, starts_any: startsAny = false }: ContainerSearch,
+): Promise<Tie | null> {
+  const attempt = attempts.records.get(key);
+  if (attempt?.from !== origin) return null;
+  if (ids !== undefined) return ({ id }) => (ids.includes(id) ? 'time' : null);
+
+  const real = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
+  const tree = project === undefined ? null : await projects.treeRootOf(origin, project);
+  const places = {
+    startedAtMs: attempt.startedAtMs,
+    cwd: await real(attempt.cwd),
+    tree: tree === null ? null : await real(tree),
+    allTrees: await real(home.trees),
+    startsAny,
+  };
+  return (container) => tieOf(container, places);
+}
+
+const described = (engine: Engine, container: Container, isOfTree: boolean): FoundContainer => ({
+  engine,
+  id: container.id,
+  name: container.name.slice(0, CONTAINER_NAME_CHARS_MAX),
+  age_ms: Date.now() - container.startedAtMs,
+  is_detached: container.isDetached,
+  is_of_tree: isOfTree,
+  ports: container.ports.slice(0, PORTS_MAX),
+});

@@ -1,0 +1,180 @@
+// At the end of a command that may have used containers, its origin asks which of them still run,
+// has them followed, and says so in the command's result.
+import { nowMs } from '../../platform/machine-loop.ts';
+import { waitUntil } from '../../platform/pause.ts';
+import {
+  CONTAINERS_PROTOCOL,
+  type ContainerSearch,
+  ENGINES,
+  type FoundContainer,
+} from '../../protocol/jobs/containers.ts';
+import { endedByItself } from '../../protocol/jobs/jobs.ts';
+import { escapeControls, type JobId, type NodeId } from '../../util/index.ts';
+import type { Followed } from '../containers/followed-containers.ts';
+import { mayRunInForegroundOf, namesOfContainers, runOnNotice } from '../rules/containers.ts';
+import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
+import type { EndedResult } from './groups.ts';
+import type { SharedState } from './shared-state.ts';
+
+/** No engine starts a container faster. */
+const CONTAINER_START_MS_MIN = 100;
+/** How long a result waits for the follower and its ports, which the next command may need. */
+const FOLLOWER_START_MS_MAX = 5000;
+/** Engines give a container ten seconds to stop, unless it asks for more. */
+const STOP_MS_MAX = 30_000;
+const LOOK_EVERY_MS = 25;
+
+/** How a node finds the containers of a job; null if it is not to look for any. */
+export function containerSearchOf(
+  { followed, projects, factsOfNode, link, self }: SharedState,
+  { job, prepared }: ActiveJob,
+  node: NodeId,
+): ContainerSearch | null {
+  if (node !== self() && (link(node)?.protocol ?? 0) < CONTAINERS_PROTOCOL) return null;
+
+  const record = followed.of(job);
+  if (record !== undefined)
+    return { engines: [record.engine], ids: record.containers.map(({ id }) => id) };
+
+  const { containers, placement } = prepared ?? {};
+  // Any program of a project that has used containers on this node may call the engine unseen.
+  if (containers === undefined && placement?.workspace?.imagesAt !== node) return null;
+
+  const installed = ENGINES.filter((engine) => engine in (factsOfNode(node)?.tools ?? {}));
+  const called = ENGINES.filter((engine) => containers?.tools.some((it) => it.startsWith(engine)));
+  const engines = called.length > 0 ? called : installed;
+  if (engines.length === 0) return null;
+  return { engines, project: projects?.projectOf(job)?.key, starts_any: containers?.startsAny };
+}
+
+/**
+ * Looks for the containers that an attempt has left, and has them followed. Never rejects.
+ * @returns notices for its result; null if there is nothing to look for
+ */
+export function followContainers(
+  shared: SharedState,
+  active: ActiveJob,
+  result: EndedResult,
+): Promise<string[]> | null {
+  const { place, ended } = result;
+  const isSeenToUseThem = active.prepared?.containers !== undefined;
+  const mayHaveUsedThem = ended.duration_ms >= CONTAINER_START_MS_MIN && !active.spec.batch;
+  const record = shared.followed.of(active.job);
+  if (!isSeenToUseThem && !mayHaveUsedThem && record === undefined) return null;
+  // Containers of this machine need no follower, so they matter only if their command was ended.
+  if (place.node === shared.self() && endedByItself(ended.outcome)) return null;
+
+  const search = containerSearchOf(shared, active, place.node);
+  if (search === null) return null;
+
+  const answer = shared.askForContainers(place.node, ended, search);
+  const noticing = answer.then((found) => {
+    if (shared.isDaemonEnding()) return [];
+    if (!found.ok) shared.log.warn('containers cannot be looked for', { error: found.error });
+
+    if (record !== undefined)
+      return replaceFollower(shared, record, result, found.ok ? found.value : null);
+    if (found.ok) return followNew(shared, active, result, found.value);
+    const why = `${place.name} can't tell whether a container runs on: ${found.error}`;
+    return isSeenToUseThem && !endedByItself(ended.outcome) ? [escapeControls(why)] : [];
+  });
+
+  const root = shared.projects?.projectOf(active.job)?.root;
+  if (root !== undefined) shared.followed.expect(place.node, root, noticing);
+  return noticing;
+}
+
+async function replaceFollower(
+  shared: SharedState,
+  record: Followed,
+  { ended, place }: EndedResult,
+  running: readonly FoundContainer[] | null,
+): Promise<string[]> {
+  const ids = running?.map(({ id }) => id) ?? null;
+  const next = shared.followed.replace(ended.job, ids, ended.duration_ms);
+  const wasCancelled = record.verb === 'stop' && ended.outcome.kind === 'cancelled';
+  if (!wasCancelled) return [];
+
+  if (next !== null) await waitUntil(() => !shared.jobs.has(next), LOOK_EVERY_MS, STOP_MS_MAX);
+  if (!shared.followed.all.includes(record)) return [];
+  const names = namesOfContainers(record.containers);
+  return [`${names} may still run on ${place.name}: meshwork goes on trying to stop that`];
+}
+
+async function followNew(
+  shared: SharedState,
+  active: ActiveJob,
+  result: EndedResult,
+  found: readonly FoundContainer[],
+): Promise<string[]> {
+  const { node, name } = result.place;
+  const left = found.filter((container) => isLeftBy(shared, active, result, container));
+
+  const byEngine = ENGINES.map((engine) => left.filter((one) => one.engine === engine));
+  const notices = byEngine.map(async (containers) => {
+    const [first] = containers;
+    if (first === undefined) return [];
+    if (node === shared.self()) return [runOnNotice(containers, name, null)];
+
+    const follower = shared.followed.add({
+      node,
+      engine: first.engine,
+      containers,
+      ...filesAndPortsOf(shared, active),
+    });
+    const ofPorts =
+      follower === null ? [] : await whenFollowed(shared, active, follower, node, containers);
+    return [runOnNotice(containers, name, follower), ...ofPorts];
+  });
+  return (await Promise.all(notices)).flat();
+}
+
+function isLeftBy(
+  { followed, jobs, projects }: SharedState,
+  { job }: ActiveJob,
+  { place, ended }: EndedResult,
+  container: FoundContainer,
+): boolean {
+  const isFollowed = followed.all.some(({ containers }) =>
+    containers.some(({ id }) => id === container.id),
+  );
+  if (isFollowed) return false;
+  // The result of a command that meshwork has ended must not hide what may be its own container.
+  if (!endedByItself(ended.outcome)) return true;
+
+  return ![...jobs.values()].some((other) => {
+    const runsBeside = other.job !== job && connectedAttemptOf(other)?.node === place.node;
+    if (!runsBeside || other.prepared?.containers?.startsAny !== true) return false;
+    const ageMs = Date.now() - other.entry.submitted_ms;
+    const hasSameProject = projects?.projectOf(other.job)?.key === projects?.projectOf(job)?.key;
+    return mayRunInForegroundOf({ ageMs, hasSameProject }, container);
+  });
+}
+
+/** A follower gets the files that the command got, such as those of its `--include`. */
+function filesAndPortsOf(
+  { projects }: SharedState,
+  { job, spec: { sync, ports } }: ActiveJob,
+): Pick<Followed, 'project' | 'ports'> {
+  const root = projects?.projectOf(job)?.root;
+  const hasSharedTree = root !== undefined && sync?.returns === true && !sync.clean;
+  return { project: hasSharedTree ? { root, sync } : null, ports };
+}
+
+/** @returns the notices on the containers' ports */
+async function whenFollowed(
+  { jobs, origin, ports }: SharedState,
+  { spec }: ActiveJob,
+  follower: JobId,
+  node: NodeId,
+  containers: readonly FoundContainer[],
+): Promise<string[]> {
+  const published = spec.ports === undefined ? containers.flatMap((one) => one.ports) : [];
+  const notices = (): string[] => published.flatMap((it) => ports?.origin.noticeOn(node, it) ?? []);
+  const isReady = (): boolean =>
+    origin.statusOf(follower, nowMs())?.state === 'running' &&
+    notices().length === published.length;
+
+  await waitUntil(() => isReady() || !jobs.has(follower), LOOK_EVERY_MS, FOLLOWER_START_MS_MAX);
+  return notices();
+}

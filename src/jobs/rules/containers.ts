@@ -1,0 +1,70 @@
+// An engine does not record which command has started a container. These rules decide whose it is:
+// first at the executor, by its folders and the time of its start, and then at the origin, which
+// knows its other commands.
+import type { FoundContainer } from '../../protocol/jobs/containers.ts';
+import { cliCommand, holdsPath, type JobId, namesOf } from '../../util/index.ts';
+
+interface ContainerPlaces {
+  readonly startedAtMs: number;
+  readonly mounts: readonly string[];
+  readonly composeFolder: string | null;
+}
+
+/** All paths are real ones of the executor. */
+export interface AttemptPlaces {
+  readonly startedAtMs: number;
+  readonly cwd: string;
+  /** The project's shared tree; null if it has none. */
+  readonly tree: string | null;
+  /** The folder that holds all trees of this node. */
+  readonly allTrees: string;
+  readonly startsAny: boolean;
+}
+
+/** What shows that a container belongs to an attempt; null if nothing does. */
+export function tieOf(container: ContainerPlaces, attempt: AttemptPlaces): 'tree' | 'time' | null {
+  const { mounts, composeFolder } = container;
+  const { cwd, tree, allTrees } = attempt;
+
+  const folders = composeFolder === null ? mounts : [...mounts, composeFolder];
+  const inTrees = folders.filter((folder) => holdsPath(allTrees, folder));
+  if (inTrees.length > 0)
+    return inTrees.some((folder) => holdsPath(tree ?? cwd, folder)) ? 'tree' : null;
+
+  if (container.startedAtMs < attempt.startedAtMs) return null;
+  const mayHaveStartedIt =
+    composeFolder === null ? attempt.startsAny : holdsPath(cwd, composeFolder);
+  return mayHaveStartedIt ? 'time' : null;
+}
+
+/** Another command of the origin that still runs on the same node, and may start any container. */
+export interface OtherCommand {
+  readonly ageMs: number;
+  readonly hasSameProject: boolean;
+}
+
+/** Such a container is looked at again when the other command ends. */
+export function mayRunInForegroundOf(other: OtherCommand, container: FoundContainer): boolean {
+  if (container.is_detached || container.age_ms > other.ageMs) return false;
+  return other.hasSameProject || !container.is_of_tree;
+}
+
+type Named = Pick<FoundContainer, 'engine' | 'name'>;
+
+export const namesOfContainers = (containers: readonly Pick<Named, 'name'>[]): string =>
+  namesOf(containers.map(({ name }) => name));
+
+/** @param follower null if no job follows the containers, as on this machine */
+export function runOnNotice(
+  containers: readonly Named[],
+  node: string,
+  follower: JobId | null,
+): string {
+  const [noun, verb, them] =
+    containers.length === 1 ? ['container', 'runs', 'it'] : ['containers', 'run', 'them'];
+  const what = `the ${noun} ${namesOfContainers(containers)} still ${verb} on ${node}`;
+  if (follower === null) return `${what}: \`${containers[0]?.engine} stop\` there stops ${them}`;
+
+  const cancel = cliCommand(`cancel ${follower}`);
+  return `${what}, and a job keeps files and ports in step: \`${cancel}\` stops ${them}`;
+}
