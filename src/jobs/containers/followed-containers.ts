@@ -13,7 +13,7 @@ import { containerIdSchema, engineSchema } from '../../protocol/jobs/containers.
 import { type JobSpec, jobSpecSchema, syncSpecSchema } from '../../protocol/jobs/job-spec.ts';
 import { jobIdSchema } from '../../protocol/jobs/jobs.ts';
 import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
-import { DAY_MS, type JobId, type NodeId, tryOrWarn } from '../../util/index.ts';
+import { DAY_MS, type JobId, type NodeId, RecentMap, tryOrWarn } from '../../util/index.ts';
 import { namesOfContainers } from '../rules/containers.ts';
 
 /** A follower outlasts a node that is out of reach for this long. Timers end at 24 days. */
@@ -24,6 +24,7 @@ const PAUSE_MS_MAX = 300_000;
 const LASTED_MS_MIN = 10_000;
 /** After so many followers in a row that could learn nothing, which takes an hour, none follows. */
 const FAILURES_MAX = 22;
+const TREES_MAX = 1024;
 
 const followedSchema = z.object({
   node: nodeIdSchema,
@@ -56,8 +57,7 @@ export class FollowedContainers {
   readonly #node: FollowingNode;
   readonly #path: string;
   readonly #records = new Set<Tracked>();
-  /** The trees whose node is being asked for containers. */
-  readonly #expected = new Set<{ readonly node: NodeId; readonly root: string }>();
+  readonly #isInDoubt = new RecentMap<string, boolean>(TREES_MAX);
   /** False until the jobs of an earlier daemon are known, and once this daemon goes down. */
   #maySubmit = false;
 
@@ -83,17 +83,18 @@ export class FollowedContainers {
     return this.#trackedBy(job);
   }
 
-  /** Whether a container may write into the project's tree on that node, even while no job runs. */
-  mayWriteInto(node: NodeId, root: string): boolean {
-    const followed = this.all.map((one) => ({ node: one.node, root: one.project?.root }));
-    return [...followed, ...this.#expected].some((one) => one.node === node && one.root === root);
+  /**
+   * Whether a container may write into the project's tree on that node, even while no job runs.
+   * Undefined if this daemon has never asked.
+   */
+  mayWriteInto(node: NodeId, root: string): boolean | undefined {
+    const isFollowed = this.all.some((one) => one.node === node && one.project?.root === root);
+    return isFollowed || this.#isInDoubt.get(`${node} ${root}`);
   }
 
-  /** Takes it that the tree has containers, until it is known whether it has. */
-  expect(node: NodeId, root: string, known: Promise<unknown>): void {
-    const tree = { node, root };
-    this.#expected.add(tree);
-    void known.finally(() => this.#expected.delete(tree));
+  /** A tree's containers are in doubt from a question about them until its answer. */
+  noteDoubt(node: NodeId, root: string, isInDoubt: boolean): void {
+    this.#isInDoubt.set(`${node} ${root}`, isInDoubt);
   }
 
   start(): void {

@@ -66,31 +66,20 @@ export function followContainers(
 
   const search = containerSearchOf(shared, active, place.node);
   if (search === null) return null;
-
-  const answer = shared.askForContainers(place.node, ended, search);
-  const noticing = answer.then((found) => {
-    if (shared.isDaemonEnding()) return [];
-    if (!found.ok) shared.log.warn('containers cannot be looked for', { error: found.error });
-
-    if (record !== undefined)
-      return replaceFollower(shared, record, result, found.ok ? found.value : null);
-    if (found.ok) return followNew(shared, active, result, found.value);
-    const why = `${place.name} can't tell whether a container runs on: ${found.error}`;
-    return isSeenToUseThem && !endedByItself(ended.outcome) ? [escapeControls(why)] : [];
-  });
-
-  const root = shared.projects?.projectOf(active.job)?.root;
-  if (root !== undefined) shared.followed.expect(place.node, root, noticing);
-  return noticing;
+  if (record !== undefined) return replaceFollower(shared, record, result, search);
+  return followNew(shared, active, result, search);
 }
 
 async function replaceFollower(
   shared: SharedState,
   record: Followed,
   { ended, place }: EndedResult,
-  running: readonly FoundContainer[] | null,
+  search: ContainerSearch,
 ): Promise<string[]> {
-  const ids = running?.map(({ id }) => id) ?? null;
+  const running = await shared.askForContainers(place.node, ended, search);
+  if (shared.isDaemonEnding()) return [];
+
+  const ids = running.ok ? running.value.map(({ id }) => id) : null;
   const next = shared.followed.replace(ended.job, ids, ended.duration_ms);
   const wasCancelled = record.verb === 'stop' && ended.outcome.kind === 'cancelled';
   if (!wasCancelled) return [];
@@ -105,10 +94,21 @@ async function followNew(
   shared: SharedState,
   active: ActiveJob,
   result: EndedResult,
-  found: readonly FoundContainer[],
+  search: ContainerSearch,
 ): Promise<string[]> {
   const { node, name } = result.place;
-  const left = found.filter((container) => isLeftBy(shared, active, result, container));
+  const root = shared.projects?.projectOf(active.job)?.root ?? '';
+  shared.followed.noteDoubt(node, root, true);
+  const found = await shared.askForContainers(node, result.ended, search);
+  if (shared.isDaemonEnding()) return [];
+  if (!found.ok) {
+    const why = `${name} can't tell whether a container runs on: ${escapeControls(found.error)}`;
+    shared.log.warn(why, { job: active.job });
+    return endedByItself(result.ended.outcome) ? [] : [why];
+  }
+
+  shared.followed.noteDoubt(node, root, false);
+  const left = found.value.filter((container) => isLeftBy(shared, active, result, container));
 
   const byEngine = ENGINES.map((engine) => left.filter((one) => one.engine === engine));
   const notices = byEngine.map(async (containers) => {

@@ -84,7 +84,8 @@ export interface DueRound {
 export interface RequestSources extends Pick<ThisNode, 'config' | 'home'> {
   readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
-  readonly hasContainers?: (node: NodeId, root: string) => boolean;
+  /** Whether a container may write into a project's tree; undefined if that is not known. */
+  readonly hasContainers?: (node: NodeId, root: string) => boolean | undefined;
 }
 
 export function roundRequestOf(due: DueRound, sources: RequestSources): RoundRequest {
@@ -105,7 +106,8 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     isThorough: kind === 'overwrite' || needsThoroughScan(due),
     isRetry: isDemandedFor(due, 'end') && !jobs.some(hasEnded),
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
-    hasContainers: sources.hasContainers?.(node, scan.project.root) === true,
+    hasContainers:
+      sources.hasContainers?.(node, scan.project.root) ?? registry.imagesAt(scan.project) === node,
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
     includedByStarting: demands.flatMap((demand) =>
