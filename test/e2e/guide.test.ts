@@ -30,8 +30,8 @@ const NOT_RUN: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   'docs/install.md': {
     'npm pack': 'getting-started.test.ts runs the same lines in an empty home.',
   },
-  [MACS_PAGE]: {
-    'docker build': 'It needs a real image. macs-and-builder.test.ts runs docker by a stand-in.',
+  'docs/containers.md': {
+    'docker compose up': 'It needs an engine. test/netns/containers.test.ts takes the same steps.',
   },
   'docs/ports.md': {
     'npx vite': 'It never ends, and needs a network for each node, as test/netns has.',

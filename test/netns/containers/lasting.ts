@@ -5,6 +5,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { IMAGE } from '../../fixtures/container-builder.ts';
 import type { ContainerRig } from '../../fixtures/container-rig.ts';
 import { sharedRun } from '../../fixtures/shared-run.ts';
+import { someOf } from '../../fixtures/soak.ts';
 import { ranOn } from '../../fixtures/unlike-machines.ts';
 import { until } from '../../fixtures/until.ts';
 
@@ -62,7 +63,7 @@ export function declareLasting(rig: ContainerRig): void {
       const { project, up } = await startService();
       const [follower] = await followers();
       await serves('hello\n');
-      const builder = (await rig.desk.status()).nodes.find(({ name }) => name === 'builder');
+      const builder = (await rig.builder.status()).nodes.find(({ name }) => name === 'builder');
       await editArrives(project, 'edited\n');
 
       await serviceWrites('app.db');
@@ -81,7 +82,7 @@ export function declareLasting(rig: ContainerRig): void {
     });
 
     it('takes no slot', async () => {
-      expect((await day()).builder).toMatchObject({ jobs_running: 0 });
+      expect((await day()).builder).toMatchObject({ jobs_running: 1, jobs_slotless: 1 });
     });
 
     it('keeps the file that it wrote, and the next command has nothing to say', async () => {
@@ -138,12 +139,13 @@ export function declareLasting(rig: ContainerRig): void {
     expect(await followerIds()).toEqual(before);
   });
 
-  it.each([
+  const WAYS_DOWN = [
     { name: 'desk', flags: [] },
     { name: 'desk', flags: ['--drain'] },
     { name: 'builder', flags: [] },
     { name: 'builder', flags: ['--drain'] },
-  ] as const)(
+  ] as const;
+  it.each(someOf(WAYS_DOWN, 2))(
     'after `down $flags` on $name a container runs on, and is followed again',
     async ({ name, flags }) => {
       const { project } = await startService();

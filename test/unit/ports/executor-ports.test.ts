@@ -148,16 +148,12 @@ it.each([{ deny: [] }, { deny: ['psql'] }])(
 /** An executor with a job whose origin has asked to forward port 5432, and then port 5433. */
 async function askToForwardTwice() {
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5432 };
-  const key = {
-    ...ACCEPTING,
-    job: asked.job,
-    attempt: 1,
-  };
+  const key = { job: asked.job, attempt: 1 };
   const append = vi.fn();
   const access = { refusal: null as string | null };
   const ports = new ExecutorPorts(
     {
-      log,
+      ...ACCEPTING,
       audit: { append },
       accessRefusal: () => access.refusal,
       running: () => [{ ...key, leaderPid: process.ppid, from: asked.node }],
