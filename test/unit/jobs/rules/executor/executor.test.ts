@@ -132,6 +132,18 @@ test('a node works for others while one of them has a job or a lease here', () =
   expect(world.executor.worksForOthers).toBe(false);
 });
 
+test('a job that only stands by keeps no node at work', () => {
+  const world = new World(2);
+  const message = { ...world.message(1), standby: true as const };
+  const { job, attempt } = message;
+  const checkResult = { ok: true, cwd: '/', toolsFound: [] } as const;
+
+  world.step({ kind: 'message', from: A, message });
+  world.step({ kind: 'checked', job, attempt, from: A, checkResult });
+
+  expect(world.executor).toMatchObject({ isIdle: false, isAtWork: false, worksForOthers: false });
+});
+
 describe('slots', () => {
   test('slots are counted at the grant, not when the request came', () => {
     const world = new World(1);
