@@ -326,6 +326,8 @@ export class OriginOperations {
   #removeIfUnused({ project, folder, shelf }: ProjectStore, sinceMs: number): void {
     const isUnused = statSync(join(folder, PROJECT_FILE)).mtimeMs < sinceMs;
     if (!isUnused || shelf.all.length > 0 || !this.#stores.hasOneUser(project)) return;
+    // No job has started for long, but rounds still keep an agreed state for one that runs.
+    if (identitiesIn(folder).length > 0) return;
 
     this.#stores.unload(project.key);
     rmSync(folder, { recursive: true });
