@@ -8,9 +8,10 @@ import type { LoopbackHost } from './loopback.ts';
 /**
  * Processes are scanned only if `system.listenersFingerprint` has changed or a job is new. That
  * counts sockets, so it misses a server that starts just as another program's socket closes.
- * Therefore a scan runs after this time anyway.
+ * Therefore a scan runs anyway, after a time that doubles within these bounds while all looks alike.
  */
-const AGE_MS_MAX = 5000;
+const AGE_MS_MIN = 5000;
+const AGE_MS_MAX = 30_000;
 /**
  * Searches are slow, so each is followed by a pause of this many times its duration, up to
  * PAUSE_MS_MAX.
@@ -41,6 +42,7 @@ export class JobListeners {
   /** The pids of the processes that listened at the last search. */
   #serverPids: readonly number[] = [];
   #last = { fingerprint: '', endMs: Number.NEGATIVE_INFINITY, tookMs: 0 };
+  #nextAgeMs = AGE_MS_MIN;
   #scanning: Promise<void> | null = null;
 
   constructor(running: () => readonly JobTree[]) {
@@ -66,7 +68,9 @@ export class JobListeners {
     const fingerprint = await system.listenersFingerprint(this.#serverPids);
     const looksUnchanged = fingerprint !== '' && fingerprint === this.#last.fingerprint;
     const hasNewJob = this.#running().some((tree) => !this.#found.has(attemptName(tree)));
-    if (looksUnchanged && !hasNewJob && ageMs < AGE_MS_MAX) return;
+    const isRoutine = looksUnchanged && !hasNewJob;
+    if (isRoutine && ageMs < this.#nextAgeMs) return;
+    this.#nextAgeMs = isRoutine ? Math.min(2 * this.#nextAgeMs, AGE_MS_MAX) : AGE_MS_MIN;
 
     const startMs = nowMs();
     const found = await searchListeners(this.#running());

@@ -18,6 +18,9 @@ const SCAN_MS_MIN = 1000;
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
 const SCAN_COST_FACTOR = 50;
+/** While all commands only wait, scans rest for a tenth of that time, up to REST_MS_MAX. */
+const IDLE_PER_REST = 10;
+const REST_MS_MAX = 15_000;
 /** The origin asks for the busy share of its job right after the end. */
 const BUSY_SHARES_MAX = 256;
 
@@ -31,6 +34,8 @@ interface Watched extends AttemptKey {
   peakBytes: number | null;
   scans: number;
   busyScans: number;
+  /** When a scan has last found it busy, or with another size. */
+  activeMs: number;
 }
 
 /**
@@ -42,6 +47,7 @@ export class MemoryWatch {
   readonly #watched = new Map<string, Watched>();
   readonly #busyShares = new RecentMap<JobId, number>(BUSY_SHARES_MAX);
   #isScanPlanned = false;
+  #lastScanMs = 0;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -61,6 +67,7 @@ export class MemoryWatch {
       peakBytes: null,
       scans: 0,
       busyScans: 0,
+      activeMs: performance.now(),
     });
     if (!this.#isScanPlanned) this.#planScan(SCAN_MS_MIN);
   }
@@ -108,8 +115,11 @@ export class MemoryWatch {
 
   async #scanAndPlanNext(): Promise<void> {
     const scanBeganMs = performance.now();
-    const isOldEnough = ({ startedMs }: Watched): boolean => scanBeganMs - startedMs >= AGE_MS_MIN;
-    if ([...this.#watched.values()].some(isOldEnough)) await this.#scan();
+    const isDue = ({ startedMs, activeMs }: Watched): boolean => {
+      const restMs = Math.min((scanBeganMs - activeMs) / IDLE_PER_REST, REST_MS_MAX);
+      return scanBeganMs - startedMs >= AGE_MS_MIN && scanBeganMs - this.#lastScanMs >= restMs;
+    };
+    if ([...this.#watched.values()].some(isDue)) await this.#scan();
     const costMs = performance.now() - scanBeganMs;
 
     this.#isScanPlanned = false;
@@ -117,6 +127,7 @@ export class MemoryWatch {
   }
 
   async #scan(): Promise<void> {
+    this.#lastScanMs = performance.now();
     try {
       const table = await system.processes();
       for (const watched of this.#watched.values()) measure(watched, table);
@@ -136,9 +147,12 @@ function measure(watched: Watched, table: ProcessTable): void {
   const noneKnownFromEarlier = new Map<number, string>();
   const recogniseNone = (): boolean => false;
   const members = membersOf(table.rows, watched.leaderPid, noneKnownFromEarlier, recogniseNone);
-  watched.currentBytes = sumOf(members, ({ pid }) => table.bytesOf(pid));
+  const bytes = sumOf(members, ({ pid }) => table.bytesOf(pid));
+  const isBusy = members.some(({ pid }) => table.isBusy(pid));
+  if (isBusy || bytes !== watched.currentBytes) watched.activeMs = performance.now();
+  watched.currentBytes = bytes;
   watched.scans += 1;
-  if (members.some(({ pid }) => table.isBusy(pid))) watched.busyScans += 1;
+  if (isBusy) watched.busyScans += 1;
   if (watched.isWatchedFromStart)
     watched.peakBytes = Math.max(watched.peakBytes ?? 0, watched.currentBytes);
 }

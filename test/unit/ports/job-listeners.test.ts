@@ -42,3 +42,18 @@ it('an executor finds a listener that has replaced another one of the same job w
     expect([...listeners.of(tree).keys()]).toEqual([port]);
   }
 });
+
+it('an executor reads all processes only twice a minute once the sockets have long been the same', async () => {
+  vi.useFakeTimers({ toFake: ['performance', 'hrtime'] });
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
+  vi.spyOn(system, 'listenersFingerprint').mockResolvedValue('the same');
+  const processes = vi.spyOn(system, 'processes');
+  const tree = { job: 'job' as JobId, attempt: 1, leaderPid: process.pid };
+  const listeners = new JobListeners(() => [tree]);
+  for (let second = 0; second < 120; second++) {
+    if (second === 60) processes.mockClear();
+    vi.advanceTimersByTime(1000);
+    await listeners.refresh();
+  }
+  expect(processes).toHaveBeenCalledTimes(2);
+});

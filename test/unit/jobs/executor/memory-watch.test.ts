@@ -1,9 +1,10 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MemoryWatch } from '../../../../src/jobs/executor/memory-watch.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
 import { until } from '../../../fixtures/until.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
@@ -69,4 +70,22 @@ test.runIf(thorough)('a command is busy although its first thread only waits', a
   await until('it was looked at', () => watch.currentBytes(attempt) || null);
   watch.ended(attempt);
   expect(watch.busyShareOf(attempt.job)).toBe(1);
+});
+
+test.each([
+  { state: 'waits', isBusy: false, scans: 4 },
+  { state: 'works', isBusy: true, scans: 60 },
+])('an old command that $state costs $scans scans a minute', async ({ isBusy, scans }) => {
+  const leaderPid = await startHungry();
+  const table = { ...(await system.processes()), bytesOf: () => MIB, isBusy: () => isBusy };
+  const processes = vi.spyOn(system, 'processes').mockResolvedValue(table);
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout'] });
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
+
+  const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
+  new MemoryWatch(silentLogger).started(attempt, leaderPid);
+  await vi.advanceTimersByTimeAsync(300_000);
+  processes.mockClear();
+  await vi.advanceTimersByTimeAsync(60_000);
+  expect(processes).toHaveBeenCalledTimes(scans);
 });
