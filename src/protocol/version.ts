@@ -29,7 +29,8 @@ export interface ProtocolRange {
  *   Daemons tell of doubles.
  * - 7: an executor tells the exit codes of the checks in a line. A cluster tells how many CPUs
  *   suit one job, and withdraws a job that has not begun.
- * - 8: an executor tells which containers an attempt has left, and lists their ports.
+ * - 8: an executor tells which containers an attempt has left, and lists their ports. A tree
+ *   tells whether it has changed.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 8 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */

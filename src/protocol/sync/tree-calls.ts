@@ -195,6 +195,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     /** Since version 4: the answer may bring these files. */
     wanted: wantedFilesSchema.optional(),
   }),
+  /** Since version 8. Whether a `hinted` scan finds what the `look` with this answer has found. */
+  z.object({ op: z.literal('unchanged'), version: z.string().max(64) }),
   /** Since version 4. Counts a round that has no `look` of its own. */
   z.object({ op: z.literal('count'), counts: countsSchema }),
   z.object({ op: z.literal('hash'), files: shortList(toHashSchema) }),
@@ -358,6 +360,7 @@ export const TREE_ANSWERS = {
      */
     question: contentHashSchema.optional(),
   }),
+  unchanged: z.boolean(),
   count: roundCountSchema.nullable(),
   hash: shortList(hashedSchema.nullable()),
   writing: longList(filePathSchema),

@@ -9,6 +9,7 @@ import {
   type RoundOutcome,
   type RoundRequest,
 } from '../thread/origin-interface.ts';
+import { noteIfIdle, wouldRepeat } from './idle-rounds.ts';
 import { namesOfPaths } from './notices/report.ts';
 import {
   beginRound,
@@ -54,6 +55,10 @@ export async function runRound(
   let conclusion = NOTHING_CONCLUDED;
   let fault: RoundFault | null = null;
   try {
+    const { idleRound } = round.syncState;
+    if (idleRound !== null && (await wouldRepeat(round, idleRound)))
+      return { ...idleRound.outcome, rewrites: round.report.rewrites };
+
     try {
       for await (const latest of runToEnd(round)) conclusion = latest;
     } finally {
@@ -65,7 +70,9 @@ export async function runRound(
   }
 
   void round.tree.confirmedCount?.then(onCounted);
-  return { ...outcomeOf(round, conclusion, fault), rewrites: round.report.rewrites };
+  const outcome = outcomeOf(round, conclusion, fault);
+  noteIfIdle(round, outcome);
+  return { ...outcome, rewrites: round.report.rewrites };
 }
 
 /** Runs the passes, and then withdraws secrets. Jobs also start while rounds pause. */

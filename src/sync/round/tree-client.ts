@@ -84,6 +84,7 @@ interface RawAnswer {
 const ORDERED_FINISH_PROTOCOL = 4;
 /** From this protocol on, a node compares its tree with the sections of the agreed state. */
 const SECTIONS_PROTOCOL = 5;
+const UNCHANGED_PROTOCOL = 8;
 
 /**
  * The endpoint for a tree on another node. Every answer is validated. All methods throw a
@@ -134,6 +135,12 @@ export class TreeClient implements Endpoint {
     }
     this.#cache.list = new TreeList(scan.version, scan.entries, scan.excluded);
     return scan;
+  }
+
+  /** False if the node is too old to tell. */
+  async isUnchangedSince(version: string): Promise<boolean> {
+    if (!this.speaks(UNCHANGED_PROTOCOL)) return false;
+    return (await this.#call({ op: 'unchanged', version })).value;
   }
 
   /** Gets the whole list, but for the sections in which the tree is as it was agreed. */

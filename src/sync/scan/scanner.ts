@@ -22,6 +22,7 @@ import { memoizeLast } from './memoize-last.ts';
 import type { PathClassifier } from './path-classifier.ts';
 import type { Scan, ScanDepth, ScanMark } from './scan-types.ts';
 import type { Scope } from './scope.ts';
+import { isShallowEqual } from './snapshot-map.ts';
 import { clonesAmong, syncedRepositories, refusalOfSize } from './summaries.ts';
 import type { WalkResult } from './walk-memory.ts';
 import type { ScanRules, WatcherTrust } from './walk.ts';
@@ -32,6 +33,8 @@ import { Walker } from './walker.ts';
  * duration.
  */
 const TRUSTED_FOR_DURATIONS = 100;
+/** Periodic rounds may go on for weeks, and no command waits for what they miss. */
+const HINTED_FOR_DURATIONS = 500;
 const TRUSTED_MS_MIN = 5000;
 /**
  * Installed dependencies are checked in full again after this time at the latest, whatever the file
@@ -87,6 +90,8 @@ type Scanned<Finished> = Result<Finished, ScanRefusal>;
  * the folder.
  */
 export class Scanner<Rules, Finished extends Scan> {
+  /** Grows whenever a scan finds something else than the one before. */
+  revision = 0;
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
   readonly #finishScan: FinishScan<Finished>;
@@ -100,11 +105,12 @@ export class Scanner<Rules, Finished extends Scan> {
   );
   /** Answers by the rules of the last scan. */
   #ignoredRootOf: (path: string) => string | null = () => null;
-  #excluded: Scan['excluded'] = new Map();
+  #walked: WalkResult | null = null;
   readonly #queue = new KeyedQueue();
   #watch: FolderWatch | null = null;
   #identity = '';
   #otherFilesTrustedUntilMs = 0;
+  #hintsTrustedUntilMs = 0;
   #dependenciesTrustedUntilMs = 0;
   #checkAheadTimer: NodeJS.Timeout | undefined;
   #lastScan: ScanMark | null = null;
@@ -181,7 +187,8 @@ export class Scanner<Rules, Finished extends Scan> {
 
   /** The dependencies that the last scan has left out, such as those that a node installs. */
   unlistedDependencies(): string[] {
-    return [...this.#excluded].flatMap(([path, why]) => (why === 'dependency' ? path : []));
+    const excluded = [...(this.#walked?.excluded ?? [])];
+    return excluded.flatMap(([path, why]) => (why === 'dependency' ? path : []));
   }
 
   /**
@@ -262,24 +269,30 @@ export class Scanner<Rules, Finished extends Scan> {
    * leave changes to a later one.
    */
   #trustAt(nowMs: number, depth: ScanDepth): Trusted {
-    if (system.watchesRecursively && depth !== 'hinted') return NO_TRUST;
+    const dependencies = nowMs < this.#dependenciesTrustedUntilMs;
+    if (depth === 'hinted') return { dependencies, otherFiles: nowMs < this.#hintsTrustedUntilMs };
+    if (system.watchesRecursively) return NO_TRUST;
     return {
-      dependencies: nowMs < this.#dependenciesTrustedUntilMs,
-      otherFiles: depth !== 'thorough' && nowMs < this.#otherFilesTrustedUntilMs,
+      dependencies,
+      otherFiles: depth === 'watched' && nowMs < this.#otherFilesTrustedUntilMs,
     };
   }
 
   /** What a walk has checked in full may be left to the file watcher for a while. */
   #renewTrust(trusted: Trusted, beganMs: number, endMs: number): void {
-    const trustedMs = Math.max(TRUSTED_MS_MIN, TRUSTED_FOR_DURATIONS * (endMs - beganMs));
     // The timer checks only dependencies, so the trust in other files needs its own upper bound.
-    const untilMs = endMs + Math.min(trustedMs, DEPENDENCIES_TRUSTED_MS);
-    if (!trusted.otherFiles) this.#otherFilesTrustedUntilMs = untilMs;
+    const untilMsAfter = (durations: number): number =>
+      endMs +
+      Math.min(Math.max(TRUSTED_MS_MIN, durations * (endMs - beganMs)), DEPENDENCIES_TRUSTED_MS);
+    if (!trusted.otherFiles) {
+      this.#otherFilesTrustedUntilMs = untilMsAfter(TRUSTED_FOR_DURATIONS);
+      this.#hintsTrustedUntilMs = untilMsAfter(HINTED_FOR_DURATIONS);
+    }
     if (trusted.dependencies) return;
 
     // The recursive watcher loses events, most likely during an install. So it is trusted no longer
     // for dependencies than for other files.
-    if (system.watchesRecursively) this.#dependenciesTrustedUntilMs = untilMs;
+    if (system.watchesRecursively) this.#dependenciesTrustedUntilMs = this.#hintsTrustedUntilMs;
     else this.#trustDependencies(endMs);
   }
 
@@ -310,7 +323,8 @@ export class Scanner<Rules, Finished extends Scan> {
     const scopeIn = this.#scopeFinder(classifier, scopes);
     this.#ignoredRootOf = (path) => classifier.file(scopeIn(folderOf(path)), path).ignoredRoot;
 
-    this.#excluded = excluded;
+    if (!isShallowEqual(walked, this.#walked)) this.revision += 1;
+    this.#walked = walked;
 
     const repositories = this.#syncedRepositories(classifier, scopes);
     const foldersWithGit = [...walked.withDotGit.keys()].toSorted();

@@ -2,6 +2,7 @@
 // declared in `protocol/sync/tree-calls.ts`.
 import { randomUUID } from 'node:crypto';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { contentOf } from '../../protocol/sync/agreed-update.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
@@ -109,6 +110,8 @@ export class TreeServer {
   #repositories: readonly string[] = [];
   #clones: readonly string[] = [];
   #lastScanCall: TreeCallOf<'look'> | null = null;
+  /** The scanner's revision and git's state when `#sentList` was made. */
+  #sent = { revision: 0, marks: {} as GitFingerprints };
   /** A round has begun to write, and has not finished. A scan would remove its staged files. */
   #isWriting = false;
   /**
@@ -186,6 +189,8 @@ export class TreeServer {
       case 'look':
         this.#lastScanCall = call;
         return this.#scan(call);
+      case 'unchanged':
+        return withoutBody(await this.#isUnchangedSince(call.version));
       case 'count':
         return withoutBody(countRound(this.#tree.meta, call.counts));
       case 'hash':
@@ -283,6 +288,13 @@ export class TreeServer {
     if (this.#sentList === null) hashSectionsInAdvance(scanned.value.entries);
   }
 
+  async #isUnchangedSince(version: string): Promise<boolean> {
+    if (this.#lastScanCall === null || this.#sentList?.version !== version) return false;
+    const scanned = await this.scanner.scan(rulesOf(this.#lastScanCall), 'hinted');
+    const marks = this.#git.fingerprints(Object.keys(this.#sent.marks));
+    return scanned.ok && isDeepStrictEqual({ revision: this.scanner.revision, marks }, this.#sent);
+  }
+
   async #read(call: TreeCallOf<'read'>): Promise<Result<Served, TreeFault>> {
     const pieces = await this.endpoint.read(call.pieces);
     const value = pieces.map((piece) => piece !== null);
@@ -347,7 +359,10 @@ export class TreeServer {
     const listAtOrigin = this.#sentList?.version === call.version ? this.#sentList : null;
     const version = randomUUID();
     const isAsked = requestHash === undefined;
-    if (isAsked) this.#sentList = new TreeList(version, entries, excluded);
+    if (isAsked) {
+      this.#sentList = new TreeList(version, entries, excluded);
+      this.#sent = { revision: this.scanner.revision, marks };
+    }
     const difference = listAtOrigin?.differenceTo(entries) ?? [];
     const sentAhead = await this.#readFilesAhead(call, { entries, difference }, start);
 

@@ -7,7 +7,7 @@ import { withStoredNames } from '../../files/stored-names.ts';
 import { agreedRepositories, type GitAgreed } from '../../repository/git-round.ts';
 import type { EndpointName } from '../../rules/round/path-states.ts';
 import type { Rename } from '../../rules/round/renames.ts';
-import type { TreeTerms } from '../../thread/origin-interface.ts';
+import type { RoundOutcome, TreeTerms } from '../../thread/origin-interface.ts';
 import { type Intention, openIntentionLog } from './intention-log.ts';
 
 /** The part of a sync state that is not kept by path. */
@@ -96,6 +96,17 @@ export interface LastTerms extends Pick<
   readonly withholdsIgnored: boolean;
 }
 
+/** A periodic round that had nothing to carry (`idle-rounds.ts`). Its times are monotonic. */
+export interface IdleRound {
+  /** What it has found here, and there. */
+  readonly facts: object;
+  readonly list: TreeList;
+  readonly outcome: RoundOutcome;
+  readonly atMs: number;
+  /** Since when all rounds have found the same. */
+  readonly idleSinceMs: number;
+}
+
 const NO_FACTS: SyncFacts = {
   identities: null,
   atMs: 0,
@@ -158,6 +169,7 @@ export class SyncState {
   readonly sentSecrets: StoredMap<'sent' | 'withheld'>;
   /** The tree as its node last listed it. */
   list: TreeList | null = null;
+  idleRound: IdleRound | null = null;
   /** The dependencies that only the tree had when a job last ended. Each is reported once. */
   dependenciesOnlyThere: readonly string[] = [];
   readonly #facts: StoredMap<SyncFacts>;
