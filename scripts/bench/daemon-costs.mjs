@@ -22,13 +22,13 @@ export function memoryMib(daemon) {
   return sum(withDescendants(daemon).map(kibOf)) / 1024;
 }
 
-/** The processor time so far. */
+/** The processor time so far, with that of children that have ended. */
 export function processorMs(daemon) {
   const MS_PER_TICK = 10;
   const ticksOf = (pid) => {
     const fields = read(pid, 'stat').split(') ').at(-1).split(' ');
-    // proc_pid_stat(5): utime and stime.
-    return Number(fields[11]) + Number(fields[12]);
+    // proc_pid_stat(5): utime, stime, cutime and cstime.
+    return sum(fields.slice(11, 15).map(Number));
   };
   return sum(withDescendants(daemon).map(ticksOf)) * MS_PER_TICK;
 }

@@ -19,6 +19,7 @@ import { estimates } from './estimates.mjs';
 import { firstCommand } from './first-command.mjs';
 import { headline } from './headline.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
+import { liveJob } from './live-job.mjs';
 import { LINKS, linkKind } from './network.mjs';
 import { overhead } from './overhead.mjs';
 import { CORES, SEARCH_PATH } from './programs.mjs';
@@ -37,6 +38,7 @@ const PARTS = {
   headline,
   streams,
   'usual-project': usualProject,
+  'live-job': liveJob,
   'small-project': smallProject,
   trips: roundTrips,
   'first-command': firstCommand,

@@ -45,7 +45,7 @@ function* dependencyFiles(count) {
   }
 }
 
-async function makeApplication(bed, name, scale) {
+export async function makeApplication(bed, name, scale) {
   const root = await makeRepository(bed.here, bed.path(name), [
     ['.gitignore', 'node_modules\ndist\n'],
     ['README.md', ''],
