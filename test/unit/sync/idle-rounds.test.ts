@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
@@ -63,11 +63,15 @@ describe.runIf(process.platform === 'linux')('while a live job changes nothing',
 
   it('neither node writes to its disk between them', async () => {
     const { stores, rest, pass } = await liveJob();
-    const stored = (): string => sh(stores, `find -L . -printf '%p %s %C@\\n'`).stdout;
+    const stored = (): string[] =>
+      readdirSync(stores, { recursive: true, encoding: 'utf8' }).map((path) => {
+        const { size, ctimeMs } = statSync(join(stores, path));
+        return `${path} ${size} ${ctimeMs}`;
+      });
     await rest();
     const before = stored();
     await pass(1);
-    expect(stored()).toBe(before);
+    expect(stored()).toEqual(before);
   });
 
   it('a node of protocol 7 gets every round', async () => {
