@@ -10,6 +10,7 @@ export type EngineAccount = Pick<Program, 'env' | 'user'>;
 export interface Container {
   readonly id: string;
   readonly name: string;
+  readonly image: string;
   /** By the wall clock. */
   readonly startedAtMs: number;
   /** False if it may run in the foreground of a `docker run`. */
@@ -39,6 +40,7 @@ const inspectedSchema = z.object({
   State: z.object({ StartedAt: z.string() }),
   Mounts: z.array(z.object({ Type: z.string(), Source: z.string().optional() })).nullish(),
   Config: z.object({
+    Image: z.string(),
     AttachStdout: z.boolean().optional(),
     /** Only podman has this, and it leaves `AttachStdout` false. */
     CreateCommand: z.array(z.string()).nullish(),
@@ -100,6 +102,7 @@ function containerOf(inspected: z.infer<typeof inspectedSchema>): Container {
   return {
     id,
     name: name.replace(/^\//, ''),
+    image: config.Image,
     startedAtMs: Date.parse(state.StartedAt),
     isDetached: isService || (hasDetachOption ?? config.AttachStdout === false),
     mounts: (mounts ?? []).flatMap((mount) => (mount.Type === 'bind' ? (mount.Source ?? []) : [])),

@@ -4,8 +4,9 @@
 // its origin, unless it is a check or build that meshwork has sent away. The other way round, a
 // server at the origin that the command names is reached from the executor.
 //
-// The executor finds out on which ports a job's processes listen
-// (`job-listeners.ts`) and which its containers publish (`published-ports.ts`), and admits connections only to those (`executor-ports.ts`). The origin asks
+// The executor finds out on which ports a job's processes listen (`job-listeners.ts`), and which its
+// containers publish (`published-ports.ts`). It admits connections only to those
+// (`executor-ports.ts`). The origin asks
 // for that list, and opens the ports on its own machine (`origin-ports.ts`). Each TCP connection is
 // a `Tunnel`: two streams over the link between the nodes. It keeps its last bytes, so that it
 // outlives a lost link. `users-servers.ts` tells a server of the user's from a port that a test has

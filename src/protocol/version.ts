@@ -176,6 +176,7 @@ export const LATER_FIELDS: LaterFields = {
   8: {
     'job.reserve': ['standby'],
     'port.ask': ['jobs.containers'],
+    'ws.tree': ['is_install_optional'],
   },
 };
 

@@ -128,8 +128,8 @@ export async function removeNode(context: CliContext): Promise<string> {
 async function removeHomeWithTrees(home: Home): Promise<string | null> {
   try {
     return removeHome(home);
-  } catch {
-    // A fault that has another cause is thrown by the second try.
+  } catch (error) {
+    if (!(error instanceof MeshError)) throw error;
     await handBackTrees(home);
     return removeHome(home);
   }

@@ -34,33 +34,30 @@ export async function findContainers(
   const tie = await tieFor(node, origin, key, search);
   if (tie === null) return err('it has no record of that job');
 
-  // `docker` may be a script that runs podman, and both then list the same containers.
-  const found = new Map<string, FoundContainer>();
-  const faults: string[] = [];
-  for (const engine of search.engines) {
+  const ask = async (engine: Engine): Promise<Result<FoundContainer[], string>> => {
     const running = await runningContainers(engine, { env: node.login.env, user: node.user });
-    if (!running.ok) faults.push(running.error);
-    for (const container of running.ok ? running.value : []) {
-      const by = tie(container);
-      if (by !== null) found.set(container.id, described(engine, container, by === 'tree'));
-    }
-  }
+    if (!running.ok) return running;
+    const own = running.value.filter((container) => tie(container) !== null);
+    return ok(own.map((container) => described(engine, container, tie(container) === 'tree')));
+  };
+  const answers = await Promise.all(search.engines.map(ask));
+  if (!answers.some((answer) => answer.ok)) return answers[0] ?? ok([]);
 
-  const hasNoneAnswered = faults.length > 0 && faults.length === search.engines.length;
-  return hasNoneAnswered
-    ? err(faults.join('; '))
-    : ok([...found.values()].slice(0, CONTAINERS_MAX));
+  // `docker` may be a script that runs podman, and both then list the same containers.
+  const all = answers.flatMap((answer) => (answer.ok ? answer.value : []));
+  const byId = new Map(all.map((container) => [container.id, container]));
+  return ok([...byId.values()].slice(0, CONTAINERS_MAX));
 }
 
 async function tieFor(
   { attempts, projects, home }: FindingNode,
   origin: NodeId,
   key: AttemptKey,
-  { ids, project, starts_any: startsAny = false }: ContainerSearch,
+  { ids, project, start_words: startWords = [] }: ContainerSearch,
 ): Promise<Tie | null> {
   const attempt = attempts.records.get(key);
   if (attempt?.from !== origin) return null;
-  if (ids !== undefined) return ({ id }) => (ids.includes(id) ? 'time' : null);
+  if (ids !== undefined) return ({ id }) => (ids.includes(id) ? 'words' : null);
 
   const real = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
   const tree = project === undefined ? null : await projects.treeRootOf(origin, project);
@@ -69,7 +66,7 @@ async function tieFor(
     cwd: await real(attempt.cwd),
     tree: tree === null ? null : await real(tree),
     allTrees: await real(home.trees),
-    startsAny,
+    startWords,
   };
   return (container) => tieOf(container, places);
 }

@@ -78,6 +78,10 @@ export class FollowedContainers {
     return [...this.#records];
   }
 
+  has(container: string): boolean {
+    return this.all.some(({ containers }) => containers.some(({ id }) => id === container));
+  }
+
   /** Undefined if the job is no follower. */
   of(job: JobId): Followed | undefined {
     return this.#trackedBy(job);

@@ -3,13 +3,15 @@
 import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUntil } from '../../platform/pause.ts';
 import {
+  CONTAINER_NAME_CHARS_MAX,
   CONTAINERS_PROTOCOL,
   type ContainerSearch,
   ENGINES,
   type FoundContainer,
+  START_WORDS_MAX,
 } from '../../protocol/jobs/containers.ts';
 import { endedByItself } from '../../protocol/jobs/jobs.ts';
-import { escapeControls, type JobId, type NodeId } from '../../util/index.ts';
+import { type AttemptKey, escapeControls, type JobId, type NodeId } from '../../util/index.ts';
 import type { Followed } from '../containers/followed-containers.ts';
 import { mayRunInForegroundOf, namesOfContainers, runOnNotice } from '../rules/containers.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
@@ -23,6 +25,7 @@ const FOLLOWER_START_MS_MAX = 5000;
 /** Engines give a container ten seconds to stop, unless it asks for more. */
 const STOP_MS_MAX = 30_000;
 const LOOK_EVERY_MS = 25;
+const LATER_LOOKS_MS = [3000, 30_000];
 
 /** How a node finds the containers of a job; null if it is not to look for any. */
 export function containerSearchOf(
@@ -44,7 +47,10 @@ export function containerSearchOf(
   const called = ENGINES.filter((engine) => containers?.tools.some((it) => it.startsWith(engine)));
   const engines = called.length > 0 ? called : installed;
   if (engines.length === 0) return null;
-  return { engines, project: projects?.projectOf(job)?.key, starts_any: containers?.startsAny };
+
+  const words = containers?.startWords.filter((word) => word.length <= CONTAINER_NAME_CHARS_MAX);
+  const project = projects?.projectOf(job)?.key;
+  return { engines, project, start_words: words?.slice(0, START_WORDS_MAX) };
 }
 
 /**
@@ -80,6 +86,8 @@ async function replaceFollower(
   if (shared.isDaemonEnding()) return [];
 
   const ids = running.ok ? running.value.map(({ id }) => id) : null;
+  if (record.verb === 'wait' && ids?.length === 0)
+    void followIfBack(shared, { ...record }, ended, search);
   const next = shared.followed.replace(ended.job, ids, ended.duration_ms);
   const wasCancelled = record.verb === 'stop' && ended.outcome.kind === 'cancelled';
   if (!wasCancelled) return [];
@@ -88,6 +96,23 @@ async function replaceFollower(
   if (!shared.followed.all.includes(record)) return [];
   const names = namesOfContainers(record.containers);
   return [`${names} may still run on ${place.name}: meshwork goes on trying to stop that`];
+}
+
+/** Containers that are restarted on their node, or with their engine, are gone for a moment. */
+async function followIfBack(
+  shared: SharedState,
+  record: Followed,
+  follower: AttemptKey,
+  search: ContainerSearch,
+): Promise<void> {
+  for (const pauseMs of LATER_LOOKS_MS) {
+    await new Promise((resolve) => setTimeout(resolve, pauseMs).unref());
+    if (shared.isDaemonEnding()) return;
+
+    const running = await shared.askForContainers(record.node, follower, search);
+    const containers = running.ok ? running.value.filter(({ id }) => !shared.followed.has(id)) : [];
+    if (containers.length > 0) return void shared.followed.add({ ...record, containers });
+  }
 }
 
 async function followNew(
@@ -135,16 +160,13 @@ function isLeftBy(
   { place, ended }: EndedResult,
   container: FoundContainer,
 ): boolean {
-  const isFollowed = followed.all.some(({ containers }) =>
-    containers.some(({ id }) => id === container.id),
-  );
-  if (isFollowed) return false;
+  if (followed.has(container.id)) return false;
   // The result of a command that meshwork has ended must not hide what may be its own container.
   if (!endedByItself(ended.outcome)) return true;
 
   return ![...jobs.values()].some((other) => {
     const runsBeside = other.job !== job && connectedAttemptOf(other)?.node === place.node;
-    if (!runsBeside || other.prepared?.containers?.startsAny !== true) return false;
+    if (!runsBeside || !other.prepared?.containers?.startWords.length) return false;
     const ageMs = Date.now() - other.entry.submitted_ms;
     const hasSameProject = projects?.projectOf(other.job)?.key === projects?.projectOf(job)?.key;
     return mayRunInForegroundOf({ ageMs, hasSameProject }, container);

@@ -1,28 +1,32 @@
 // An engine does not record which command has started a container. These rules decide whose it is:
-// first at the executor, by its folders and the time of its start, and then at the origin, which
-// knows its other commands.
+// first at the executor, by its folders or else by the command's words and time, and then at the
+// origin, which knows its other commands.
 import type { FoundContainer } from '../../protocol/jobs/containers.ts';
 import { cliCommand, holdsPath, type JobId, namesOf } from '../../util/index.ts';
 
-interface ContainerPlaces {
+interface ContainerFacts {
+  readonly id: string;
+  readonly name: string;
+  readonly image: string;
+  readonly isDetached: boolean;
   readonly startedAtMs: number;
   readonly mounts: readonly string[];
   readonly composeFolder: string | null;
 }
 
 /** All paths are real ones of the executor. */
-export interface AttemptPlaces {
+interface AttemptFacts {
   readonly startedAtMs: number;
   readonly cwd: string;
   /** The project's shared tree; null if it has none. */
   readonly tree: string | null;
   /** The folder that holds all trees of this node. */
   readonly allTrees: string;
-  readonly startsAny: boolean;
+  readonly startWords: readonly string[];
 }
 
 /** What shows that a container belongs to an attempt; null if nothing does. */
-export function tieOf(container: ContainerPlaces, attempt: AttemptPlaces): 'tree' | 'time' | null {
+export function tieOf(container: ContainerFacts, attempt: AttemptFacts): 'tree' | 'words' | null {
   const { mounts, composeFolder } = container;
   const { cwd, tree, allTrees } = attempt;
 
@@ -33,8 +37,29 @@ export function tieOf(container: ContainerPlaces, attempt: AttemptPlaces): 'tree
 
   if (container.startedAtMs < attempt.startedAtMs) return null;
   const mayHaveStartedIt =
-    composeFolder === null ? attempt.startsAny : holdsPath(cwd, composeFolder);
-  return mayHaveStartedIt ? 'time' : null;
+    composeFolder === null
+      ? fitsWords(container, attempt.startWords)
+      : holdsPath(cwd, composeFolder);
+  return mayHaveStartedIt ? 'words' : null;
+}
+
+const DETACHES = /^(?:-[it]*d[it]*|--detach(?:=true)?|start|restart)$/;
+/** A variable or a substitution that is no mount may stand for any image or container. */
+const ANY_NAME = /^[$`](?!.*:\/)/;
+
+/** Podman adds a registry and a tag to the name that was typed. */
+const bareImage = (image: string): string => image.replace(/^.*\//, '').replace(/[:@].*/, '');
+
+function fitsWords(
+  { id, name, image, isDetached }: ContainerFacts,
+  words: readonly string[],
+): boolean {
+  const namesIt = (word: string): boolean =>
+    word === name ||
+    (word.length > 2 && id.startsWith(word)) ||
+    bareImage(word) === bareImage(image);
+  const isNamed = words.some((word) => namesIt(word) || ANY_NAME.test(word));
+  return isNamed && (!isDetached || words.some((word) => DETACHES.test(word)));
 }
 
 /** Another command of the origin that still runs on the same node, and may start any container. */

@@ -8,6 +8,7 @@ export const CONTAINERS_PROTOCOL = 8;
 /** Further containers of one attempt are not followed. */
 export const CONTAINERS_MAX = 256;
 export const CONTAINER_NAME_CHARS_MAX = 255;
+export const START_WORDS_MAX = 256;
 
 export const ENGINES = ['docker', 'podman', 'nerdctl'] as const;
 export const engineSchema = z.enum(ENGINES);
@@ -19,8 +20,8 @@ export const containerSearchSchema = z.object({
   engines: z.array(engineSchema).max(ENGINES.length),
   /** The project in whose tree the attempt runs. */
   project: projectKeySchema.optional(),
-  /** The command may start a container that nothing but the time of its start ties to it. */
-  starts_any: z.boolean().optional(),
+  /** The words of the command's `docker run` or `docker start`. */
+  start_words: z.array(z.string().max(CONTAINER_NAME_CHARS_MAX)).max(START_WORDS_MAX).optional(),
   /** The attempt follows these containers, and has no others. */
   ids: z.array(containerIdSchema).max(CONTAINERS_MAX).optional(),
 });

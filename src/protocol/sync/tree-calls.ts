@@ -194,6 +194,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     open: shortList(stagedName).optional(),
     /** Since version 4: the answer may bring these files. */
     wanted: wantedFilesSchema.optional(),
+    /** Since version 8: a job was cut off, and those that still run only follow containers. */
+    has_dead_locks: z.literal(true).optional(),
   }),
   /** Since version 8. Whether a `hinted` scan finds what the `look` with this answer has found. */
   z.object({ op: z.literal('unchanged'), version: z.string().max(64) }),

@@ -16,7 +16,7 @@ import { basename, join } from 'node:path';
 import { bytesOfText, HOUR_MS, MeshError, sumOf } from '../../util/index.ts';
 import { DENIED, ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { type Entry, FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
+import { type Entry, FOLDER_MODE_BITS, isProductEntry } from '../../protocol/sync/file-entry.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
 import {
   type Hashed,
@@ -115,6 +115,8 @@ export interface WantedChange {
   readonly path: string;
   /** The right to write into the path's folder is not enough. */
   readonly needsOwning: boolean;
+  /** Git does not ignore the path, so it is no data of a service. */
+  readonly isSource?: boolean;
 }
 
 /** Gets a tree's endpoint the rights over paths of other users, as far as that can be done. */
@@ -407,6 +409,7 @@ export class FolderEndpoint implements Endpoint {
     const changes = placings.map(({ path, seen, entry }) => ({
       path,
       needsOwning: seen !== undefined && entry !== undefined,
+      isSource: !isProductEntry(entry ?? seen),
     }));
     return lender.whileLent(changes, (isInUse) =>
       this.receipts.withReceipt(id, placings.length, () =>

@@ -93,11 +93,12 @@ interface DependencyPlan extends SendingPlan {
 
 /**
  * Which of a job's dependencies go to a node as they are installed, and the steps that make the
- * others there. A container command does without those steps, since most images bring their own.
+ * others there. A command that runs only container tools does without those steps, since most
+ * images bring their own.
  */
 export function dependenciesTo(receiver: Receiver | null, terms: DependencyTerms): DependencyPlan {
   const plan = allDependenciesTo(receiver, terms);
-  if (plan.prepare.ok || terms.containers === null) return plan;
+  if (plan.prepare.ok || terms.containers?.runsNothingElse !== true) return plan;
   return { ...plan, prepare: ok([]), whyNoInstall: plan.prepare.error.message };
 }
 

@@ -108,6 +108,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
     hasContainers:
       sources.hasContainers?.(node, scan.project.root) ?? registry.imagesAt(scan.project) === node,
+    hasDeadLocks: hasDeadLocksBesideFollowers(due) || undefined,
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
     includedByStarting: demands.flatMap((demand) =>
@@ -127,6 +128,13 @@ const isDemandedFor = ({ demands }: DueRound, reason: RoundReason): boolean =>
 const isPeriodic = ({ demands }: DueRound): boolean => demands.every(({ why }) => why === 'tick');
 
 const hasEnded = ({ stage }: TreeJob): boolean => stage === 'done' || stage === 'interrupted';
+
+/** A tree removes git's locks by itself only once no job runs, which may be weeks away. */
+function hasDeadLocksBesideFollowers({ jobs }: DueRound): boolean {
+  const running = jobs.filter((job) => !hasEnded(job));
+  const onlyFollowersRun = running.length > 0 && running.every((job) => job.isFollower === true);
+  return onlyFollowersRun && jobs.some(({ stage }) => stage === 'interrupted');
+}
 
 function kindOf(due: DueRound): RoundRequest['kind'] {
   const isPrivateTree = due.terms.tree !== SHARED_TREE;

@@ -34,6 +34,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   /** Which tree the job runs in, and the options that it sets for rounds. */
   readonly terms: TreeTerms;
   readonly stage: TreeJobStage;
+  /** The job only follows containers. */
+  readonly isFollower?: boolean;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   /**

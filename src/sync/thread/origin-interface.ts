@@ -226,6 +226,8 @@ export interface RoundRequest extends TreeTerms, ShelfTerms {
   readonly isRetry?: boolean;
   /** A container may write into the tree, so that a change there needs no job as its cause. */
   readonly hasContainers?: boolean;
+  /** A job was cut off, and those that still run only follow containers. */
+  readonly hasDeadLocks?: true | undefined;
   readonly jobs: readonly RoundJob[];
   /**
    * Dependencies were installed in the tree. Sources that the install has changed are made like

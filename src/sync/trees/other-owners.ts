@@ -1,8 +1,8 @@
 // What a container or `sudo` leaves in a tree belongs to another user. Where that is in the way of a
 // round, a container engine hands it back. Root loses nothing by that, but any other user would lose
-// its access. So such a user's paths are only lent for a change, while no container mounts them, and
-// never for reading: they may be a database's. What can't be had is no fault. A scan leaves it out,
-// and a placing fails with a code.
+// its access. So such a user's paths are only lent for a change, and never for reading: they may be
+// a database's. While a container mounts them, only a change of sources gets them. What can't be had
+// is no fault. A scan leaves it out, and a placing fails with a code.
 import { realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { EngineAccount } from '../../platform/container-engines.ts';
@@ -74,7 +74,9 @@ export class OtherOwners implements Lender {
 
     const { engine, mounted } = await this.#askEngines();
     const ofServices = needed.filter((path) => this.#otherOwnerOf(path) !== ROOT);
-    const used = new Set(ofServices.filter((path) => mounted.has('') || isWithin(path, mounted)));
+    const forSources = new Set(this.#inTheWayOf(changes.filter(({ isSource }) => isSource)));
+    const isMounted = (path: string): boolean => mounted.has('') || isWithin(path, mounted);
+    const used = new Set(ofServices.filter((path) => isMounted(path) && !forSources.has(path)));
     const free = needed.filter((path) => !used.has(path));
     const formerOwners = await this.#change(engine, 'path', free);
     this.#noteRefused(needed, used);

@@ -410,7 +410,8 @@ export class TreeServer {
 
     const known = [...new Set([...call.repositories, ...this.#repositories])];
     await this.#makeRepositoriesWritable(known);
-    if (isUnsettled && running.length === 0) this.#git.removeDeadLocks([...known, ...this.#clones]);
+    const hasDeadLocks = (isUnsettled && running.length === 0) || call.has_dead_locks === true;
+    if (hasDeadLocks) this.#git.removeDeadLocks([...known, ...this.#clones]);
     return known;
   }
 

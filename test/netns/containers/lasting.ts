@@ -123,6 +123,26 @@ export function declareLasting(rig: ContainerRig): void {
     expect(await running()).toEqual([]);
   });
 
+  it('a container that is restarted on its node is followed again', async () => {
+    const { project } = await startService();
+    const [first = ''] = await followerIds();
+
+    const id = await rig.onBuilder('docker stop $(docker ps -q)');
+    await rig.desk.run(['wait', first]);
+    await rig.onBuilder(`docker start ${id}`);
+
+    await editArrives(project, 'edited\n');
+  });
+
+  it('the lock of a git that is killed beside a container holds up no edit', async () => {
+    const { project } = await startService();
+    const line = 'touch .git/index.lock; sleep 600';
+
+    await rig.meshwork(project, 'run', '--on', 'builder', '--timeout', '1s', '--', line);
+
+    await editArrives(project, 'edited\n');
+  });
+
   it('its job outlasts a lost link and the restart of both daemons', async () => {
     const { project } = await startService();
     const before = await followerIds();

@@ -147,8 +147,20 @@ export function declareOwners(rig: ContainerRig): void {
     }),
   );
 
-  it('an edit of the file of a running service waits until that has stopped', async () => {
+  it('an edit reaches a running service that has taken the sources over', async () => {
+    const project = rig.project(FILES);
+    await run(project, inContainer('docker', 'chown -R node lib'));
+    await run(project, inContainer('docker', 'sleep 600', '-d --name app --user node'));
+
+    writeFileSync(join(project, 'lib/a.py'), 'edited\n');
+    const said = await run(project, "docker exec app sh -c 'test -w lib && cat lib/a.py'");
+
+    expect(said.stdout).toBe('edited\n');
+  });
+
+  it('an edit of an ignored file of a running service waits until that has stopped', async () => {
     const project = projectWithUploads();
+    writeFileSync(join(project, '.gitignore'), 'uploads/a\n');
     await run(project, inContainer('docker', 'echo 1 > uploads/a', '--user node'));
     await rig.onBuilder(
       inContainer('docker', 'sleep 600', '-d --name app --user node'),

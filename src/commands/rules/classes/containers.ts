@@ -12,7 +12,7 @@ import { classifyInvocation } from './invocation-class.ts';
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
 export const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
-const STARTS_CONTAINER = wordSet('run start restart play');
+const STARTS_CONTAINER = wordSet('run start restart');
 const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
@@ -32,8 +32,8 @@ export interface Containers {
   /** The names by which the command calls these tools on the PATH, without guesses. */
   readonly tools: readonly string[];
   readonly makesImages: boolean;
-  /** It may start a container that is no service of compose. */
-  readonly startsAny: boolean;
+  /** The words of the calls that may start a container which is no service of compose. */
+  readonly startWords: readonly string[];
   /** It may start a container of any kind, and so publish ports. */
   readonly mayPublish: boolean;
   /** Why the command is bound for another reason than its containers; null if it is not. */
@@ -53,12 +53,12 @@ export function containersOf(calls: readonly SeenCall[], lists: ClassLists): Con
   const ofPath = used.filter((one) => one.onPath || one.hasOwnSearchPath);
 
   const runsNothingElse = otherWorkOf(calls, lists).length === 0;
-  const startsAny = used.some((one) => hasWordOf(STARTS_CONTAINER, one));
+  const starts = used.filter((one) => hasWordOf(STARTS_CONTAINER, one));
   return {
     tools: [...new Set(ofPath.map(({ name }) => name))],
     makesImages: used.some(makesImages),
-    startsAny,
-    mayPublish: startsAny || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
+    startWords: [...new Set(starts.flatMap(({ args }) => args.map(({ text }) => text)))],
+    mayPublish: starts.length > 0 || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
     alsoBound: whyAlsoBound(calls, lists),
     runsNothingElse,
     onlyManages: runsNothingElse && used.every(onlyManages),

@@ -55,7 +55,7 @@ export interface PreparedJob extends Submission {
   readonly containers?: ContainerUse;
 }
 
-type ContainerUse = Pick<Containers, 'tools' | 'startsAny' | 'mayPublish'>;
+type ContainerUse = Pick<Containers, 'tools' | 'startWords' | 'mayPublish'>;
 
 interface Findings {
   readonly command: ExaminedCommand;
@@ -113,7 +113,7 @@ export async function prepareJob(
 /** What a shell does is not seen, nor what a program does with the engine that it requires. */
 function unseenContainerUse({ shell, requires }: JobSpec): ContainerUse | null {
   const tools = requiredTools(requires).filter((tool) => CONTAINER_TOOLS.has(tool));
-  return shell === true || tools.length > 0 ? { tools, startsAny: false, mayPublish: true } : null;
+  return shell === true || tools.length > 0 ? { tools, startWords: [], mayPublish: true } : null;
 }
 
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
@@ -135,16 +135,10 @@ async function requestForPlacement(
   );
   const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
 
-  // A recipe may never reach its container tool, so it is not refused if its files keep it here.
-  const isKeptByFiles =
-    routing.mustLeave === 'containers' &&
-    command.classified.class !== 'bound' &&
-    project.files.reasonToStay !== null;
-
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
-    mustLeave: isKeptByFiles ? undefined : routing.mustLeave,
+    mustLeave: triesWithoutEngine({ command, project }, context) ? undefined : routing.mustLeave,
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),
@@ -153,6 +147,19 @@ async function requestForPlacement(
     ...(staysHere !== null && { staysHere }),
   };
   return { placement, settingsFault };
+}
+
+/** A recipe may never reach its container tool, so it runs here if it can't go to an engine. */
+function triesWithoutEngine(
+  { command: { routing, classified }, project }: Omit<Findings, 'environments'>,
+  { origin }: PreparationContext,
+): boolean {
+  if (routing.mustLeave !== 'containers' || classified.class === 'bound') return false;
+
+  const inReach = origin.candidates().filter(({ reachable }) => reachable);
+  const tools = classified.containers?.tools ?? [];
+  const hasEngine = inReach.some(({ facts }) => tools.some((tool) => tool in facts.tools));
+  return project.files.reasonToStay !== null || !hasEngine;
 }
 
 /** What placement learns from a job's command and options alone. */

@@ -99,6 +99,7 @@ export function treeMessageOf(
     is_private: needsPrivateTree(job.spec, scanned),
     compiles,
     ...scanned.view,
+    ...(scanned.containers?.runsNothingElse === true && { is_install_optional: true }),
     programs: [...interpreters].slice(0, PREPARE_STEPS_MAX),
   };
 }
@@ -168,6 +169,7 @@ export function treeJobOf(
     attempt,
     terms,
     isLive,
+    ...(isLive && spec.serves !== undefined && { isFollower: true }),
     purpose: scanned.purpose,
     wantsBuildHere: scanned.wantsBuildHere,
     outputs,

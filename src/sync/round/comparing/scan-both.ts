@@ -168,6 +168,7 @@ function scanCallOf(
     identity: syncState.facts.identities?.there ?? null,
     // While jobs run, files that are still open or only grow would come whole in every round.
     wanted: hasEndedJob(request) ? wantedAhead(request) : undefined,
+    has_dead_locks: request.hasDeadLocks,
   };
 }
 

@@ -6,9 +6,17 @@ const ATTEMPT = {
   cwd: '/trees/a/app/web',
   tree: '/trees/a/app',
   allTrees: '/trees',
-  startsAny: true,
+  startWords: [],
 };
-const NEW = { startedAtMs: 150, mounts: [], composeFolder: null };
+const NEW = {
+  id: '0a1b2c3d',
+  name: 'db',
+  image: 'docker.io/library/postgres:16',
+  isDetached: true,
+  startedAtMs: 150,
+  mounts: [],
+  composeFolder: null,
+};
 const OLD = { ...NEW, startedAtMs: 50 };
 
 it.each([
@@ -18,17 +26,24 @@ it.each([
   expect(tieOf(one, ATTEMPT)).toBe('tree');
 });
 
-it('a new container that mounts no tree belongs to a command that may start one', () => {
-  expect(tieOf({ ...NEW, mounts: ['/var/run/docker.sock'] }, ATTEMPT)).toBe('time');
+it.each([
+  { line: 'run -d -v /var/run/docker.sock:/sock postgres:16' },
+  { line: 'run -itd $IMAGE' },
+  { line: 'start db' },
+  { line: 'restart 0a1b2' },
+])('a new container that mounts no tree may be that of `docker $line`', ({ line }) => {
+  expect(tieOf(NEW, { ...ATTEMPT, startWords: line.split(' ') })).toBe('words');
 });
 
 it.each([
-  { what: 'that is older than the command', one: OLD, startsAny: true },
-  { what: 'that starts beside `docker logs -f`', one: NEW, startsAny: false },
-  { what: 'that mounts another tree', one: { ...NEW, mounts: ['/trees/a/app2'] }, startsAny: true },
-  { what: 'of another compose file', one: { ...NEW, composeFolder: '/srv/x' }, startsAny: true },
-])("a container $what is not the attempt's", ({ one, startsAny }) => {
-  expect(tieOf(one, { ...ATTEMPT, startsAny })).toBeNull();
+  { what: 'that is older than the command', one: OLD },
+  { what: 'that starts beside `docker logs -f`', one: NEW, line: '' },
+  { what: 'of another image', one: NEW, line: 'run -d -v $PWD:/src redis' },
+  { what: 'that is detached, beside a `run` that is not', one: NEW, line: 'run postgres' },
+  { what: 'that mounts another tree', one: { ...NEW, mounts: ['/trees/a/app2'] } },
+  { what: 'of another compose file', one: { ...NEW, composeFolder: '/srv/x' } },
+])("a container $what is not the attempt's", ({ one, line = 'run -d postgres' }) => {
+  expect(tieOf(one, { ...ATTEMPT, startWords: line.split(' ') })).toBeNull();
 });
 
 const ATTACHED = {
