@@ -37,13 +37,13 @@ test.each([undefined, 'nonsense'])(
 );
 
 test('both sides use the newest version that both speak, if there is one', () => {
-  expect(commonProtocol({ oldest: 1, newest: 9 })).toBe(PROTOCOLS.newest);
-  expect(commonProtocol({ oldest: 8, newest: 9 })).toBeNull();
+  expect(commonProtocol({ oldest: 1, newest: 99 })).toBe(PROTOCOLS.newest);
+  expect(commonProtocol({ oldest: 98, newest: 99 })).toBeNull();
 });
 
 test('without a common version the older side is named', () => {
-  expect(mismatchText({ oldest: 8, newest: 9 })).toMatch(
-    /speaks protocol 8-9, .*this node is the older one: .* here/,
+  expect(mismatchText({ oldest: 98, newest: 99 })).toMatch(
+    /speaks protocol 98-99, .*this node is the older one: .* here/,
   );
   expect(mismatchText({ oldest: 0, newest: 0 })).toMatch(/it is the older one: .* there/);
 });
