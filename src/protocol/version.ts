@@ -176,7 +176,7 @@ export const LATER_FIELDS: LaterFields = {
   8: {
     'job.reserve': ['standby'],
     'port.ask': ['jobs.containers'],
-    'ws.tree': ['is_install_optional'],
+    'ws.tree': ['only_containers'],
   },
 };
 

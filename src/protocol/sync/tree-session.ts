@@ -253,8 +253,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     t: z.literal('ws.tree'),
     ...treeRequestSchema.shape,
     is_private: z.boolean(),
-    /** The command runs even if an install fails. */
-    is_install_optional: z.boolean().optional(),
+    /** The command runs only container tools, and so runs even if an install fails. */
+    only_containers: z.boolean().optional(),
     /**
      * The submitter's home. A project below it is also shown at the matching path below the
      * executor's home.

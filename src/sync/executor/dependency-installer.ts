@@ -44,7 +44,7 @@ export interface PrepareRequest {
   readonly by: NodeId;
   readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & {
     readonly prepare: readonly PrepareStep[];
-    readonly is_install_optional?: boolean | undefined;
+    readonly only_containers?: boolean | undefined;
   };
   /** The project's files must be in place there. */
   readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
@@ -125,7 +125,7 @@ export class DependencyInstaller {
       { by, tree, place, env, umask: wish.umask, signal, onProgress },
       note,
     );
-    const doesWithout = wish.is_install_optional === true;
+    const doesWithout = wish.only_containers === true;
     const preparation = new Preparation(
       { files, probe, exec, log },
       { job: wish.job, openedTree, shownRoot: place.root, env, signal, doesWithout },

@@ -8,6 +8,7 @@ import {
   type NodeId,
   ok,
   type Result,
+  RecentMap,
 } from '../../util/index.ts';
 import type { PathViews } from '../../processes/index.ts';
 import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
@@ -44,6 +45,9 @@ const READY_MS = 10_000;
 const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 /** The value for `isUnused` of `releaseTree`. */
 const UNUSED = true;
+const TREES_MAX = 1024;
+/** The trees whose user has been told that podman gets no view, which each `podman ps` would repeat. */
+const TOLD_OF_PODMAN = new RecentMap<string, true>(TREES_MAX);
 
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
@@ -352,7 +356,9 @@ export class TreeSession {
     if (this.#isClosed) return null;
 
     const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;
-    const hasLostOwnPath = viewBlocker !== null && earlyPlace.isOwnPath;
+    const isOldNews = viewBlocker === 'podman' && TOLD_OF_PODMAN.has(openedTree.id);
+    if (viewBlocker === 'podman') TOLD_OF_PODMAN.set(openedTree.id, true);
+    const hasLostOwnPath = viewBlocker !== null && earlyPlace.isOwnPath && !isOldNews;
     leased.changesSince = changesSince;
     this.#announceReady(cwdInTree.value, {
       cwd: place.cwd,

@@ -92,6 +92,19 @@ export function declareRouting(rig: ContainerRig): void {
     expect(ranOn('builder', await rig.bash(project, 'make test'))).toContain(`url=${DATABASE_URL}`);
   });
 
+  it('`docker ps` runs outside of a project', async () => {
+    const ran = await rig.meshwork(rig.parts.mesh.folder('elsewhere'), 'run', '--', 'docker', 'ps');
+
+    expect(ran).toMatchObject({ code: 0, stdout: expect.stringContaining('CONTAINER ID') });
+  });
+
+  it("a path after the image is the container's, also behind `source`", async () => {
+    const project = rig.project({ 'settings.sh': 'FOLDER=/tmp\n' });
+    const line = `. ./settings.sh && docker run --rm -v "$PWD":/tmp/app -w /tmp ${IMAGE} ls /tmp`;
+
+    expect(ranOn('builder', await rig.bash(project, line))).toBe('app\n');
+  });
+
   it('`docker ps` waits for no install', async () => {
     const project = nodeProject({ 'package-lock.json': 'broken' });
 

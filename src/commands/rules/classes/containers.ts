@@ -50,7 +50,7 @@ export function containersOf(calls: readonly SeenCall[], lists: ClassLists): Con
   const used = calls
     .filter((call) => isContainerCall(call) && call.isGuess !== true)
     .map(({ invocation }) => invocation);
-  const ofPath = used.filter((one) => one.onPath || one.hasOwnSearchPath);
+  const ofPath = used.filter(({ argv }) => !argv[0]?.text.includes('/'));
 
   const runsNothingElse = otherWorkOf(calls, lists).length === 0;
   const starts = used.filter((one) => hasWordOf(STARTS_CONTAINER, one));

@@ -294,7 +294,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   },
   // These programs count as only reading, since any path that they change is on another machine or
   // in a container.
-  'ssh docker docker-compose podman kubectl adb': READS,
+  'ssh docker kubectl adb': READS,
 });
 
 const CHANGES_TO = ['-C', '--directory'];

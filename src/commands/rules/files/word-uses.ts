@@ -2,6 +2,7 @@
 // text, and at which folders it begins if it is a relative path.
 import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { splitAtEquals } from '../../../util/index.ts';
+import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import {
   type Invocation,
   isCalledByPath,
@@ -12,6 +13,7 @@ import {
 import { startsOfFind, withPathsFromInput } from '../shell/printed-paths.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { literal, type Paths, pathsOf, PLACEHOLDER, resolvePaths } from '../shell/word-paths.ts';
+import { itemsBefore } from '../word-lists.ts';
 import {
   readArguments,
   TOOL_SYNTAX,
@@ -107,7 +109,28 @@ function asInTables(
     return { name: 'git:grep', args: withInputPaths(args.slice(1).filter(isOwn)) };
 
   const own = args.filter(isOwn);
+  if (CONTAINER_CLIENTS.includes(name)) return { name: 'docker', args: outsideOfContainer(own) };
   return { name, args: withInputPaths(name === 'tar' ? withDashes(own) : own) };
+}
+
+const OPTION_WITH_FILE = /^(?:-[dit]*v|--(?:volume|mount|env-file))$/;
+
+/** After `run` and `exec`, only the sources of mounts and `--env-file` are paths of this machine. */
+function outsideOfContainer(args: Argv): Argv {
+  const before = itemsBefore(args, ({ text }) => ['run', 'create', 'exec'].includes(text));
+  const files = args.slice(before.length).filter((word, at, words) => {
+    const option = word.text.startsWith('--') ? splitAtEquals(word.text)[0] : words[at - 1]?.text;
+    return OPTION_WITH_FILE.test(option ?? '');
+  });
+  const sourceOf = (path: string): string => path.replace(/^--[\w-]+=/, '').replace(/:.*/, ':');
+  return [
+    ...before,
+    ...files.map((word) => ({
+      ...word,
+      text: sourceOf(word.text),
+      paths: pathsOf(word).map(sourceOf),
+    })),
+  ];
 }
 
 const TAR_LETTER_WITH_VALUE = /[fCTXbgI]/;

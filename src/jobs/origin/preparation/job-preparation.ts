@@ -7,7 +7,7 @@ import {
   stayForMissing,
   toolSettings,
 } from '../../../commands/index.ts';
-import { installerAmong } from '../../../commands/rules/line-needs.ts';
+import { installerAmong, isChange } from '../../../commands/rules/line-needs.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
@@ -138,7 +138,7 @@ async function requestForPlacement(
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
-    mustLeave: triesWithoutEngine({ command, project }, context) ? undefined : routing.mustLeave,
+    mustLeave: mustLeaveOf({ command, project }, context),
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),
@@ -149,17 +149,30 @@ async function requestForPlacement(
   return { placement, settingsFault };
 }
 
-/** A recipe may never reach its container tool, so it runs here if it can't go to an engine. */
-function triesWithoutEngine(
-  { command: { routing, classified }, project }: Omit<Findings, 'environments'>,
-  { origin }: PreparationContext,
-): boolean {
-  if (routing.mustLeave !== 'containers' || classified.class === 'bound') return false;
+/** `docker ps` outside of a project needs no files, and runs in the home folder of its node. */
+function managesFromHome({ command, project }: Omit<Findings, 'environments'>): boolean {
+  const { containers, files, invocations } = command.classified;
+  if (command.routing.mustLeave !== 'containers' || project.syncTerms !== null) return false;
 
+  const readsNoRecipes = command.caller.calls.length === invocations.length;
+  const words = invocations.flatMap(({ argv }) => argv.map(({ text }) => text));
+  const usesFolder = files.some(isChange) || words.some((word) => word.endsWith('compose'));
+  return containers?.onlyManages === true && readsNoRecipes && !usesFolder;
+}
+
+function mustLeaveOf(
+  findings: Omit<Findings, 'environments'>,
+  { origin }: PreparationContext,
+): PlacementRequest['mustLeave'] {
+  const { routing, classified } = findings.command;
+  if (managesFromHome(findings)) return 'requirement';
+  if (routing.mustLeave !== 'containers' || classified.class === 'bound') return routing.mustLeave;
+
+  // A recipe may never reach its container tool, so it runs here if it can't go to an engine.
   const inReach = origin.candidates().filter(({ reachable }) => reachable);
   const tools = classified.containers?.tools ?? [];
   const hasEngine = inReach.some(({ facts }) => tools.some((tool) => tool in facts.tools));
-  return project.files.reasonToStay !== null || !hasEngine;
+  return hasEngine && findings.project.files.reasonToStay === null ? 'containers' : undefined;
 }
 
 /** What placement learns from a job's command and options alone. */
@@ -246,16 +259,18 @@ function newerReleaseNeed(
 
 /** Describes the job's directory, so that an executor can find its own counterpart of it. */
 async function describeDirectory(
-  { command: { spec, routing }, project }: Findings,
+  { command, project }: Findings,
   { directories }: PreparationContext,
 ): Promise<Submission['cwd']> {
+  const { spec, routing } = command;
   const sendsFiles = project.syncTerms !== null;
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only
   // if it can matter.
   const needsSameCheckout = !sendsFiles && routing.mayLeaveAutomatically && !routing.isPlacedByUser;
   const evidence = await directories.evidence(spec.cwd, { git: needsSameCheckout });
 
-  const startsInHome = !sendsFiles && (spec.shell === true || spec.in_home === true);
+  const wantsHome = spec.shell === true || spec.in_home === true;
+  const startsInHome = (!sendsFiles && wantsHome) || managesFromHome({ command, project });
   // An empty path relative to the home directory names the home directory itself.
   return startsInHome ? { ...evidence, home_relative: '' } : evidence;
 }

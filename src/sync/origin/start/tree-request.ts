@@ -99,7 +99,7 @@ export function treeMessageOf(
     is_private: needsPrivateTree(job.spec, scanned),
     compiles,
     ...scanned.view,
-    ...(scanned.containers?.runsNothingElse === true && { is_install_optional: true }),
+    ...(scanned.containers?.runsNothingElse === true && { only_containers: true }),
     programs: [...interpreters].slice(0, PREPARE_STEPS_MAX),
   };
 }
