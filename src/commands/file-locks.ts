@@ -1,7 +1,7 @@
 // Finds commands that take a file lock. On another node, that lock would not exclude processes on this
 // machine.
 import { escapeControls } from '../util/index.ts';
-import type { ReasonToStay } from './outside-files.ts';
+import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Caller, ToolCall } from './tools/tool-calls.ts';
 
 const LOCKING_PROGRAM =
@@ -24,8 +24,5 @@ export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const call = calls.find(takesLock);
   if (call === undefined) return null;
   const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
-  return {
-    reason: { code: 'files', text },
-    warningFor: (node) => `on ${node} it excludes no command that runs here`,
-  };
+  return { kind: 'file lock', text };
 }

@@ -7,7 +7,7 @@ import { withParents } from '../platform/files/with-parents.ts';
 import { namesOf } from '../util/index.ts';
 import { isInProject } from './outside-files.ts';
 import { findOutsidePath } from './rules/environment/named-paths.ts';
-import type { StaysHere } from './rules/placement-request.ts';
+import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 interface Repository {
@@ -63,7 +63,7 @@ export async function gitReasonToStay(
   caller: GitCaller,
   roots: readonly string[] | null,
   inherited: GitCaller['env'] | null,
-): Promise<StaysHere | null> {
+): Promise<ReasonToStay | null> {
   const inheritedValue = (name: string): string =>
     caller.env[name] === inherited?.[name] ? (caller.env[name] ?? '') : '';
   const setVariables = Object.entries(GIT_VARIABLES)
@@ -73,7 +73,7 @@ export async function gitReasonToStay(
   const text =
     (await whyHookStays(setVariables, caller, roots)) ??
     (await whySettingsStay(inheritedValue('GIT_CONFIG_PARAMETERS'), caller, roots));
-  return text === null ? null : { code: 'files', text, bindsNamed: true };
+  return text === null ? null : { kind: 'git hook', text };
 }
 
 interface SetVariable extends GitVariable {

@@ -33,14 +33,8 @@ export {
   variablesWithPlaces,
 } from './environment/job-environment.ts';
 export { whatLocks } from './file-locks.ts';
-export { NO_SERVERS, type ServerAccess, findLocalServers } from './local-servers.ts';
-export {
-  stayForMissing,
-  noticesThere,
-  type ReasonToStay,
-  whatItChanges,
-  whatItSurelyChanges,
-} from './outside-files.ts';
+export { type ServerAccess, type ServerNeeds, findLocalServers } from './local-servers.ts';
+export { noticesThere, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
 export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
 export { gitReasonToStay, repositoryAt } from './git-hook-variables.ts';
 export {

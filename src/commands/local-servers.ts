@@ -23,7 +23,8 @@ import {
   socketsNamedBy,
 } from './rules/environment/local-sockets.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
-import type { StaysHere, WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
+import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
+import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
@@ -79,22 +80,17 @@ export interface ServerAccess {
   readonly isOlder: (node: NodeId) => boolean;
 }
 
-interface ServerNeeds {
+export interface ServerNeeds {
   /**
    * The project's constraints on where the job may run, plus those that the local servers cause.
    */
   readonly workspace: WorkspaceTerms | null;
-  /**
-   * Why the command should stay on this machine, if no tunnel leads to a server that it needs; else
-   * null.
-   */
-  readonly unreachableServer: StaysHere | null;
+  /** Set if no tunnel leads to a server that the command needs. */
+  readonly reasonToStay: ReasonToStay | null;
   readonly ports: JobContext['ports'];
   /** The named ports on which nothing listens yet. */
   readonly silentPorts: readonly NamedPort[];
 }
-
-export const NO_SERVERS = { unreachableServer: null, ports: undefined, silentPorts: [] } as const;
 
 const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
@@ -159,7 +155,7 @@ function addressesInVariables(variables: ClientEnvironment): Addresses {
 async function stayForSocket(
   { variables, calls }: OutgoingJob,
   inFiles: readonly Addresses[],
-): Promise<StaysHere | null> {
+): Promise<ReasonToStay | null> {
   const named = [
     ...addressesInVariables(variables).sockets,
     ...calls.flatMap((call) => [
@@ -173,7 +169,7 @@ async function stayForSocket(
   for (const { by, onlyIfThere } of named) {
     if (onlyIfThere !== undefined && !(await reader.exists(onlyIfThere))) continue;
     return {
-      code: 'files',
+      kind: 'local server',
       text: `${escapeControls(by)} names a server by a socket of this machine`,
     };
   }
@@ -218,26 +214,10 @@ export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess,
 ): Promise<ServerNeeds> {
-  const inFiles = await addressesInFiles(outgoing);
-  const ofPorts = await findListeners(outgoing, inFiles, access);
-  const ofSocket = await stayForSocket(outgoing, inFiles);
-  if (ofSocket === null) return ofPorts;
-
-  const { workspace, unreachableServer } = ofPorts;
-  return {
-    ...ofPorts,
-    unreachableServer: unreachableServer ?? ofSocket,
-    workspace: workspace && { ...workspace, staysHere: workspace.staysHere ?? ofSocket },
-  };
-}
-
-/** Finds the named ports on which something listens, and picks those to tunnel. */
-async function findListeners(
-  outgoing: OutgoingJob,
-  inFiles: readonly Addresses[],
-  access: ServerAccess,
-): Promise<ServerNeeds> {
   const { terms, isNamed } = outgoing;
+  const inFiles = await addressesInFiles(outgoing);
+  const ofSocket = await stayForSocket(outgoing, inFiles);
+
   const inherited = await inheritedPorts(outgoing, access);
   const ofCommand = portsOfCommand(outgoing, inFiles);
   const named = [...inherited, ...ofCommand];
@@ -247,18 +227,18 @@ async function findListeners(
   const needed = named.filter(({ port }) => listening.has(port));
   const silentPorts = named.filter(({ port }) => !listening.has(port));
   const [firstNeeded] = needed;
-  if (firstNeeded === undefined) return { ...NO_SERVERS, workspace: terms, silentPorts };
+  if (firstNeeded === undefined)
+    return { workspace: terms, reasonToStay: ofSocket, ports: undefined, silentPorts };
 
-  const { back, unreachableServer } = mayLeadBack(outgoing)
+  const { back, reasonToStay } = mayLeadBack(outgoing)
     ? chooseTunnels(needed, [...localPortsNamedBy(access.sentToAnyNode(outgoing)), ...ofCommand])
-    : { back: [], unreachableServer: stayForListener(firstNeeded) };
+    : { back: [], reasonToStay: stayForListener(firstNeeded) };
   return {
-    unreachableServer,
+    reasonToStay: reasonToStay ?? ofSocket,
     silentPorts,
     ports: back.length === 0 ? undefined : { back, required: !isNamed },
     workspace: terms && {
       ...terms,
-      staysHere: terms.staysHere ?? unreachableServer,
       whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, firstNeeded, access),
     },
   };
@@ -292,22 +272,22 @@ const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
 function chooseTunnels(
   needed: readonly NamedPort[],
   knownThere: readonly NamedPort[],
-): { readonly back: number[]; readonly unreachableServer: StaysHere | null } {
+): { readonly back: number[]; readonly reasonToStay: ReasonToStay | null } {
   const usable = knownThere.filter(
     ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
   );
   const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
 
   const leftOut = needed.find(({ port }) => !back.includes(port));
-  if (leftOut === undefined) return { back, unreachableServer: null };
+  if (leftOut === undefined) return { back, reasonToStay: null };
 
   const isSent = knownThere.some(({ port }) => port === leftOut.port);
   const remedy = isSent ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
-  return { back, unreachableServer: stayForListener(leftOut, remedy) };
+  return { back, reasonToStay: stayForListener(leftOut, remedy) };
 }
 
-const stayForListener = (listener: NamedPort, remedy = ''): StaysHere => ({
-  code: 'files',
+const stayForListener = (listener: NamedPort, remedy = ''): ReasonToStay => ({
+  kind: 'local server',
   text: `${listenerText(listener)}${remedy}`,
 });
 

@@ -6,7 +6,7 @@ import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
 import { realPathOrNull, userFiles } from '../platform/files/user-files.ts';
 import { escapeControls, holdsPath, namesOf } from '../util/index.ts';
 import { isChange, type LineNeeds, type NamedFile } from './rules/line-needs.ts';
-import type { StaysHere } from './rules/placement-request.ts';
+import { changesThere, effectsOf, type ReasonToStay } from './rules/reasons-to-stay.ts';
 import { isPackagedPath, isSystemPath } from './rules/system-paths.ts';
 import { directoryFrom } from './tools/tool-calls.ts';
 
@@ -33,15 +33,6 @@ export interface JobFolders {
 
 export const isInProject = ({ roots }: Pick<JobFolders, 'roots'>, path: string): boolean =>
   roots.some((root) => holdsPath(root, path));
-
-/** Why a command is tied to this machine. */
-export interface ReasonToStay {
-  readonly reason: StaysHere;
-  /** Says what happens if that node runs the command anyway. */
-  readonly warningFor: ((node: string) => string) | null;
-  /** The warning says that the command would change the files of that node. */
-  readonly warnsOfChanges?: true;
-}
 
 /**
  * Finds the files that lie outside the synced folders, except files of the system that are only
@@ -150,16 +141,9 @@ async function nearestExisting(
   return { real: above.real, missing: [...above.missing, basename(path)] };
 }
 
-const changesThere = (node: string): string =>
-  `on ${node} it changes the files of ${node}, not those of this machine`;
-const reasonToStay = (text: string, warningFor: ReasonToStay['warningFor']): ReasonToStay => ({
-  reason: { code: 'files', text: escapeControls(text) },
-  warningFor,
-});
-
-export const stayForChange = (text: string): ReasonToStay => ({
-  ...reasonToStay(text, changesThere),
-  warnsOfChanges: true,
+export const stayFor = (kind: ReasonToStay['kind'], text: string): ReasonToStay => ({
+  kind,
+  text: escapeControls(text),
 });
 
 const VERBS = [
@@ -181,7 +165,7 @@ export async function whatItChanges(
     changeOfOwner(files) ??
     (await possibleChangesOfSystem(job, files)) ??
     changeOfUnknownPath(files) ??
-    (doubt === null ? null : reasonToStay(doubt, null))
+    (doubt === null ? null : stayFor('unclear line', doubt))
   );
 }
 
@@ -197,7 +181,7 @@ async function changesOutside(
   }
 
   if (clauses.length === 0) return null;
-  return stayForChange(`it ${clauses.join(' and ')}, outside the project`);
+  return stayFor('outside change', `it ${clauses.join(' and ')}, outside the project`);
 }
 
 const shownWord = ({ word = '' }: NamedFile): string => word.slice(0, WORD_CHARS_MAX);
@@ -207,7 +191,10 @@ function changeOfOwner(files: readonly NamedFile[]): ReasonToStay | null {
   if (file === undefined) return null;
 
   const name = file.path.startsWith(UNKNOWN) ? shownWord(file) : file.path;
-  return stayForChange(`it changes the owner or ACL of ${name}, and these do not travel`);
+  return stayFor(
+    'outside change',
+    `it changes the owner or ACL of ${name}, and these do not travel`,
+  );
 }
 
 async function possibleChangesOfSystem(
@@ -218,20 +205,15 @@ async function possibleChangesOfSystem(
   const found = await filesOutside(job, named);
   if (found.length === 0) return null;
 
-  return reasonToStay(
-    `it may change ${namesOf(found)}, outside the project`,
-    (node) => `on ${node} these are the files of ${node}`,
-  );
+  return stayFor('system path', `it may change ${namesOf(found)}, outside the project`);
 }
 
 function changeOfUnknownPath(files: readonly NamedFile[]): ReasonToStay | null {
   const file = files.find((one) => isChange(one) && one.path.startsWith(UNKNOWN));
   if (file === undefined) return null;
 
-  return reasonToStay(
-    `it changes a path that is known only when it runs (${shownWord(file)})`,
-    (node) => `if that lies outside the project, then ${changesThere(node)}`,
-  );
+  const text = `it changes a path that is known only when it runs (${shownWord(file)})`;
+  return stayFor('unknown path', text);
 }
 
 /**
@@ -251,21 +233,17 @@ export function whatItSurelyChanges(
   );
 }
 
-/** The reason to stay on this machine for a command that needs something which other nodes lack. */
-export const stayForMissing = (reason: StaysHere | null): ReasonToStay | null =>
-  reason && { reason, warningFor: (node) => `on ${node} that is something else, or missing` };
-
 /**
  * The warnings for a user who has named a node for a command that would otherwise have stayed here.
  */
 export function noticesThere(
   toStay: ReasonToStay | null,
-  needs: Pick<LineNeeds, 'installer'>,
+  installer: string | null,
   node: string,
 ): string[] {
-  const { installer } = needs;
-  const warnings = toStay?.warningFor ? [`${toStay.reason.text}: ${toStay.warningFor(node)}`] : [];
-  if (installer === null || toStay?.warnsOfChanges === true) return warnings;
+  const warning = toStay && effectsOf(toStay).warning;
+  const warnings = warning ? [`${toStay.text}: ${warning(node)}`] : [];
+  if (installer === null || toStay?.kind === 'outside change') return warnings;
   return [
     ...warnings,
     `what ${escapeControls(installer)} installs outside the project stays there: ${changesThere(node)}`,

@@ -7,13 +7,13 @@ import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import type { Variables } from '../util/index.ts';
-import { type ReasonToStay, stayForMissing } from './outside-files.ts';
 import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
 import { classifyInvocation } from './rules/classes/invocation-class.ts';
 import type { TaskCall } from './rules/classes/task-calls.ts';
 import { tasksOf } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
+import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
@@ -58,12 +58,11 @@ export function whyTaskStays(
   spec: Pick<JobSpec, 'target'>,
 ): ReasonToStay | null {
   const { bound = null, unknown = null } = findings ?? {};
-  const stay = (text: string) => stayForMissing({ code: 'files', text });
-  if (bound !== null) return stay(`of what \`${bound.call}\` runs: ${bound.reason}`);
+  if (bound !== null)
+    return { kind: 'bound recipe', text: `of what \`${bound.call}\` runs: ${bound.reason}` };
   if (unknown === null || !leavesOnlyIfWorthIt(spec)) return null;
-  return stay(
-    `\`${unknown}\` is not known to be a check or a build ([classes] in config.toml can let it go)`,
-  );
+  const text = `\`${unknown}\` is not known to be a check or a build ([classes] in config.toml can let it go)`;
+  return { kind: 'unknown task', text };
 }
 
 async function examineCall(

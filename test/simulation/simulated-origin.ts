@@ -335,7 +335,6 @@ export class SimulatedOrigin {
       received: null,
       cancelAsked: open.cancel_asked,
       lostBecause: null,
-      staysHere: null,
       noticesIfFailed: [],
     });
     if (result.kind === 'unknown') {

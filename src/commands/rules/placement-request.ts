@@ -1,10 +1,15 @@
 // `PlacementRequest`: everything that placement needs to know about a command in order to choose
 // its node.
 import { type Facts, sharePlatform } from '../../protocol/mesh/facts.ts';
-import type { Requirements, Target } from '../../protocol/jobs/job-spec.ts';
+import {
+  leavesOnlyIfWorthIt,
+  type Requirements,
+  type Target,
+} from '../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import type { NodeId } from '../../util/index.ts';
+import type { ReasonToStay } from './reasons-to-stay.ts';
 
 export type JobClass = CommandClass;
 
@@ -77,8 +82,8 @@ export interface PlacementRequest {
    * already.
    */
   readonly workspace?: WorkspaceTerms;
-  /** What keeps the job here in automatic routing, if no files are sent. Absent: nothing. */
-  readonly staysHere?: StaysHere;
+  /** What keeps the job here in automatic routing. Absent: nothing. */
+  readonly reasonToStay?: ReasonToStay;
 }
 
 /**
@@ -91,6 +96,16 @@ export const isUserPlaced = ({
 }: Pick<PlacementRequest, 'target' | 'mustLeave'>): boolean =>
   target.kind === 'node' || mustLeave === 'requirement';
 
+/** When its class lets automatic routing send a command to another node. */
+export function whenClassLeaves(
+  job: Pick<PlacementRequest, 'jobClass' | 'target' | 'mustLeave'>,
+): 'never' | 'if it cannot run here' | 'if overloaded' | 'freely' {
+  if (job.mustLeave !== undefined) return 'freely';
+  if (job.jobClass === 'bound') return 'never';
+  if (job.jobClass === 'heavy' || !leavesOnlyIfWorthIt(job)) return 'freely';
+  return job.jobClass === 'light' ? 'if it cannot run here' : 'if overloaded';
+}
+
 export const hasRequirements = ({
   os,
   arch,
@@ -100,10 +115,6 @@ export const hasRequirements = ({
 }: Requirements): boolean =>
   os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
 
-export const whatKeepsHere = (
-  request: Pick<PlacementRequest, 'workspace' | 'staysHere'>,
-): StaysHere | null => request.workspace?.staysHere ?? request.staysHere ?? null;
-
 /** The tools of a request that a node with these facts need not have. */
 export const optionalTools = (
   { platformTools = [] }: PlacementRequest,
@@ -111,45 +122,17 @@ export const optionalTools = (
   there: Facts,
 ): readonly string[] => (sharePlatform(here, there) ? [] : platformTools);
 
-/** A reason why automatic routing keeps a job on the machine where it was submitted. */
-export interface StaysHere {
-  /** `files`: the command needs files outside the project, or a server of this machine. */
-  readonly code: 'too_large' | 'secrets' | 'needs_prepare' | 'sync' | 'files' | 'products';
-  /**
-   * Completes "stays here because". A short remedy stands in parentheses, and a long one in further
-   * sentences.
-   */
-  readonly text: string;
-  /** What the user can do to end this reason, as `doctor` shows it. Absent if no one step does. */
-  readonly step?: string;
-  /**
-   * Even a node that the user names is refused: the command would seem to succeed there, so a
-   * notice is not enough.
-   */
-  readonly bindsNamed?: true;
-}
-
 export type WhyAvoided = Pick<Reason, 'text' | 'grammar'>;
 
 /** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {
-  /** Why automatic routing keeps the job here. It does not bind a job that the user has placed. */
-  readonly staysHere: StaysHere | null;
   /**
    * Why the project works only at its own path. Automatic routing avoids nodes without it. Null: it
    * works anywhere.
    */
   readonly needsOwnPath: string | null;
-  /** Why the files can't be sent to any other node; null if they can. */
-  readonly refused: {
-    readonly code: 'too_large' | 'needs_prepare' | 'sync';
-    readonly text: string;
-  } | null;
-  /**
-   * Like `refused`, for one node: it can't use the dependencies as they are, and no recipe installs
-   * them.
-   */
-  readonly refusedBy?: (node: NodeId) => WorkspaceTerms['refused'];
+  /** Refuses a node that can't use the dependencies as they are, if no recipe installs them. */
+  readonly refusedBy?: (node: NodeId) => Pick<Reason, 'code' | 'text'> | null;
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
   /** Whether a node would be sent the whole project, and not only changes. */
@@ -185,9 +168,7 @@ export interface WorkspaceTerms {
  * anywhere.
  */
 export const NEUTRAL_TERMS: WorkspaceTerms = {
-  staysHere: null,
   needsOwnPath: null,
-  refused: null,
   bytesTo: () => 0,
   lacksCopy: () => false,
   whyAvoided: () => null,

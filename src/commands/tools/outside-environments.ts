@@ -12,7 +12,7 @@ import {
 } from '../../protocol/jobs/job-spec.ts';
 import { escapeControls, holdsPath } from '../../util/index.ts';
 import { isInProject, type JobFolders } from '../outside-files.ts';
-import type { StaysHere } from '../rules/placement-request.ts';
+import { firstReason, type ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
@@ -30,12 +30,16 @@ import type { Caller, ToolCall } from './tool-calls.ts';
 export interface EnvironmentNeeds {
   readonly used: readonly OutsideEnvironment[];
   /** Set if the command uses an environment that no node could prove to have. */
-  readonly staysHere: StaysHere | null;
+  readonly reasonToStay: ReasonToStay | null;
   /** Set if an environment imports from the project, and so finds it only at its own path. */
   readonly needsOwnPath: string | null;
 }
 
-export const NO_ENVIRONMENTS: EnvironmentNeeds = { used: [], staysHere: null, needsOwnPath: null };
+export const NO_ENVIRONMENTS: EnvironmentNeeds = {
+  used: [],
+  reasonToStay: null,
+  needsOwnPath: null,
+};
 
 /** Decides about an active environment into which none of the command's known calls leads. */
 interface Doubts {
@@ -85,7 +89,7 @@ export async function findOutsideEnvironments(
   const ofFolders = await Promise.all(folders.map(needsFor));
   return {
     used: ofFolders.flatMap(({ used }) => used),
-    staysHere: ofFolders.find(({ staysHere }) => staysHere !== null)?.staysHere ?? null,
+    reasonToStay: firstReason(ofFolders.map(({ reasonToStay }) => reasonToStay)),
     needsOwnPath: ofFolders.find(({ needsOwnPath }) => needsOwnPath !== null)?.needsOwnPath ?? null,
   };
 }
@@ -97,7 +101,7 @@ const asOptional = ({ used }: EnvironmentNeeds): EnvironmentNeeds => ({
 
 const staying = (text: string): EnvironmentNeeds => ({
   ...NO_ENVIRONMENTS,
-  staysHere: { code: 'files', text: escapeControls(text) },
+  reasonToStay: { kind: 'outside environment', text: escapeControls(text) },
 });
 
 /** The words of a call that enters an environment which only that tool could find; else null. */
@@ -239,7 +243,7 @@ async function describeEnvironment(
     ways.some(({ steps }) => steps.at(-1)?.program.includes('/') === false);
   return {
     used: [{ folder: shown, hash, programs, in_path: isInPath, ...(variable && { variable }) }],
-    staysHere: null,
+    reasonToStay: null,
     needsOwnPath:
       linkedFolders.length === 0
         ? null

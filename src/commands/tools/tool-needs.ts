@@ -6,7 +6,7 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import type { StaysHere } from '../rules/placement-request.ts';
+import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import type { Files, Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import { ManifestWalk } from './manifest-walk.ts';
@@ -31,17 +31,20 @@ export async function whatIsOutside(
   job: JobFolders,
   files: readonly NamedFile[],
   { calls, reader, env, machine }: Caller,
-): Promise<StaysHere | null> {
+): Promise<ReasonToStay | null> {
   const named = await filesOutside(job, files);
   const needs = await needsOfTools(calls, { job, reader, env, machine });
 
   const texts = needs.map((need) => escapeControls(describeNeed(need, job.cwd)));
   if (named.length > 0) texts.unshift(`it names ${namesOf(named)}, outside the project`);
-  if (texts.length > 0) return { code: 'files', text: texts.join('; ') };
+  if (texts.length > 0) return { kind: 'outside need', text: texts.join('; ') };
 
   const folders = await toolFoldersOutside(job, calls);
   if (folders.length === 0) return null;
-  return { code: 'files', text: `it runs a tool in ${namesOf(folders)}, outside the project` };
+  return {
+    kind: 'outside need',
+    text: `it runs a tool in ${namesOf(folders)}, outside the project`,
+  };
 }
 
 /** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */

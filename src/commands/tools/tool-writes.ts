@@ -3,14 +3,9 @@
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
-import {
-  isInProject,
-  type JobFolders,
-  type ReasonToStay,
-  stayForChange,
-  whatItChanges,
-} from '../outside-files.ts';
+import { isInProject, type JobFolders, stayFor, whatItChanges } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
+import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { OWN_FOLDER } from '../rules/tools/setting-values.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
 import { type Chosen, chosenFor } from './tool-choices.ts';
@@ -28,7 +23,7 @@ export async function whatToolsChange(
   const outputs = await outputsOutside(job, caller);
   if (outputs.length > 0) {
     const shown = outputs.slice(0, OUTPUTS_SHOWN_MAX).map((output) => describeOutput(output, job));
-    return stayForChange(shown.join('; '));
+    return stayFor('outside change', shown.join('; '));
   }
 
   const files = caller.calls.flatMap((call) => changesThatLeadOut(call, job.cwd));

@@ -5,14 +5,15 @@ import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
 import {
   type JobHistory,
   type ToolRules,
-  whatKeepsHere,
+  whenClassLeaves,
 } from '../../commands/rules/placement-request.ts';
+import { asObjection } from '../../commands/rules/reasons-to-stay.ts';
 import {
   place,
   type Placement,
   type RankedCandidate,
 } from '../../jobs/rules/scheduling/placement.ts';
-import { isKnownReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
+import { isKnownReason } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
 import { pause } from '../../platform/pause.ts';
@@ -202,12 +203,10 @@ function isFurtherReason(
   // A real job would not ask this node, so its silence is no refusal.
   if (reason.code === 'unreachable' || isKnownReason(reason, knownReasons)) return false;
 
-  // A `bound` command takes its project along only to a named node, so a missing directory there is
-  // irrelevant, unless this machine lacks what the job requires (`mustLeave`): then automatic
-  // routing sends it away, too.
-  const staysHere = request.jobClass === 'bound' && request.mustLeave === undefined;
+  // A bound command takes its project along only to a named node, so a missing directory there is
+  // irrelevant.
   const isAboutFiles = reason.code === 'files' || reason.code === 'cwd_missing';
-  return !(staysHere && isAboutFiles);
+  return !(whenClassLeaves(request) === 'never' && isAboutFiles);
 }
 
 function reportOf(
@@ -220,7 +219,6 @@ function reportOf(
   const ordered = withCandidates?.ordered ?? [];
   const [chosen] = ordered;
   const candidateIds = ordered.map(({ id }) => id);
-  const whyKept = chosen?.isKeptHere === true ? whatKeepsHere(submission.placement) : null;
   return {
     notices: [
       ...(submission.notices ?? []),
@@ -233,7 +231,7 @@ function reportOf(
     would_run_on: chosen?.name ?? null,
     would_run_on_id: chosen?.id ?? null,
     route: withCandidates?.route ?? '',
-    ...(whyKept === null ? {} : { kept_here_by: reasonOf(whyKept.code, whyKept.text).text }),
+    ...(chosen?.keptHereBy && { kept_here_by: asObjection(chosen.keptHereBy).text }),
     steps: stepsToLeave(submission.placement, placement.rejected),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: withCandidates && expectedOf(withCandidates.expected),

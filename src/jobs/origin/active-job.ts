@@ -1,6 +1,5 @@
 // The origin's in-memory state of an unfinished job.
 import type { NamedPort } from '../../commands/rules/environment/local-ports.ts';
-import type { StaysHere } from '../../commands/rules/placement-request.ts';
 import type { LateServers, TakenPorts } from '../../ports/index.ts';
 import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
@@ -27,8 +26,6 @@ export interface ConnectedAttempt {
 /** The scheduler has the job: it waits for a slot, or an attempt is under way. */
 export interface ScheduledStage {
   readonly at: 'scheduled';
-  /** What makes automatic routing keep the job here; null if nothing does. */
-  readonly staysHere: StaysHere | null;
   /** What the command inherits from its submitter, apart from variables. */
   readonly context: JobContext | undefined;
   /** Null if no attempt has been sent, or if the link to its node is down. */
@@ -157,13 +154,9 @@ export const activeJobOf = (
 });
 
 /** The stage of a job that is with the scheduler, and has nothing of an attempt yet. */
-export function newScheduledStage({
-  context,
-  staysHere,
-}: Pick<ScheduledStage, 'context' | 'staysHere'>): ScheduledStage {
+export function newScheduledStage(context: JobContext | undefined): ScheduledStage {
   return {
     at: 'scheduled',
-    staysHere,
     context,
     connectedAttempt: null,
     attemptNotices: [],

@@ -1,5 +1,4 @@
 // Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
-import { whatKeepsHere } from '../../commands/rules/placement-request.ts';
 import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
@@ -98,10 +97,7 @@ function submitToScheduler(shared: SharedState, active: ActiveJob, prepared: Pre
   active.prepared = prepared;
   for (const notice of notices) addResultNotice(active, notice);
   active.silentPorts = silentPorts;
-  active.stage = newScheduledStage({
-    context: submission.context,
-    staysHere: whatKeepsHere(submission.placement),
-  });
+  active.stage = newScheduledStage(submission.context);
 
   shared.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
 }

@@ -192,7 +192,7 @@ export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: F
 
   const entry = shared.store.open.get(job);
   assert(entry !== undefined && prepared !== null, 'a job that was tried is not open');
-  active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
+  active.stage = newScheduledStage(prepared.context);
   shared.post({ kind: 'restore', job: restoredOf(entry, prepared) });
 }
 

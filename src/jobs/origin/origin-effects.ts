@@ -160,7 +160,7 @@ function forgetAttempt({ ports, jobs }: SharedState, job: JobId): void {
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 
-  active.stage = newScheduledStage(active.stage);
+  active.stage = newScheduledStage(active.stage.context);
   endFirstTry(active);
   endPortAdvice(active);
   active.streams?.dropAttempt();

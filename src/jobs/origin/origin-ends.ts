@@ -301,7 +301,6 @@ export class OriginEnds {
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>
         this.#recurringNotices.takeDue(job, spec, projectAndNode, notices, nowMs()),
-      staysHere: scheduledStageOf(active)?.staysHere ?? null,
       cancelAsked: endRequest !== null,
       lostBecause: endRequest?.kind === 'cancelled' ? null : endRequest,
       received: streams?.received ?? null,

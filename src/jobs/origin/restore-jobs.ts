@@ -148,7 +148,7 @@ export class OriginRestore {
   #schedule(active: ActiveJob, prepared: PreparedJob): void {
     active.prepared = prepared;
     active.silentPorts = prepared.silentPorts;
-    active.stage = newScheduledStage({ context: prepared.context, staysHere: null });
+    active.stage = newScheduledStage(prepared.context);
 
     const restored = {
       ...restoredOf(active.entry, prepared),

@@ -14,7 +14,7 @@ import {
 } from '../../commands/rules/environment/undecided-variables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
 import { isForBundles } from '../../commands/rules/environment/variable-tables.ts';
-import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
@@ -165,7 +165,7 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     roots: readonly string[],
     onlyChecks = false,
-  ): Promise<StaysHere | null> {
+  ): Promise<ReasonToStay | null> {
     const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, onlyChecks);
     return stayForVariables(names, submitted.environment ?? {}, wasSearched);
   }

@@ -2,13 +2,9 @@
 // bytes each node needs, and which nodes are better avoided.
 import { formatSize, namesOf, type NodeId, sumOf, textOfBytes } from '../../util/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
-import {
-  NEUTRAL_TERMS,
-  type StaysHere,
-  type WorkspaceTerms,
-  type WhyAvoided,
-} from '../../commands/rules/placement-request.ts';
+import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
+import { firstReason, type ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import { mentionsPath } from '../rules/own-path.ts';
@@ -43,6 +39,13 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
 /** The bytes that a node would be sent, and the ignored files that it would miss as too large. */
 type Transfer = SendCosts['withBuilds'];
 
+export const whyProjectStays = (facts: PlacementFacts): ReasonToStay | null =>
+  firstReason([
+    whySecretsOrLinksKeepHere(facts.scanned),
+    whyUnsynced(facts.scanned),
+    whyTooLargeForAll(facts),
+  ]);
+
 export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const { scanned, purpose, productsAt, imagesAt } = facts;
   const { project, survey, sync } = scanned;
@@ -53,12 +56,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     (scanned.wantsBuildHere && survey.builds.length > 0);
 
   return {
-    staysHere:
-      whySecretsOrLinksKeepHere(survey, project) ??
-      whyUnsynced(scanned) ??
-      whyTooLargeForAll(facts),
     needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
-    refused: null,
     refusedBy: (node) => refusalOfDependencies(facts, node),
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),
@@ -87,14 +85,9 @@ function platformTermsOf({
 
 export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
 
-/**
- * The project cannot be sent: automatic routing keeps the job here, and a node that the user named
- * refuses it.
- */
-export function cannotBeSent({ code, message }: Refusal): WorkspaceTerms {
-  const reasonCode = code === 'too_large' || code === 'needs_prepare' ? code : 'sync';
-  const reason = { code: reasonCode, text: message } as const;
-  return { ...NEUTRAL_TERMS, staysHere: reason, refused: reason };
+export function cannotBeSent({ code, message: text }: Refusal): ReasonToStay {
+  if (code === 'too_large') return { kind: 'project too large', text };
+  return { kind: code === 'needs_prepare' ? 'no way to install' : 'failed scan', text };
 }
 
 /** What it costs to send the project to that node. All nodes without a tree cost the same. */
@@ -156,29 +149,25 @@ function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transf
 }
 
 /** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
-function whyTooLargeForAll(facts: PlacementFacts): StaysHere | null {
+function whyTooLargeForAll(facts: PlacementFacts): ReasonToStay | null {
   const { survey, nodesWithTree } = facts.scanned;
   const { costsWithoutTree: withoutTree } = survey;
   const { withBuilds, withoutBuilds } = withoutTree;
   const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
   if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;
-  return { code: 'products', text: whyTooLarge(facts, withBuilds) ?? '' };
+  return { kind: 'large ignored files', text: whyTooLarge(facts, withBuilds) ?? '' };
 }
 
-/**
- * Reports undecided secrets, or links out of the project. Either keeps the job here unless the user
- * named a node.
- */
-function whySecretsOrLinksKeepHere(
-  { undecided: secrets, outward, dependencies }: Survey,
-  project: Project,
-): StaysHere | null {
+function whySecretsOrLinksKeepHere({ survey, project }: JobProject): ReasonToStay | null {
+  const { undecided: secrets, outward, dependencies } = survey;
   if (secrets.length > 0) {
     const files = secrets.map((path) => fromOwnFolder(project, path));
     const step = `in the project, run \`${sendCommand(files)}\` or \`${skipCommand(files)}\``;
-    return { code: 'secrets', text: undecidedText(files), step };
+    return { kind: 'secret file', text: undecidedText(files), step };
   }
-  return outward.length > 0 ? { code: 'sync', text: outwardText(outward, dependencies) } : null;
+  return outward.length > 0
+    ? { kind: 'unsent path', text: outwardText(outward, dependencies) }
+    : null;
 }
 
 /** Why the job works only if its project is shown at its own path; null if it works anywhere. */

@@ -17,9 +17,10 @@ import {
   hasRequirements,
   isUserPlaced,
   NEUTRAL_TERMS,
-  type StaysHere,
+  whenClassLeaves,
   type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
+import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -44,7 +45,12 @@ import { Installs } from './installs/installs.ts';
 import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
 import { hashOfFiles } from './lockfile-hash.ts';
 import { currentRouteOs } from '../../settings/load-config.ts';
-import { cannotBeSent, placementTermsOf, type Refusal } from './placement-terms.ts';
+import {
+  cannotBeSent,
+  placementTermsOf,
+  type Refusal,
+  whyProjectStays,
+} from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { decisionsOf, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
@@ -80,6 +86,11 @@ export interface ProjectServiceOptions extends ThisNode {
   readonly receiverOf: (node: NodeId) => Receiver | null;
 }
 
+interface PlacementScan {
+  readonly terms: WorkspaceTerms;
+  readonly reasonToStay: ReasonToStay | null;
+}
+
 export class ProjectService {
   readonly installs: Installs;
   readonly #options: ProjectServiceOptions;
@@ -99,15 +110,14 @@ export class ProjectService {
   /**
    * Scans a job's project, and returns what the scheduler needs to place the job; null if no files
    * would be sent.
-   * @param findNeedOutside finds what the job needs outside the project's folders; then automatic
-   *   routing keeps it here
+   * @param needsScan is told the project's folders, and answers false for a job that stays anyway
    */
   async scanForPlacement(
     job: JobId,
     spec: JobSpec,
     classified: CommandFacts,
-    findNeedOutside: (roots: readonly string[]) => Promise<StaysHere | null> = async () => null,
-  ): Promise<WorkspaceTerms | null> {
+    needsScan: (roots: readonly string[]) => Promise<boolean> = async () => true,
+  ): Promise<PlacementScan | null> {
     const { sync } = spec;
     const submittedMs = nowMs();
     this.#producingJobs.addIfProducing(job, spec.cwd, classified.class);
@@ -120,23 +130,21 @@ export class ProjectService {
     if (project === null) return null;
     if (tellsNodesAhead) wakeNamedNodeWithoutTree(spec, project, this.#options);
 
-    const reasonToStay = await findNeedOutside(rootsOf(project));
-    const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
-    if (reasonToStay !== null && !isPlacedByUser) {
+    if (!(await needsScan(rootsOf(project)))) {
       const productsAt = this.#options.registry.productsAt(project);
-      return { ...NEUTRAL_TERMS, staysHere: reasonToStay, productsAt };
+      return { terms: { ...NEUTRAL_TERMS, productsAt }, reasonToStay: null };
     }
 
+    const isPlacedByUser = isUserPlaced({ target: spec.target, mustLeave: classified.mustLeave });
     const submission = { spec, sync, classified, submittedMs, isPlacedByUser };
     const unscanned = await describeUnscanned(project, submission, this.#options.config);
     const scanned = await this.#scanProject(unscanned, spec, submittedMs);
-    if (!scanned.ok) return cannotBeSent(scanned.error);
+    if (!scanned.ok) return { terms: NEUTRAL_TERMS, reasonToStay: cannotBeSent(scanned.error) };
     // The user has not named the node of a job that meshwork submits for itself.
     const getsAll = isPlacedByUser && spec.serves === undefined;
     this.#jobs.set(job, getsAll ? this.#withLargeProducts(scanned.value) : scanned.value);
 
-    const terms = await this.#placementTerms(scanned.value, submission);
-    return reasonToStay === null ? terms : { ...terms, staysHere: reasonToStay };
+    return this.#placementTerms(scanned.value, submission);
   }
 
   async #findProject(cwd: string, sync: SyncSpec): Promise<Project | null> {
@@ -159,10 +167,10 @@ export class ProjectService {
   async #placementTerms(
     scanned: JobProject,
     { spec, classified }: Submission,
-  ): Promise<WorkspaceTerms> {
+  ): Promise<PlacementScan> {
     const { registry, receiverOf, home, config } = this.#options;
     const installDifferences = await this.installs.differences(scanned);
-    return placementTermsOf({
+    const facts = {
       scanned,
       purpose: classified.purpose,
       acceptsAnyPlatform: spec.requires.os === 'any',
@@ -171,8 +179,9 @@ export class ProjectService {
       productsAt: registry.productsAt(scanned.project),
       imagesAt: registry.imagesAt(scanned.project),
       receiverOf,
-      placeDifference: (node) => this.placeDifference(scanned, node),
-    });
+      placeDifference: (node: NodeId) => this.placeDifference(scanned, node),
+    };
+    return { terms: placementTermsOf(facts), reasonToStay: whyProjectStays(facts) };
   }
 
   /**
@@ -447,30 +456,21 @@ export class ProjectService {
     return ok({ ...planned, outputs: outputGlobsOf(place, settings, sync) });
   }
 
-  /**
-   * Whether the job could run on another node. The target `bash` is automatic routing, as by
-   * `--auto`.
-   */
+  /** Whether the job could run on another node. */
   mayLeave(
     { target, requires }: JobSpec,
     { class: jobClass, mustLeave }: ClassifiedCommand,
   ): boolean {
     if (this.#options.mesh().trust.members.size <= 1) return false;
-    if (mustLeave !== undefined) return true;
-
-    const id = this.#options.self();
-    const name = this.#options.name;
-    switch (target.kind) {
-      case 'local':
-        return false;
-      case 'node':
-        // The scheduler's own lookup decides whether the name means this node, so that both agree.
-        return !lookupNode(target.node, [{ id, name, state: 'alive' }]).ok;
-      case 'any':
-        return jobClass !== 'bound';
-      case 'bash':
-        return jobClass !== 'bound' && (jobClass !== 'light' || hasRequirements(requires));
+    if (target.kind === 'local') return false;
+    if (target.kind === 'node') {
+      const { self, name } = this.#options;
+      // The scheduler's own lookup decides whether the name means this node, so that both agree.
+      return !lookupNode(target.node, [{ id: self(), name, state: 'alive' }]).ok;
     }
+
+    const when = whenClassLeaves({ jobClass, target, mustLeave });
+    return when === 'if it cannot run here' ? hasRequirements(requires) : when !== 'never';
   }
 }
 

@@ -2,7 +2,7 @@
 import { join, relative, resolve, sep } from 'node:path';
 import { holdsPath, textOfBytes } from '../../util/index.ts';
 import type { NamedFile } from '../../commands/rules/line-needs.ts';
-import type { StaysHere } from '../../commands/rules/placement-request.ts';
+import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { Survey } from '../thread/origin-interface.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
@@ -16,7 +16,12 @@ interface UnsyncedQuery {
 }
 
 /** Why automatic routing keeps the command here; null if rounds carry all that it names. */
-export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): StaysHere | null {
+export function whyUnsynced({
+  project,
+  survey,
+  folder,
+  files,
+}: UnsyncedQuery): ReasonToStay | null {
   const cwd = join(project.root, textOfBytes(folder));
   const withHome = (path: string): string => path.replace(/^~(?=\/|$)/, () => survey.home);
   const placeOf = ({ path }: NamedFile): string => resolve(cwd, withHome(path));
@@ -26,7 +31,7 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   );
   if (workTree !== undefined) {
     const text = `the command names ${fromOwnFolder(project, workTree)}, and other work trees of the repository are not sent`;
-    return { code: 'sync', text: `${text} (start it in that work tree instead)` };
+    return { kind: 'unsent path', text: `${text} (start it in that work tree instead)` };
   }
 
   const hasUnsyncedMode = (place: string): boolean =>
@@ -35,7 +40,7 @@ export function whyUnsynced({ project, survey, folder, files }: UnsyncedQuery): 
   if (changed === undefined) return null;
   const rule = "the modes of the project's own folder and of .git do not travel";
   return {
-    code: 'files',
+    kind: 'unsent mode',
     text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}`,
   };
 }

@@ -42,7 +42,7 @@ async function reasonFor(root: string, line: string, cwd = root): Promise<string
   };
   const calls = await callsOf(classified.invocations, cwd, reader);
   const changed = await whatItChanges({ roots: [root], cwd }, classified);
-  if (changed !== null) return changed.reason.text;
+  if (changed !== null) return changed.text;
 
   const caller = { calls, reader, env, machine: { os: 'linux', arch: 'x64' } } as const;
   const outside = await whatIsOutside({ roots: [root], cwd }, classified.files, caller);

@@ -108,7 +108,7 @@ async function judged(line: string, heavy: readonly string[] = []) {
   const around = { cwd, reader: new SmallFileReader(), env: {} };
   const findings = await examineTasks(classified, around, lists.value);
   const whyStays = (kind: 'bash' | 'any') =>
-    whyTaskStays(findings, { target: { kind } })?.reason.text ?? null;
+    whyTaskStays(findings, { target: { kind } })?.text ?? null;
   return { unasked: whyStays('bash'), byRun: whyStays('any'), mayRepeat: findings.isCheckOrBuild };
 }
 

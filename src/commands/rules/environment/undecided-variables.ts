@@ -2,7 +2,7 @@
 // secret stays here until the user has decided, as for a file such as `.env`.
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
-import type { StaysHere } from '../placement-request.ts';
+import type { ReasonToStay } from '../reasons-to-stay.ts';
 import type { Submitter } from './sent-variables.ts';
 import {
   describesMachine,
@@ -41,7 +41,7 @@ export function stayForVariables(
   names: readonly string[],
   variables: Variables,
   wasSearched: boolean,
-): StaysHere | null {
+): ReasonToStay | null {
   if (names.length === 0) return null;
 
   // No agent is told to send its own key, and `secrets send` sends no path outside the project.
@@ -59,7 +59,7 @@ export function stayForVariables(
     decision === 'send'
       ? `sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`
       : 'lets it run elsewhere without';
-  return { code: 'secrets', text: `${cause} (\`${command}\` ${effect})` };
+  return { kind: 'secret variable', text: `${cause} (\`${command}\` ${effect})` };
 }
 
 /** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */

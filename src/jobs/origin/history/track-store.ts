@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { LineChecks } from '../../../commands/rules/line-checks.ts';
-import type { StaysHere } from '../../../commands/rules/placement-request.ts';
+import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
@@ -73,15 +73,15 @@ export class TrackStore {
    * Why automatic routing keeps the command here; null if neither a mark nor its failures do.
    * @param checks the checks of the line, by which its passes and failures are known
    */
-  whyHere(line: CommandInFolder, checks = line): StaysHere | null {
+  whyHere(line: CommandInFolder, checks = line): ReasonToStay | null {
     const mark = this.#record.markOf(this.#idOf(line));
     const id = this.#idOf(mark === undefined ? checks : line);
     const step = cliCommand(`unmark ${id}`);
     if (mark !== undefined)
-      return { code: 'files', text: `${mark} (\`${step}\` lets it go)`, step };
+      return { kind: 'earlier run', text: `${mark} (\`${step}\` lets it go)`, step };
 
     if (!this.isRuleOn || !this.#record.failsHere(id)) return null;
-    return { code: 'files', text: whyFailingStays(id), step };
+    return { kind: 'earlier run', text: whyFailingStays(id), step };
   }
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */

@@ -15,13 +15,12 @@ import type { ExaminedProject } from './examine-project.ts';
 
 export async function environmentNeedsOf(
   { caller, classified, routing }: ExaminedCommand,
-  { files, hasNodeToGoTo, sentRoot }: ExaminedProject,
+  { roots, reasonOfCommand, hasNodeToGoTo, sentRoot }: ExaminedProject,
   { environments }: PreparationContext,
 ): Promise<EnvironmentNeeds> {
-  const staysAnyway = files.reasonToStay !== null && !routing.isPlacedByUser;
+  const staysAnyway = reasonOfCommand !== null && !routing.isPlacedByUser;
   if (!hasNodeToGoTo || staysAnyway) return NO_ENVIRONMENTS;
 
-  const roots = files.scope.kind === 'synced' ? files.scope.roots : [caller.cwd];
   const callsUnknownProgram = (): boolean =>
     caller.calls.some(({ invocation }) => invocation.argv[0]?.dynamic);
   const mayStartUnseen = async (programs: readonly string[]): Promise<boolean> => {
@@ -29,7 +28,7 @@ export async function environmentNeedsOf(
     if (sentRoot === null || callsUnknownProgram()) return true;
     return environments.mayStart(sentRoot, programs);
   };
-  return findOutsideEnvironments({ roots, cwd: caller.cwd }, caller, {
+  return findOutsideEnvironments({ roots: roots ?? [caller.cwd], cwd: caller.cwd }, caller, {
     isNamed: routing.isPlacedByUser,
     mayStartUnseen,
   });
@@ -38,13 +37,11 @@ export async function environmentNeedsOf(
 /** Adds what the environments ask of a node, and takes out the tools that they would bring. */
 export function withEnvironments(
   request: PlacementRequest,
-  { used, staysHere, needsOwnPath }: EnvironmentNeeds,
+  { used, reasonToStay, needsOwnPath }: EnvironmentNeeds,
   command: ExaminedCommand,
   context: PreparationContext,
 ): PlacementRequest {
-  // A `staysHere` that the request has already takes precedence.
-  if (staysHere !== null) return { staysHere, ...request };
-  if (used.length === 0) return request;
+  if (reasonToStay !== null || used.length === 0) return request;
 
   const brought = toolsBroughtBy(used, command, context);
   const isStillNeeded = (tool: string): boolean => !brought.includes(tool);

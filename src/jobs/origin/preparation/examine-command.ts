@@ -11,7 +11,11 @@ import {
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
 import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
-import { isUserPlaced, type MustLeave } from '../../../commands/rules/placement-request.ts';
+import {
+  isUserPlaced,
+  type MustLeave,
+  whenClassLeaves,
+} from '../../../commands/rules/placement-request.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
@@ -74,6 +78,8 @@ interface Routing {
   /** The user has named a node, or has required what this machine lacks. */
   readonly isPlacedByUser: boolean;
   readonly mayLeaveAutomatically: boolean;
+  /** It may leave automatically, and need not. */
+  readonly isFreeToChoose: boolean;
 }
 
 export interface CallerInFolder extends Caller {
@@ -130,8 +136,9 @@ export async function examineCommand(
   const blocker = programWithoutView(required, directInvocations, directAndNestedInvocations);
   const containers = classified.containers !== null;
 
-  const isChosenByMeshwork = routing.mayLeaveAutomatically && routing.mustLeave === undefined;
-  const tasks = isChosenByMeshwork ? await examineTasks(classified, caller, context.lists) : null;
+  const tasks = routing.isFreeToChoose
+    ? await examineTasks(classified, caller, context.lists)
+    : null;
   const isCheckOrBuild =
     tasks?.isCheckOrBuild ?? (classified.isCheckOrBuild && routing.mustLeave !== 'containers');
   // A run with `--local` is judged like any other, although its makefiles are not read.
@@ -166,13 +173,15 @@ async function decideRouting(
 
   const canRunHere = mustLeave === undefined;
   const isTooShort = canRunHere && (await isTooShortToSend(spec, classified, context));
-  const isBoundHere = canRunHere && classified.class === 'bound';
+  const job = { jobClass: classified.class, target: spec.target, mustLeave };
+  const mayLeave = isAutomatic(spec) && !isTooShort && whenClassLeaves(job) !== 'never';
 
   return {
     mustLeave,
     isTooShortToSend: isTooShort,
-    isPlacedByUser: isUserPlaced({ target: spec.target, mustLeave }),
-    mayLeaveAutomatically: isAutomatic(spec) && !isTooShort && !isBoundHere,
+    isPlacedByUser: isUserPlaced(job),
+    mayLeaveAutomatically: mayLeave,
+    isFreeToChoose: mayLeave && canRunHere,
   };
 }
 

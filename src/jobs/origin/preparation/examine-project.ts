@@ -3,9 +3,7 @@
 import {
   findLocalServers,
   gitReasonToStay,
-  NO_SERVERS,
-  type ReasonToStay,
-  stayForMissing,
+  type ServerNeeds,
   whatIsOutside,
   whatItChanges,
   whatItSurelyChanges,
@@ -13,79 +11,85 @@ import {
   whatToolsChange,
   whyTaskStays,
 } from '../../../commands/index.ts';
-import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
-import type { StaysHere, WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
+import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
 import { onlyChecks } from '../../../commands/rules/purpose.ts';
-import type { JobContext } from '../../../protocol/jobs/job-spec.ts';
+import {
+  firstReason,
+  type FoundReasons,
+  type ReasonToStay,
+} from '../../../commands/rules/reasons-to-stay.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
 
-/** What was assumed of the job's files when a reason to stay was looked for. */
-export type FileScope =
-  | { readonly kind: 'synced'; readonly roots: readonly string[] }
-  | { readonly kind: 'not synced' }
-  /** No reason was looked for, since the job does not leave anyway. */
-  | { readonly kind: 'not examined' };
-
-interface FileFindings {
-  readonly scope: FileScope;
-  /** What the command reads or changes on this machine, and would not find on another. */
-  readonly reasonToStay: ReasonToStay | null;
-}
-
 export interface ExaminedProject {
+  /** The folders that would be sent; null if there are none. */
+  readonly roots: readonly string[] | null;
   /** The root of the project; null if no files are sent. */
   readonly sentRoot: string | null;
   /** What the files and local servers demand of the job's node; null if no files are sent. */
   readonly syncTerms: WorkspaceTerms | null;
   /** The mesh has other nodes, and the job's target and class allow it to go to one. */
   readonly hasNodeToGoTo: boolean;
-  readonly files: FileFindings;
-  /** A reason to stay: the command needs a server here that no tunnel would reach. */
-  readonly unreachableServer: StaysHere | null;
-  readonly tunnelledPorts: JobContext['ports'];
-  /** The ports of localhost that the command names, and on which nothing listens yet. */
-  readonly silentPorts: readonly NamedPort[];
+  /** What `whyCommandStays` has found. */
+  readonly reasonOfCommand: ReasonToStay | null;
+  readonly reasonsToStay: FoundReasons;
+  readonly servers: ServerNeeds | null;
 }
 
 export async function examineProject(
   command: ExaminedCommand,
   context: PreparationContext,
 ): Promise<ExaminedProject> {
-  const scan = await scanProject(command, context);
-  const sentProject = context.projects.placeOf(command.job);
+  const { job, spec, classified, routing, viewNeeds, caller } = command;
+  const { projects, environments } = context;
+  const { mustLeave, isPlacedByUser, isTooShortToSend } = routing;
+  const needs = { ...classified, mustLeave, view: viewNeeds, calls: caller.calls, env: caller.env };
+  const hasNodeToGoTo = !isTooShortToSend && projects.mayLeave(spec, needs);
 
-  const { routing, caller } = command;
-  const outgoing = {
-    ...command,
-    calls: caller.calls,
-    sent: sentProject,
-    terms: scan.terms,
-    isNamed: routing.isPlacedByUser,
+  let roots: readonly string[] | null = null;
+  let reasonOfCommand: ReasonToStay | null = null;
+  let ofVariables: Promise<ReasonToStay | null> | null = null;
+  const needsScan = async (found: readonly string[]): Promise<boolean> => {
+    roots = found;
+    reasonOfCommand = await whyCommandStays(command, roots);
+    // The search for variables runs beside the scan.
+    const getsSecondTry = onlyChecks(classified) && mustLeave === undefined;
+    if (reasonOfCommand === null) ofVariables = environments.whyStay(command, roots, getsSecondTry);
+    return reasonOfCommand === null || isPlacedByUser;
   };
-  const servers =
-    mayRunElsewhere(routing) && mayUseServersHere(command)
-      ? await findLocalServers(outgoing, context.servers)
-      : { ...NO_SERVERS, workspace: scan.terms };
+  const scan = isTooShortToSend
+    ? null
+    : await projects.scanForPlacement(job, spec, needs, needsScan);
+  if (hasNodeToGoTo && scan === null) reasonOfCommand = await whyCommandStays(command, null);
 
-  const hasNodeToGoTo = mayGoToSomeNode(command, context);
-  const mayGoWithoutFiles = hasNodeToGoTo && servers.workspace === null;
-  const files = mayGoWithoutFiles
-    ? await examineFiles(command, { kind: 'not synced' })
-    : scan.files;
+  const sent = projects.placeOf(job);
+  const terms = scan?.terms ?? null;
+  const outgoing = { ...command, calls: caller.calls, sent, terms, isNamed: isPlacedByUser };
+  const servers = mayUseServersHere(command)
+    ? await findLocalServers(outgoing, context.servers)
+    : null;
+  // In these two cases a command without its files may still go to a node with the same checkout,
+  // where it would miss the servers that its variables name.
+  const mayGoToCheckout = !isPlacedByUser && (spec.sync === null || mustLeave === 'containers');
 
   return {
-    sentRoot: sentProject?.root ?? null,
-    syncTerms: servers.workspace,
+    roots,
+    sentRoot: sent?.root ?? null,
+    syncTerms: servers?.workspace ?? terms,
     hasNodeToGoTo,
-    files,
-    unreachableServer: servers.unreachableServer,
-    tunnelledPorts: servers.ports,
-    silentPorts: servers.silentPorts,
+    reasonOfCommand,
+    reasonsToStay: [
+      reasonOfCommand,
+      scan?.reasonToStay ?? null,
+      // On a node that the user has chosen, what the search finds is only a notice at the job's end.
+      isPlacedByUser ? null : await ofVariables,
+      scan !== null || mayGoToCheckout ? (servers?.reasonToStay ?? null) : null,
+    ],
+    servers,
   };
 }
 
@@ -93,95 +97,29 @@ export async function examineProject(
  * In a container, localhost is its own, unless it has the network `host`. A way back would only
  * take from it the port that it is to publish.
  */
-function mayUseServersHere({ classified, caller }: ExaminedCommand): boolean {
-  if (classified.containers?.runsNothingElse !== true) return true;
+function mayUseServersHere({ classified, caller, routing }: ExaminedCommand): boolean {
+  if (classified.containers?.runsNothingElse !== true) return mayRunElsewhere(routing);
   return caller.calls.some(({ words }) => /--net(?:work)?[= ]host\b/.test(words.join(' ')));
 }
 
-async function scanProject(
-  command: ExaminedCommand,
-  { projects, environments }: PreparationContext,
-): Promise<{ readonly terms: WorkspaceTerms | null; readonly files: FileFindings }> {
-  const { job, spec, classified, routing, viewNeeds, caller } = command;
-  let files: FileFindings = { scope: { kind: 'not examined' }, reasonToStay: null };
-  if (routing.isTooShortToSend) return { terms: null, files };
-
-  const getsSecondTry = onlyChecks(classified) && routing.mustLeave === undefined;
-  let stayForVariables: Promise<StaysHere | null> | undefined;
-  // `scanForPlacement` may call this once it has found the project, so that it need not scan for a
-  // job that stays. If it does not, `files` remains 'not examined'.
-  const whyStay = async (roots: readonly string[]): Promise<StaysHere | null> => {
-    files = await examineFiles(command, { kind: 'synced', roots });
-    // The search for variables runs beside the scan.
-    if (files.reasonToStay === null)
-      stayForVariables = environments.whyStay(command, roots, getsSecondTry);
-    return files.reasonToStay?.reason ?? null;
-  };
-  const needs = {
-    ...classified,
-    mustLeave: routing.mustLeave,
-    view: viewNeeds,
-    calls: caller.calls,
-    env: caller.env,
-  };
-  const terms = await projects.scanForPlacement(job, spec, needs, whyStay);
-  // On a node that the user has chosen, what the search finds is only a notice at the job's end.
-  if (terms === null || routing.isPlacedByUser) return { terms, files };
-
-  const staysHere = terms.staysHere ?? (await stayForVariables) ?? null;
-  return { terms: { ...terms, staysHere }, files };
-}
-
-function mayGoToSomeNode(
-  { spec, classified, routing }: ExaminedCommand,
-  { projects }: PreparationContext,
-): boolean {
-  if (routing.isTooShortToSend) return false;
-  return projects.mayLeave(spec, { ...classified, mustLeave: routing.mustLeave });
-}
-
-/** Looks for the first reason why the files that a command uses keep it on this machine. */
-export async function examineFiles(
-  command: ExaminedCommand,
-  scope: FileScope,
-): Promise<FileFindings> {
-  switch (scope.kind) {
-    case 'synced':
-      return { scope, reasonToStay: await whyStayThoughSynced(command, scope.roots) };
-    case 'not synced':
-      return { scope, reasonToStay: await whyStayWithoutSync(command) };
-    case 'not examined':
-      return { scope, reasonToStay: null };
-  }
-}
-
-async function whyStayThoughSynced(
+/**
+ * The first of the reasons to stay that need no scan of the project.
+ * @param roots the folders that are sent; null if there are none
+ */
+export async function whyCommandStays(
   { spec, classified, caller, environment, tasks }: ExaminedCommand,
-  roots: readonly string[],
+  roots: readonly string[] | null,
 ): Promise<ReasonToStay | null> {
-  const folders = { roots, cwd: caller.cwd };
+  const folders = { roots: roots ?? [caller.cwd], cwd: caller.cwd };
   const readFiles = classified.files.filter((file) => !isChange(file));
-  return (
-    stayForMissing(await gitReasonToStay(caller, roots, environment)) ??
-    (await whatItChanges(folders, classified)) ??
-    (await whatToolsChange(folders, caller)) ??
-    whatLocks(caller) ??
-    stayForMissing(await whatIsOutside(folders, readFiles, caller)) ??
-    whyTaskStays(tasks, spec)
-  );
-}
-
-async function whyStayWithoutSync({
-  spec,
-  classified,
-  caller,
-  tasks,
-}: ExaminedCommand): Promise<ReasonToStay | null> {
-  const folders = { roots: [caller.cwd], cwd: caller.cwd };
-  return (
-    (await whatItSurelyChanges(folders, classified.files)) ??
-    (await whatToolsChange(folders, caller)) ??
-    whatLocks(caller) ??
-    whyTaskStays(tasks, spec)
-  );
+  const ofFiles =
+    roots === null
+      ? [whatItSurelyChanges(folders, classified.files)]
+      : [whatItChanges(folders, classified), whatIsOutside(folders, readFiles, caller)];
+  const onDisk = await Promise.all([
+    gitReasonToStay(caller, roots, environment),
+    ...ofFiles,
+    whatToolsChange(folders, caller),
+  ]);
+  return firstReason([...onDisk, whatLocks(caller), whyTaskStays(tasks, spec)]);
 }

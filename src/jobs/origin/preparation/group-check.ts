@@ -1,12 +1,12 @@
 // Commands may run as a group only if that changes nothing for any of them.
-import { callsOf, examineTasks, type ReasonToStay } from '../../../commands/index.ts';
+import { callsOf, examineTasks } from '../../../commands/index.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
-import { type ExaminedProject, examineFiles } from './examine-project.ts';
+import { type ExaminedProject, whyCommandStays } from './examine-project.ts';
 import { classifyInProject } from './job-class.ts';
 
 const notAlike = (): MeshError =>
@@ -51,7 +51,7 @@ export function nodesUnfitForGroup(
 async function isLikeGroup(
   { classified, tasks }: Pick<ExaminedCommand, 'classified' | 'tasks'>,
   group: ExaminedCommand,
-  { files }: ExaminedProject,
+  { hasNodeToGoTo, roots, reasonOfCommand }: ExaminedProject,
 ): Promise<boolean> {
   const { caller } = group;
   if (classified.class !== group.classified.class) return false;
@@ -64,17 +64,9 @@ async function isLikeGroup(
   const programsOfGroup = new Set(caller.calls.map(({ name }) => name));
   if (!calls.every(({ name }) => programsOfGroup.has(name))) return false;
 
+  if (!hasNodeToGoTo) return true;
   const item = { ...group, classified, tasks, caller: { ...caller, calls } };
-  const { reasonToStay } = await examineFiles(item, files.scope);
-  return haveSameEffect(reasonToStay, files.reasonToStay);
-}
-
-function haveSameEffect(a: ReasonToStay | null, b: ReasonToStay | null): boolean {
-  if (a === null || b === null) return a === b;
-
-  const warnAlikeOnOtherNodes = (a.warningFor === null) === (b.warningFor === null);
-  const refuseNamedNodeAlike = a.reason.bindsNamed === b.reason.bindsNamed;
-  return warnAlikeOnOtherNodes && refuseNamedNodeAlike;
+  return (await whyCommandStays(item, roots))?.kind === reasonOfCommand?.kind;
 }
 
 /**

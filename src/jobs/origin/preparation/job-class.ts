@@ -5,7 +5,11 @@ import { type ClassLists, matchClass } from '../../../commands/rules/classes/cla
 import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
-import { hasRequirements, type MustLeave } from '../../../commands/rules/placement-request.ts';
+import {
+  hasRequirements,
+  type MustLeave,
+  whenClassLeaves,
+} from '../../../commands/rules/placement-request.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
@@ -158,10 +162,10 @@ export async function classOf(
 
   const jobClass = classified.class;
   const needsSlot = mayBeHeavy(classified) || (await hasEarnedSlot(spec, classified, sources));
-  const isLight = jobClass === 'light' || (jobClass === 'other' && !isOverloaded && !needsSlot);
-  const belongsHere =
-    mustLeave === undefined &&
-    (jobClass === 'bound' || (isLight && !hasRequirements(spec.requires)));
+  const when = whenClassLeaves({ jobClass, target: { kind: 'bash' }, mustLeave });
+  const isLight =
+    when === 'if it cannot run here' || (when === 'if overloaded' && !isOverloaded && !needsSlot);
+  const belongsHere = when === 'never' || (isLight && !hasRequirements(spec.requires));
   // Only a job can hold a lock, or tell of a fault in the project's settings.
   const needsJob = locks.length > 0 || settingsFault !== null;
 

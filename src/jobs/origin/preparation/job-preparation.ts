@@ -2,21 +2,21 @@
 import {
   captureContext,
   type EnvironmentNeeds,
-  gitReasonToStay,
   noticesThere,
-  stayForMissing,
   toolSettings,
 } from '../../../commands/index.ts';
-import { installerAmong, isChange } from '../../../commands/rules/line-needs.ts';
+import { installerAmong } from '../../../commands/rules/line-needs.ts';
+import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
-import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
-import {
-  type PlacementRequest,
-  type StaysHere,
-  whatKeepsHere,
-} from '../../../commands/rules/placement-request.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { isRunToBuild } from '../../../commands/rules/purpose.ts';
+import {
+  effectsOf,
+  firstReason,
+  type FoundReasons,
+  getsNotice,
+} from '../../../commands/rules/reasons-to-stay.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
@@ -27,10 +27,15 @@ import {
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import type { JobId, NodeId } from '../../../util/index.ts';
-import { requiredTools } from '../../executor/tools-here.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
+import {
+  type ContainerUse,
+  containerUseOf,
+  managesFromHome,
+  mustLeaveOf,
+} from './container-jobs.ts';
 import { environmentNeedsOf, withEnvironments } from './environment-needs.ts';
 import {
   examineCommand,
@@ -47,7 +52,7 @@ import { toolNeedsOf } from './tool-needs.ts';
 export interface PreparedJob extends Submission {
   /** Notices for the user that apply wherever the job runs. */
   readonly notices?: readonly string[];
-  readonly silentPorts?: ExaminedProject['silentPorts'];
+  readonly silentPorts?: readonly NamedPort[] | undefined;
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly checks?: ExaminedCommand['checks'];
@@ -55,12 +60,11 @@ export interface PreparedJob extends Submission {
   readonly containers?: ContainerUse;
 }
 
-type ContainerUse = Pick<Containers, 'tools' | 'startWords' | 'mayPublish'>;
-
 interface Findings {
   readonly command: ExaminedCommand;
   readonly project: ExaminedProject;
   readonly environments: EnvironmentNeeds;
+  readonly reasonsToStay: FoundReasons;
 }
 
 /**
@@ -84,14 +88,19 @@ export async function prepareJob(
     group === undefined ? [] : await checkItemsAreAlike(command, project, context.lists);
 
   const environments = await environmentNeedsOf(command, project, context);
-  const findings = { command, project, environments };
+  const ofEarlierRuns = command.routing.isFreeToChoose
+    ? context.track.whyHere(spec, trackedSpecOf(spec, command.checks))
+    : null;
+  const reasonsToStay = [...project.reasonsToStay, ofEarlierRuns, environments.reasonToStay];
+
+  const findings = { command, project, environments, reasonsToStay };
   const { placement, settingsFault } = await requestForPlacement(findings, context);
   const leftOut = await leftOutNodes(command, placement, checksOfGroup, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
   const sentContext = await sentContextOf(findings, context);
   if (group !== undefined) checkItemsAreIndependent(command, notices);
-  const containers = command.classified.containers ?? unseenContainerUse(spec);
+  const containers = containerUseOf(command);
 
   return {
     job,
@@ -105,25 +114,18 @@ export async function prepareJob(
     ...(containers !== null && { containers }),
     ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),
-    ...(project.silentPorts.length > 0 && { silentPorts: project.silentPorts }),
+    silentPorts: project.servers?.silentPorts,
     ...(group !== undefined && { group }),
   };
 }
 
-/** What a shell does is not seen, nor what a program does with the engine that it requires. */
-function unseenContainerUse({ shell, requires }: JobSpec): ContainerUse | null {
-  const tools = requiredTools(requires).filter((tool) => CONTAINER_TOOLS.has(tool));
-  return shell === true || tools.length > 0 ? { tools, startWords: [], mayPublish: true } : null;
-}
-
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
 async function requestForPlacement(
-  { command, project }: Findings,
+  { command, project, reasonsToStay }: Findings,
   context: PreparationContext,
 ): Promise<{ readonly placement: PlacementRequest; readonly settingsFault: string | null }> {
   const { job, spec, environment, routing, caller } = command;
-  const staysHere =
-    whyMarkedToStay(command, context) ?? (await whyUnsyncedJobStays({ command, project }));
+  const reasonToStay = firstReason(reasonsToStay);
 
   const toolNeeds = await toolNeedsOf(command, project.sentRoot, context);
   context.projects.noteVersions(job, toolNeeds.versionsHere);
@@ -138,41 +140,15 @@ async function requestForPlacement(
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
-    mustLeave: mustLeaveOf({ command, project }, context),
+    mustLeave: mustLeaveOf(command, project, context),
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),
     ...(needsNewer !== undefined && { needsNewer }),
     ...(project.syncTerms !== null && { workspace: project.syncTerms }),
-    ...(staysHere !== null && { staysHere }),
+    ...(reasonToStay !== null && { reasonToStay }),
   };
   return { placement, settingsFault };
-}
-
-/** `docker ps` outside of a project needs no files, and runs in the home folder of its node. */
-function managesFromHome({ command, project }: Omit<Findings, 'environments'>): boolean {
-  const { containers, files, invocations } = command.classified;
-  if (command.routing.mustLeave !== 'containers' || project.syncTerms !== null) return false;
-
-  const readsNoRecipes = command.caller.calls.length === invocations.length;
-  const words = invocations.flatMap(({ argv }) => argv.map(({ text }) => text));
-  const usesFolder = files.some(isChange) || words.some((word) => word.endsWith('compose'));
-  return containers?.onlyManages === true && readsNoRecipes && !usesFolder;
-}
-
-function mustLeaveOf(
-  findings: Omit<Findings, 'environments'>,
-  { origin }: PreparationContext,
-): PlacementRequest['mustLeave'] {
-  const { routing, classified } = findings.command;
-  if (managesFromHome(findings)) return 'requirement';
-  if (routing.mustLeave !== 'containers' || classified.class === 'bound') return routing.mustLeave;
-
-  // A recipe may never reach its container tool, so it runs here if it can't go to an engine.
-  const inReach = origin.candidates().filter(({ reachable }) => reachable);
-  const tools = classified.containers?.tools ?? [];
-  const hasEngine = inReach.some(({ facts }) => tools.some((tool) => tool in facts.tools));
-  return hasEngine && findings.project.files.reasonToStay === null ? 'containers' : undefined;
 }
 
 /** What placement learns from a job's command and options alone. */
@@ -186,15 +162,6 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
   ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
 });
 
-/** What earlier runs have shown to keep the command here. Only automatic routing heeds it. */
-function whyMarkedToStay(
-  { spec, routing, checks }: ExaminedCommand,
-  { track }: PreparationContext,
-): StaysHere | null {
-  if (!routing.mayLeaveAutomatically || routing.mustLeave !== undefined) return null;
-  return track.whyHere(spec, trackedSpecOf(spec, checks));
-}
-
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */
 async function leftOutNodes(
   command: ExaminedCommand,
@@ -204,8 +171,7 @@ async function leftOutNodes(
 ): Promise<Refusals> {
   const { spec, routing, classified, checks } = command;
   const { track, origin } = context;
-  const isFreeToChoose = routing.mayLeaveAutomatically && routing.mustLeave === undefined;
-  if (!isFreeToChoose || whatKeepsHere(placement) !== null) return new Map();
+  if (!routing.isFreeToChoose || placement.reasonToStay !== undefined) return new Map();
 
   if (spec.group !== undefined) return nodesUnfitForGroup(command, checksOfGroup, context);
 
@@ -213,27 +179,6 @@ async function leftOutNodes(
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks) : [];
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks));
   return new Map([...unfit, ...failedWrongly]);
-}
-
-/** Null for a job whose files are sent: its reasons to stay are part of its `syncTerms`. */
-async function whyUnsyncedJobStays({
-  command,
-  project,
-}: Omit<Findings, 'environments'>): Promise<StaysHere | null> {
-  const { spec, routing, caller, environment } = command;
-  if (project.syncTerms !== null || !mayRunElsewhere(routing)) return null;
-
-  const syncedRoots = null;
-  const gitReason = await gitReasonToStay(caller, syncedRoots, environment);
-  if (gitReason !== null) return gitReason;
-  if (routing.isPlacedByUser) return null;
-  if (project.files.reasonToStay !== null) return project.files.reasonToStay.reason;
-
-  // In these two cases the command may still go to a node with the same checkout, where it would
-  // miss the servers that its variables name.
-  const isSyncTurnedOff = spec.sync === null;
-  const lacksContainerToolHere = routing.mustLeave === 'containers';
-  return isSyncTurnedOff || lacksContainerToolHere ? project.unreachableServer : null;
 }
 
 /**
@@ -270,30 +215,28 @@ async function describeDirectory(
   const evidence = await directories.evidence(spec.cwd, { git: needsSameCheckout });
 
   const wantsHome = spec.shell === true || spec.in_home === true;
-  const startsInHome = (!sendsFiles && wantsHome) || managesFromHome({ command, project });
+  const startsInHome = (!sendsFiles && wantsHome) || managesFromHome(command, project);
   // An empty path relative to the home directory names the home directory itself.
   return startsInHome ? { ...evidence, home_relative: '' } : evidence;
 }
 
 /** Warns of what the command will miss on the user's chosen node, or of stale products here. */
 function placementNotices(
-  { command, project, environments }: Findings,
+  { command, project, reasonsToStay }: Findings,
   { projects }: PreparationContext,
 ): readonly string[] {
   const { spec, classified, routing } = command;
-  const missedServer = project.syncTerms === null ? null : project.unreachableServer;
-  const reasonToStay =
-    project.files.reasonToStay ?? stayForMissing(missedServer ?? environments.staysHere);
-
   if (routing.isPlacedByUser && project.hasNodeToGoTo) {
     const node = spec.target.kind === 'node' ? spec.target.node : 'another node';
     const installer = installerAmong(command.caller.calls.map(({ invocation }) => invocation));
-    return noticesThere(reasonToStay, { installer: classified.installer ?? installer }, node);
+    const withWarning = reasonsToStay.filter((reason) => reason && effectsOf(reason).warning);
+    return noticesThere(firstReason(withWarning), classified.installer ?? installer, node);
   }
 
+  const isTiedHere = reasonsToStay.some((reason) => reason && !getsNotice(reason));
   const notice = projects.staleNotice(spec, {
     ...classified,
-    class: reasonToStay === null ? classified.class : 'bound',
+    class: isTiedHere ? 'bound' : classified.class,
     mustLeave: routing.mustLeave,
   });
   return notice === null ? [] : [notice];
@@ -317,7 +260,7 @@ async function sentContextOf(
     env: caller.env,
     login: login.env,
     reader: caller.reader,
-    ports: project.tunnelledPorts,
+    ports: project.servers?.ports,
     environments:
       used.length === 0 ? undefined : { used: [...used], required: !routing.isPlacedByUser },
   };

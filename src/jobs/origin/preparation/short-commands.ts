@@ -2,7 +2,11 @@
 // project is scanned. Shims and hooks put meshwork in front of every build, and most builds have
 // nothing to do.
 import type { Classification } from '../../../commands/rules/classify.ts';
-import { hasRequirements, SHORT_COMMAND_S } from '../../../commands/rules/placement-request.ts';
+import {
+  hasRequirements,
+  SHORT_COMMAND_S,
+  whenClassLeaves,
+} from '../../../commands/rules/placement-request.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
 import type { Load } from '../../../protocol/mesh/load-fields.ts';
@@ -47,6 +51,7 @@ function mayStayIfShort(spec: JobSpec, classified: Pick<Classification, 'class'>
   // The items of a batch are examined before any of them takes a slot, so all of them would find
   // one free.
   const isAlone = spec.batch === undefined && spec.avoid.length === 0;
-  const isSendable = classified.class === 'heavy' || classified.class === 'other';
+  const when = whenClassLeaves({ jobClass: classified.class, target: spec.target });
+  const isSendable = when === 'freely' || when === 'if overloaded';
   return leavesOnlyIfWorthIt(spec) && isAlone && isSendable && !hasRequirements(spec.requires);
 }

@@ -1,5 +1,4 @@
 // The facts from which the record of a job is made, apart from those of the scheduler.
-import type { StaysHere } from '../../../commands/rules/placement-request.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { JobId, MeshId, NodeId } from '../../../util/index.ts';
@@ -37,8 +36,6 @@ export interface RecordContext extends JobFacts {
   readonly cancelAsked: boolean;
   /** Why this node has ended the job of its own accord; null if it has not. */
   readonly lostBecause: Loss | null;
-  /** What made automatic routing keep the job here; null if nothing did. */
-  readonly staysHere: StaysHere | null;
   /** Those of `notices` which say that the packages there differ from those here. */
   readonly noticesOnPackages?: readonly string[] | undefined;
   readonly noticesIfFailed: readonly string[];

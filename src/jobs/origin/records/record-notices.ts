@@ -1,5 +1,6 @@
 // Decides which notices the record of a job has, and keeps their list within its bounds.
 import { homedir } from 'node:os';
+import { getsNotice } from '../../../commands/rules/reasons-to-stay.ts';
 import {
   type JobRecord,
   NOTICE_CHARS_MAX,
@@ -41,17 +42,12 @@ const isFailure = (outcome: Outcome): boolean =>
 const withInstallRemedy = (notice: string): string => `${notice}. ${INSTALL_REMEDY}`;
 
 /** A failure does not bring this notice again, since a command that ran here has missed nothing. */
-function whyItRanHere(
-  { wasKeptHere }: JobResult,
-  { staysHere, notShownRecently }: RecordContext,
-): string[] {
-  // If the command's own words keep it here, there is nothing for the user to decide, and `route`
-  // is enough.
-  if (wasKeptHere !== true || staysHere === null || staysHere.code === 'files') return [];
+function whyItRanHere({ keptHereBy }: JobResult, { notShownRecently }: RecordContext): string[] {
+  if (keptHereBy === undefined || !getsNotice(keptHereBy)) return [];
 
   // That a large folder has grown is no news.
-  const withoutSizes = staysHere.text.replaceAll(/\b\d[\d.,]*/g, '');
-  return notShownRecently?.([withoutSizes]).length === 0 ? [] : [`ran here: ${staysHere.text}`];
+  const withoutSizes = keptHereBy.text.replaceAll(/\b\d[\d.,]*/g, '');
+  return notShownRecently?.([withoutSizes]).length === 0 ? [] : [`ran here: ${keptHereBy.text}`];
 }
 
 /** Drops the notices that apply to every command of the project and were shown recently. */

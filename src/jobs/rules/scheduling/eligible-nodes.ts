@@ -4,8 +4,9 @@ import {
   isUserPlaced,
   type PlacementRequest,
   SHORT_COMMAND_S,
-  whatKeepsHere,
+  whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
+import { effectsOf, type ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
@@ -22,8 +23,6 @@ import type { Expectation } from './score.ts';
 export type Explanation =
   /** A rule has decided, and `why` says all that there is to say. */
   | { readonly kind: 'rule'; readonly why: string }
-  /** Something that the command needs keeps it here (`whatKeepsHere`), and `why` names it. */
-  | { readonly kind: 'kept here'; readonly why: string }
   /** All capable nodes were chosen, and compete. */
   | { readonly kind: 'capable'; readonly note: string }
   /** No node is capable, so the job runs here, where the shell reports what `lack` names. */
@@ -34,6 +33,7 @@ export interface Choice {
   readonly explanation: Explanation;
   /** Why the other capable nodes are not considered; null if they are. */
   readonly othersStayOut: Reason | null;
+  readonly keptHereBy?: ReasonToStay;
 }
 
 const byRule = (why: string): Explanation => ({ kind: 'rule', why });
@@ -50,7 +50,9 @@ export function chooseNodes(
 ): Choice {
   const here = assessed.find((item) => item.node.isSelf);
 
-  if (request.jobClass === 'bound' && !hasToLeave(request, assessed)) {
+  const mustLeave = hasToLeave(request, assessed) ? request.mustLeave : undefined;
+  const when = whenClassLeaves({ ...request, mustLeave });
+  if (when === 'never') {
     const why = `${request.classReason}, so it stays here`;
     const nodes = isAllowed(here) ? [self] : [];
     return chosenByRule(nodes, why, 'bound commands stay here unless a node is named');
@@ -61,10 +63,14 @@ export function chooseNodes(
   const { choice, note = '' } = followProducts(assessed, request);
   if (choice !== undefined) return choice;
 
-  if (staysByClass(request, here, self)) return chooseHereForClass(request, self, note);
+  const why = `${request.classReason}, so it stays here${note}`;
+  if (when === 'if it cannot run here' && isCapable(here))
+    return chosenByRule([self], why, 'light commands stay here');
+  if (when === 'if overloaded' && isCapable(here) && self.load?.overloaded !== true)
+    return chosenByRule([self], why, 'only heavy commands leave a calm node');
   if (staysAsShort(request, here, self, expected))
     return chooseHereAsShort(request, self, expected, note);
-  return { ...chooseCapable(assessed, self, request, note), othersStayOut: null };
+  return chooseCapable(assessed, self, request, note);
 }
 
 const isAllowed = (node: Assessment | undefined): boolean => node?.exclusions.length === 0;
@@ -81,24 +87,6 @@ function hasToLeave({ mustLeave }: PlacementRequest, assessed: readonly Assessme
   return assessed.some(
     ({ node, missingTools }) => !node.isSelf && node.state !== 'left' && missingTools.length === 0,
   );
-}
-
-function staysByClass(
-  request: PlacementRequest,
-  here: Assessment | undefined,
-  self: Candidate,
-): boolean {
-  if (!leavesOnlyIfWorthIt(request) || !isCapable(here)) return false;
-  const isCalm = self.load?.overloaded !== true;
-  return request.jobClass === 'light' || (request.jobClass === 'other' && isCalm);
-}
-
-function chooseHereForClass(request: PlacementRequest, self: Candidate, note: string): Choice {
-  const rule =
-    request.jobClass === 'light'
-      ? 'light commands stay here'
-      : 'only heavy commands leave a calm node';
-  return chosenByRule([self], `${request.classReason}, so it stays here${note}`, rule);
 }
 
 function staysAsShort(
@@ -134,12 +122,11 @@ function chooseForContainers(
   request: PlacementRequest,
 ): Choice {
   const noNote = '';
-  const { nodes, explanation } = chooseCapable(assessed, self, request, noNote);
-  const [largest] = nodes.toSorted(
+  const choice = chooseCapable(assessed, self, request, noNote);
+  const [largest] = choice.nodes.toSorted(
     (one, other) => other.facts.cores - one.facts.cores || (one.id < other.id ? -1 : 1),
   );
-  if (largest === undefined || nodes.length === 1)
-    return { nodes, explanation, othersStayOut: null };
+  if (largest === undefined || choice.nodes.length === 1) return choice;
   const rule = `container commands of a project keep to one node, ${largest.name}`;
   const lack =
     request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
@@ -156,26 +143,25 @@ function chooseCapable(
   self: Candidate,
   request: PlacementRequest,
   note: string,
-): Pick<Choice, 'nodes' | 'explanation'> {
+): Choice {
   const capable = assessed.filter((item) => reasonsOf(item).length === 0).map((item) => item.node);
-  const staysHere = isUserPlaced(request) ? null : whatKeepsHere(request);
-  const explainIfKeptHere = (although: string): Explanation | null =>
-    staysHere === null
-      ? null
-      : { kind: 'kept here', why: staysText(request.classReason, staysHere, although) };
-  if (capable.length > 0)
-    return { nodes: capable, explanation: explainIfKeptHere(note) ?? { kind: 'capable', note } };
+  const keptHereBy = isUserPlaced(request) ? undefined : request.reasonToStay;
+  const choose = (nodes: Choice['nodes'], explanation: Explanation, although = note): Choice => {
+    if (keptHereBy === undefined) return { nodes, explanation, othersStayOut: null };
+    const why = staysText(request.classReason, keptHereBy, although);
+    return { nodes, explanation: byRule(why), othersStayOut: null, keptHereBy };
+  };
+  if (capable.length > 0) return choose(capable, { kind: 'capable', note });
+
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node
   // with its tool.
   const belongsToEngine = request.mustLeave === 'containers' && hasToLeave(request, assessed);
   if (here === undefined || here.exclusions.length > 0 || belongsToEngine)
-    return { nodes: [], explanation: { kind: 'capable', note } };
+    return choose([], { kind: 'capable', note });
+
   const lack = objectionText('this node', here.missingTools);
-  return {
-    nodes: [self],
-    explanation: explainIfKeptHere(`, although ${lack}`) ?? { kind: 'last resort', lack, note },
-  };
+  return choose([self], { kind: 'last resort', lack, note }, `, although ${lack}`);
 }
 
 /**
@@ -184,7 +170,7 @@ function chooseCapable(
  */
 function followProducts(
   assessed: readonly Assessment[],
-  { jobClass, classReason, workspace }: PlacementRequest,
+  { jobClass, classReason, workspace, reasonToStay }: PlacementRequest,
 ): { readonly choice?: Choice; readonly note?: string } {
   const products = workspace?.productsAt ?? null;
   if (products === null || jobClass === 'light') return {};
@@ -197,7 +183,9 @@ function followProducts(
   const { name } = holder.node;
   if (reasons.length > 0) {
     // The route text already says what keeps the command here, so that reason is not repeated.
-    const ofNode = reasons.filter(({ code }) => code !== workspace?.staysHere?.code);
+    const ofNode = reasons.filter(
+      ({ code }) => code !== (reasonToStay && effectsOf(reasonToStay).code),
+    );
     const why = ofNode.length === 0 ? '' : relativeObjectionText(ofNode);
     return { note: `, although ${productsText} are on ${name}${why}` };
   }

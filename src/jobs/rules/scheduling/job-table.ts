@@ -1,3 +1,4 @@
+import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import { assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
@@ -54,8 +55,7 @@ export interface OriginJob {
    */
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
-  /** The route says what keeps the command here. */
-  readonly isKeptHere?: true | undefined;
+  readonly keptHereBy?: ReasonToStay | undefined;
 }
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {

@@ -9,8 +9,8 @@ import {
   type ToolRules,
   isUserPlaced,
   optionalTools,
-  whatKeepsHere,
 } from '../../../commands/rules/placement-request.ts';
+import { asObjection, effectsOf } from '../../../commands/rules/reasons-to-stay.ts';
 import { missingToolReasons, platformReasons, requirementReasons } from './requirements.ts';
 import {
   drainedReason,
@@ -115,19 +115,15 @@ function routingReasons(
 /** The reasons against sending the project's files to the node. This node has them already. */
 function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
   if (node.isSelf) return [];
-  const { workspace } = request;
+  const { workspace, reasonToStay } = request;
   const isChosenByMeshwork = isAutomatic(request) && !isUserPlaced(request);
   const reasons: Reason[] = [];
 
-  const whyUnsendable = workspace?.refused ?? workspace?.refusedBy?.(node.id) ?? null;
+  const whyUnsendable = workspace?.refusedBy?.(node.id) ?? null;
   if (whyUnsendable !== null) reasons.push(reasonOf(whyUnsendable.code, whyUnsendable.text));
 
-  const whyStay = whatKeepsHere(request);
-  if (whyStay !== null && whyStay.text !== whyUnsendable?.text) {
-    // Where the command would only seem to succeed, even the user's choice of a node is refused.
-    if (isChosenByMeshwork || whyStay.bindsNamed === true)
-      reasons.push(reasonOf(whyStay.code, whyStay.text));
-  }
+  if (reasonToStay !== undefined && (isChosenByMeshwork || effectsOf(reasonToStay).bindsNamed))
+    reasons.push(asObjection(reasonToStay));
   if (!isChosenByMeshwork) return reasons;
 
   const needsOwnPath = workspace?.needsOwnPath ?? null;
@@ -135,7 +131,7 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
     reasons.push(predicateOf('sync', `has the project at another path, and ${needsOwnPath}`));
 
   const whyAvoided = workspace?.whyAvoided(node.id) ?? null;
-  if (whyAvoided !== null && whyAvoided.text !== whyStay?.text)
+  if (whyAvoided !== null && whyAvoided.text !== reasonToStay?.text)
     reasons.push({ ...whyAvoided, ...reasonOf('products', whyAvoided.text) });
   return reasons;
 }
@@ -206,8 +202,8 @@ export const isAutomatic = ({ target }: Pick<PlacementRequest, 'target'>): boole
 
 /** A copied node still runs its own commands, unless they name it: that may mean the original. */
 function barredReasons({ barred, isSelf }: Candidate, { target }: PlacementRequest): Reason[] {
-  const staysHere = isSelf && target.kind !== 'node';
-  return barred === undefined || staysHere ? [] : [reasonOf('denied', barred)];
+  const isOwnCommand = isSelf && target.kind !== 'node';
+  return barred === undefined || isOwnCommand ? [] : [reasonOf('denied', barred)];
 }
 
 function stateReasons(node: Candidate): Reason[] {

@@ -216,8 +216,8 @@ export type JobResult = JobEnd & {
   readonly dispatchMs: number;
   readonly syncMs: number;
   readonly route: string;
-  /** The route says what has kept the command here. */
-  readonly wasKeptHere?: boolean;
+  /** Set if the route names the job's reason to stay. */
+  readonly keptHereBy?: PlacementRequest['reasonToStay'];
   readonly automatic: boolean;
   readonly reruns: readonly string[];
 };

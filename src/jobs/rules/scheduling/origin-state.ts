@@ -232,7 +232,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
         : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
-    ...(job.isKeptHere && { wasKeptHere: true }),
+    ...(job.keptHereBy && { keptHereBy: job.keptHereBy }),
     automatic: isAutomatic(job.submission.placement),
     reruns: job.reruns,
   };

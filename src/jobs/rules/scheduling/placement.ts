@@ -32,8 +32,8 @@ export interface RankedCandidate {
   readonly isSelf: boolean;
   readonly score: ScoreTerms;
   readonly route: string;
-  /** The route says what keeps the command here. */
-  readonly isKeptHere?: true;
+  /** Set if the route names the job's reason to stay. */
+  readonly keptHereBy?: PlacementRequest['reasonToStay'];
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
@@ -192,7 +192,8 @@ function placeAutomatically(
     expected,
   });
   const ranked = toRankedCandidates(scored, self, request, context, sentenceFor);
-  const ordered = choice.explanation.kind === 'kept here' ? ranked.map(asKeptHere) : ranked;
+  const { keptHereBy } = choice;
+  const ordered = keptHereBy ? ranked.map((node) => ({ ...node, keptHereBy })) : ranked;
   return {
     kind: 'candidates',
     ordered,
@@ -202,8 +203,6 @@ function placeAutomatically(
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
 }
-
-const asKeptHere = (node: RankedCandidate): RankedCandidate => ({ ...node, isKeptHere: true });
 
 const hasCapabilities = ({ exclusions, missingTools }: Assessment): boolean =>
   missingTools.length === 0 && exclusions.every(({ code }) => code !== 'capability');

@@ -29,7 +29,7 @@ const RIVALS_NAMED_MAX = 2;
 export function routeSentences(findings: Findings): (item: Scored) => string {
   const { request, choice } = findings;
   const { explanation } = choice;
-  if (explanation.kind === 'rule' || explanation.kind === 'kept here') return () => explanation.why;
+  if (explanation.kind === 'rule') return () => explanation.why;
 
   const hasProductsNote = explanation.note !== '';
   const leftOut = whyLeftOut(findings, hasProductsNote);

@@ -48,7 +48,7 @@ export class SlotExchange {
       deadlineMs: nowMs + this.#answerTimes.timeLimitMs(id, nowMs),
     };
     this.#shared.move(
-      { ...job, route, isKeptHere: node.isKeptHere },
+      { ...job, route, keptHereBy: node.keptHereBy },
       reserving,
       `asks ${name} for a slot`,
     );

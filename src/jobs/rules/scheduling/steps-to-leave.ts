@@ -1,7 +1,7 @@
 // Finds what the user can do so that a command that stays here may go to another node.
-import { type PlacementRequest, whatKeepsHere } from '../../../commands/rules/placement-request.ts';
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import { asObjection } from '../../../commands/rules/reasons-to-stay.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
-import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { Rejection } from './candidate.ts';
 
 const LIFTED_BY_ROUTE_OS: ReadonlySet<Reason['code']> = new Set(['os', 'arch', 'tool_version']);
@@ -11,13 +11,13 @@ const LIFTED_BY_ROUTE_OS: ReadonlySet<Reason['code']> = new Set(['os', 'arch', '
  * step, since the command would stay otherwise. Empty if no node counts.
  */
 export function stepsToLeave(request: PlacementRequest, rejected: readonly Rejection[]): string[] {
-  const stays = whatKeepsHere(request);
+  const stays = request.reasonToStay;
   const setting = request.workspace?.routeSetting;
 
   const stepFor = ({ code, text, tool }: Reason, node: string): string | null => {
     if (tool !== undefined) return `install ${tool} on ${node}`;
     if (LIFTED_BY_ROUTE_OS.has(code)) return setting === undefined ? null : `set ${setting}`;
-    const isWhatKeepsHere = stays !== null && text === reasonOf(stays.code, stays.text).text;
+    const isWhatKeepsHere = stays !== undefined && text === asObjection(stays).text;
     return isWhatKeepsHere ? (stays.step ?? null) : null;
   };
   const possible = rejected

@@ -133,5 +133,5 @@ export function verdictOf(first: Outcome, second: Outcome | null): Verdict {
 /** Keeps the job here (T3). */
 export function placementOfSecondTry(first: PlacementRequest, failed: FailedTry): PlacementRequest {
   const { workspace: _notSent, mustLeave: _notObeyed, ...placement } = first;
-  return { ...placement, staysHere: { code: 'files', text: whySecondTryStays(failed) } };
+  return { ...placement, reasonToStay: { kind: 'earlier run', text: whySecondTryStays(failed) } };
 }

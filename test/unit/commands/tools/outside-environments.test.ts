@@ -88,7 +88,7 @@ describe('at the origin', () => {
   ])('`$line` uses the environment $uses', async ({ uses, ...situation }) => {
     expect(await needsOf(situation)).toMatchObject({
       used: [{ folder: `~/${uses}` }],
-      staysHere: null,
+      reasonToStay: null,
     });
   });
 
@@ -102,20 +102,20 @@ describe('at the origin', () => {
     { line: 'pipenv run pytest' },
     { line: 'python3 t.py', first: '.pyenv/shims', variables: { PYENV_VERSION: '3.12.1' } },
   ])('`$line` uses no environment outside of the project', async (situation) => {
-    expect(await needsOf(situation)).toMatchObject({ used: [], staysHere: null });
+    expect(await needsOf(situation)).toMatchObject({ used: [], reasonToStay: null });
   });
 
   it.each(['conda run -n app pytest', 'make own', `. ~/${VENV}/bin/activate; pytest`])(
     '`%s` chooses its environment itself, and stays here',
     async (line) => {
-      const { staysHere } = await needsOf({ line, first: 'bin' });
-      expect(staysHere?.text).toMatch(/environment.* outside the project/);
+      const { reasonToStay } = await needsOf({ line, first: 'bin' });
+      expect(reasonToStay?.text).toMatch(/environment.* outside the project/);
     },
   );
 
   it('an environment that imports from another folder keeps its command here', async () => {
     writeVenv(`here/${VENV}`, { [`${SITE}/lib.pth`]: `${base}/lib\n` });
-    expect((await needsOf({ line: 'pytest' })).staysHere?.text).toContain(`from ${base}/lib`);
+    expect((await needsOf({ line: 'pytest' })).reasonToStay?.text).toContain(`from ${base}/lib`);
   });
 
   it('an environment that is reached through a link may import from its own real path', async () => {
@@ -123,7 +123,7 @@ describe('at the origin', () => {
     symlinkSync(VENV, join(base, 'here/linked'));
     expect(await needsOf({ line: 'pytest', first: 'linked/bin' })).toMatchObject({
       used: [{ folder: '~/linked' }],
-      staysHere: null,
+      reasonToStay: null,
     });
   });
 

@@ -39,10 +39,7 @@ async function callerOf(line: string, given: Given) {
 async function outputsOf(line: string, given: Given): Promise<string> {
   const { base, root, ...caller } = await callerOf(line, given);
   return (
-    (await whatToolsChange({ roots: [root], cwd: root }, caller))?.reason.text.replaceAll(
-      base,
-      '..',
-    ) ?? ''
+    (await whatToolsChange({ roots: [root], cwd: root }, caller))?.text.replaceAll(base, '..') ?? ''
   );
 }
 

@@ -139,10 +139,10 @@ describe('a command that calls docker', () => {
   });
 
   it.each(NEED_DOCKER)('`%s` stays on a machine that has it', async (line) => {
-    const { mustLeave, jobClass, staysHere } = await placementOf(line, machineWith(['docker']));
+    const { mustLeave, jobClass, reasonToStay } = await placementOf(line, machineWith(['docker']));
 
     expect(mustLeave).toBeUndefined();
-    expect(jobClass === 'bound' || staysHere !== undefined).toBe(true);
+    expect(jobClass === 'bound' || reasonToStay !== undefined).toBe(true);
   });
 
   it.each([{ kind: 'node', node: 'builder' }, { kind: 'local' }] as const)(
@@ -174,10 +174,10 @@ describe('a command that calls docker', () => {
     { line: 'docker compose up -d && psql app', cause: '`psql` is bound' },
     { line: 'sudo docker ps', cause: '`sudo` is bound' },
   ])('`$line` stays, and names $cause', async ({ line, cause }) => {
-    const { mustLeave, classReason, staysHere } = await placementOf(line);
+    const { mustLeave, classReason, reasonToStay } = await placementOf(line);
 
     expect(mustLeave).toBeUndefined();
-    expect(staysHere?.text ?? classReason).toContain(cause);
+    expect(reasonToStay?.text ?? classReason).toContain(cause);
   });
 
   it.each(['make test', 'docker'])('the setting that binds `%s` keeps it here', async (pattern) => {

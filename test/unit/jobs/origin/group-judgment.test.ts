@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../../src/util/errors.ts';
 import type { JobId } from '../../../../src/util/ids.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { NEUTRAL_TERMS } from '../../../../src/commands/rules/placement-request.ts';
 import { asSubmitted } from '../../../../src/jobs/origin/groups.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import { GROUP_ITEMS_MAX } from '../../../../src/protocol/jobs/groups.ts';
@@ -46,8 +47,12 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
     _job,
     _spec,
     judged,
-    outside,
-  ) => (judged.class === 'bound' ? null : ({ staysHere: await outside?.([root]) } as never));
+    needsScan,
+  ) => {
+    if (judged.class === 'bound') return null;
+    await needsScan?.([root]);
+    return { terms: NEUTRAL_TERMS, reasonToStay: null };
+  };
   const mayLeave = (_spec: JobSpec, judged: { class: string }): boolean => judged.class !== 'bound';
   const context = {
     ...NEW_NODE,
@@ -73,7 +78,7 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
     const { placement } = await prepareJob(JOB, spec, context, ENVIRONMENT);
     return {
       class: placement.jobClass,
-      stays: placement.workspace?.staysHere != null,
+      stays: placement.reasonToStay !== undefined,
       tools: placement.tools,
     };
   } catch (error) {

@@ -57,7 +57,6 @@ const CONTEXT: RecordContext = {
   received: { stdout: 7, stderr: 0 },
   cancelAsked: true,
   lostBecause: null,
-  staysHere: null,
   noticesIfFailed: [],
   notices: [],
 };
@@ -426,15 +425,14 @@ test.each([
 });
 
 test('a notice says what of the project kept a job here, if that alone did', () => {
-  const staysHere = {
-    code: 'too_large',
+  const keptHereBy = {
+    kind: 'project too large',
     text: 'the project has 9 files. Its largest folders: a (8)',
   } as const;
-  const noticesFor = (route: { readonly wasKeptHere: boolean }): readonly string[] =>
-    recordOf({ ...ended({ kind: 'exited', code: 0 }), ...route }, { ...CONTEXT, staysHere })
-      .notices;
-  expect(noticesFor({ wasKeptHere: true })).toEqual([`ran here: ${staysHere.text}`]);
-  expect(noticesFor({ wasKeptHere: false })).toEqual([]);
+  const noticesFor = (route: { readonly keptHereBy?: typeof keptHereBy }): readonly string[] =>
+    recordOf({ ...ended({ kind: 'exited', code: 0 }), ...route }, CONTEXT).notices;
+  expect(noticesFor({ keptHereBy })).toEqual([`ran here: ${keptHereBy.text}`]);
+  expect(noticesFor({})).toEqual([]);
 });
 
 test.each([
@@ -446,10 +444,9 @@ test.each([
   const spec = { ...CONTEXT.spec, submitter: 'claude:one' };
   const noticesOf = (job: string, code: number, text: string): readonly string[] =>
     recordOf(
-      { ...ended({ kind: 'exited', code }), wasKeptHere: true },
+      { ...ended({ kind: 'exited', code }), keptHereBy: { kind: 'large ignored files', text } },
       {
         ...CONTEXT,
-        staysHere: { code: 'products', text },
         notShownRecently: (notices) => repeated.takeDue(job as JobId, spec, 'app', notices, 0),
       },
     ).notices;

@@ -98,13 +98,13 @@ class Rig {
   }
 
   /** What placement is told about the project of a job; null if no project was scanned. */
-  terms(
+  async terms(
     more: Partial<JobSpec> = {},
     jobClass: 'bound' | 'heavy' | 'light' = 'heavy',
     sync: Partial<SyncSpec> = {},
   ) {
     const target = { kind: 'any' } as const;
-    return this.service.scanForPlacement(
+    const scan = await this.service.scanForPlacement(
       JOB,
       specOf({ cwd: this.root, target, sync: { ...SHIPPED, ...sync }, ...more }),
       {
@@ -117,6 +117,7 @@ class Rig {
         servesOrWatches: false,
       },
     );
+    return scan && { ...scan.terms, reasonToStay: scan.reasonToStay };
   }
 }
 
@@ -216,18 +217,18 @@ test('automatic routing stays with ignored files that are too large to be sent u
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(PROJECT_BYTES, [LARGE_DATA]) });
   const terms = await rig.terms();
-  expect(terms?.staysHere).toMatchObject({
-    code: 'products',
+  expect(terms?.reasonToStay).toMatchObject({
+    kind: 'large ignored files',
     text: expect.stringMatching(/^data \(3\.0 GiB\) is /),
   });
-  expect(terms?.whyAvoided(COLD)?.text).toBe(terms?.staysHere?.text);
+  expect(terms?.whyAvoided(COLD)?.text).toBe(terms?.reasonToStay?.text);
 });
 
 test('large ignored files keep no command here if newer ones are on another node', async () => {
   const rig = new Rig();
   rig.scan = ok({ ...SURVEY, costsWithoutTree: lacking(PROJECT_BYTES, [LARGE_DATA]) });
   rig.registry.setProductsAt(rig.project, { node: WARM, what: 'data', paths: ['data'] });
-  expect((await rig.terms())?.staysHere).toBeNull();
+  expect((await rig.terms())?.reasonToStay).toBeNull();
 });
 
 /** A project with a build folder of 3 GiB, whose tree on the warm node is paused. */
@@ -245,7 +246,7 @@ function rigWithLargeBuild(): Rig {
 
 test('a large build folder keeps no command here', async () => {
   const terms = await rigWithLargeBuild().terms();
-  expect(terms?.staysHere).toBeNull();
+  expect(terms?.reasonToStay).toBeNull();
 });
 
 test('a large build folder counts against a node to which it would pass', async () => {
@@ -368,16 +369,16 @@ test.each<JobSpec['target']>([{ kind: 'any' }, { kind: 'node', node: 'there' }])
   },
 );
 
-test.each<{ target: JobSpec['target']; scans: number }>([
-  { target: { kind: 'any' }, scans: 0 },
-  { target: { kind: 'node', node: 'there' }, scans: 1 },
+test.each([
+  { needsScan: false, scans: 0 },
+  { needsScan: true, scans: 1 },
 ])(
-  'a job that needs a file outside its project stays here after $scans scans, if its target is $target.kind',
-  async ({ target, scans }) => {
+  'the project is scanned $scans times if the need of a scan is $needsScan',
+  async ({ needsScan, scans }) => {
     const rig = new Rig();
-    const outside = { code: 'files', text: 'it names ../x, outside the project' } as const;
+    const target = { kind: 'any' } as const;
 
-    const terms = await rig.service.scanForPlacement(
+    await rig.service.scanForPlacement(
       JOB,
       specOf({ cwd: rig.root, target, sync: SHIPPED }),
       {
@@ -389,10 +390,9 @@ test.each<{ target: JobSpec['target']; scans: number }>([
         purpose: 'other',
         containers: null,
       },
-      async ([root]) => (root === rig.root ? outside : null),
+      async ([root]) => root === rig.root && needsScan,
     );
 
-    expect(terms).toMatchObject({ staysHere: outside, refused: null });
     expect(rig.scans).toHaveLength(scans);
   },
 );
@@ -411,9 +411,9 @@ test.each([
 
     const spec = specOf({ cwd: rig.root, target: { kind: 'bash' }, sync: SHIPPED, command });
     const env = { HOME: '/Users/ann' };
-    const terms = await rig.service.scanForPlacement(JOB, spec, { ...classified, env });
+    const scan = await rig.service.scanForPlacement(JOB, spec, { ...classified, env });
 
-    expect(terms?.whyBuildsInVain(WARM)).toBe(objection);
+    expect(scan?.terms.whyBuildsInVain(WARM)).toBe(objection);
   },
 );
 
@@ -460,35 +460,35 @@ function termsAfter(scan: Rig['scan']) {
 
 test('an undecided secret keeps a command here, with advice on how to decide', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, undecided: ['.env'] }));
-  expect(terms).toMatchObject({ staysHere: { code: 'secrets' }, refused: null });
-  expect(terms?.staysHere?.text).toContain('meshwork secrets send .env');
+  expect(terms).toMatchObject({ reasonToStay: { kind: 'secret file' } });
+  expect(terms?.reasonToStay?.text).toContain('meshwork secrets send .env');
 });
 
 test('the advice on undecided secrets writes their names as a shell needs them', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] }));
-  expect(terms?.staysHere?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
+  expect(terms?.reasonToStay?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
 });
 
 test('a link that leads out of the project keeps a command here', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, outward: ['data'] }));
-  expect(terms).toMatchObject({ staysHere: { code: 'sync' }, refused: null });
-  expect(terms?.staysHere?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
+  expect(terms).toMatchObject({ reasonToStay: { kind: 'unsent path' } });
+  expect(terms?.reasonToStay?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
 });
 
 test('a project that is too large is refused for every other node', async () => {
   const terms = await termsAfter(err({ code: 'too_large', message: 'too large: big (3 GiB)' }));
-  const reason = { code: 'too_large', text: 'too large: big (3 GiB)' };
-  expect(terms).toMatchObject({ staysHere: reason, refused: reason });
+  const reason = { kind: 'project too large', text: 'too large: big (3 GiB)' };
+  expect(terms).toMatchObject({ reasonToStay: reason });
 });
 
 test('a project with a file that keeps changing is refused for every other node', async () => {
   const terms = await termsAfter(err({ code: 'unstable', message: 'a changes' }));
-  expect(terms).toMatchObject({ refused: { code: 'sync', text: 'a changes' } });
+  expect(terms).toMatchObject({ reasonToStay: { kind: 'failed scan', text: 'a changes' } });
 });
 
 test('a project with dependencies that no step installs is refused for every other node', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, dependencies: [{ folder: 'vendor' }] }));
-  expect(terms).toMatchObject({ refused: { code: 'needs_prepare' } });
+  expect(terms).toMatchObject({ reasonToStay: { kind: 'no way to install' } });
 });
 
 // Such a glob would match nothing, so that what somebody meant to exclude would be sent.

@@ -87,7 +87,7 @@ test.each<Case & { readonly when: string }>([
   { when: 'the user has asked for this node', asked: { target: { kind: 'local' } } },
   { when: 'the user has named this node', asked: { target: { kind: 'node', node: 'here' } } },
   { when: 'the command is bound to this node', asked: { jobClass: 'bound' } },
-  { when: 'a secret is undecided', workspace: { staysHere: { code: 'secrets', text: '.env' } } },
+  { when: 'a secret is undecided', asked: { reasonToStay: { kind: 'secret file', text: '.env' } } },
   {
     when: 'ignored files are too large',
     workspace: { whyAvoided: () => ({ text: 'data is too large' }) },

@@ -78,6 +78,11 @@ export const NO_REQUIREMENTS: Requirements = {
   memory_bytes: null,
 };
 
+/** What is known of a job's project. */
+export type ProjectFindings = Partial<
+  PlacementRequest['workspace'] & Pick<PlacementRequest, 'reasonToStay'>
+>;
+
 export function request(
   overrides: Partial<Omit<PlacementRequest, 'requires'>> & {
     readonly requires?: Partial<Requirements>;

@@ -1,13 +1,10 @@
 import { expect, test } from 'vitest';
-import {
-  NEUTRAL_TERMS,
-  type WorkspaceTerms,
-} from '../../../../../src/commands/rules/placement-request.ts';
+import { NEUTRAL_TERMS } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import { stepsToLeave } from '../../../../../src/jobs/rules/scheduling/steps-to-leave.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
-import { candidate, request, RULES, self } from './nodes.ts';
+import { candidate, type ProjectFindings, request, RULES, self } from './nodes.ts';
 
 const MAC = { os: 'darwin', arch: 'arm64', tools: { make: '4.3' } } as const;
 const laptop = candidate('laptop', { facts: MAC });
@@ -15,10 +12,14 @@ const builder = candidate('builder', { facts: { tools: { make: '4.3' } } });
 const bareBuilder = candidate('bare', { facts: { tools: {} } });
 
 const CHECK = { routeSetting: 'the setting' };
-const SECRET = { staysHere: { code: 'secrets', text: 'a secret', step: 'decide it' } } as const;
-const SERVER = { staysHere: { code: 'files', text: 'a server of this machine' } } as const;
+const SECRET = {
+  reasonToStay: { kind: 'secret file', text: 'a secret', step: 'decide it' },
+} as const;
+const SERVER = {
+  reasonToStay: { kind: 'local server', text: 'a server of this machine' },
+} as const;
 
-test.each<{ what: string; terms: Partial<WorkspaceTerms>; nodes: Candidate[]; steps: string[] }>([
+test.each<{ what: string; terms: ProjectFindings; nodes: Candidate[]; steps: string[] }>([
   {
     what: 'a check beside another platform',
     terms: CHECK,
@@ -56,8 +57,11 @@ test.each<{ what: string; terms: Partial<WorkspaceTerms>; nodes: Candidate[]; st
     nodes: [builder, laptop],
     steps: [],
   },
-])('the steps for $what are $steps', ({ terms, nodes, steps }) => {
-  const asked = request({ workspace: { ...NEUTRAL_TERMS, ...terms } });
+])('the steps for $what are $steps', ({ terms: { reasonToStay, ...terms }, nodes, steps }) => {
+  const asked = request({
+    workspace: { ...NEUTRAL_TERMS, ...terms },
+    ...(reasonToStay && { reasonToStay }),
+  });
   const context = {
     nodes: [self({ facts: MAC }), ...nodes],
     rules: RULES,

@@ -1,13 +1,18 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import {
-  NEUTRAL_TERMS,
-  type WorkspaceTerms,
-} from '../../../../../src/commands/rules/placement-request.ts';
+import { NEUTRAL_TERMS } from '../../../../../src/commands/rules/placement-request.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
 import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
-import { candidate, idOf, type Overrides, request, RULES, self } from './nodes.ts';
+import {
+  candidate,
+  type ProjectFindings,
+  idOf,
+  type Overrides,
+  request,
+  RULES,
+  self,
+} from './nodes.ts';
 
 const MAC = { os: 'darwin', arch: 'arm64', tools: { make: '4.3' } } as const;
 const linux = (name: string, more: Overrides = {}): Candidate =>
@@ -16,11 +21,11 @@ const MESH = [self({ facts: MAC }), candidate('laptop', { facts: MAC }), linux('
 
 function decide(
   asked: Parameters<typeof request>[0],
-  terms: Partial<WorkspaceTerms> = {},
+  { reasonToStay, ...terms }: ProjectFindings = {},
   nodes = MESH,
 ) {
   const workspace = { ...NEUTRAL_TERMS, ...terms };
-  const placement = place(request({ ...asked, workspace }), {
+  const placement = place(request({ ...asked, workspace, ...(reasonToStay && { reasonToStay }) }), {
     nodes,
     rules: RULES,
     random: seededRandom(1),
@@ -30,7 +35,7 @@ function decide(
     : { nodes: [], text: placement.message };
 }
 
-const SECRET = { staysHere: { code: 'secrets', text: '.env is undecided' } } as const;
+const SECRET = { reasonToStay: { kind: 'secret file', text: '.env is undecided' } } as const;
 const DOCKER = {
   jobClass: 'bound',
   tools: ['docker'],

@@ -10,7 +10,15 @@ import {
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Reason } from '../../../../../src/protocol/jobs/jobs.ts';
 import { missingToolReason } from '../../../../../src/protocol/jobs/refusal-reasons.ts';
-import { candidate, idOf, request, RULES, self, type Overrides } from './nodes.ts';
+import {
+  candidate,
+  idOf,
+  type ProjectFindings,
+  request,
+  RULES,
+  self,
+  type Overrides,
+} from './nodes.ts';
 
 const MB = 1e6;
 const BUSY: Overrides = { load: { overloaded: true, cpu_percent: 95 } };
@@ -24,19 +32,22 @@ const workspace = (terms: Partial<WorkspaceTerms> = {}): WorkspaceTerms => ({
 });
 
 function decide(
-  terms: Partial<WorkspaceTerms>,
+  { reasonToStay, ...terms }: ProjectFindings,
   nodes: readonly Candidate[],
   asked: Asked = {},
   refusals: ReadonlyMap<NodeId, readonly Reason[]> = new Map(),
   seed = 1,
 ): Placement {
   const random = seededRandom(seed);
-  return place(request({ ...asked, workspace: workspace(terms) }), {
-    nodes,
-    rules: RULES,
-    random,
-    refusals,
-  });
+  return place(
+    request({ ...asked, workspace: workspace(terms), ...(reasonToStay && { reasonToStay }) }),
+    {
+      nodes,
+      rules: RULES,
+      random,
+      refusals,
+    },
+  );
 }
 
 const names = (placement: Placement): string[] =>
@@ -119,8 +130,8 @@ describe('bytes to send', () => {
 });
 
 describe('what keeps a command here', () => {
-  const staysHere = {
-    code: 'secrets',
+  const reasonToStay = {
+    kind: 'secret file',
     text: 'nobody decided about .env (meshwork secrets send|skip .env)',
   } as const;
   const nodes = [self(), candidate('beta'), candidate('gamma', FULL)];
@@ -128,10 +139,10 @@ describe('what keeps a command here', () => {
   test.each(['bash', 'any'] as const)(
     'a command that its project keeps here (%s) runs here, with that reason for every node',
     (kind) => {
-      const placement = decide({ staysHere }, nodes, { target: { kind } });
+      const placement = decide({ reasonToStay }, nodes, { target: { kind } });
       expect(names(placement)).toEqual(['here']);
       expect(route(placement)).toBe(
-        `here: \`make\` is heavy, but stays here because ${staysHere.text}`,
+        `here: \`make\` is heavy, but stays here because ${reasonToStay.text}`,
       );
       expect(reasons(placement, 'beta')).toEqual(['secrets']);
       expect(reasons(placement, 'gamma')).toEqual(['secrets']);
@@ -139,36 +150,41 @@ describe('what keeps a command here', () => {
   );
 
   test('what speaks against staying follows the cause, and the remedy comes last', () => {
-    const large = { code: 'too_large', text: 'the project is too large. Leave out data' } as const;
-    expect(route(decide({ staysHere: large }, nodes, { tools: ['cargo'] }))).toBe(
+    const large = {
+      kind: 'project too large',
+      text: 'the project is too large. Leave out data',
+    } as const;
+    expect(route(decide({ reasonToStay: large }, nodes, { tools: ['cargo'] }))).toBe(
       'here: `make` is heavy, but stays here because the project is too large, although this node has no cargo. Leave out data',
     );
   });
 
   test('a project keeps a command here also where this node is overloaded or full', () => {
     for (const state of [BUSY, FULL])
-      expect(names(decide({ staysHere }, [self(state), candidate('beta')]))).toEqual(['here']);
+      expect(names(decide({ reasonToStay }, [self(state), candidate('beta')]))).toEqual(['here']);
   });
 
   test('a named node takes a command that its project would keep here', () => {
-    const placement = decide({ staysHere }, nodes, { target: { kind: 'node', node: 'beta' } });
+    const placement = decide({ reasonToStay }, nodes, { target: { kind: 'node', node: 'beta' } });
     expect(names(placement)).toEqual(['beta']);
     expect(reasons(placement, 'here')).toEqual(['other']);
   });
 
   test('a command that is kept here, with a requirement that only others meet, is refused with both reasons', () => {
     const gpu = candidate('beta', { facts: { gpus: ['a gpu'] } });
-    const placement = decide({ staysHere }, [self(), gpu], { requires: { capabilities: ['gpu'] } });
+    const placement = decide({ reasonToStay }, [self(), gpu], {
+      requires: { capabilities: ['gpu'] },
+    });
     expect(names(placement)).toEqual(['impossible: no_capable_node']);
     expect(reasons(placement, 'here')).toEqual(['capability']);
     expect(reasons(placement, 'beta')).toEqual(['secrets']);
     expect(message(placement)).toContain('here (here): has no gpu');
-    expect(message(placement)).toContain(`beta: ${staysHere.text}`);
+    expect(message(placement)).toContain(`beta: ${reasonToStay.text}`);
   });
 
   test('a command that is kept here runs here although its program is missing', () => {
     const placement = decide(
-      { staysHere },
+      { reasonToStay },
       [self(), candidate('beta', { facts: { tools: { go: '1' } } })],
       {
         tools: ['go'],
@@ -181,22 +197,25 @@ describe('what keeps a command here', () => {
 
 describe('what refuses every other node', () => {
   const refused = {
-    code: 'too_large',
+    kind: 'project too large',
     text: 'the project has 3 GiB, 2 GiB are sent at most',
   } as const;
 
   test('automatic routing keeps a project here that cannot be sent', () => {
-    const placement = decide({ refused }, [self(), candidate('beta')]);
+    const placement = decide({ reasonToStay: refused }, [self(), candidate('beta')]);
     expect(names(placement)).toEqual(['here']);
     expect(reasons(placement, 'beta')).toEqual(['too_large']);
   });
 
-  test.each(['too_large', 'needs_prepare'] as const)(
-    'a project that cannot be sent (%s) is refused for a named node',
-    (code) => {
+  test.each([
+    { kind: 'project too large', code: 'too_large' },
+    { kind: 'no way to install', code: 'needs_prepare' },
+  ] as const)(
+    'a project that cannot be sent ($code) is refused for a named node',
+    ({ kind, code }) => {
       const asked = { target: { kind: 'node', node: 'beta' } } as const;
       const placement = decide(
-        { refused: { ...refused, code } },
+        { reasonToStay: { ...refused, kind } },
         [self(), candidate('beta')],
         asked,
       );
@@ -205,14 +224,11 @@ describe('what refuses every other node', () => {
     },
   );
 
-  test('a cause that both refuses other nodes and keeps a command here is told once', () => {
-    const placement = decide({ refused, staysHere: refused }, [self(), candidate('beta')]);
-    expect(reasons(placement, 'beta')).toEqual(['too_large']);
-  });
-
   test('this node, asked for or named, needs no files sent', () => {
     for (const target of [{ kind: 'local' }, { kind: 'node', node: 'here' }] as const) {
-      expect(names(decide({ refused }, [self(), candidate('beta')], { target }))).toEqual(['here']);
+      expect(
+        names(decide({ reasonToStay: refused }, [self(), candidate('beta')], { target })),
+      ).toEqual(['here']);
     }
   });
 });
@@ -339,8 +355,8 @@ describe('the newest products', () => {
   });
 
   test('what keeps a command here is stronger than the place of the newest products', () => {
-    const staysHere = { code: 'secrets', text: 'nobody decided about .env' } as const;
-    expect(names(decide({ productsAt, staysHere }, nodes))).toEqual(['here']);
+    const reasonToStay = { kind: 'secret file', text: 'nobody decided about .env' } as const;
+    expect(names(decide({ productsAt, reasonToStay }, nodes))).toEqual(['here']);
   });
 });
 
@@ -386,9 +402,9 @@ describe('whatever is known of nodes and files', () => {
             ? ({ kind: 'node', node: 'beta' } as const)
             : ({ kind: ask.kind } as const);
         const products = ask.productsAt;
-        const terms: Partial<WorkspaceTerms> = {
-          staysHere: ask.stays ? { code: 'secrets', text: 'has secrets' } : null,
-          refused: ask.refused ? { code: 'too_large', text: 'is too large' } : null,
+        const terms: ProjectFindings = {
+          ...(ask.stays && { reasonToStay: { kind: 'secret file', text: 'has secrets' } }),
+          ...(ask.refused && { reasonToStay: { kind: 'project too large', text: 'is too large' } }),
           bytesTo: (id) => (id === idOf('beta') ? one.bytes : two.bytes),
           productsAt: products === null ? null : { node: idOf(products), what: 'build/' },
         };

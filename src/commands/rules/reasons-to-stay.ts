@@ -1,0 +1,75 @@
+// Every reason why a command stays here although its class would let it leave (`whenClassLeaves`).
+// Finders only report reasons, and `firstReason` picks the one that counts.
+// docs/reference/placement.md has the same list for users.
+import type { Reason } from '../../protocol/jobs/jobs.ts';
+import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
+
+interface Effects {
+  /** What JSON and MCP results call it. */
+  readonly code: Reason['code'];
+  /** Even a node that the user names is refused: it could not run the command, or would seem to. */
+  readonly bindsNamed?: true;
+  /** Says what happens if a node that the user names runs the command anyway. */
+  readonly warning?: (node: string) => string;
+}
+
+export const changesThere = (node: string): string =>
+  `on ${node} it changes the files of ${node}, not those of this machine`;
+const mayChangeThere = (node: string): string =>
+  `if that lies outside the project, then ${changesThere(node)}`;
+const namesOtherFiles = (node: string): string => `on ${node} these are the files of ${node}`;
+const excludesNothing = (node: string): string =>
+  `on ${node} it excludes no command that runs here`;
+const missesThere = (node: string): string => `on ${node} that is something else, or missing`;
+
+/** Of several reasons, the first in this order counts. So those that bind a named node lead. */
+export const KINDS_OF_REASONS = {
+  'project too large': { code: 'too_large', bindsNamed: true },
+  'no way to install': { code: 'needs_prepare', bindsNamed: true },
+  'failed scan': { code: 'sync', bindsNamed: true },
+  'git hook': { code: 'files', bindsNamed: true },
+
+  // These need no scan of the project, and spare it.
+  'outside change': { code: 'files', warning: changesThere },
+  'system path': { code: 'files', warning: namesOtherFiles },
+  'unknown path': { code: 'files', warning: mayChangeThere },
+  'unclear line': { code: 'files' },
+  'file lock': { code: 'files', warning: excludesNothing },
+  'outside need': { code: 'files', warning: missesThere },
+  'bound recipe': { code: 'files' },
+  'unknown task': { code: 'files' },
+
+  'secret file': { code: 'secrets' },
+  'unsent path': { code: 'sync' },
+  'unsent mode': { code: 'files' },
+  'large ignored files': { code: 'products' },
+  'secret variable': { code: 'secrets' },
+  'local server': { code: 'files', warning: missesThere },
+  'earlier run': { code: 'files' },
+  'outside environment': { code: 'files', warning: missesThere },
+} as const satisfies Record<string, Effects>;
+
+export interface ReasonToStay {
+  readonly kind: keyof typeof KINDS_OF_REASONS;
+  /** Completes "stays here because". A remedy stands in parentheses, or in further sentences. */
+  readonly text: string;
+  /** What the user can do to end this reason, as `doctor` shows it. Absent if no one step does. */
+  readonly step?: string;
+}
+
+/** What finders have reported; null where one has found nothing. */
+export type FoundReasons = readonly (ReasonToStay | null)[];
+
+export function firstReason(found: FoundReasons): ReasonToStay | null {
+  const order = Object.keys(KINDS_OF_REASONS);
+  const reasons = found.filter((reason) => reason !== null);
+  return reasons.toSorted((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))[0] ?? null;
+}
+
+export const effectsOf = ({ kind }: ReasonToStay): Effects => KINDS_OF_REASONS[kind];
+
+export const asObjection = (reason: ReasonToStay): Reason =>
+  reasonOf(effectsOf(reason).code, reason.text);
+
+/** What lies in the command itself leaves the user nothing to decide, so `route` is enough. */
+export const getsNotice = (reason: ReasonToStay): boolean => effectsOf(reason).code !== 'files';
