@@ -35,6 +35,7 @@ export {
 export { whatLocks } from './file-locks.ts';
 export { type ServerAccess, type ServerNeeds, findLocalServers } from './local-servers.ts';
 export { noticesThere, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
+export type { Evidence } from './rules/classes/evidence.ts';
 export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
 export { gitReasonToStay, repositoryAt } from './git-hook-variables.ts';
 export {

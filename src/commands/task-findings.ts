@@ -1,17 +1,25 @@
 // Decides whether the tasks of make, just and their like may leave this machine. A task can act on
 // the machine that it runs on, so only a check or a build leaves without being asked to. No task
 // or shell script leaves if something that it is seen to run is bound.
-import { basename, dirname, join, resolve } from 'node:path';
+import { resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
 import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
-import type { Variables } from '../util/index.ts';
-import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';
+import { assert, type Variables } from '../util/index.ts';
+import { isHarmless, isInKnownScript } from './rules/classes/checks-and-builds.ts';
+import { type ClassLists, isListedAmong } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
-import { classifyInvocation } from './rules/classes/invocation-class.ts';
-import type { TaskCall } from './rules/classes/task-calls.ts';
-import { tasksOf } from './rules/classes/tasks.ts';
+import {
+  type Evidence,
+  isKnownTool,
+  isNamedWork,
+  kindOfEvidence,
+  KNOWN,
+  weakestOf,
+} from './rules/classes/evidence.ts';
+import { classifyInvocation, workingCommandsOf } from './rules/classes/invocation-class.ts';
+import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
@@ -26,6 +34,8 @@ export interface TaskFindings {
   readonly unknown: string | null;
   /** `Classification.isCheckOrBuild`, corrected by what the recipes show. */
   readonly isCheckOrBuild: boolean;
+  /** What shows that the line may leave. Its weakest call counts. */
+  readonly evidence: Evidence;
 }
 
 interface Surroundings {
@@ -35,20 +45,22 @@ interface Surroundings {
 }
 
 export async function examineTasks(
-  classified: Pick<Classification, 'invocations' | 'taskCalls' | 'isCheckOrBuildButForTasks'>,
+  classified: Pick<Classification, 'invocations' | 'isCheckOrBuildButForTasks'>,
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
-  const { invocations, taskCalls } = classified;
-  const others = invocations.filter((one) => !taskCalls.some((call) => call.invocation === one));
-  const all = await Promise.all([
-    ...taskCalls.map((call) => examineCall(call, around, lists)),
-    ...others.map((invocation) => examineScript(invocation, around, lists)),
-  ]);
+  const callsOfEach = await Promise.all(
+    classified.invocations.map((one) => seenToRun(one, around)),
+  );
+  const all = await Promise.all(callsOfEach.map((calls) => examineCall(calls, around, lists)));
   return {
     bound: all.find(({ bound }) => bound !== null)?.bound ?? null,
     unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
     isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
+    evidence: weakestOf([
+      ...all.map((one) => one.evidence),
+      evidenceOfWork(callsOfEach.flat(), lists),
+    ]),
   };
 }
 
@@ -65,53 +77,98 @@ export function whyTaskStays(
   return { kind: 'unknown task', text };
 }
 
+/** A call, and then what it is seen to run. */
+type Calls = readonly [ToolCall, ...ToolCall[]];
+
 async function examineCall(
-  { invocation, unknownTasks, listedTasks, isClassedBySetting }: TaskCall,
+  calls: Calls,
   around: Surroundings,
   lists: ClassLists,
 ): Promise<TaskFindings> {
-  const [ownCall, ...inner] = await seenToRun(invocation, around);
-  const label = (tasks: readonly string[]): string =>
-    asShortLine([invocation.name, ...tasks].join(' '));
+  const [call, ...inner] = calls;
+  const { invocation } = call;
+  const label = (tasks: readonly string[]): string => asShortLine([call.name, ...tasks].join(' '));
+
+  const tasks = tasksOf(invocation) ?? [];
+  const areFiles = await Promise.all(tasks.map((task) => makesFile(call, task, around.reader)));
+  const files = new Set(tasks.filter((_, at) => areFiles[at]));
+  const byName = unknownTasksOf(invocation, lists).filter((task) => !files.has(task));
+  const [first, second] = byName;
+  const isKnownByRecipe =
+    first !== undefined &&
+    second === undefined &&
+    onlyChecksOrBuilds(await seenToRun(withOnlyTask(invocation, first), around), lists);
+  const unknownTasks = isKnownByRecipe ? [] : byName;
+  const unlisted = unknownTasks.find((task) => !isInSettings(invocation, lists, [task]));
 
   const boundReason = whyBound(inner, lists);
-  const isHeldHere = boundReason !== undefined && !isClassedBySetting;
-  const shownCall = label(tasksOf(invocation) ?? []);
-
-  const areFiles = await Promise.all(
-    unknownTasks.map(
-      async (task) => ownCall !== undefined && makesFile(ownCall, task, around.reader),
-    ),
+  const isHeldHere = boundReason !== undefined && !isInSettings(invocation, lists);
+  const open = tasks.filter(
+    (task) =>
+      !files.has(task) && (unknownTasks.includes(task) ? task === unlisted : task !== first),
   );
-  const stillUnknown = unknownTasks.filter((_, at) => areFiles[at] !== true);
-  const unlisted = stillUnknown.find((task) => !listedTasks.includes(task));
-
   return {
-    bound: isHeldHere ? { call: shownCall, reason: asShortLine(boundReason) } : null,
+    bound: isHeldHere ? { call: label(tasks), reason: asShortLine(boundReason) } : null,
     unknown: unlisted === undefined ? null : label([unlisted]),
-    isCheckOrBuild: boundReason === undefined && stillUnknown.length === 0,
+    isCheckOrBuild: boundReason === undefined && unknownTasks.length === 0,
+    evidence: evidenceOf(calls, lists, tasks.length === 0 ? undefined : open),
   };
 }
 
-/**
- * Looks into a shell script just as if a recipe called it. Other programs are seen to run
- * nothing.
- */
-async function examineScript(
-  invocation: Invocation,
-  around: Surroundings,
+/** @param openTasks the tasks of the call that no file, recipe or setting has made known */
+function evidenceOf(
+  [call, ...inner]: Calls,
   lists: ClassLists,
-): Promise<TaskFindings> {
-  const [, ...inner] = await seenToRun(invocation, around);
-  const boundReason = whyBound(inner, lists);
+  openTasks?: readonly string[],
+): Evidence {
+  const { invocation } = call;
+  const ownKind = openTasks?.length === 0 ? 'known' : kindOfEvidence(call, lists, openTasks);
+  const ofInner = inner
+    .filter((one) => isCounted(one, lists))
+    .map((one) => evidenceAbout(one, kindOfEvidence(one, lists)));
+  const found = weakestOf([evidenceAbout(call, ownKind), ...ofInner]);
+  if (found.kind !== 'none') return found;
 
-  const { name, args } = invocation;
-  const mayGo = boundReason === undefined || matchClass(lists.settings, name, args) !== null;
-  return {
-    bound: mayGo ? null : { call: asShortLine(name), reason: asShortLine(boundReason) },
-    unknown: null,
-    isCheckOrBuild: boundReason === undefined,
-  };
+  // The name of a check or a build speaks for the unknown programs that it runs.
+  if (isNamedWork(invocation, lists, openTasks)) return evidenceAbout(call, 'name');
+  const script = asShortLine(invocation.via ?? call.name);
+  return isInKnownScript(invocation.scripts) ? { kind: 'name', what: script } : found;
+}
+
+function evidenceAbout({ invocation }: ToolCall, kind: Evidence['kind']): Evidence {
+  const words = invocation.argv.map(({ written, text }) => written ?? text);
+  return kind === 'known' ? KNOWN : { kind, what: asShortLine(words.join(' ')) };
+}
+
+/** What a known tool or the recipe of a file runs is part of its work. */
+const isCounted = ({ caller, isOfTask }: ToolCall, lists: ClassLists): boolean =>
+  caller === undefined ||
+  (isOfTask === true && !isKnownTool(caller.invocation, lists) && isCounted(caller, lists));
+
+/** A script that runs only light commands is no work that is known to be worth sending. */
+function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence {
+  const classOf = ({ invocation }: ToolCall) => classifyInvocation(invocation, lists)?.class;
+  const script = calls.find(
+    (one) => classOf(one) === 'other' && !isKnownTool(one.invocation, lists),
+  );
+  const hasWork = calls.some((one) => classOf(one) === 'heavy');
+  return hasWork || script?.isReadWhole !== true ? KNOWN : evidenceAbout(script, 'none');
+}
+
+/** Whether a recipe was read, checks or builds, and does nothing else that would do harm twice. */
+function onlyChecksOrBuilds(calls: Calls, lists: ClassLists): boolean {
+  const invocations = calls
+    .filter((one) => one.isRead !== true && one.isGuess !== true)
+    .map((one) => one.invocation);
+  const working = workingCommandsOf({ invocations }, lists);
+  const isWork = ({ pattern }: (typeof working)[number]): boolean =>
+    isListedAmong('checks', pattern ?? '') || isListedAmong('builds', pattern ?? '');
+  return (
+    calls[0].isReadWhole === true &&
+    evidenceOf(calls, lists).kind === 'known' &&
+    working.some(isWork) &&
+    working.every((one) => one.class !== 'light' || isHarmless(one.invocation))
+  );
 }
 
 /** A container tool is named last, since it alone would not keep the command from its engine. */
@@ -121,44 +178,34 @@ const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undef
     .map((call) => classifyInvocation(call.invocation, lists))
     .find((found) => found?.class === 'bound')?.reason;
 
-/** The call itself, and then what its recipes run, through further makefiles and scripts. */
-const seenToRun = (invocation: Invocation, around: Surroundings): Promise<ToolCall[]> =>
-  callsOf([invocation], around.cwd, around.reader, around.env);
+async function seenToRun(
+  invocation: Invocation,
+  { cwd, reader, env }: Surroundings,
+): Promise<Calls> {
+  const [call, ...inner] = await callsOf([invocation], cwd, reader, env);
+  assert(call !== undefined, 'a call is missing among its own calls');
+  return [call, ...inner];
+}
 
 const valueAfter = ({ words }: ToolCall, ...options: readonly string[]): string | undefined =>
   words.find((_, at) => options.includes(words[at - 1] ?? ''));
 
-/** Whether a task makes the file of its name, and so is a build. */
-async function makesFile(call: ToolCall, task: string, reader: SmallFileReader): Promise<boolean> {
-  switch (call.program) {
-    case 'make':
-      return isFileOfMakefile(call, task, reader);
-    case 'ninja':
-    case 'cmake': {
-      // Their rules are generated and large, so an earlier build has to show it.
-      const path = resolve(call.folder, valueAfter(call, '-C', '--build') ?? '.', task);
-      return (await whenThere(userFiles.stat(path), UNREADABLE))?.isFile() === true;
-    }
-    default:
-      return false;
-  }
-}
-
 /** The sources from which make builds a program or an object by a rule of its own. */
 const SOURCE_EXTENSIONS = ['.c', '.cc', '.cpp'];
 
-async function isFileOfMakefile(
-  { folder, goalKinds, changes = [] }: ToolCall,
-  goal: string,
-  reader: SmallFileReader,
-): Promise<boolean> {
-  const kind = goalKinds?.get(goal);
-  const path = resolve(folder, goal);
-  if (kind === 'unsure')
-    return changes.some((file) => file.access === 'write' && resolve(folder, file.path) === path);
-  if (kind !== undefined) return kind === 'file';
+/** Whether a task makes the file of its name, and so is a build. */
+async function makesFile(call: ToolCall, task: string, reader: SmallFileReader): Promise<boolean> {
+  const { program, folder } = call;
+  const kind = call.goalKinds?.get(task);
+  if (program === 'ninja' || program === 'cmake' || kind === 'generated') {
+    // Their rules are generated and large, so an earlier build has to show it.
+    const below = program === 'make' ? undefined : valueAfter(call, '-C', '--build');
+    const path = resolve(folder, below ?? '.', task);
+    return (await whenThere(userFiles.stat(path), UNREADABLE))?.isFile() === true;
+  }
+  if (program !== 'make' || kind !== undefined) return kind === 'file';
 
-  const stem = join(dirname(path), basename(path, '.o'));
+  const stem = resolve(folder, task).replace(/\.o$/, '');
   const hasSources = await Promise.all(SOURCE_EXTENSIONS.map((end) => reader.exists(stem + end)));
   return hasSources.includes(true);
 }

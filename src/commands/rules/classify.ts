@@ -9,7 +9,7 @@ import { type ClassLists, isStricter, matchClass } from './classes/class-lists.t
 import { type Containers, containersOf, type SeenCall } from './classes/containers.ts';
 import { classifyInvocation, workingCommandsOf } from './classes/invocation-class.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
-import { type TaskCall, taskCallsOf } from './classes/task-calls.ts';
+import { isInSettings, unknownTasksOf } from './classes/tasks.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
 import { type Purpose, purposeOfAll } from './purpose.ts';
 import {
@@ -50,7 +50,8 @@ export interface Classification extends LineNeeds {
   readonly isCheckOrBuild: boolean;
   /** The same, if its tasks turn out to be checks or builds once their makefiles are read. */
   readonly isCheckOrBuildButForTasks: boolean;
-  readonly taskCalls: readonly TaskCall[];
+  /** It is heavy, or has a task that nothing is known of, whatever the class of its tool. */
+  readonly mayBeHeavy: boolean;
   /** Null if it is not seen to run a container tool, such as docker. */
   readonly containers: Containers | null;
 }
@@ -64,13 +65,12 @@ export function classify(command: Command, context: ClassContext): Classificatio
   const walk = walkUpToSettings(command, context);
   const { class: lineClass, reason } = classOfLine(walk, context);
   const working = workingCommandsOf(walk, lists);
-  const taskCalls = taskCallsOf(walk, lists);
   const containers = containersOfLine(walk, context);
 
   const hasPurpose = lineClass !== 'bound' && lineClass !== 'light';
   const isCheckOrBuildButForTasks =
     lineClass !== 'bound' && onlyChecksBuildsAndTasks(walk, working);
-  const areTasksKnown = taskCalls.every(({ unknownTasks }) => unknownTasks.length === 0);
+  const areTasksKnown = walk.invocations.every((one) => unknownTasksOf(one, lists).length === 0);
 
   return {
     class: lineClass,
@@ -82,7 +82,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
     purpose: hasPurpose ? purposeOfAll(working) : 'other',
     isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
     isCheckOrBuildButForTasks,
-    taskCalls,
+    mayBeHeavy: mayWalkBeHeavy(walk, lineClass, lists),
     containers,
   };
 }
@@ -94,22 +94,18 @@ function containersOfLine(walk: Walk, { calls, lists }: ClassContext): Container
   return found !== null && walk.hasHitLimit ? { ...found, alsoBound: TOO_MANY_COMMANDS } : found;
 }
 
-/** A task that nothing is known of may be heavy, whatever the class of its tool. */
-export function mayBeHeavy(classified: Pick<Classification, 'class' | 'taskCalls'>): boolean {
-  if (classified.class === 'heavy') return true;
-  return classified.class === 'other' && classified.taskCalls.some(hasTaskWithoutClass);
+function mayWalkBeHeavy(walk: Walk, lineClass: CommandClass, lists: ClassLists): boolean {
+  const hasTaskWithoutClass = (call: Invocation): boolean =>
+    unknownTasksOf(call, lists).some(
+      (task) => task !== 'help' && !isInSettings(call, lists, [task]),
+    );
+  return lineClass === 'other' ? walk.invocations.some(hasTaskWithoutClass) : lineClass === 'heavy';
 }
 
-const hasTaskWithoutClass = ({ unknownTasks, listedTasks }: TaskCall): boolean =>
-  unknownTasks.some((task) => task !== 'help' && !listedTasks.includes(task));
-
-/** Like `mayBeHeavy`, and faster than `classify`. */
+/** Like `Classification.mayBeHeavy`, and faster than `classify`. */
 export function commandMayBeHeavy(command: Command, context: ClassContext): boolean {
   const walk = walkUpToSettings(command, context);
-  return mayBeHeavy({
-    class: classOfLine(walk, context).class,
-    taskCalls: taskCallsOf(walk, context.lists),
-  });
+  return mayWalkBeHeavy(walk, classOfLine(walk, context).class, context.lists);
 }
 
 /** Walks a command, but not into the package scripts whose class the user's settings give. */

@@ -4,13 +4,12 @@ import type { Reason } from '../../protocol/jobs/jobs.ts';
 import {
   canonicalName,
   type CommandPattern,
-  operandsOf,
   parsePattern,
   patternMatches,
 } from '../../settings/rules/command-pattern.ts';
 import { err, ok, type Result } from '../../util/index.ts';
-import { goalsOf } from './classes/build-goals.ts';
 import { asksForHelpOrVersion } from './classes/class-by-operands.ts';
+import { goalsOf } from './classes/task-tools.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
 import { isPlainCommand } from './shell/shell-line.ts';
@@ -118,7 +117,7 @@ function firstFitting(
   );
   if (ofProgram.length === 0) return undefined;
 
-  const spellings = [operandsOf(canonical, args), ...goalsOf(canonical, args).flat()];
+  const spellings = goalsOf(canonical, args).flat();
   return ofProgram.find((pattern) => spellings.some((one) => patternMatches(pattern, one)));
 }
 

@@ -58,6 +58,11 @@ export function needsOf(walk: Walk): LineNeeds {
   };
 }
 
+export const changesFiles = (invocation: Invocation): boolean =>
+  usesIn({ invocations: [invocation], otherWords: [] })
+    .flatMap(filesIn)
+    .some((file) => isChange(file) && !STREAM.test(file.path));
+
 export const installerAmong = (invocations: readonly Invocation[]): string | null =>
   invocations.find(installs)?.name ?? null;
 

@@ -4,8 +4,9 @@ import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.
 import { isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
 import type { WorkingCommand } from './classes/invocation-class.ts';
-import { fileRunBy } from './classes/named-work.ts';
+import { FILE_RUNNERS, fileRunBy } from './classes/named-work.ts';
 import { saysBuild, saysCheck } from './classes/names.ts';
+import { TASK_TOOLS } from './classes/task-tools.ts';
 import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
@@ -26,10 +27,6 @@ const COMPILERS =
   wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
-/** These tools count as a build, unless all the goals that they are given are checks. */
-const GOAL_BUILDERS = new Set(['make', 'ninja', 'samu', 'scons', 'waf', 'b2', 'just', 'task']);
-/** These tools count as a build, unless their subcommand is a check. */
-const BUILDERS = new Set(['meson', 'bazel', 'bazelisk', 'buck', 'buck2', 'xmake', 'xcodebuild']);
 /** These tools count as a build if their subcommand is one of BUILD_SUBCOMMANDS. */
 const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
 const BUILD_SUBCOMMANDS = wordSet(
@@ -79,20 +76,19 @@ function purposeOf(command: WorkingCommand): Purpose | null {
   if (COMPILERS.has(tool)) return 'build';
 
   const { operands } = operandsOf(tool, args);
-  const tasks = tasksOf(command.invocation) ?? (GOAL_BUILDERS.has(tool) ? operands : []);
-  const goals = tasks.filter((task) => task !== 'clean');
+  const goals = (tasksOf(command.invocation) ?? []).filter((task) => task !== 'clean');
   if (goals.length > 0 && goals.every(isCheckTask)) return 'check';
-  if (GOAL_BUILDERS.has(tool)) return 'build';
+  if (TASK_TOOLS.get(tool)?.makesMachineCode === true) return 'build';
   if (TOOLCHAINS.has(tool) && BUILD_SUBCOMMANDS.has(operands[0] ?? ''))
     return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
 
   if (looksLikeCheck(command)) return 'check';
   const isBuildScript = isCalledByPath(command.invocation) && BUILD_SCRIPT.test(name);
-  return BUILDERS.has(tool) || isBuildScript ? 'build' : 'other';
+  return isBuildScript ? 'build' : 'other';
 }
 
 function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
-  if (pattern !== null && isListedAmong('checks', pattern)) return true;
+  if (pattern !== null && isCheckTask(pattern)) return true;
   if (saysCheck(fileRunBy(invocation) ?? '')) return true;
 
   const tool = canonicalName(invocation.name);
@@ -101,25 +97,15 @@ function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
   // These are Cargo's short forms of `test` and `check`.
   if (tool === 'cargo' && (operands[0] === 't' || operands[0] === 'c')) return true;
 
-  const tasks = operands.filter((_, at) => at === 0 || operands[at - 1] === 'clean');
-  return takesTasks(tool) && tasks.some(saysCheck);
+  // For other programs, such as `gzip`, the first operand is only data.
+  return (FILE_RUNNERS.has(tool) || TOOLCHAINS.has(tool)) && saysCheck(operands[0] ?? '');
 }
-
-/**
- * Tools whose first operand is a subcommand, a task or a script, unlike `tar` or `gzip`, where it
- * is only data.
- */
-const TASK_TAKERS =
-  wordSet(`node python ruby perl php deno bun tsx mvn gradle ant sbt mill lein mix rake flutter dart
-  hatch rye rails turbo nx rush composer manage.py`);
-const takesTasks = (tool: string): boolean =>
-  TASK_TAKERS.has(tool) || TOOLCHAINS.has(tool) || BUILDERS.has(tool);
 
 function taskWordOf(tool: string, args: Invocation['args']): string | undefined {
   const { operands } = operandsOf(tool, args);
   if (CONTAINER_TOOLS.has(tool))
     return operands.slice(0, 2).find((word) => MAKES_IMAGES.has(word) && word !== 'buildx');
-  if (TOOLCHAINS.has(tool) || BUILDERS.has(tool)) return operands[0];
+  if (TOOLCHAINS.has(tool) || TASK_TOOLS.get(tool)?.takesSubcommand === true) return operands[0];
   return scriptCallOf(tool, args)?.name;
 }
 

@@ -38,9 +38,11 @@ interface Source {
   readonly folder?: string;
 }
 
+type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller'>;
+
 /** What a makefile or a shell script runs. */
-interface Followed extends Omit<Recipes, 'lines' | 'guessed'> {
-  readonly calls: readonly { readonly invocation: Invocation; readonly isGuess: boolean }[];
+interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
+  readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];
 }
 
@@ -56,11 +58,11 @@ export async function callsOf(
   const ofCommand: LineStart = { cwd, inherited: {} };
 
   // The loop also reaches the calls that it adds.
-  const queue = invocations
+  const queue: (FoundCall & { readonly start: LineStart })[] = invocations
     .slice(0, CALLS_MAX)
     .map((invocation) => ({ invocation, start: ofCommand, isGuess: false }));
-  for (const { invocation, start, isGuess } of queue) {
-    const call = { ...callOf(invocation, start, env['HOME'] ?? homedir()), isGuess };
+  for (const { start, ...found } of queue) {
+    const call = { ...callOf(found.invocation, start, env['HOME'] ?? homedir()), ...found };
     const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
     if (source === null || followedKeys.has(source.key)) {
       calls.push({ ...call, isRead: source !== null });
@@ -70,18 +72,23 @@ export async function callsOf(
     followedKeys.add(source.key);
     const { folder = call.folder } = source;
     const followed = await follow(source, folder, reader, { ...env, ...call.variables });
-    calls.push(withFindings({ ...call, folder }, followed));
+    const room = CALLS_MAX - queue.length;
+    const isReadWhole = followed.isWhole && followed.calls.length <= room;
+    const caller = withFindings({ ...call, folder, isReadWhole }, followed);
+    calls.push(caller);
 
     const ofSource = { cwd: folder, inherited: { ...call.variables, ...followed.exported } };
-    for (const inner of followed.calls.slice(0, CALLS_MAX - queue.length))
-      queue.push({ ...inner, start: ofSource, isGuess: isGuess || inner.isGuess });
+    for (const inner of followed.calls.slice(0, room)) {
+      const isGuess = call.isGuess === true || inner.isGuess === true;
+      queue.push({ ...inner, start: ofSource, caller, isGuess });
+    }
   }
   return calls;
 }
 
 const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   ...call,
-  isRead: followed.calls.some(({ isGuess }) => !isGuess),
+  isRead: followed.calls.some(({ isGuess }) => isGuess !== true),
   changes: followed.changes,
   goalKinds: followed.goalKinds,
   usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
@@ -127,9 +134,8 @@ async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
   const includedNames = [...own.matchAll(INCLUDE)].map(([, name = '']) => name);
   const included = await read(includedNames.slice(0, FILES_FOLLOWED_MAX));
 
-  const isJobCount = (word: string): boolean =>
-    /^\d+$/.test(word) || (/^[$`]/.test(word) && words[words.indexOf(word) - 1] === '-j');
-  const goals = operands.filter((operand) => !isJobCount(operand));
+  const assignments = operands.filter((operand) => operand.includes('='));
+  const goals = [...new Set([...(tasksOf(call.invocation) ?? []), ...assignments])];
   return {
     key: `${folder} ${named} ${goals.join(' ')}`,
     text: [own, ...included].join('\n'),
@@ -196,7 +202,7 @@ function walkSource(
   scripts: Readonly<Record<string, string>>,
   env: Variables,
 ): Followed {
-  const { lines, guessed, ...recipes } =
+  const { lines, guessed, ofTasks, ...recipes } =
     goals === null ? asOneRecipe(text) : recipesOf(text, goals, env);
 
   // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.
@@ -204,11 +210,15 @@ function walkSource(
   const walks = lines.map((line) => ({
     ...walkCommand({ kind: 'line', line }, context),
     isGuess: guessed.has(line),
+    isOfTask: ofTasks.has(line),
   }));
   return {
     ...recipes,
-    calls: walks.flatMap(({ invocations, isGuess }) =>
-      invocations.map((invocation) => ({ invocation, isGuess })),
+    isWhole:
+      recipes.isWhole &&
+      !walks.some((walk) => walk.isOfTask && (walk.hasSyntaxError || walk.hasHitLimit)),
+    calls: walks.flatMap(({ invocations, isGuess, isOfTask }) =>
+      invocations.map((invocation) => ({ invocation, isGuess, isOfTask })),
     ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
   };
@@ -217,6 +227,8 @@ function walkSource(
 const asOneRecipe = (script: string): Recipes => ({
   lines: [script],
   guessed: new Set(),
+  ofTasks: new Set([script]),
+  isWhole: true,
   usedVariables: new Set(),
   exported: {},
   goalKinds: new Map(),

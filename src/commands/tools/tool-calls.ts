@@ -31,6 +31,12 @@ export interface ToolCall extends SeenCall {
    * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
    */
   readonly changes?: readonly NamedFile[];
+  /** The call in whose makefile or script it stands. */
+  readonly caller?: ToolCall | undefined;
+  /** It stands in no recipe of a file, and in no assignment of a makefile. */
+  readonly isOfTask?: boolean;
+  /** Nothing that its tasks or its script run is missing among the calls. */
+  readonly isReadWhole?: boolean;
   /** For make: what its makefile says of the goals. */
   readonly goalKinds?: Recipes['goalKinds'];
   /**

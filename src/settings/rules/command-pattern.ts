@@ -182,6 +182,7 @@ const VALUED_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   cmake: ['--preset'],
   just: ['-f', '--justfile', '-d', '--working-directory'],
   task: ['-t', '--taskfile', '-d', '--dir'],
+  turbo: ['--filter', '-F', '--concurrency', '--cache-dir', '--cwd'],
   rake: ['-f', '--rakefile'],
   php: ['-d', '-c'],
   node: [

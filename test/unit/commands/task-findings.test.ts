@@ -152,7 +152,6 @@ describe('tasks', () => {
     { line: 'mvn versions:set', task: 'mvn versions:set' },
     { line: 'ninja -C build report', task: 'ninja report' },
     { line: 'cmake --build build --target deploy', task: 'cmake deploy' },
-    { line: 'cmake --build build --target flash_app', task: 'cmake flash_app' },
     { line: 'cmake --build build --target run', task: 'cmake run' },
     { line: 'nx run test:report', task: 'nx report' },
   ])('`$line` has an unknown task, and leaves only by a plain `run`', async ({ line, task }) => {

@@ -1,5 +1,5 @@
 // Tells whether a line is known to do nothing but check and build, so that it can be run again.
-import { isChange, needsOf } from '../line-needs.ts';
+import { changesFiles } from '../line-needs.ts';
 import type { Invocation, OtherWord, Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { isListedAmong } from './class-lists.ts';
@@ -13,7 +13,7 @@ export function onlyChecksBuildsAndTasks(walk: Walk, working: readonly WorkingCo
   if (walk.otherWords.some(appendsToFile)) return false;
 
   return working.every((one) =>
-    one.class === 'light' ? isHarmless(one.invocation, walk) : checksOrBuilds(one),
+    one.class === 'light' ? isHarmless(one.invocation) : checksOrBuilds(one),
   );
 }
 
@@ -22,7 +22,7 @@ const appendsToFile = ({ place, word, scripts }: OtherWord): boolean =>
   place.endsWith('>>') && !word.text.startsWith('/dev/') && !isInKnownScript(scripts);
 
 /** A package script such as `build` vouches for its commands, but not for other scripts. */
-const isInKnownScript = (scripts: readonly string[]): boolean =>
+export const isInKnownScript = (scripts: readonly string[]): boolean =>
   namesCheckOrBuild(scripts.at(-1) ?? '');
 
 function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
@@ -41,11 +41,9 @@ function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
 const APPEND_OPTION = /^-\w*a|^--append$/;
 
 /** Whether a light command leaves the same behind if it runs twice. */
-function isHarmless(invocation: Invocation, walk: Walk): boolean {
+export function isHarmless(invocation: Invocation): boolean {
   const { name, args, scripts } = invocation;
   if (isInKnownScript(scripts) || name === 'mkdir' || name === 'touch') return true;
   if (name === 'tee') return !args.some(({ text }) => APPEND_OPTION.test(text));
-
-  const { files } = needsOf({ ...walk, invocations: [invocation], otherWords: [] });
-  return !files.some(isChange);
+  return !changesFiles(invocation);
 }

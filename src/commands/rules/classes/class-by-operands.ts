@@ -4,9 +4,10 @@ import {
   type CommandClass,
   operandsOf,
 } from '../../../settings/rules/command-pattern.ts';
-import { byNames, itemsBefore } from '../word-lists.ts';
+import { byNames } from '../word-lists.ts';
 import { isListedAmong } from './class-lists.ts';
 import { classOfName, saysCheckOrBuild } from './names.ts';
+import { namedTasksOf } from './task-tools.ts';
 
 /**
  * A class that follows from a command's arguments rather than from the class lists, with a reason
@@ -27,12 +28,10 @@ export function asksForHelpOrVersion(args: readonly CommandArg[]): boolean {
 export function classByOperands(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   if (asksForHelpOrVersion(args)) return null;
   if (FETCHERS.has(name)) return classOfFetcher(name, args);
-  if (TAKE_TARGETS.has(name)) return classOfTarget(name, args);
-  if (GOAL_TOOLS.has(name)) return classOfGoalTool(name, args);
   if (name === 'rsync') return classOfRsync(args);
   if (name === 'kill') return classOfKill(args);
   if (name === 'source' || name === '.') return classOfSourced(args);
-  return classOfBrowserTest(name, args);
+  return classOfNamedTasks(name, args) ?? classOfBrowserTest(name, args);
 }
 
 /** The script that activates a virtualenv only sets variables. Any other may do anything. */
@@ -60,34 +59,9 @@ function classOfFetcher(name: string, args: readonly CommandArg[]): ClassWithRea
   return boundBecause(`\`${name} ${local.text}\` speaks to a server of this machine`);
 }
 
-/** Build tools whose targets follow an option. */
-const TAKE_TARGETS = new Set(['cmake', 'pio', 'west']);
-/** Finds a target that acts on this machine or on an attached device. */
-const BOUND_TARGET =
-  / (?:--target[ =]|-t ?)(?:[^-\s]\S* )*?((?:un)?install|upload\w*|\S*flash|program|monitor|erase|fuses|bootloader|debug)\b/;
-
-function classOfTarget(name: string, args: readonly CommandArg[]): ClassWithReason | null {
-  const words = args.map(({ text }) => ` ${text}`).join('');
-  const target = BOUND_TARGET.exec(words)?.[1];
-  return target === undefined ? null : boundBecause(`\`${name} --target ${target}\` is bound`);
-}
-
-/**
- * Tools that run named goals from a file of the project, with the subcommands that take such names.
- */
-export const GOAL_TOOLS: ReadonlyMap<string, readonly string[]> = byNames({
-  'turbo nx lage just task rake mage poe invoke inv tox nox': [],
-  'lerna moon': ['run'],
-  deno: ['task'],
-  composer: ['run', 'run-script'],
-});
-
-/**
- * Classifies goals by their names, like package scripts whose text is unknown. Null if the names
- * tell nothing.
- */
-function classOfGoalTool(name: string, args: readonly CommandArg[]): ClassWithReason | null {
-  const goals = goalsAmong(name, args);
+/** Classifies tasks like package scripts whose text is unknown. Null if their names tell nothing. */
+function classOfNamedTasks(name: string, args: readonly CommandArg[]): ClassWithReason | null {
+  const goals = namedTasksOf(name, args);
   const classOf = (goal: string): CommandClass => {
     const byName = classOfName(goal);
     const isWork = saysCheckOrBuild(goal) || isListedAmong('checks', goal);
@@ -99,19 +73,6 @@ function classOfGoalTool(name: string, args: readonly CommandArg[]): ClassWithRe
       return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
   }
   return null;
-}
-
-function goalsAmong(tool: string, args: readonly CommandArg[]): readonly string[] {
-  // Goals may also come as `nox --session=docs` or `tox -e lint,docs`.
-  const words = itemsBefore(args, ({ text }) => text === '--').flatMap(({ text, dynamic }) => {
-    const items = text.replace(/^--sessions?=/, '').split(',');
-    return items.map((item) => ({ text: item, dynamic }));
-  });
-  const { operands } = operandsOf(tool, words);
-
-  const subcommands = GOAL_TOOLS.get(tool) ?? [];
-  if (subcommands.length === 0) return operands;
-  return subcommands.includes(operands[0] ?? '') ? operands.slice(1) : [];
 }
 
 const REMOTE_PATH = /^[^/\s-][^/\s]*:|^rsync:\/\//;

@@ -6,7 +6,10 @@
 //   `go mod download`) are bound, because the result would stay on the other node.
 // - `docker ps` and the like are bound, because elsewhere they show another machine's state.
 // - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
+// - `go generate` rewrites sources with whichever generators a machine has. Maven without a goal
+//   runs the `defaultGoal` of its pom, which is often a server.
 import { phrasesIn as list } from '../word-lists.ts';
+import { taskToolsThat } from './task-tools.ts';
 
 /** The patterns for some subcommands of one tool. */
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
@@ -54,7 +57,15 @@ const live = [
   'sbt ~*',
 ];
 
+/** The goals that are bound with every build tool. */
+const BOUND_GOALS = `install*, uninstall*, deploy*, undeploy*, publish*, upload*, *flash, flash-*, flash_*
+  program, burn*, erase, fuses, bootloader, monitor, dfu, avrdude, openocd`;
+
 const bound = [
+  ...taskToolsThat(({ isBuildTool }) => isBuildTool === true).flatMap((tool) =>
+    of(tool, BOUND_GOALS),
+  ),
+  ...list('go generate, mvn $'),
   // version control: every command that is not known to be read-only
   ...list(
     'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
@@ -84,19 +95,15 @@ const bound = [
     JLinkGDBServer, nrfjprog, nrfutil, picotool, teensy_loader_cli, mspdebug, lpc21isp, flashrom, iceprog, openFPGALoader
     minipro, mpremote, ampy, rshell, minicom, picocom, tio, cu, heimdall, scrcpy, ios-deploy, ideviceinstaller, uuu
     rkdeveloptool, sunxi-fel, bmaptool, tinygo flash, tinygo monitor, tinygo gdb, qmk flash, particle flash, mbed flash
-    pio device, pio debug, pio remote, pio test, pio pkg, pio upgrade, flutter install, ninja flash, ninja upload`),
+    pio device, pio debug, pio remote, pio test, pio pkg, pio upgrade, flutter install`),
   ...of(
     'arduino-cli',
     'upload, monitor, debug, board, burn-bootloader, core, lib, compile -u, compile --upload',
   ),
-  ...of('west', 'flash, debug, debugserver, attach, rtt, espressif, twister --device-testing'),
-  ...of(
-    'idf.py',
-    'flash, *-flash, erase*, monitor, openocd, gdb*, dfu-list, efuse*, read*, coredump*',
-  ),
+  ...of('west', 'debug, debugserver, attach, rtt, espressif, twister --device-testing'),
+  ...of('idf.py', 'erase*, gdb*, dfu-list, efuse*, read*, coredump*'),
   ...of('cargo', 'flash, embed, espflash, espmonitor, dfu'),
   ...of('esphome', 'run, upload, logs'),
-  ...of('make', 'flash*, *-flash, *_flash, program, burn*, fuses, monitor, dfu, avrdude, openocd'),
   // packages into the system, tool chains, a project's dependencies
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
@@ -189,19 +196,10 @@ const bound = [
   ),
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
-  ...of(
-    'make',
-    'install*, uninstall*, deploy*, undeploy*, publish*, release*, upload*, push*, docker*',
-  ),
-  ...of('make', 'stop, up, down'),
-  ...list(
-    'ninja install*, ninja uninstall, cmake --install, meson install, setup.py, stow, update-initramfs',
-  ),
+  ...of('make', 'flash*, release*, push*, docker*, stop, up, down'),
+  ...list('cmake --install, setup.py, stow, update-initramfs'),
   ...of('python setup.py', 'install, develop, upload'),
-  ...of(
-    'mvn',
-    'install, install:*, deploy, deploy:*, site-deploy, release:*, scm:*, nexus-staging:*',
-  ),
+  ...of('mvn', 'site-deploy, release:*, scm:*, nexus-staging:*'),
   ...of(
     'mvn',
     'central-publishing:*, dependency:go-offline, dependency:get, dependency:purge-local-repository',
@@ -212,25 +210,16 @@ const bound = [
     'mvn',
     'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*',
   ),
-  ...of('gradle', 'publish*, install*, uninstall*, release'),
-  ...of('gradle', 'releaseSonatype*, closeAndRelease*, closeSonatype*, upload*'),
-  ...of(
-    'gradle',
-    'deploy*, connected*, jib*, docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*',
-  ),
+  ...of('gradle', 'release, releaseSonatype*, closeAndRelease*, closeSonatype*, connected*, jib*'),
+  ...of('gradle', 'docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
   ...of(
     'gradle',
     'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun',
   ),
   ...of('gradle', 'quarkusRun, jsBrowserRun, wasmJsBrowserRun'),
   ...of('gradle', '--stop'),
-  ...of(
-    'sbt',
-    'publish*, release*, sonatype*, ci-release, deploy*, docker*, run, runMain, bgRun*, reStart',
-  ),
-  ...list(
-    'mill publish*, mill run*, lein install, lein deploy, lein repl, ant install, ant deploy, ant publish',
-  ),
+  ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
+  ...list('mill run*, lein install, lein deploy, lein repl'),
   // publish and deploy
   ...list(`twine upload, poetry publish, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
@@ -253,7 +242,7 @@ const bound = [
     'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic',
   ),
   ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
-  ...of('rails', 'console, c, db:migrate, dbconsole'),
+  ...of('rails', 'test:system, test:all, test:db, test:prepare'),
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
@@ -294,7 +283,7 @@ const builds = [
   ...compileSteps,
   // builds
   ...list(`make, ninja, samu, cmake, meson, ctest, cpack, scons, waf, bazel, bazelisk, buck, buck2, pants, please, tup
-    xmake, premake, qmake, autoconf, automake, autoreconf, configure, bootstrap, ccmake, b2, bjam, gn, colcon, catkin_make
+    xmake, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, b2, bjam, gn, colcon, catkin_make
     mvn, mvn jib:buildTar, gradle, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, ant, sbt, mill, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     xcodebuild, nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, earthly, please build, redo`),
@@ -306,7 +295,7 @@ const builds = [
     'cargo',
     'flamegraph, criterion, make, xtask, fuzz, semver-checks, lipo, ndk, component, geiger, outdated',
   ),
-  ...of('go', 'build, test, vet, generate, fmt, fix'),
+  ...of('go', 'build, test, vet, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
@@ -326,7 +315,7 @@ const builds = [
   ),
   ...of('python setup.py', 'build, build_ext, bdist_wheel, sdist, test, bdist'),
   ...list(
-    'python manage.py test, manage.py test, php artisan test, rails test, rails spec, rails assets:precompile',
+    'python manage.py test, manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
   ),
   'rake assets:precompile',
   ...list(
@@ -347,7 +336,7 @@ const builds = [
     next export, nuxt build, nuxt generate, nuxi build, nuxi typecheck, astro build, astro check, remix build
     remix vite:build, react-router build, react-router typegen, gatsby build, ng build, ng lint, ng test --watch=false
     svelte-check, svelte-kit sync, vitepress build, docusaurus build, vue-cli-service build, vue-cli-service lint
-    react-scripts build, react-scripts test --watchAll=false, composer test, jupyter nbconvert, craco build, eleventy, tsup, tsdown, unbuild, microbundle, ncc, pkgroll, rspack, rspack build
+    react-scripts build, react-scripts test --watchAll=false, jupyter nbconvert, craco build, eleventy, tsup, tsdown, unbuild, microbundle, ncc, pkgroll, rspack, rspack build
     rsbuild build, rolldown, storybook build, build-storybook, sass, lessc, postcss, tailwindcss, uglifyjs, terser
     cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr`),
   // several packages at once
@@ -361,8 +350,9 @@ const heavy = [
   ...checks,
   ...fileSteps,
   // benchmarks and measurements
-  ...list(`vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf
-    benchmark`),
+  ...list(
+    `vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf`,
+  ),
   // bulk file work
   ...list(`7z, 7za, 7zz, 7zr, rar, unrar, mksquashfs, unsquashfs, genisoimage, mkisofs, xorriso, ffmpeg
     HandBrakeCLI, x264, x265, SvtAv1EncApp, sox, lame, flac, opusenc, magick, convert, mogrify, montage, gm, vips, cwebp

@@ -3,9 +3,9 @@
 import { ALIASES, parsePattern } from '../../../settings/rules/command-pattern.ts';
 import { programsThatRunScripts } from '../shell/package-scripts.ts';
 import { programsThatRunTasks } from '../shell/wrappers.ts';
-import { GOAL_TOOLS } from './class-by-operands.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 import { VERBS } from './names.ts';
+import { taskToolsThat } from './task-tools.ts';
 
 /**
  * A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and
@@ -33,7 +33,8 @@ export function heavyWords(): HeavyWords {
     .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
 
   const programs = new Set([
-    ...GOAL_TOOLS.keys(),
+    // The lists have all subcommands by which Cargo runs a task.
+    ...taskToolsThat(({ isBuildTool }) => isBuildTool !== true).filter((name) => name !== 'cargo'),
     ...programsThatRunScripts(),
     ...programsThatRunTasks(),
     ...patterns.filter(({ weight }) => weight === WEIGHT_OF_NAME_ALONE).map(({ name }) => name),

@@ -88,7 +88,10 @@ export interface WorkingCommand {
   readonly pattern: string | null;
 }
 
-export function workingCommandsOf({ invocations }: Walk, lists: ClassLists): WorkingCommand[] {
+export function workingCommandsOf(
+  { invocations }: Pick<Walk, 'invocations'>,
+  lists: ClassLists,
+): WorkingCommand[] {
   return invocations.flatMap((invocation) => {
     const found = classifyInvocation(invocation, lists);
     if (found === null) return [];

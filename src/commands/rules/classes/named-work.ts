@@ -56,8 +56,9 @@ export function classOfUnknownProgram(invocation: Invocation): ClassWithReason |
   if (isToldMore(invocation)) return null;
   if (file !== null && ofFile === 'heavy') return byName(file, ofFile);
 
-  // A tool among the project's dependencies, as in `npx nest build`.
+  // A tool among the project's dependencies or files: `npx nest build`, `./npmw test`.
   const subcommand = args[0]?.text ?? '';
-  const isTool = hasOwnSearchPath && !FILE_RUNNERS.has(canonicalName(name));
+  const isTool =
+    (hasOwnSearchPath || isOwnFile(invocation)) && !FILE_RUNNERS.has(canonicalName(name));
   return isTool && VERBS.has(subcommand) ? byName(`${name} ${subcommand}`, 'heavy') : null;
 }

@@ -11,13 +11,22 @@ export const VERBS: ReadonlySet<string> = new Set([...CHECKS, ...BUILDS, 'bench'
 /** These say so only as the whole name, unlike in `reset-all`, and not of a file: `bundle.js`. */
 const NOUNS = wordSet('all ci type types style cover dist distcheck unittests bundle package');
 
+/** Tasks that do no harm by custom, although their names don't say check or build. */
+const USUAL_TASKS = wordSet('default jar classes docs doc html javadoc clean distclean');
+
+/** A goal of one word, or one that Gradle or sbt derives from such a goal: `assembleRelease`. */
+export const isUsualGoal = (goal: string): boolean =>
+  isHeavy(goal) ||
+  USUAL_TASKS.has(goal) ||
+  (/^(?:assemble|compile|test|lint)[A-Z]\w*$/.test(goal) && !saysMore(goal));
+
 /** Names of servers and watchers. */
 const LIVE = wordSet('dev develop start serve server watch preview storybook');
 /** Names of other work that acts on this machine, or on the world. */
 const BOUND = wordSet(`deploy publish release upload push up down stop restart install migrate
   migration seed prepare postinstall preinstall test-storybook open studio ios android electron docker`);
 /** In `build-release` or `test-server`, these say what is built or tested. */
-const VARIANTS = wordSet('release dev server android ios electron storybook');
+export const VARIANTS = wordSet('release dev server android ios electron storybook');
 /** Tests that a person looks at. `build:ui` and `build:debug` are ordinary builds. */
 const WATCHED_TESTS = /(?:test|e2e).*:(?:ui|dev|debug|headed)$/;
 
@@ -78,10 +87,14 @@ const isHeavy = (word: string): boolean => VERBS.has(word) || NOUNS.has(word);
  * A verb at the end does not count, since the word may be a program: `yarn svelte-check`.
  */
 export function classOfName(name: string): CommandClass {
-  const words = decisiveWordsOf(name);
+  const words = decisiveWordsOf(name).filter((word) => word !== 'server' || saysMore(name));
   if (words.some(isBoundWord) || WATCHED_TESTS.test(name)) return 'bound';
   return !saysMore(name) && words.some(isHeavy) ? 'heavy' : 'other';
 }
+
+/** `db:seed` and `db_migrate.py` act on something, and `test_migrate.py` does not. */
+export const saysActs = (name: string): boolean =>
+  saysMore(name) && (classOfName(name) === 'bound' || !saysCheck(name));
 
 /**
  * The class of a file that is run. Few names bind it, since tests start a `server.js` of their own,

@@ -2,10 +2,11 @@
 import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { asksForHelpOrVersion, GOAL_TOOLS } from './class-by-operands.ts';
+import { asksForHelpOrVersion } from './class-by-operands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { saysLive } from './names.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
+import { namedTasksOf } from './task-tools.ts';
 
 interface Circumstances {
   readonly lists: ClassLists;
@@ -25,7 +26,7 @@ export function servesOrWatches(
   const tool = canonicalName(name);
   const script = scriptCallOf(tool, args);
   if (script !== null) return saysLive(script.name);
-  if (GOAL_TOOLS.has(tool) && operandsOf(tool, args).operands.some(saysLive)) return true;
+  if (namedTasksOf(tool, args).some(saysLive)) return true;
 
   const match = matchClass(lists.builtIn, name, args);
   if (match?.class === 'bound') return isLivePattern(match.pattern);

@@ -8,7 +8,7 @@ import {
   isCalledByPath,
   isOwnFile,
   type OtherWord,
-  type Walk,
+  type TypedCommands,
 } from '../shell/command-walk.ts';
 import { startsOfFind, withPathsFromInput } from '../shell/printed-paths.ts';
 import type { Argv } from '../shell/shell-scope.ts';
@@ -34,7 +34,7 @@ export interface Use extends WordWithRole {
   readonly folders: Paths;
 }
 
-export function usesIn({ invocations, otherWords }: Walk): Use[] {
+export function usesIn({ invocations, otherWords }: TypedCommands): Use[] {
   // In `timeout 5 grep /tmp src` both commands hold the same words. A word belongs to the innermost
   // command, which comes last: only grep's entry says that `/tmp` is no file.
   const owners = new Map(

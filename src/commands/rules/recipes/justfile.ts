@@ -21,7 +21,8 @@ function lineOfMakefile(line: string): string {
   if (variable !== undefined) return `${variable} := ${value}`;
 
   const [, recipe, needs = ''] = HEAD.exec(line) ?? [];
-  return recipe === undefined ? '' : `${recipe}: ${needs.replaceAll(/[^\w-]+/g, ' ')}`;
+  if (recipe === undefined) return '';
+  return `.PHONY: ${recipe}\n${recipe}: ${needs.replaceAll(/[^\w-]+/g, ' ')}`;
 }
 
 const withVariablesOfMake = (line: string): string =>

@@ -19,7 +19,7 @@ import { quoteWord } from '../../../util/index.ts';
 import type { ClassWithReason } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
-import { RUN_ALL_PROGRAMS, type ScriptCall, scriptCallOf } from './package-scripts.ts';
+import { type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import {
@@ -385,8 +385,6 @@ class Walker implements Walk {
 
     const argvInThisShell = (IN_SAME_SHELL.has(name) ? innerCommands.argvs[0] : undefined) ?? argv;
     applyBuiltin(argvInThisShell[0]?.text ?? '', argvInThisShell.slice(1), scope);
-
-    if (RUN_ALL_PROGRAMS.includes(name)) this.followScriptNames(args, scope);
   }
 
   /**
@@ -519,16 +517,6 @@ class Walker implements Walk {
     if (scope.directory === null) return this.context.scripts(call.name);
     if (scope.directory.startsWith(UNKNOWN_DIRECTORY)) return null;
     return this.context.scriptsAt?.(scope.directory, call.name) ?? null;
-  }
-
-  /**
-   * Follows the scripts that npm-run-all and its short forms name. A pattern with `*` is classified
-   * by its name.
-   */
-  private followScriptNames(args: Argv, scope: Scope): void {
-    const inner = deeper(scope);
-    const names = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
-    for (const name of names) this.followArgv(['npm', 'run', name].map(literal), inner, NO_INPUT);
   }
 }
 

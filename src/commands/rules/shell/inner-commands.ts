@@ -7,8 +7,10 @@ import {
   classByOperands,
   type ClassWithReason,
 } from '../classes/class-by-operands.ts';
+import { isListedAmong } from '../classes/class-lists.ts';
 import { classOfName } from '../classes/names.ts';
 import { byNames, itemsBefore } from '../word-lists.ts';
+import { RUN_ALL_PROGRAMS } from './package-scripts.ts';
 import { literal } from './word-paths.ts';
 import { PARALLEL } from './wrapper-table.ts';
 import { unwrap, withToolOfPackage, wrapperOf } from './wrappers.ts';
@@ -75,6 +77,11 @@ export function seeThroughWrappers(
   if (name === 'parallel' || name === 'env_parallel' || name === 'sem')
     return unwrapParallel(name, args);
 
+  if (RUN_ALL_PROGRAMS.includes(name)) {
+    const scripts = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
+    return onlyRunning(name, { argvs: scripts.map((one) => ['npm', 'run', one].map(literal)) });
+  }
+
   const wrapped = unwrapListedWrapper(name, args);
   if (wrapped !== null) return wrapped;
 
@@ -135,7 +142,7 @@ function classOfTask(wrapper: string, word: string): ClassWithReason | null {
   const task = word.replace(/^.*#/, '');
   const isFile = /\.\w+$/.test(task);
   const byName = classOfName(task);
-  if (isFile || byName === 'other') return null;
+  if (isFile || byName === 'other' || isListedAmong('checks', task)) return null;
   return { class: byName, reason: `\`${wrapper} ${task}\` is ${byName}, by its name` };
 }
 
@@ -251,11 +258,13 @@ function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): 
 const TOOL_IN_NODE_MODULES =
   /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
 
-const DEVICE_SCRIPT = /(?:^|\/)((?:idf|esptool|espefuse)\.py)$/;
+/** Finds the other known tools that an interpreter is given as files. */
+const TOOL_AS_FILE =
+  /(?:^|\/)(?:vendor\/bin\/|bin\/(?=rails|rake|rspec|rubocop|phpunit)|(?=(?:idf|esptool|espefuse)\.py$))([^/]+)$/;
 
 /** With one of these options, an interpreter does something else than run a file once. */
 const RUNS_NO_FILE = /^-[ecprR]$|^--(?:eval|print|test|run|watch|check|version|help)\b/;
-const INTERPRETER_OPTION_WITH_VALUE = /^-[WXI]$|^--(?:require|import|loader)$/;
+const INTERPRETER_OPTION_WITH_VALUE = /^-[WXId]$|^--(?:require|import|loader)$/;
 
 /**
  * Finds a tool that an interpreter only starts, as `python -m pytest` does. A program from a pipe
@@ -281,7 +290,7 @@ function unwrapInterpretedFile(
   file: string,
   args: readonly CommandArg[],
 ): InnerCommands {
-  const tool = (TOOL_IN_NODE_MODULES.exec(file) ?? DEVICE_SCRIPT.exec(file))?.[1];
+  const tool = (TOOL_IN_NODE_MODULES.exec(file) ?? TOOL_AS_FILE.exec(file))?.[1];
   return tool === undefined ? NOTHING : startingTool(interpreter, [literal(tool), ...args]);
 }
 

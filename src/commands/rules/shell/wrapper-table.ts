@@ -312,7 +312,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'direnv exec, rustup run': { operands: 1, hasOwnSearchPath: true },
   'mise exec, mise x': { ...OWN_TOOLS, operands: ANY_NUMBER, lineOptions: ['-c', '--command'] },
   'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, pnpm exec, yarn exec, bun x':
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, composer exec, pnpm exec, yarn exec, bun x':
     {
       hasOwnSearchPath: true,
     },

@@ -1,6 +1,6 @@
 // Finds the class of a job's command, and whether this machine could run it at all.
 import { callsOf, directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
-import { type Classification, classify, mayBeHeavy } from '../../../commands/rules/classify.ts';
+import { type Classification, classify } from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
@@ -161,7 +161,7 @@ export async function classOf(
   const mustLeave = await whyItMustLeave(spec, classified, sources.probe, LOGIN_ENVIRONMENT);
 
   const jobClass = classified.class;
-  const needsSlot = mayBeHeavy(classified) || (await hasEarnedSlot(spec, classified, sources));
+  const needsSlot = classified.mayBeHeavy || (await hasEarnedSlot(spec, classified, sources));
   const when = whenClassLeaves({ jobClass, target: { kind: 'bash' }, mustLeave });
   const isLight =
     when === 'if it cannot run here' || (when === 'if overloaded' && !isOverloaded && !needsSlot);

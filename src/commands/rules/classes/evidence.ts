@@ -1,0 +1,85 @@
+// Tells what shows that a call only checks, builds or does bulk work, and so may leave unasked.
+import { canonicalName } from '../../../settings/rules/command-pattern.ts';
+import type { Invocation } from '../shell/command-walk.ts';
+import { scriptCallOf } from '../shell/package-scripts.ts';
+import { type ClassLists, matchClass } from './class-lists.ts';
+import { classifyInvocation } from './invocation-class.ts';
+import { fileRunBy } from './named-work.ts';
+import { saysActs, VARIANTS } from './names.ts';
+import { isInSettings, isKnownTask, isOwnGoal, namesCheckOrBuild, tasksOf } from './tasks.ts';
+
+/** `what` is the call that decides, for people. */
+export type Evidence =
+  /** All its programs are light, are known to check, build or do bulk work, or are in `[classes]`. */
+  | { readonly kind: 'known' }
+  /** Only a name says that it checks or builds. */
+  | { readonly kind: 'name'; readonly what: string }
+  /** Nothing is known of it. */
+  | { readonly kind: 'none'; readonly what: string }
+  /** A word such as `deploy` says that it acts on this machine or on the world. */
+  | { readonly kind: 'acts'; readonly what: string };
+
+export const KNOWN: Evidence = { kind: 'known' };
+
+export const weakestOf = (all: readonly Evidence[]): Evidence =>
+  ['acts', 'none', 'name'].flatMap((kind) => all.find((one) => one.kind === kind) ?? [])[0] ??
+  KNOWN;
+
+/** Whether the lists know a call so well that the text of its file or its tasks does not count. */
+export function isKnownTool(invocation: Invocation, lists: ClassLists): boolean {
+  const { name, args, argv } = invocation;
+  const found = classifyInvocation(invocation, lists)?.class;
+  if (found === 'bound') return false;
+
+  const isCompiler = /^\$\{?(?:CC|CXX)\b/.test(argv[0]?.written ?? '');
+  if (found === 'light' || isCompiler || isInSettings(invocation, lists)) return true;
+  return tasksOf(invocation) === null && matchClass(lists.builtIn, name, args)?.class === 'heavy';
+}
+
+/** Whether its name, or that of each of its tasks, says check or build. */
+export function isNamedWork(
+  invocation: Invocation,
+  lists: ClassLists,
+  tasks = tasksOf(invocation),
+): boolean {
+  const { name, args, hasOwnSearchPath } = invocation;
+  if (tasks !== null) return tasks.every((task) => isKnownTask(canonicalName(name), task));
+
+  // In `hatch run lint`, the inner program may be a task.
+  const script = scriptCallOf(name, args)?.name ?? (hasOwnSearchPath ? name : '');
+  return namesCheckOrBuild(script) || classifyInvocation(invocation, lists)?.class === 'heavy';
+}
+
+/**
+ * The evidence for one call, without what it runs in turn.
+ * @param tasks those of its tasks that are not known otherwise
+ */
+export function kindOfEvidence(
+  { invocation, isReadWhole }: { readonly invocation: Invocation; readonly isReadWhole?: boolean },
+  lists: ClassLists,
+  tasks = tasksOf(invocation),
+): Evidence['kind'] {
+  if (isKnownTool(invocation, lists)) return 'known';
+  if (classifyInvocation(invocation, lists)?.class === 'bound') return 'acts';
+  if (invocation.onlyRunsOthers) return invocation.classByArguments === null ? 'known' : 'name';
+
+  const isNamed = isNamedWork(invocation, lists, tasks);
+  if (!isNamed && hasActingWord(invocation)) return 'acts';
+  if (isReadWhole === true) return 'known';
+
+  // The goals of make are the project's own, so only their recipes can tell.
+  const tool = canonicalName(invocation.name);
+  const goals = tasks?.length === 0 ? ['default'] : tasks;
+  if (tool !== 'make' && goals?.every((goal) => isOwnGoal(tool, goal)) === true) return 'known';
+  return isNamed ? 'name' : 'none';
+}
+
+/** Options, paths and code don't count, nor does a variant such as that of `--mode release`. */
+function hasActingWord(invocation: Invocation): boolean {
+  const words = invocation.args.map(({ text }) => text);
+  const operands = words.filter((word, at) => {
+    const isVariant = VARIANTS.has(word) && words[at - 1]?.startsWith('-') === true;
+    return /^\w[\w:.-]*$/.test(word) && !isVariant;
+  });
+  return [invocation.name, fileRunBy(invocation) ?? '', ...operands].some(saysActs);
+}
