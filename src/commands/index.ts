@@ -45,7 +45,7 @@ export {
 } from './tools/outside-environments.ts';
 export { programsChosen } from './tools/chosen-programs.ts';
 export { callsOf } from './tools/followed-calls.ts';
-export { readPins, readScripts } from './tools/project-files.ts';
+export { lookupIn, readPins, readScripts } from './tools/project-files.ts';
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';

@@ -1,17 +1,17 @@
-// Decides whether the tasks of make, just and their like may leave this machine. A task can act on
-// the machine that it runs on, so only a check or a build leaves without being asked to. No task
-// or shell script leaves if something that it is seen to run is bound.
+// Finds out what the tasks and scripts of a line run, and so what shows that it may leave this
+// machine unasked. No task or shell script leaves if something that it is seen to run is bound.
 import { resolve } from 'node:path';
 import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
 import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import { assert, type Variables } from '../util/index.ts';
-import { isHarmless, isInKnownScript } from './rules/classes/checks-and-builds.ts';
-import { type ClassLists, isListedAmong } from './rules/classes/class-lists.ts';
+import { isHarmless, isInKnownScript, isListedWork } from './rules/classes/checks-and-builds.ts';
+import type { ClassLists } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
 import {
   type Evidence,
+  isCompiler,
   isKnownTool,
   isNamedWork,
   kindOfEvidence,
@@ -24,7 +24,7 @@ import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { callsOf } from './tools/followed-calls.ts';
-import type { ToolCall } from './tools/tool-calls.ts';
+import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
 /** What `[classes]` lets go counts neither as `bound` nor as `unknown`. */
 export interface TaskFindings {
@@ -92,26 +92,18 @@ async function examineCall(
   const tasks = tasksOf(invocation) ?? [];
   const areFiles = await Promise.all(tasks.map((task) => makesFile(call, task, around.reader)));
   const files = new Set(tasks.filter((_, at) => areFiles[at]));
-  const byName = unknownTasksOf(invocation, lists).filter((task) => !files.has(task));
-  const [first, second] = byName;
-  const isKnownByRecipe =
-    first !== undefined &&
-    second === undefined &&
-    onlyChecksOrBuilds(await seenToRun(withOnlyTask(invocation, first), around), lists);
-  const unknownTasks = isKnownByRecipe ? [] : byName;
-  const unlisted = unknownTasks.find((task) => !isInSettings(invocation, lists, [task]));
+  const unnamed = unknownTasksOf(invocation, lists).filter((task) => !files.has(task));
+  const unknownTasks = (await isKnownByRecipe(invocation, unnamed, around, lists)) ? [] : unnamed;
+  const unlisted = unknownTasks.filter((task) => !isInSettings(invocation, lists, [task]));
+  const named = tasks.filter((task) => !files.has(task) && !unnamed.includes(task));
 
   const boundReason = whyBound(inner, lists);
   const isHeldHere = boundReason !== undefined && !isInSettings(invocation, lists);
-  const open = tasks.filter(
-    (task) =>
-      !files.has(task) && (unknownTasks.includes(task) ? task === unlisted : task !== first),
-  );
   return {
     bound: isHeldHere ? { call: label(tasks), reason: asShortLine(boundReason) } : null,
-    unknown: unlisted === undefined ? null : label([unlisted]),
+    unknown: unlisted.length === 0 ? null : label(unlisted.slice(0, 1)),
     isCheckOrBuild: boundReason === undefined && unknownTasks.length === 0,
-    evidence: evidenceOf(calls, lists, tasks.length === 0 ? undefined : open),
+    evidence: evidenceOf(calls, lists, tasks.length === 0 ? undefined : [...named, ...unlisted]),
   };
 }
 
@@ -155,18 +147,25 @@ function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence
   return hasWork || script?.isReadWhole !== true ? KNOWN : evidenceAbout(script, 'none');
 }
 
-/** Whether a recipe was read, checks or builds, and does nothing else that would do harm twice. */
-function onlyChecksOrBuilds(calls: Calls, lists: ClassLists): boolean {
-  const invocations = calls
-    .filter((one) => one.isRead !== true && one.isGuess !== true)
-    .map((one) => one.invocation);
-  const working = workingCommandsOf({ invocations }, lists);
-  const isWork = ({ pattern }: (typeof working)[number]): boolean =>
-    isListedAmong('checks', pattern ?? '') || isListedAmong('builds', pattern ?? '');
+/**
+ * Whether the recipe of a call's only unknown task checks or builds, and does nothing else that
+ * would do harm twice.
+ */
+async function isKnownByRecipe(
+  invocation: Invocation,
+  [task, ...more]: readonly string[],
+  around: Surroundings,
+  lists: ClassLists,
+): Promise<boolean> {
+  if (task === undefined || more.length > 0) return false;
+  const calls = await seenToRun(withOnlyTask(invocation, task), around);
+  if (evidenceOf(calls, lists).kind !== 'known') return false;
+
+  const run = calls.filter(({ isRead, isGuess }) => isRead !== true && isGuess !== true);
+  const working = workingCommandsOf({ invocations: run.map((one) => one.invocation) }, lists);
   return (
     calls[0].isReadWhole === true &&
-    evidenceOf(calls, lists).kind === 'known' &&
-    working.some(isWork) &&
+    working.some((one) => isListedWork(one) || isCompiler(one.invocation)) &&
     working.every((one) => one.class !== 'light' || isHarmless(one.invocation))
   );
 }
@@ -187,9 +186,6 @@ async function seenToRun(
   return [call, ...inner];
 }
 
-const valueAfter = ({ words }: ToolCall, ...options: readonly string[]): string | undefined =>
-  words.find((_, at) => options.includes(words[at - 1] ?? ''));
-
 /** The sources from which make builds a program or an object by a rule of its own. */
 const SOURCE_EXTENSIONS = ['.c', '.cc', '.cpp'];
 
@@ -199,7 +195,7 @@ async function makesFile(call: ToolCall, task: string, reader: SmallFileReader):
   const kind = call.goalKinds?.get(task);
   if (program === 'ninja' || program === 'cmake' || kind === 'generated') {
     // Their rules are generated and large, so an earlier build has to show it.
-    const below = program === 'make' ? undefined : valueAfter(call, '-C', '--build');
+    const below = program === 'make' ? undefined : plainOptionValue(call.words, /^(?:-C|--build)$/);
     const path = resolve(folder, below ?? '.', task);
     return (await whenThere(userFiles.stat(path), UNREADABLE))?.isFile() === true;
   }

@@ -28,6 +28,8 @@ const FILES: Readonly<Record<string, string>> = {
   gradlew: WHERE,
   'scripts/test': WHERE,
   '.venv/bin/pytest': WHERE,
+  'bin/rails': WHERE,
+  'vendor/bin/phpunit': WHERE,
   'package.json': JSON.stringify({
     scripts: { build: './gradlew build', test: '.venv/bin/pytest test$FOO' },
   }),
@@ -105,6 +107,8 @@ describe.concurrent.each(SHELLS)('in %s', (shell) => {
       const callsByPath = [
         { line: './gradlew build', prints: 'build' },
         { line: '.venv/bin/pytest -q', prints: '-q' },
+        { line: 'bin/rails test:models', prints: 'test:models' },
+        { line: 'vendor/bin/phpunit -v', prints: '-v' },
         { line: 'scripts/test unit', prints: 'unit' },
         { line: 'bash scripts/test slow', prints: 'slow' },
       ];

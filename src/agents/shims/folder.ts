@@ -25,7 +25,7 @@ const GENERIC_SHIM = 'meshwork-shim';
  * Programs in these folders of a project are called by path, which bypasses the PATH, so they get
  * shell functions.
  */
-const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin'];
+const PROJECT_FOLDERS = ['.venv/bin', 'venv/bin', 'node_modules/.bin', 'vendor/bin', 'bin'];
 /**
  * These get a shell function wherever the shell starts, since it may move into a project later.
  * Without one, `./configure` would write the paths of shims into makefiles.

@@ -47,6 +47,9 @@ const TIMEOUT = 'timeout';
 /** The rule for a program that runs another command, which its arguments name. */
 const LAUNCHER_RULE = 'mw_names_one "$@"';
 
+/** Takes each `*` out of the single quotes around a text. */
+const withWildcards = (text: string): string => text.replaceAll('*', "'*'");
+
 /**
  * Makes a shell `case` pattern for calls that begin like the class pattern. It expects a space
  * around each word.
@@ -55,7 +58,7 @@ function prefixPattern({ source, ends }: CommandPattern): string {
   // If the pattern `ends`, its last word is `$`.
   const afterName = source.split(' ').slice(1, ends ? -1 : undefined);
   const spaced = ['', ...afterName, ''].join(' ');
-  const start = `'${spaced.replaceAll('*', "'*'")}'`;
+  const start = `'${withWildcards(spaced)}'`;
   return ends ? start : `${start}*`;
 }
 
@@ -64,7 +67,7 @@ function prefixPattern({ source, ends }: CommandPattern): string {
  * since other options may precede it.
  */
 const anywhere = ({ operands, options }: CommandPattern): string =>
-  `*' ${operands[0] ?? options[0]}'[' =']*`;
+  `*' ${withWildcards(operands[0] ?? options[0] ?? '')}'[' =']*`;
 
 const branch = (patterns: readonly string[], command: string): string =>
   patterns.length === 0 ? '' : `${[...new Set(patterns)].join('|')}) ${command};; `;

@@ -120,7 +120,7 @@ mw_names_one() {
 # This succeeds if an interpreter's file may be a check or a build, as in `node scripts/build.js`.
 mw_runs_check() {
   for mw_word; do
-    case $mw_word in -[cep]) break ;; -*) ;; *.*) mw_names_one "$mw_word"; return ;; esac
+    case $mw_word in -[cep]) break ;; -*) ;; *[./]*) mw_names_one "$mw_word"; return ;; esac
   done
   return 1
 }

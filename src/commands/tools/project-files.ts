@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { parseJson } from '../../util/index.ts';
+import { parseJson, quoteWord } from '../../util/index.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 
 /** How many parent folders are searched. No real project is nested deeper. */
@@ -22,11 +22,23 @@ export async function readScripts(
   return {};
 }
 
-/** Looks up scripts for a walk. A name such as `constructor` is none. */
+/** Looks up scripts for a walk. A pattern of npm-run-all runs each script that it fits. */
 export const lookupIn =
   (scripts: Readonly<Record<string, string>>) =>
-  (name: string): string | null =>
-    Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
+  (name: string): string | null => {
+    if (Object.hasOwn(scripts, name)) return scripts[name] ?? null;
+    const fitting = Object.keys(scripts).filter((script) => fitsPattern(name, script));
+    return fitting.length === 0 ? null : ['run-s', ...fitting].map(quoteWord).join(' ');
+  };
+
+/** `*` stays within one part of a name such as `build:web:dev`, and `**` does not. */
+function fitsPattern(pattern: string, script: string): boolean {
+  const [start = '', ...rest] = pattern.split('*');
+  const end = rest.at(-1);
+  const hasItsParts =
+    pattern.includes('**') || pattern.split(':').length === script.split(':').length;
+  return end !== undefined && hasItsParts && script.startsWith(start) && script.endsWith(end);
+}
 
 /** The files at or above `folder` that pin versions of tools, the nearest first. */
 export async function readPins(folder: string, reader = new SmallFileReader()): Promise<PinFile[]> {

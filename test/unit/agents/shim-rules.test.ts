@@ -22,7 +22,10 @@ function handedOn(calls: readonly string[]): string[] {
 }
 
 it('a shim hands on every heavy command of the lists but the small steps', () => {
-  const heavy = defaultClassPatterns.heavy.filter((pattern) => !smallSteps.includes(pattern));
+  // Maven is heavy only with a goal.
+  const heavy = defaultClassPatterns.heavy
+    .filter((pattern) => !smallSteps.includes(pattern))
+    .map((pattern) => (pattern === 'mvn' ? 'mvn verify' : pattern));
   expect(handedOn([...smallSteps, ...heavy])).toEqual(heavy);
 });
 
@@ -33,6 +36,9 @@ it('a shim hands on what launchers and options lead to', () => {
     'cargo +nightly test',
     'node --run=build',
     'make -C x',
+    'php vendor/bin/phpunit',
+    'bundle exec rubocop',
+    'rails test:models',
   ];
   expect(handedOn(calls)).toEqual(calls);
 });
@@ -55,6 +61,8 @@ it('a shim keeps light and bound calls from starting meshwork', () => {
     'yarn',
     'make install-docs',
     'go env',
+    'go generate',
+    'scons install',
     'python3 -m pip list',
     'timeout 5 ls',
     'mise which go',

@@ -8,13 +8,13 @@ import { folderOfRun } from '../../fixtures/run-folder.ts';
 import { writeTree } from '../../fixtures/temporary-folder.ts';
 
 const MAKEFILE = `FLAGS := $(shell pkg-config --cflags x)
-.PHONY: all test check lint report bump seed compile
+.PHONY: all test check lint report bump seed objects
 all: app
 app: main.o
 \t$(LINKER) -o $@ main.o
 %.o: %.c
 \t./compile $< $@
-compile:
+objects:
 \t$(CC) -c main.c
 test:
 \tpytest
@@ -90,11 +90,12 @@ const lines = (text: string): string[] => text.split(/\s*[;\n]\s*/);
 
 it.each(
   lines(`pytest tests/test_migrate.py; cargo test; mvn verify; ./gradlew test; ninja; cmake --build build; tar czf a.tgz src
-    rm -rf build && make; make test; make app; make compile; make report; make main.o; make test report; just report
+    rm -rf build && make; make test; make app; make objects; make report; make main.o; make test report; just report
     make -C cmake; make -C cmake tool; make -C automake check; make -C not-yet-made; scripts/test; ./go.sh; npm run build
     npm run test:unit; run-s build test:unit; source .venv/bin/activate && pytest; node_modules/.bin/tsc; uv run coverage run
     php vendor/bin/phpunit; php -d a=1 bin/phpunit; composer exec phpunit; bin/rails test; ruby bin/rails test; bin/rubocop
-    bundle exec rspec; rails test:models; gradle app:lint; gradle server:lintDebug; b2 release; ls`),
+    bundle exec rspec; rails test:models; gradle app:lint; gradle server:lintDebug; b2 release; ls
+    npm-run-all build:*:dev; run-p build:*`),
 )('the tools of `%s` are known', async (line) => {
   expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'known' }, unknown: null });
 });

@@ -25,18 +25,19 @@ const appendsToFile = ({ place, word, scripts }: OtherWord): boolean =>
 export const isInKnownScript = (scripts: readonly string[]): boolean =>
   namesCheckOrBuild(scripts.at(-1) ?? '');
 
-function checksOrBuilds({ invocation, pattern }: WorkingCommand): boolean {
-  const { name, args, scripts } = invocation;
-  if (tasksOf(invocation) !== null) return true;
+function checksOrBuilds(command: WorkingCommand): boolean {
+  const { name, args, scripts } = command.invocation;
+  if (tasksOf(command.invocation) !== null) return true;
 
   const unreadScript = scriptCallOf(name, args);
   if (unreadScript !== null) return namesCheckOrBuild(unreadScript.name);
 
-  const isListed =
-    pattern !== null && (isListedAmong('checks', pattern) || isListedAmong('builds', pattern));
-  const isNamed = classOfUnknownProgram(invocation)?.class === 'heavy';
-  return isListed || isNamed || isInKnownScript(scripts);
+  const isNamed = classOfUnknownProgram(command.invocation)?.class === 'heavy';
+  return isListedWork(command) || isNamed || isInKnownScript(scripts);
 }
+
+export const isListedWork = ({ pattern }: WorkingCommand): boolean =>
+  pattern !== null && (isListedAmong('checks', pattern) || isListedAmong('builds', pattern));
 
 const APPEND_OPTION = /^-\w*a|^--append$/;
 

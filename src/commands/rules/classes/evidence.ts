@@ -25,14 +25,16 @@ export const weakestOf = (all: readonly Evidence[]): Evidence =>
   ['acts', 'none', 'name'].flatMap((kind) => all.find((one) => one.kind === kind) ?? [])[0] ??
   KNOWN;
 
+export const isCompiler = ({ argv }: Invocation): boolean =>
+  /^\$\{?(?:CC|CXX)\b/.test(argv[0]?.written ?? '');
+
 /** Whether the lists know a call so well that the text of its file or its tasks does not count. */
 export function isKnownTool(invocation: Invocation, lists: ClassLists): boolean {
-  const { name, args, argv } = invocation;
+  const { name, args } = invocation;
   const found = classifyInvocation(invocation, lists)?.class;
   if (found === 'bound') return false;
 
-  const isCompiler = /^\$\{?(?:CC|CXX)\b/.test(argv[0]?.written ?? '');
-  if (found === 'light' || isCompiler || isInSettings(invocation, lists)) return true;
+  if (found === 'light' || isCompiler(invocation) || isInSettings(invocation, lists)) return true;
   return tasksOf(invocation) === null && matchClass(lists.builtIn, name, args)?.class === 'heavy';
 }
 

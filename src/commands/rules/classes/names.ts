@@ -18,7 +18,7 @@ const USUAL_TASKS = wordSet('default jar classes docs doc html javadoc clean dis
 export const isUsualGoal = (goal: string): boolean =>
   isHeavy(goal) ||
   USUAL_TASKS.has(goal) ||
-  (/^(?:assemble|compile|test|lint)[A-Z]\w*$/.test(goal) && !saysMore(goal));
+  (/^(?:assemble|compile|test|lint)[A-Z]\w*$/.test(goal) && saysCheckOrBuild(goal));
 
 /** Names of servers and watchers. */
 const LIVE = wordSet('dev develop start serve server watch preview storybook');

@@ -1,5 +1,11 @@
 // Finds the class of a job's command, and whether this machine could run it at all.
-import { callsOf, directoryFrom, readScripts, toolsAsCalled } from '../../../commands/index.ts';
+import {
+  callsOf,
+  directoryFrom,
+  lookupIn,
+  readScripts,
+  toolsAsCalled,
+} from '../../../commands/index.ts';
 import { type Classification, classify } from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
@@ -47,8 +53,7 @@ export async function classifyInProject(
   const scriptsByFolder = new Map<string, Readonly<Record<string, string>>>();
   const scriptIn = (folder: string, name: string): string | null => {
     askedFolders.add(folder);
-    const scripts = scriptsByFolder.get(folder) ?? {};
-    return Object.hasOwn(scripts, name) ? (scripts[name] ?? null) : null;
+    return lookupIn(scriptsByFolder.get(folder) ?? {})(name);
   };
   const variables = { ...environment, ...env };
   const classifyWithKnownScripts = (calls?: readonly SeenCall[]): Classification =>

@@ -211,6 +211,17 @@ make -j8 all install
 make -C sub install DESTDIR=/x
 cmake --install build
 ninja install
+scons install
+./waf install
+samu -C out all install
+./b2 install
+xmake install
+mvn
+./mvnw -q -Pdev
+go generate ./...
+mill a.compile + b.publishLocal
+invoke build docs.publish
+rails test:system
 vite
 vite dev
 vite --port 3000
@@ -537,6 +548,13 @@ clang++ x.cc
 rustc x.rs
 javac X.java
 mvn package
+php vendor/bin/phpunit
+bin/rails test
+bin/rubocop
+rails test:models
+pnpm -r test:server
+pytest tests/test_migrate.py
+./b2 release
 mvn -q -DskipTests verify
 gradle build
 ./gradlew build

@@ -140,6 +140,7 @@ describe('exec.deny, a guard rail', () => {
     "parallel 'cd {} && git push' ::: a",
     'parallel ::: "sudo ls"',
     './gradlew build :lib:publishToMavenLocal',
+    './gradlew :lib:pTML',
     'a() { sudo ls; }',
     'echo reboot | sh',
     'if x; then reboot; fi',
