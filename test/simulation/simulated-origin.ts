@@ -256,7 +256,7 @@ export class SimulatedOrigin {
       isGivenUp: open.cancel_asked,
       mayHaveHadSecondTry: this.#book.mayHaveLostStart(job),
     };
-    return isFirstTry && needsSecondTry({ ...ended, ...circumstances });
+    return isFirstTry && needsSecondTry({ ...ended, tookMs: ended.duration_ms, ...circumstances });
   }
 
   #queueSecondTry(job: JobId, { place, ended: { attempt, outcome } }: EndedResult): void {

@@ -11,6 +11,8 @@ import { parseShellLine, readWord } from './shell/shell-line.ts';
 
 /** With more, `withCodesNoted` could make a line too long for one argument. */
 const CHECKS_MAX = 64;
+/** A shell gives this code to a command that SIGPIPE has ended. */
+export const SIGPIPE_CODE = 141;
 
 export interface LineChecks {
   /**
@@ -35,6 +37,8 @@ interface Surroundings {
   /** Braces around the command might change what the line does, or have no known place in it. */
   readonly mustStayBare: boolean;
   readonly isInLoop: boolean;
+  /** The commands at both ends of each pipe into which it writes. */
+  readonly pipes: readonly (readonly [writer: SyntaxNode, reader: SyntaxNode])[];
 }
 
 interface Check extends Surroundings {
@@ -42,7 +46,7 @@ interface Check extends Surroundings {
   readonly walk: Walk;
 }
 
-const AT_TOP: Surroundings = { isHidden: false, mustStayBare: false, isInLoop: false };
+const AT_TOP: Surroundings = { isHidden: false, mustStayBare: false, isInLoop: false, pipes: [] };
 
 /** @param command is known to consist of checks, builds and light commands */
 export function lineChecksOf(command: Command): LineChecks {
@@ -63,26 +67,61 @@ export function lineChecksOf(command: Command): LineChecks {
 }
 
 /** The redirection keeps the call out of what `set -x` prints, and silences a failed write. */
-const NOTE = '{ mw_note_code; } 2>/dev/null';
+const silently = (call: string): string => `{ ${call}; } 2>/dev/null`;
+const NOTE = silently('mw_note $?');
+const WRITER_ENDS = 'w';
+const READER_ENDS = 'r';
 
 /**
  * The line with each check in braces, which append its exit code to the file and then end with that
  * code. So `$?`, PIPESTATUS, pipefail and `set -e` see what they would have seen. The check stands
  * before `&&`, since `set -e` would otherwise end the shell before the code is written.
+ *
+ * Both ends of a check's pipe note their exits, too. The reader's subshell holds the pipe open until
+ * it has done so, and therefore no write can fail before that note.
  */
 export function withCodesNoted(typed: string, file: string): string {
   if (lineChecksOf({ kind: 'line', line: typed }).codes !== 'noted') return typed;
 
-  const insertions = checksIn(typed).flatMap(({ node }) => [
-    { at: node.pos, text: '{ ' },
-    { at: node.end, text: ` && ${NOTE} || ${NOTE}; }` },
-  ]);
+  const checks = checksIn(typed);
+  const pipes = new Map(checks.flatMap((check) => check.pipes));
+  // Of two texts for one place, the later one comes to stand first.
+  const insertions = [
+    ...checks.map(({ node }) => ({ at: node.pos, text: '{ ' })),
+    ...[...pipes.keys()].flatMap((writer) => notingExit(writer, WRITER_ENDS)),
+    ...[...pipes.values()].flatMap((reader) => notingExit(reader, READER_ENDS)),
+    ...checks.map(({ node }) => ({ at: node.end, text: ` && ${NOTE} || ${NOTE}; }` })),
+  ];
   let line = typed;
   for (const { at, text } of insertions.toSorted((one, other) => other.at - one.at))
     line = line.slice(0, at) + text + line.slice(at);
 
-  const body = `set -- "$?"; echo "$1" >>${quoted(file)} || :; return "$1"`;
-  return `mw_note_code() { ${body}; }; ${line}`;
+  const body = `set -- "$1" "$?"; echo "$1" >>${quoted(file)} || :; return "$2"`;
+  return `mw_note() { ${body}; }; ${line}`;
+}
+
+/** The first blank keeps the shell from reading `((`. */
+function notingExit({ pos, end }: SyntaxNode, note: string) {
+  const trap = silently(`trap '${silently(`mw_note ${note}`)}' EXIT`);
+  return [
+    { at: pos, text: ` ( ${trap}; ` },
+    { at: end, text: ' )' },
+  ];
+}
+
+/**
+ * The codes in the file of `withCodesNoted`. Most programs end with 1 or 2 at a closed pipe, so a
+ * check that has failed after its reader had gone counts as ended by SIGPIPE.
+ */
+export function codesIn(notes: string): number[] {
+  const codes: number[] = [];
+  let closedPipes = 0;
+  for (const note of notes.split('\n').slice(0, -1)) {
+    if (note === READER_ENDS) closedPipes++;
+    else if (note === WRITER_ENDS) closedPipes--;
+    else codes.push(closedPipes > 0 && note !== '0' ? SIGPIPE_CODE : Number(note));
+  }
+  return codes;
 }
 
 const lineOf = (command: Command): string =>
@@ -95,11 +134,14 @@ function checksIn(line: string): Check[] {
 
 function checksBelow(node: SyntaxNode, around: Surroundings): Check[] {
   const found = node.type === 'Command' ? asCheck(node, around) : [];
+  const piped: readonly SyntaxNode[] = node.type === 'Pipeline' ? node.commands : [];
   forEachChild(node, (child) => {
+    const reader = piped.find((_, at) => piped[at - 1] === child);
     const surroundings = {
       isHidden: around.isHidden || hidesCodeOf(node, child),
       mustStayBare: around.mustStayBare || allowsNoBraces(node),
       isInLoop: around.isInLoop || ['For', 'ArithmeticFor', 'While'].includes(node.type),
+      pipes: reader === undefined ? around.pipes : [...around.pipes, [child, reader] as const],
     };
     found.push(...checksBelow(child, surroundings));
   });

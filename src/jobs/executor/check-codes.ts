@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { join } from 'node:path';
-import { withCodesNoted } from '../../commands/rules/line-checks.ts';
+import { codesIn, withCodesNoted } from '../../commands/rules/line-checks.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { CHECK_CODES_MAX, checkCodesSchema, type JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import { type AttemptKey, attemptName, tryOrWarn } from '../../util/index.ts';
@@ -19,7 +19,7 @@ import type { ExecutorServiceOptions } from './executor-options.ts';
 
 type Node = Pick<ExecutorServiceOptions, 'home' | 'user' | 'log'>;
 
-const FILE_BYTES_MAX = CHECK_CODES_MAX * '255\n'.length;
+const FILE_BYTES_MAX = CHECK_CODES_MAX * '255\nw\nr\n'.length;
 /** The origin has a safe way for an attempt without codes, so a fault is only logged. */
 const FAULT = 'the exit codes of checks cannot be kept';
 
@@ -50,8 +50,7 @@ export function readCheckCodes(node: Node, key: AttemptKey): number[] | undefine
   return tryOrWarn(node.log, FAULT, {}, () => {
     const bytes = statSync(file, { throwIfNoEntry: false })?.size;
     if (bytes === undefined || bytes > FILE_BYTES_MAX) return undefined;
-    const lines = readFileSync(file, 'utf8').split('\n').slice(0, -1);
-    return checkCodesSchema.safeParse(lines.map(Number)).data;
+    return checkCodesSchema.safeParse(codesIn(readFileSync(file, 'utf8'))).data;
   });
 }
 

@@ -6,10 +6,10 @@ import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { outcomeOfChecks, trackedSpecOf } from '../rules/tries/first-try.ts';
+import { trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, hadPipedInput } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
-import { endFirstTry, learnFromTries } from './job-tries.ts';
+import { endFirstTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import type { SharedState } from './shared-state.ts';
@@ -93,13 +93,14 @@ function completeRecord(
  */
 function learnWhetherToStay(
   { triesByHand, track, self }: SharedState,
-  { spec, prepared }: ActiveJob,
+  active: ActiveJob,
   { place, ended }: EndedResult,
 ): string[] {
   if (triesByHand === undefined) return [];
 
+  const { spec, prepared } = active;
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  const isPass = hasPassed(outcomeOfChecks(ended, prepared?.checks));
+  const isPass = hasPassed(outcomeOfTry(active, ended));
   if (place.node === self()) return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;

@@ -1,7 +1,7 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { hasPassed, type JobEnded } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
@@ -9,6 +9,7 @@ import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import {
+  ENDING_BYTES_MAX,
   mayGetSecondTry,
   needsSecondTry,
   outcomeOfChecks,
@@ -19,6 +20,7 @@ import {
 } from '../rules/tries/first-try.ts';
 import {
   betweenTriesText,
+  cutShortText,
   failsHereTooText,
   noVerdictText,
   wrongFailureText,
@@ -34,6 +36,10 @@ const KEPT_CHARS_MAX = 300;
 
 const failedTryOf = ({ store }: OriginServiceOptions, { job }: ActiveJob): FailedTry | undefined =>
   store.open.get(job)?.failed_try;
+
+/** How the checks of an attempt have ended. */
+export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: JobEnded): Outcome =>
+  outcomeOfChecks(ended, prepared?.checks, (streams?.unread.length ?? 0) > 0);
 
 /** Whether an attempt of the job would be a first try on a node that has never passed it. */
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
@@ -69,7 +75,9 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const firstTry = { holdsStdout: true, timer };
   active.firstTry = firstTry;
 
-  if (spec.terminal === null) streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
+  if (spec.terminal !== null) return;
+  streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
+  streams?.keepEndings(ENDING_BYTES_MAX);
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
@@ -113,7 +121,8 @@ export function isDueForSecondTry(
 
   return needsSecondTry({
     attempt: ended.attempt,
-    outcome: outcomeOfChecks(ended, active.prepared?.checks),
+    outcome: outcomeOfTry(active, ended),
+    tookMs: ended.duration_ms,
     leftMs: leftMsAfter(active, ended),
     lacksProducts,
     mayHaveTakenInput: mayHaveTakenInput(active, place),
@@ -142,7 +151,7 @@ export async function takeBackFirstTry(
   { place, ended }: EndedResult,
   { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
 ): Promise<FailedTry | null> {
-  const { job, spec, prepared } = active;
+  const { job, spec } = active;
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
   const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
   const leftInProject = cameHome.filter((path) => !takenBack.includes(path));
@@ -162,7 +171,7 @@ export async function takeBackFirstTry(
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
-    outcome: outcomeOfChecks(ended, prepared?.checks),
+    outcome: outcomeOfTry(active, ended),
     lockfiles: (await track?.hashOfLockfiles(spec)) ?? '',
     kept: leftInProject.length === 0 ? null : keptNames,
   };
@@ -209,7 +218,7 @@ function learnFromOnlyTry(
   const { track, self } = shared;
   const { spec, prepared } = active;
   if (track === undefined || spec.group !== undefined) return;
-  if (!hasPassed(outcomeOfChecks(ended, prepared?.checks))) return;
+  if (!hasPassed(outcomeOfTry(active, ended))) return;
 
   const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
@@ -218,7 +227,8 @@ function learnFromOnlyTry(
 }
 
 /**
- * Adds a job's end to the track record.
+ * Adds a job's end to the track record. If its second try was cut short, the client gets the end of
+ * the first one's output, since nothing else tells of the failure.
  * @returns the notice about its two tries, if it had them
  */
 export function learnFromTries(
@@ -237,7 +247,7 @@ export function learnFromTries(
   }
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  const outcome = result.kind === 'ended' ? outcomeOfChecks(result.ended, prepared?.checks) : null;
+  const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
   switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
       track?.noteWrongFailure(tracked, failed.node, failed.lockfiles);
@@ -245,6 +255,10 @@ export function learnFromTries(
     case 'fails here too':
       track?.noteFailureHere(tracked);
       return [failsHereTooText(failed)];
+    case 'cut short':
+      return [
+        active.streams?.sendEndings() === true ? cutShortText(failed) : noVerdictText(failed),
+      ];
     case 'none':
       return [noVerdictText(failed)];
   }

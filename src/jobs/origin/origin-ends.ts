@@ -10,7 +10,7 @@ import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { hasFailedByItself, outcomeOfChecks, trackedSpecOf } from '../rules/tries/first-try.ts';
+import { hasFailedByItself, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
 import { closeItems, closeJob } from './close-job.ts';
 import { followContainers } from './container-ends.ts';
@@ -23,7 +23,13 @@ import {
   outcomeForChanges,
   resultOfEarlierItem,
 } from './groups.ts';
-import { endFirstTry, isDueForSecondTry, queueSecondTry, takeBackFirstTry } from './job-tries.ts';
+import {
+  endFirstTry,
+  isDueForSecondTry,
+  outcomeOfTry,
+  queueSecondTry,
+  takeBackFirstTry,
+} from './job-tries.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
@@ -263,7 +269,7 @@ export class OriginEnds {
 
     const checks = active.prepared?.checks;
     const hasExitedWithError =
-      draft.reason === 'exited' && hasFailedByItself(outcomeOfChecks(result.ended, checks));
+      draft.reason === 'exited' && hasFailedByItself(outcomeOfTry(active, result.ended));
     if (hasExitedWithError && mayBeRepeatedByHand(active))
       await triesByHand?.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;

@@ -4,6 +4,7 @@ import {
   STREAM_WINDOW_BYTES,
   type StreamMux,
 } from '../../protocol/streams/stream-mux.ts';
+import { HeadAndTail } from '../../util/index.ts';
 import { StdinBuffer, type StdinSource, type StreamRelease } from './stdin-buffer.ts';
 
 /**
@@ -68,6 +69,8 @@ interface Output {
   hasClientStoppedReading: boolean;
   /** The beginning of the present attempt's output, while it is not passed on; else null. */
   held: { readonly chunks: Uint8Array[]; readonly bytesMax: number } | null;
+  /** The last bytes of an attempt's output, if they are kept. */
+  ending: HeadAndTail | null;
 }
 
 /**
@@ -79,6 +82,7 @@ export class OriginStreams {
   readonly #stderr: Output;
   readonly #stdin: StdinBuffer | null;
   #onOutputsClosed: (() => void) | null = null;
+  #keepsEndings = false;
   onOutput: (bytes: Uint8Array) => void = () => undefined;
 
   constructor(
@@ -113,6 +117,7 @@ export class OriginStreams {
       queuedBytesWithoutCredit: 0,
       hasClientStoppedReading: false,
       held: null,
+      ending: null,
     };
     return output;
   }
@@ -151,6 +156,21 @@ export class OriginStreams {
 
   releaseStdout(): void {
     release(this.#stdout);
+  }
+
+  /** Keeps the last bytes of both outputs of the present attempt, also once it is dropped. */
+  keepEndings(bytesMax: number): void {
+    this.#keepsEndings = true;
+    for (const output of this.#outputs) output.ending = new HeadAndTail(0, bytesMax);
+  }
+
+  /** @returns false if none were kept */
+  sendEndings(): boolean {
+    for (const { ending, toClient } of this.#outputs) {
+      if (ending === null || toClient.closed) continue;
+      for (const bytes of Object.values(ending.kept())) toClient.write(bytes);
+    }
+    return this.#stdout.ending !== null;
   }
 
   /** Lets stdin stay open for another attempt, as long as that could get all of it. */
@@ -214,6 +234,7 @@ export class OriginStreams {
   #relay(output: Output, bytes: Uint8Array): void {
     output.bytesOfAttempt += bytes.byteLength;
     this.onOutput(bytes);
+    if (this.#keepsEndings) output.ending?.push(bytes);
 
     if (output.held !== null) return hold(output, output.held, bytes);
     // If the client has gone, credit returns nevertheless, so that the executor does not stall.
@@ -259,6 +280,7 @@ export class OriginStreams {
    */
   dropAttempt(): void {
     this.#dropAttemptStreams('abort');
+    this.#keepsEndings = false;
     for (const output of this.#outputs) {
       output.bytesOfEarlierAttempts = passedOnBytes(output);
       output.bytesOfAttempt = 0;

@@ -6,9 +6,9 @@
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
-//    or have lost their products; and only if its input and some of its time limit are left.
+//    or have lost their products; and only if its input and enough of its time limit are left.
 // T3 The second try runs here and nowhere else, so there is no third.
-import type { LineChecks } from '../../../commands/rules/line-checks.ts';
+import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import {
@@ -18,7 +18,7 @@ import {
   type Outcome,
 } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
-import { MIB, MS_PER_SECOND } from '../../../util/index.ts';
+import { KIB, MIB, MS_PER_SECOND } from '../../../util/index.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
 import { whySecondTryStays } from './try-texts.ts';
 
@@ -28,6 +28,8 @@ import { whySecondTryStays } from './try-texts.ts';
  */
 export const STDOUT_WAIT_MS_MAX = 60 * MS_PER_SECOND;
 export const STDOUT_WAIT_BYTES_MAX = 8 * MIB;
+/** So much of the end of each output of a first try is kept, in case the second is cut short. */
+export const ENDING_BYTES_MAX = 64 * KIB;
 
 /** These signals say that somebody has ended the command, or has stopped reading its output. */
 const ENDING_SIGNALS: readonly string[] = ['SIGHUP', 'SIGINT', 'SIGPIPE', 'SIGQUIT', 'SIGTERM'];
@@ -54,8 +56,6 @@ export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): Jo
 
 /** timeout(1) ends with this code when it has ended its command. */
 const TIMEOUT_CODE = 124;
-/** A shell gives this code to a command that SIGPIPE has ended. */
-const SIGPIPE_CODE = 141;
 /** The line has ended, but not all of its checks have told how they did. */
 const UNTOLD: Outcome = { kind: 'unknown', message: 'its checks have not told how they ended' };
 
@@ -63,10 +63,12 @@ const UNTOLD: Outcome = { kind: 'unknown', message: 'its checks have not told ho
  * How the checks of a line have ended, whatever the line has made of that. Every try is judged by
  * this, wherever it ran.
  * @param checks undefined if the line is not known to be a check or build
+ * @param isReaderGone whether the job's client has stopped reading, which fails most programs
  */
 export function outcomeOfChecks(
   { outcome, check_codes: noted = [] }: Pick<JobEnded, 'outcome' | 'check_codes'>,
   checks: Pick<LineChecks, 'codes' | 'count'> | undefined,
+  isReaderGone = false,
 ): Outcome {
   if (outcome.kind !== 'exited') return outcome;
 
@@ -74,9 +76,10 @@ export function outcomeOfChecks(
   const codes = isHidden ? noted : [outcome.code];
   if (codes.includes(TIMEOUT_CODE)) return { kind: 'timeout', code: TIMEOUT_CODE, signal: null };
 
-  const code = codes.find((one) => one !== 0) ?? 0;
-  if (code === SIGPIPE_CODE) return { kind: 'signaled', signal: 'SIGPIPE' };
-  return isHidden && code === 0 && codes.length < checks.count ? UNTOLD : { kind: 'exited', code };
+  const failure = codes.find((code) => code !== 0 && code !== SIGPIPE_CODE);
+  if (failure !== undefined && !isReaderGone) return { kind: 'exited', code: failure };
+  if (codes.some((code) => code !== 0)) return { kind: 'signaled', signal: 'SIGPIPE' };
+  return isHidden && codes.length < checks.count ? UNTOLD : { kind: 'exited', code: 0 };
 }
 
 /** What is known of a first try that has ended. */
@@ -84,6 +87,7 @@ export interface EndedTry {
   readonly attempt: number;
   /** As `outcomeOfChecks` gives it. */
   readonly outcome: Outcome;
+  readonly tookMs: number;
   /** The time that remains for a second try, since both tries share one time limit. */
   readonly leftMs?: number;
   /** It has passed, but its products have not become the ones here. */
@@ -100,7 +104,8 @@ export interface EndedTry {
 export function needsSecondTry(ended: EndedTry): boolean {
   const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
   const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksProducts;
-  if (!isInDoubt || leftMs <= 0 || ended.mayHaveTakenInput || ended.isGivenUp) return false;
+  const hasTime = leftMs > ended.tookMs;
+  if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;
 }
 
@@ -120,12 +125,14 @@ export function hasFailedByItself(outcome: Outcome): boolean {
 }
 
 /** What a second try has shown of the node on which the first one failed. */
-type Verdict = 'wrong failure' | 'fails here too' | 'none';
+type Verdict = 'wrong failure' | 'fails here too' | 'cut short' | 'none';
 
 /** @param second null if the second try did not run, or if nobody knows how it ended */
 export function verdictOf(first: Outcome, second: Outcome | null): Verdict {
   // An attempt that has only lost its products or its codes says nothing against its node.
-  if (second === null || !hasFailedByItself(first)) return 'none';
+  if (!hasFailedByItself(first)) return 'none';
+  if (second === null || second.kind === 'timeout' || second.kind === 'cancelled')
+    return 'cut short';
   if (hasPassed(second)) return 'wrong failure';
   return hasFailedByItself(second) ? 'fails here too' : 'none';
 }

@@ -41,6 +41,9 @@ export const failsHereTooText = (failed: FailedTry): string =>
 export const noVerdictText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so only a run here counts${keptText(failed)}`;
 
+export const cutShortText = (failed: FailedTry): string =>
+  `${failureText(failed)} and did not finish here, so the output ends with that of ${failed.name}${keptText(failed)}`;
+
 function keptText({ name, kept }: FailedTry): string {
   if (kept === null) return '';
   return `. Some of what came home from ${name} meanwhile was not taken back, such as logs and the work of other commands: ${kept}`;

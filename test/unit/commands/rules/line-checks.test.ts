@@ -2,7 +2,11 @@ import { spawnSync, type SpawnSyncOptions } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { lineChecksOf, withCodesNoted } from '../../../../src/commands/rules/line-checks.ts';
+import {
+  codesIn,
+  lineChecksOf,
+  withCodesNoted,
+} from '../../../../src/commands/rules/line-checks.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript } from '../../../fixtures/temporary-folder.ts';
 
@@ -67,7 +71,10 @@ it.each([
   expect(checksOf(line).limitMs).toBe(limitMs);
 });
 
-/** Its `make` ends with the code that it is given, and for `flood` writes without end. */
+/**
+ * Its `make` ends with the code that it is given. For `flood` it writes until SIGPIPE ends it, and
+ * for `spill` until a write fails.
+ */
 function run(shell: string, lineFor: (file: string) => string) {
   const cwd = folder();
   const file = join(cwd, "the 'codes'");
@@ -76,6 +83,7 @@ function run(shell: string, lineFor: (file: string) => string) {
   writeScript(
     join(cwd, 'make'),
     '[ "$1" = flood ] && exec yes',
+    `[ "$1" = spill ] && { trap '' PIPE; yes 2>/dev/null; exit 1; }`,
     'echo "out$A"; echo err >&2; exit "$1"',
   );
 
@@ -85,7 +93,7 @@ function run(shell: string, lineFor: (file: string) => string) {
   const { status, stdout, stderr } = spawnSync(shell, ['-c', lineFor(file)], options);
   return {
     seen: { status, stdout, stderr },
-    codes: readFileSync(file, 'utf8').split('\n').join(' ').trim(),
+    codes: codesIn(readFileSync(file, 'utf8')).join(' '),
   };
 }
 
@@ -98,12 +106,21 @@ const IN_ANY_SHELL = [
   { line: 'make 3 && echo ok || echo failed', codes: '3' },
   { line: 'cd sub && make 0 && make 4 2>&1 | tail -20 # a comment', codes: '0 4' },
   { line: '(make flood) 2>&1 | head', codes: '141' },
+  { line: 'make spill 2>&1 | head', codes: '141' },
+  { line: 'make spill | grep -q y && echo found', codes: '141' },
+  { line: 'make spill | cat | sed 5q', codes: '141' },
+  { line: 'make spill | { read -r first; echo "$first"; }', codes: '141' },
+  { line: 'make 2 | head', codes: '2' },
+  { line: 'for goal in spill 2 spill 0; do make $goal | head; done', codes: '141 2 141 0' },
+  { line: 'set -eu; (make 5; echo never) | cat', codes: '5' },
   { line: 'set -e; make 0; make 5; echo never', codes: '0 5' },
-  { line: 'set -e; make 5 | cat; ! make 6; echo on', codes: '5 6' },
+  { line: 'set -e; ! make 6; make 5 | cat; echo on', codes: '6 5' },
   { line: 'out=$(make 7 2>&1); echo "$? $out"', codes: '7' },
   { line: 'for code in 0 8; do make $code\ndone', codes: '0 8' },
 ];
 const IN_BASH = [
+  { line: 'set -e; make 5 | cat; ! make 6; echo on', codes: '5 6' },
+  { line: 'make spill | cat <<END\ntext\nEND', codes: '141' },
   { line: 'make 2 | tail; echo "${PIPESTATUS[@]}"', codes: '2' },
   { line: 'set -eo pipefail; make 2 | tail; echo never', codes: '2' },
   { line: 'set -x; make 2; echo $?', codes: '2' },

@@ -62,6 +62,7 @@ it.each<{
 const FAILED: EndedTry = {
   attempt: 1,
   outcome: { kind: 'exited', code: 127 },
+  tookMs: 14_000,
   mayHaveTakenInput: false,
   isGivenUp: false,
   mayHaveHadSecondTry: false,
@@ -87,8 +88,8 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
   { end: 'was cancelled', ended: { outcome: { kind: 'cancelled', ...STOPPED } }, needs: false },
   { end: 'was lost', ended: { outcome: { kind: 'unknown', message: '' } }, needs: false },
   { end: 'failed, and may have taken input,', ended: { mayHaveTakenInput: true }, needs: false },
-  { end: 'failed and left some of its time limit', ended: { leftMs: 1 }, needs: true },
-  { end: 'failed and left nothing of its time limit', ended: { leftMs: 0 }, needs: false },
+  { end: 'failed and left more time than it took', ended: { leftMs: 15_000 }, needs: true },
+  { end: 'failed and left less time than it took', ended: { leftMs: 8000 }, needs: false },
   { end: 'failed as it was cancelled', ended: { isGivenUp: true }, needs: false },
   { end: 'is in a damaged journal', ended: { mayHaveHadSecondTry: true }, needs: false },
 ])('a first try that $end needs a second: $needs', ({ ended, needs }) => {
@@ -112,6 +113,7 @@ it.each<EndedLine & { end: string; needs: boolean }>([
   { line: 'make | tail', end: 'fails', code: 0, noted: [2], needs: true },
   { line: 'make | grep x', end: 'passes', code: 1, noted: [0], needs: false },
   { line: 'make | head', end: 'gets SIGPIPE', code: 0, noted: [141], needs: false },
+  { line: 'a | head; b', end: 'fails at last', code: 2, noted: [141, 2], count: 2, needs: true },
   { line: 'make | tail', end: 'leaves no code', code: 0, needs: true },
   { line: 'make a; make b', end: 'fails at first', code: 0, noted: [2, 0], count: 2, needs: true },
   { line: 'make a; exit; make b', end: 'runs in part', code: 0, noted: [0], count: 2, needs: true },
