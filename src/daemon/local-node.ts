@@ -229,7 +229,11 @@ export class LocalNode {
       },
 
       cancel: (params, signal) => jobs.cancel(params, signal),
-      steer: (params, signal) => jobs.steering.steer(params, signal),
+      steer: async (params, signal) => {
+        const steered = await jobs.steering.steer(params, signal);
+        if (steered.reads_stdin === true) originJobs.onReadsKeys(params.job);
+        return steered;
+      },
       signal: ({ job, signal }) => ({ noted: originJobs.setStopSignal(job, signal) }),
       resize: ({ job, size }) => ({ resized: originJobs.resize(job, size) }),
 

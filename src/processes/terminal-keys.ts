@@ -47,12 +47,25 @@ const CHANGED_MODE = /\s-(?:icanon|echo|isig|opost|onlcr)\s/;
  * @throws if a process may not be examined, such as sudo, or `stty` fails
  */
 export async function isTerminalRead(device: string, pids: readonly number[]): Promise<boolean> {
+  return (await isAwaited(device, pids)) !== false || CHANGED_MODE.test(await settingsOf(device));
+}
+
+/** The same for the pipe that is a command's stdin, but undefined if that can't be known. */
+export async function isStdinRead(
+  leaderPid: number,
+  pids: readonly number[],
+): Promise<boolean | undefined> {
+  const pipe = await unlessGone(readlink(`/proc/${leaderPid}/fd/0`));
+  return pipe !== null && isAwaited(pipe, pids);
+}
+
+async function isAwaited(device: string, pids: readonly number[]): Promise<boolean | undefined> {
   const calls = CALLS[process.arch];
-  if (calls === undefined) return true;
+  if (calls === undefined) return undefined;
   const waits = await Promise.all(
     pids.map((pid) => unlessGone(waitsForTerminal(device, `/proc/${pid}`, calls))),
   );
-  return waits.includes(true) || CHANGED_MODE.test(await settingsOf(device));
+  return waits.includes(true);
 }
 
 /** @param folder that of the process in /proc */

@@ -176,6 +176,7 @@ export const LATER_FIELDS: LaterFields = {
   8: {
     'job.reserve': ['standby'],
     'port.ask': ['jobs.containers'],
+    'query.answer': ['answer.steered.reads_stdin'],
     'ws.tree': ['only_containers'],
   },
 };

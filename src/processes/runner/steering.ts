@@ -1,5 +1,5 @@
 import type { SpawnedProcess } from '../spawn.ts';
-import { ignoresInterrupt, isTerminalRead, suspendKeyOf } from '../terminal-keys.ts';
+import { ignoresInterrupt, isStdinRead, isTerminalRead, suspendKeyOf } from '../terminal-keys.ts';
 import type { ProcessTree } from '../process-tree.ts';
 import { type Logger, messageOf, RecentMap, TerminalModes, unreachable } from '../../util/index.ts';
 import { isIdInUse } from '../../platform/signals.ts';
@@ -106,14 +106,15 @@ export class CommandSteering {
     }
   }
 
-  /** Whether the command may want keys now. Never rejects. */
-  async isReading(): Promise<boolean> {
+  /** Whether the command wants keys now; undefined if that can't be known. Never rejects. */
+  async isReading(): Promise<boolean | undefined> {
     const { pid, device } = this.#command;
     // Only /proc shows what a process waits for. Without it, a scan would start several programs in
     // vain.
-    if (device === undefined || !system.hasProc) return true;
+    if (!system.hasProc) return undefined;
     try {
       const pids = (await this.#processTree.scan()).map((row) => row.pid);
+      if (device === undefined) return await isStdinRead(pid, pids);
       // A command that ignores SIGINT is ended only by three Ctrl-C, so it must get them as keys.
       // If the client did not read keys, they would be signals, and signals in quick succession
       // merge into one.
@@ -124,7 +125,7 @@ export class CommandSteering {
         error: messageOf(error),
       });
       // The terminal of a command that has just ended is gone.
-      return isIdInUse(pid);
+      return isIdInUse(pid) ? undefined : false;
     }
   }
 

@@ -58,6 +58,8 @@ export const steeredSchema = z.object({
   stopped: z.boolean(),
   /** False only if the command certainly wants no keys now. Earlier releases leave it out. */
   is_reading: z.boolean().optional(),
+  /** True only if the command was seen to wait for input. */
+  reads_stdin: z.boolean().optional(),
   /** It is too late to withdraw the command, which goes on. */
   has_begun: z.boolean().optional(),
   /** Why the asker may only watch, as a message for the user. The executor's daemon adds it. */

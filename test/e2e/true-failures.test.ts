@@ -1,0 +1,157 @@
+/**
+ * A failure is always read, and only a failure is called one: pytest under time limits, behind pipes
+ * and in its debugger. `desk` is busy, so each suite runs on `tower` first.
+ */
+import { execFileSync } from 'node:child_process';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { spawn } from '@lydell/node-pty';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { cleanEnv, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
+
+const LIMIT_S = 16;
+
+let mesh: TestMesh;
+let desk: TestNode;
+let agent: McpSession;
+let shims: string;
+let projects = 0;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], {
+    facts: { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } },
+  });
+  desk = mesh.node('desk');
+  shims = join(mesh.folder('shell'), 'shims.sh');
+  writeFileSync(shims, await desk.must(['shims', 'bash']));
+  agent = await McpSession.start(desk.home, mesh.folder('projects'));
+});
+
+afterAll(async () => {
+  await agent.close();
+  await mesh.stop();
+});
+
+/** A project with one test of these lines. The test notes outside of the project where it runs. */
+function suite(...lines: string[]) {
+  const cwd = mesh.folder(`projects/${++projects}`);
+  const notes = mesh.folder(`notes/${projects}`);
+  const test = `import os, time
+node = 'tower' if os.environ.get('MESHWORK_HOME', '').endswith('tower') else 'desk'
+notes = ${JSON.stringify(notes)}
+with open(notes + '/ran', 'a') as ran: print(node, file=ran)
+def wait_for(name):
+    while not os.path.exists(notes + '/' + name): time.sleep(0.05)
+def test_it():
+    ${lines.join('\n    ')}
+`;
+  writeTree(cwd, { 'test_it.py': test, '.gitignore': '__pycache__\n.pytest_cache\nlog\n' });
+  execFileSync('git', ['init', '-q'], { cwd });
+
+  const env = { MESHWORK_HOME: desk.home };
+  const ran = join(notes, 'ran');
+  return {
+    ran: (): string[] => (existsSync(ran) ? readFileSync(ran, 'utf8').trim().split('\n') : []),
+    signal: (name: string): void => writeFileSync(join(notes, name), ''),
+    call: async (command: string, more: object = {}) =>
+      (await agent.call('cluster_bash', { command, cwd, ...more })).document,
+    async behindShims(line: string): Promise<string> {
+      const words = ['-c', `. '${shims}'\n${line}`];
+      const { stdout, stderr } = await startProgram('bash', words, { cwd, env }).done;
+      return `${stdout.toString()}${stderr.toString()}`;
+    },
+    /** Types the line into a shell that has the shims. */
+    atTerminal(line: string) {
+      const terminal = spawn('bash', ['--norc'], { cwd, env: cleanEnv(env), cols: 200 });
+      onTestFinished(() => terminal.kill('SIGKILL'));
+      let shown = '';
+      terminal.onData((text) => (shown += text));
+      terminal.write(`. '${shims}'; ${line}; echo "ended" "with $?"\n`);
+      return {
+        type: (keys: string): void => terminal.write(keys),
+        shows: (text: string) => expect.poll(() => shown, { timeout: 60_000 }).toContain(text),
+      };
+    },
+  };
+}
+
+describe.skipIf(lacks('pytest') || lacks('timeout'))(
+  'under a time limit',
+  { concurrent: true },
+  () => {
+    it('a red suite that has taken over half of its limit runs once, and shows its failure', async () => {
+      const made = suite(`time.sleep(${LIMIT_S / 2})`, 'assert 0');
+      const shown = await made.behindShims(`timeout ${LIMIT_S} pytest 2>&1 | tail`);
+      expect(shown).toContain('1 failed');
+      expect(made.ran()).toEqual(['tower']);
+    });
+
+    const FAILS_THERE_AND_HANGS_HERE = ["assert node == 'desk'", "wait_for('never')"];
+
+    it("a pipe gets the first try's failure if the limit ends the second try", async () => {
+      const made = suite(...FAILS_THERE_AND_HANGS_HERE);
+      const shown = await made.behindShims(`timeout ${LIMIT_S} pytest 2>&1 | tail`);
+      expect(shown).toMatch(/1 failed[^]*the output ends with that of tower/);
+    });
+
+    it("an agent gets the first try's failure if the limit ends the second try", async () => {
+      const made = suite(...FAILS_THERE_AND_HANGS_HERE);
+      expect(await made.call('pytest 2>&1 | tail', { timeout_s: LIMIT_S })).toMatchObject({
+        reason: 'timeout',
+        stdout: expect.stringContaining('1 failed'),
+      });
+    });
+  },
+);
+
+describe.skipIf(lacks('pytest'))('behind a pipe', () => {
+  const WRITES_ON = "while True: print('more', flush=True)";
+
+  it('a suite whose reader leaves runs once, and is not called failed', async () => {
+    const made = suite(WRITES_ON);
+    expect(await made.call('pytest -vs 2>&1 | head -20')).toMatchObject({
+      executed_on: 'tower',
+      notices: [],
+    });
+  });
+
+  it('a second try whose reader behind a shim leaves is not called failed', async () => {
+    const made = suite("assert node == 'desk'", WRITES_ON);
+    const shown = await made.behindShims('pytest -vs | head -20');
+    expect(made.ran()).toEqual(['tower', 'desk']);
+    expect(shown).not.toContain('here too');
+  });
+
+  it('a red suite whose reader takes all gets its second try', async () => {
+    const made = suite('assert 0');
+    await made.call('pytest 2>&1 | head -1000');
+    expect(made.ran()).toEqual(['tower', 'desk']);
+  });
+});
+
+describe.skipIf(lacks('pytest') || process.platform !== 'linux')('piped at a terminal', () => {
+  it('a debugger gets the keyboard, and what was typed is not repeated in a second try', async () => {
+    const made = suite('breakpoint()');
+    const terminal = made.atTerminal('pytest 2>&1 | tee log');
+    await terminal.shows('(Pdb)');
+    terminal.type('p node.upper()\n');
+    await terminal.shows('TOWER');
+    terminal.type('q\n');
+    await terminal.shows('ended with 0');
+    expect(made.ran()).toEqual(['tower']);
+  });
+
+  it('a suite that does not read leaves to the shell what is typed ahead', async () => {
+    const made = suite("wait_for('go')", "assert node == 'desk'");
+    const terminal = made.atTerminal('pytest 2>&1 | tee log');
+    await until('the suite runs', () => made.ran().length > 0);
+    terminal.type('echo "typed" "ahead"\n');
+    made.signal('go');
+    await terminal.shows('typed ahead');
+    expect(made.ran()).toEqual(['tower', 'desk']);
+  });
+});
