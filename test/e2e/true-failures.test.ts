@@ -55,6 +55,7 @@ def test_it():
   const env = { MESHWORK_HOME: desk.home };
   const ran = join(notes, 'ran');
   return {
+    notes,
     ran: (): string[] => (existsSync(ran) ? readFileSync(ran, 'utf8').trim().split('\n') : []),
     signal: (name: string): void => writeFileSync(join(notes, name), ''),
     call: async (command: string, more: object = {}) =>
@@ -73,7 +74,10 @@ def test_it():
       terminal.write(`. '${shims}'; ${line}; echo "ended" "with $?"\n`);
       return {
         type: (keys: string): void => terminal.write(keys),
-        shows: (text: string) => expect.poll(() => shown, { timeout: 60_000 }).toContain(text),
+        async shows(text: string): Promise<string> {
+          await expect.poll(() => shown, { timeout: 60_000 }).toContain(text);
+          return shown;
+        },
       };
     },
   };
@@ -143,6 +147,14 @@ describe.skipIf(lacks('pytest') || process.platform !== 'linux')('piped at a ter
     terminal.type('q\n');
     await terminal.shows('ended with 0');
     expect(made.ran()).toEqual(['tower']);
+  });
+
+  it('the end of a suite leaves the terminal in the mode that a pager has set', async () => {
+    const made = suite("wait_for('go')");
+    const untilItRuns = 'until [ -s ran ]; do sleep 0.05; done';
+    const pager = `cd '${made.notes}'; ${untilItRuns}; stty -icanon </dev/tty; touch go; cat`;
+    const terminal = made.atTerminal(`pytest | (${pager}); stty -a`);
+    expect(await terminal.shows('ended with 0')).toMatch(/ -icanon [^<]/);
   });
 
   it('a suite that does not read leaves to the shell what is typed ahead', async () => {

@@ -32,9 +32,10 @@ export function mapExitCode(failed: number): number {
 }
 
 /**
- * Closes stdio at exit. Otherwise Node.js would try to reset a terminal that is gone, and abort.
+ * Closes stdio at exit. Otherwise Node.js would give the terminal the mode that it had at the start,
+ * whatever a pager has set since, and would abort if that terminal is gone.
  */
-function closeStdio(): void {
+export function closeStdio(): void {
   for (const fd of [0, 1, 2]) ifThere(() => closeSync(fd), ['EBADF']);
 }
 

@@ -1,5 +1,6 @@
 // `meshwork run`: chooses how a command runs: on every node, in the background, as a job in the
 // foreground, or directly as a child of this process.
+import { isatty } from 'node:tty';
 import { cliCommand, isJobId } from '../../util/index.ts';
 import type { RunObject } from '../../client/types.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
@@ -7,7 +8,7 @@ import { shownFolder } from '../../platform/files/current-folder.ts';
 import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
-import { endAsInterrupted, exitCodeOf } from './exit-code.ts';
+import { closeStdio, endAsInterrupted, exitCodeOf } from './exit-code.ts';
 import type { JobOptions, JobCall } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
 import { printDimError, printJson, printLine } from '../output/print.ts';
@@ -82,6 +83,7 @@ async function runWithOpenFiles(
 
 async function runInForeground(call: JobCall): Promise<number> {
   const { options, json } = call;
+  if (!isatty(1)) process.once('exit', closeStdio);
   const whyNoJob = mayRunInPlace(options) && !json ? await whyInPlace(call) : null;
   const terminal =
     whyNoJob === null && getsTerminal(options, json) ? JobTerminal.open(options) : null;
