@@ -447,19 +447,11 @@ const light = [
   ...list('node --check, eslint --print-config, jest --showConfig'),
 ];
 
-/**
- * Known programs that fit no other class: what they will run is unknown, or they make small changes
- * to the project.
- */
-const other = [
-  ...list(`node, python, ruby, perl, php, lua, luajit, Rscript, R, julia, java, scala, kotlin, groovy, deno, bun, tsx
-    ts-node, swift, elixir, erl, ghci, runghc, racket, guile, sbcl, clojure, clj, bb, osascript -e, pwsh, sh, bash, zsh, dash
-    ksh, fish, ash, source, ., npm, yarn, pnpm, npx, cargo, cargo run, cargo r, go, go run, go mod, go get, dotnet, dotnet run
-    swift run, curl, wget, http, https, xh, aria2c, sqlite3, duckdb, gdb, lldb, uv, poetry, bundle, composer, just, task
-    rake, mix, stack, cabal, dune, flutter, dart, zig, uvx, make help, openssl, conda run, mamba run
-    micromamba run, mise exec, mise x, asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec
-    volta run, op run, pipx run, uv tool run, hatch env run, mise run, mise r, mise tasks run, mvn exec:*, corepack pnpm, corepack yarn, corepack npm, prisma, prisma generate, ng, rails`),
-];
+/** Exceptions from shorter patterns of the lists above. What they will run is unknown. */
+const other =
+  list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
+  asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
+  uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm`);
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;
 
