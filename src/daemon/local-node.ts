@@ -202,7 +202,8 @@ export class LocalNode {
       },
       ran_long: async ({ spec: { cwd, command }, seconds, busy_share: busyShare }) => {
         await history.loadProject(cwd);
-        history.record(cwd, command, this.#services.self(), seconds, busyShare);
+        history.record(cwd, command, this.#services.self(), seconds);
+        history.recordWork(cwd, command, seconds, busyShare);
         return {};
       },
       estimate: async ({ cwd, commands }) => ({ seconds: await history.estimates(cwd, commands) }),

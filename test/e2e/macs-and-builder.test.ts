@@ -91,6 +91,8 @@ add_custom_target(say ALL cmake -E cat \${CMAKE_SOURCE_DIR}/main.c VERBATIM)
  * megabytes.
  */
 const SMALL_BUDGET = { MESHWORK_SYNC_IGNORED_BYTES_MAX: String(16 * MIB) };
+/** `launch` runs a test's program, and may leave without having computed here first. */
+const LISTED = { MESHWORK_CLASSES_HEAVY: 'launch' };
 const LARGE_BYTES = 20 * MIB;
 const CLONE = 'rm -f "$0"; mkdir "$0"; echo clone > "$0/main.c"';
 
@@ -98,7 +100,10 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
   'an agent with two Macs and a Linux builder',
   () => {
     let machines: UnlikeMachines;
-    beforeAll(async () => void (machines = await UnlikeMachines.start(() => SMALL_BUDGET)));
+    beforeAll(
+      async () =>
+        void (machines = await UnlikeMachines.start(() => ({ ...SMALL_BUDGET, ...LISTED }))),
+    );
     afterAll(async () => machines.stop());
 
     const project = ({ files, source, text }: Kind, more = {}): string =>

@@ -30,6 +30,7 @@ function install(path: string, says: string): void {
 beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower'], {
     facts: { desk: REAL_TOOLS, tower: REAL_TOOLS },
+    env: { desk: { MESHWORK_CLASSES_OTHER: 'perl' } },
     launcherOf: (root) => {
       towerHome = join(root, 'tower-user');
       towerBin = join(root, 'tower-bin');

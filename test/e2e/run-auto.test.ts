@@ -13,7 +13,8 @@ let folder: string;
 
 beforeAll(async () => {
   const upFlags = { desk: ['--slots', String(SLOTS)], tower: ['--slots', String(SLOTS)] };
-  mesh = await TestMesh.start(['desk', 'tower'], { upFlags });
+  const env = { desk: { MESHWORK_CLASSES_HEAVY: 'perl gate.pl' } };
+  mesh = await TestMesh.start(['desk', 'tower'], { upFlags, env });
   folder = project('app', 'all:\n\t@echo "made in job $$MESHWORK_JOB_ID"; cat\n');
 });
 afterAll(() => mesh.stop());

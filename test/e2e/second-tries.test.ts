@@ -25,10 +25,12 @@ import {
 import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
 const TOWER = { cpu_percent: 1 };
+/** These programs leave without having computed here first. */
+const LISTED = { MESHWORK_CLASSES_HEAVY: 'node check.cjs,own-linter' };
 const LEFT_OUT =
   "it failed on tower (exit 2) and passed here, so tower is left out for this command until its tools or the project's lockfiles change";
 
@@ -42,7 +44,7 @@ let projects = 0;
 
 beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower'], {
-    env: { desk: PATIENT },
+    env: { desk: { ...PATIENT, ...LISTED } },
     facts: { desk: { cpu_percent: 99 }, tower: TOWER },
   });
   desk = mesh.node('desk');
@@ -317,21 +319,25 @@ describe('a line that hides the exit code of its check', () => {
 });
 
 describe('a time limit', () => {
-  /** A stand-in for timeout(1), which macOS lacks. It sets no limit, and ends with this line. */
-  function withTimeout(program: string, line: string): Project {
+  /** A stand-in for timeout(1), which macOS lacks. It sets no limit, and ends with this code. */
+  function withTimeout(program: string, code: string): Project {
     const made = project(program);
-    writeScript(join(made.cwd, 'timeout'), 'shift 3; "$@"', line);
+    const text = `#!/usr/bin/env node
+const [name, ...words] = process.argv.slice(5);
+const { status } = require('node:child_process').spawnSync(name, words, { stdio: 'inherit' });
+process.exit(${code});`;
+    writeFileSync(join(made.cwd, 'timeout'), text, { mode: 0o755 });
     return made;
   }
 
   it('a check that timeout(1) ends runs once', async () => {
-    const made = withTimeout('', 'exit 124');
+    const made = withTimeout('', '124');
     const line = './timeout -k 1 600 make check';
     expect(await made.call(line)).toMatchObject({ return_code: 124, executed_on: 'tower' });
   });
 
   it('meshwork ends a second try when the limit of timeout(1) is used up', async () => {
-    const made = withTimeout(`${FAILS_ON_TOWER} waitFor('never');`, 'exit');
+    const made = withTimeout(`${FAILS_ON_TOWER} waitFor('never');`, 'status');
     expect(await made.call('./timeout -k 1 5 make check')).toMatchObject({
       reason: 'timeout',
       attempts: 2,

@@ -14,7 +14,7 @@ const MAKEFILE = `migrate:\n\t@bin/psql app -f schema.sql
 test-services:\n\t@bin/docker compose up -d
 hosts:\n\t@bin/sudo true
 report:\n\t@bin/where
-test-%:\n\t@bin/where
+test-any test-shim test-tool:\n\t@bin/where
 `;
 
 let mesh: TestMesh;

@@ -127,8 +127,8 @@ it('a command whose server was ended on another node runs here the next time, wh
     'echo $$ >pid; while [ ! -e stop ]; do [ "$1" = tower ] || echo serves; [ -e ask ] && : >answer; sleep 0.05; done';
   const cwd = project(
     'mock',
-    'rm -f pid; nohup sh server $${MESHWORK_HOME##*/} & until [ -s pid ]; do sleep 0.05; done',
-    { server },
+    'rm -f pid; nohup sh mock $${MESHWORK_HOME##*/} & until [ -s pid ]; do sleep 0.05; done',
+    { mock: server },
   );
   onTestFinished(() => writeFileSync(join(cwd, 'stop'), ''));
   expect(await typed(cwd, 'make check')).toMatch(

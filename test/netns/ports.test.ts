@@ -46,7 +46,10 @@ const LOAD_MS_MAX = 150_000;
 const echoedWhole = (megabytes: number): string => `${megabytes * 1_000_000 + 3} same`;
 
 describe('ports', () => {
-  const peer = new ForeignPeer({ hasLan: true, env: PATIENT });
+  const peer = new ForeignPeer({
+    hasLan: true,
+    env: { ...PATIENT, MESHWORK_CLASSES_HEAVY: 'perl test.pl' },
+  });
   let shared: string | undefined;
   const root = (): string =>
     (shared ??= peer.project({ 'p.mjs': readFileSync('test/fixtures/port-programs.mjs', 'utf8') }));

@@ -38,6 +38,9 @@ export const KINDS_OF_REASONS = {
   'outside need': { code: 'files', warning: missesThere },
   'bound recipe': { code: 'files' },
   'unknown task': { code: 'files' },
+  'acting program': { code: 'files' },
+  'unknown program': { code: 'files' },
+  'only a name': { code: 'files' },
 
   'secret file': { code: 'secrets' },
   'unsent path': { code: 'sync' },

@@ -4,6 +4,7 @@ import type { RunObject } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed } from '../../protocol/jobs/jobs.ts';
+import { MS_PER_SECOND } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import { trackedSpecOf } from '../rules/tries/first-try.ts';
@@ -87,21 +88,27 @@ function completeRecord(
 }
 
 /**
- * Marks a command that has left processes running on another node, or reports the end to
- * `TriesByHand`.
+ * Notes the work of a command that has passed here, marks one that has left processes running on
+ * another node, and reports the end to `TriesByHand`.
  * @returns a notice if the command stays here, or a node is left out, from now on
  */
 function learnWhetherToStay(
-  { triesByHand, track, self }: SharedState,
+  { triesByHand, track, history, busyShareOf, self }: SharedState,
   active: ActiveJob,
   { place, ended }: EndedResult,
 ): string[] {
   if (triesByHand === undefined) return [];
 
-  const { spec, prepared } = active;
+  const { job, spec, prepared, streams } = active;
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const isPass = hasPassed(outcomeOfTry(active, ended));
-  if (place.node === self()) return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
+  if (place.node === self()) {
+    const wasTypedInto = spec.terminal !== null && streams?.hasReceivedInput === true;
+    const seconds = ended.duration_ms / MS_PER_SECOND;
+    if (isPass && !wasTypedInto && spec.group === undefined)
+      history?.recordWork(spec.cwd, tracked.command, seconds, busyShareOf?.(job) ?? 0);
+    return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
+  }
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
   if (wasTypedWithoutMeshwork && ended.left_running > 0) {
@@ -157,15 +164,14 @@ function answerOf(
 
 /** Adds the run to the history of durations, and answers those who wait for the job. */
 function onRecorded(
-  { history, busyShareOf, answerWaits }: SharedState,
+  { history, answerWaits }: SharedState,
   { spec, streams }: ActiveJob,
   record: JobRecord,
   loadFactor: number | undefined,
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  if (spec.group === undefined)
-    history?.onFinished(record, spec, hadInput, loadFactor, busyShareOf?.(record.job));
+  if (spec.group === undefined) history?.onFinished(record, spec, hadInput, loadFactor);
 
   answerWaits(record.job);
 }

@@ -67,7 +67,7 @@ export interface OriginServiceOptions extends ThisNode {
   /** Whether the journal has just come here in a copy of a MESHWORK_HOME. */
   readonly isNewCopy?: boolean;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
-  readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished'>;
+  readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished' | 'recordWork'>;
   /** The share of its time in which a job that has just ended here did not only wait. */
   readonly busyShareOf?: (job: JobId) => number;
   /**

@@ -16,6 +16,8 @@ const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
 const KEPT_DIGITS = 4;
 
+const rounded = (seconds: number): number => Number(seconds.toPrecision(KEPT_DIGITS));
+
 /** The parts of a job that its history depends on. Every `Submission` has them. */
 export interface HistoryJob {
   readonly command: Command;
@@ -56,15 +58,8 @@ export class HistoryStore {
    * and are skipped.
    * @param loadFactor how many times longer the job took because of its node's load. The duration
    *   is divided by it, since estimates add the load anew
-   * @param busyShare see `record`
    */
-  onFinished(
-    record: JobRecord,
-    spec: JobSpec,
-    hadInput: boolean,
-    loadFactor = 1,
-    busyShare = 0,
-  ): void {
+  onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
     const { executed_on_id: node, duration_ms: durationMs, memory_peak_bytes: peakBytes } = record;
     const hasPassed = record.reason === 'exited' && record.return_code === 0;
 
@@ -75,15 +70,21 @@ export class HistoryStore {
 
     const wasInteractive = spec.terminal !== null && hadInput;
     if (!hasPassed || wasInteractive || node === null || durationMs <= 0) return;
-    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor, busyShare);
+    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor);
   }
 
-  /** @param busyShare for a run on this node: the share of its time in which it did not only wait */
-  record(cwd: string, command: Command, node: NodeId, exactS: number, busyShare = 0): void {
-    const key = this.#keyOf(cwd, command);
-    const seconds = Number(exactS.toPrecision(KEPT_DIGITS));
-    this.#durations.record(key, node, seconds);
-    if (node === this.#self()) this.#durations.recordWork(key, { node, seconds }, busyShare);
+  record(cwd: string, command: Command, node: NodeId, seconds: number): void {
+    this.#durations.record(this.#keyOf(cwd, command), node, rounded(seconds));
+    this.#writeSoon();
+  }
+
+  /**
+   * Records a run that has passed on this node, with the time that it really took.
+   * @param busyShare the share of that time in which it did not only wait
+   */
+  recordWork(cwd: string, command: Command, seconds: number, busyShare: number): void {
+    const sample = { node: this.#self(), seconds: rounded(seconds) };
+    this.#durations.recordWork(this.#keyOf(cwd, command), sample, busyShare);
     this.#writeSoon();
   }
 

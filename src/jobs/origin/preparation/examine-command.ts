@@ -10,12 +10,14 @@ import {
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import { whyEvidenceIsLacking } from '../../../commands/rules/leaving-unasked.ts';
 import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import {
   isUserPlaced,
   type MustLeave,
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
+import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
@@ -23,7 +25,11 @@ import type { LoginEnvironment } from '../../../platform/machine/machine-interfa
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import {
+  type ClientEnvironment,
+  type JobSpec,
+  leavesOnlyIfWorthIt,
+} from '../../../protocol/jobs/job-spec.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import type { JobId } from '../../../util/index.ts';
@@ -53,7 +59,10 @@ export interface PreparationContext
     | 'noteVersions'
     | 'hasProductsElsewhere'
   >;
-  readonly history: Pick<HistoryStore, 'loadProject' | 'memoryOf' | 'estimate' | 'longestS'>;
+  readonly history: Pick<
+    HistoryStore,
+    'loadProject' | 'memoryOf' | 'estimate' | 'longestS' | 'worksLong'
+  >;
   readonly track: Pick<
     TrackStore,
     'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'
@@ -100,7 +109,8 @@ export interface ExaminedCommand extends SubmittedCommand {
   readonly viewNeeds: ViewNeeds;
   /** Null if meshwork does not choose among nodes for the job. */
   readonly tasks: TaskFindings | null;
-  /** Undefined for a group, and for a command that is surely no check or build. */
+  readonly lackOfEvidence: ReasonToStay | null;
+  /** Undefined for a group, and if neither a second try nor evidence depends on its exit code. */
   readonly checks: LineChecks | undefined;
 }
 
@@ -139,10 +149,17 @@ export async function examineCommand(
   const tasks = routing.isFreeToChoose
     ? await examineTasks(classified, caller, context.lists)
     : null;
-  const isCheckOrBuild =
-    tasks?.isCheckOrBuild ?? (classified.isCheckOrBuild && routing.mustLeave !== 'containers');
+  const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
+  const runsOnce = routing.mustLeave === 'containers' || evidence?.kind === 'none';
+  const isCheckOrBuild = (tasks ?? classified).isCheckOrBuild && !runsOnce;
+
   // A run with `--local` is judged like any other, although its makefiles are not read.
   const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
+  const mayEarnEvidence = evidence?.kind === 'name' || evidence?.kind === 'none';
+  const checks = mayBeCheck || mayEarnEvidence ? lineChecksOf(spec.command) : undefined;
+  // A run without a job is known only by the exit code of its whole line.
+  const isProvable = checks !== undefined && checks.codes !== 'lost';
+  const worksLong = isProvable && context.history.worksLong(spec.cwd, checks.command);
 
   return {
     ...submitted,
@@ -152,7 +169,10 @@ export async function examineCommand(
     caller,
     viewNeeds: { containers, ...(blocker && { without_view: blocker }) },
     tasks,
-    checks: mayBeCheck ? lineChecksOf(spec.command) : undefined,
+    lackOfEvidence: evidence
+      ? whyEvidenceIsLacking(evidence, { worksLong, isOverloaded: context.ownLoad().overloaded })
+      : null,
+    checks,
   };
 }
 

@@ -107,7 +107,7 @@ function mayUseServersHere({ classified, caller, routing }: ExaminedCommand): bo
  * @param roots the folders that are sent; null if there are none
  */
 export async function whyCommandStays(
-  { spec, classified, caller, environment, tasks }: ExaminedCommand,
+  { spec, classified, caller, environment, tasks, lackOfEvidence }: ExaminedCommand,
   roots: readonly string[] | null,
 ): Promise<ReasonToStay | null> {
   const folders = { roots: roots ?? [caller.cwd], cwd: caller.cwd };
@@ -121,5 +121,5 @@ export async function whyCommandStays(
     ...ofFiles,
     whatToolsChange(folders, caller),
   ]);
-  return firstReason([...onDisk, whatLocks(caller), whyTaskStays(tasks, spec)]);
+  return firstReason([...onDisk, whatLocks(caller), whyTaskStays(tasks, spec), lackOfEvidence]);
 }

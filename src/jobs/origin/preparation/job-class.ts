@@ -10,6 +10,7 @@ import { type Classification, classify } from '../../../commands/rules/classify.
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
+import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
 import {
   hasRequirements,
@@ -101,7 +102,8 @@ export async function hasEarnedSlot(
   if (classified.class !== 'other' || classified.servesOrWatches || isOtherBySettings) return false;
 
   await history.loadProject(cwd);
-  return history.worksLong(cwd, command);
+  // Only a job tells the exit code of a command that a pipe follows.
+  return [command, lineChecksOf(command).command].some((one) => history.worksLong(cwd, one));
 }
 
 /**

@@ -6,7 +6,11 @@ import {
   SHORT_COMMAND_S,
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
-import { effectsOf, type ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
+import {
+  effectsOf,
+  getsNotice,
+  type ReasonToStay,
+} from '../../../commands/rules/reasons-to-stay.ts';
 import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
@@ -66,8 +70,12 @@ export function chooseNodes(
   const why = `${request.classReason}, so it stays here${note}`;
   if (when === 'if it cannot run here' && isCapable(here))
     return chosenByRule([self], why, 'light commands stay here');
-  if (when === 'if overloaded' && isCapable(here) && self.load?.overloaded !== true)
-    return chosenByRule([self], why, 'only heavy commands leave a calm node');
+  if (when === 'if overloaded' && isCapable(here) && self.load?.overloaded !== true) {
+    const calm = chosenByRule([self], why, 'only heavy commands leave a calm node');
+    // A reason that lies in the command itself says more, and tells how to let it go.
+    if (request.reasonToStay === undefined || getsNotice(request.reasonToStay)) return calm;
+    return { ...chooseCapable(assessed, self, request, note), othersStayOut: calm.othersStayOut };
+  }
   if (staysAsShort(request, here, self, expected))
     return chooseHereAsShort(request, self, expected, note);
   return chooseCapable(assessed, self, request, note);

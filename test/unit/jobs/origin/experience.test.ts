@@ -10,14 +10,14 @@ import {
 } from '../../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
-import { assert, type NodeId, silentLogger } from '../../../../src/util/index.ts';
-import { ended, jobRecord } from '../../../fixtures/job-record.ts';
+import { assert, silentLogger } from '../../../../src/util/index.ts';
+import { jobRecord } from '../../../fixtures/job-record.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 const HERE = jobRecord().origin_id;
 
-const LONG_WORK = { seconds: 60, busyShare: 1, node: HERE, code: 0, isTypedInto: false };
+const LONG_WORK = { seconds: 60, busyShare: 1 };
 type Run = Partial<typeof LONG_WORK>;
 
 async function hasSlotAfter(line: string, runs: readonly Run[], other: string[] = []) {
@@ -29,10 +29,8 @@ async function hasSlotAfter(line: string, runs: readonly Run[], other: string[] 
   const earlier = open();
   await earlier.loadProject(cwd);
   for (const run of runs) {
-    const { seconds, busyShare, node, code, isTypedInto } = { ...LONG_WORK, ...run };
-    const end = { ...ended, return_code: code, duration_ms: seconds * 1000, executed_on_id: node };
-    const terminal = isTypedInto ? { columns: 80, rows: 24 } : null;
-    earlier.onFinished(jobRecord(end), { ...spec, terminal }, isTypedInto, 1, busyShare);
+    const { seconds, busyShare } = { ...LONG_WORK, ...run };
+    earlier.recordWork(cwd, spec.command, seconds, busyShare);
   }
   await earlier.close();
 
@@ -52,9 +50,6 @@ test.each<{ what: string; runs: Run[] }>([
   { what: 'has never run', runs: [] },
   { what: 'was short', runs: [{ seconds: 2 }] },
   { what: 'has mostly waited', runs: [{ busyShare: 0.3 }] },
-  { what: 'has failed', runs: [{ code: 1 }] },
-  { what: 'was typed into', runs: [{ isTypedInto: true }] },
-  { what: 'was long only on another node', runs: [{ node: 'b'.repeat(52) as NodeId }] },
   { what: 'has become short', runs: [{}, { seconds: 2 }, { seconds: 2 }] },
 ])('a command in no list that $what earns no slot', async ({ runs }) => {
   expect(await hasSlotAfter('./simulate', runs)).toBe(false);

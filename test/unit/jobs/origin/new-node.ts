@@ -19,6 +19,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'lists' | 'probe
     memoryOf: () => null,
     estimate: () => null,
     longestS: () => null,
+    worksLong: () => false,
   },
   track: {
     whyHere: () => null,

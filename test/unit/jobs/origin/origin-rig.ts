@@ -141,7 +141,11 @@ export class OriginRig {
         const submission = submissionOf(1, { target: spec.target });
         return { ...submission, job, command: spec.command, context: options.context };
       },
-      history: { projectOf: (cwd) => cwd, onFinished: (record) => this.finished.push(record.job) },
+      history: {
+        projectOf: (cwd) => cwd,
+        onFinished: (record) => this.finished.push(record.job),
+        recordWork: () => undefined,
+      },
       ...(options.projects === undefined ? {} : { projects: options.projects }),
       ...options.services,
     });

@@ -1,0 +1,35 @@
+// Shims, hooks, `--auto` and `cluster_bash` send a command away on evidence alone: its tools are
+// known, or it has passed here after long work. A command that acts on this machine, such as a
+// migration, mostly waits, and so never earns that.
+import { LONG_WORK_S } from '../../protocol/limits.ts';
+import { cliCommand } from '../../util/index.ts';
+import type { Evidence } from './classes/evidence.ts';
+import type { ReasonToStay } from './reasons-to-stay.ts';
+
+const NOT_YET = `has not yet passed here after ${LONG_WORK_S} s of computing`;
+
+/** Null if the evidence lets the command leave now. */
+export function whyEvidenceIsLacking(
+  evidence: Evidence,
+  { worksLong, isOverloaded }: { readonly worksLong: boolean; readonly isOverloaded: boolean },
+): ReasonToStay | null {
+  if (evidence.kind === 'known') return null;
+
+  const remedy = `\`${cliCommand('run')}\`, or [classes] heavy in config.toml, lets it go now`;
+  const stay = (kind: ReasonToStay['kind'], why: string): ReasonToStay => ({
+    kind,
+    text: `\`${evidence.what}\` ${why} (${remedy})`,
+  });
+  switch (evidence.kind) {
+    case 'acts':
+      return stay('acting program', 'has a word that says that it acts on this machine');
+    case 'name':
+      if (worksLong) return null;
+      return stay('only a name', `is a check or a build only by its name, and ${NOT_YET}`);
+    case 'none': {
+      if (worksLong && isOverloaded) return null;
+      const lack = worksLong ? 'leaves only an overloaded machine' : NOT_YET;
+      return stay('unknown program', `is not known to be a check or a build, and ${lack}`);
+    }
+  }
+}

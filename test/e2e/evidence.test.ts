@@ -1,0 +1,175 @@
+/** A command leaves unasked on evidence alone. `desk` is overloaded, so all that may leave does. */
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { Check } from '../../src/protocol/doctor.ts';
+import { LONG_WORK_S } from '../../src/protocol/limits.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { temporaryFolders, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
+
+/** With this load, the history of durations takes a run for much shorter than it was. */
+const OVERLOADED = { cpu_percent: 99, cores: 16, load_1m: 64 };
+const LONG_MS = (LONG_WORK_S + 1) * 1000;
+const NOT_YET = `has not yet passed here after ${LONG_WORK_S} s of computing`;
+
+const folder = temporaryFolders();
+let mesh: TestMesh;
+let desk: TestNode;
+let agent: McpSession;
+let cwd: string;
+
+/** Each program notes its node outside of the project. On `tower` it fails at once. */
+const program = (notes: string, work: string): string => `
+const node = require('node:path').basename(process.env.MESHWORK_HOME);
+require('node:fs').appendFileSync(process.env.NOTES ?? ${JSON.stringify(notes)}, node + ' ');
+if (node === 'tower') process.exit(1);
+console.log('begun');
+if (!process.env.QUICK) { ${work} }
+`;
+const COMPUTES = `while (performance.now() < ${LONG_MS});`;
+const PROGRAMS = {
+  'scripts/check-db.js': `setTimeout(() => {}, ${LONG_MS});`,
+  'scripts/check-all.js': COMPUTES,
+  'scripts/check-red.js': `${COMPUTES} process.exit(1);`,
+  'scripts/check-typed.js': `require('node:fs').readSync(0, Buffer.alloc(9)); ${COMPUTES}`,
+  'simulate.js': COMPUTES,
+  'render.js': COMPUTES,
+  'wait.js': `setTimeout(() => {}, ${LONG_MS});`,
+};
+
+async function setLoad(facts: Parameters<TestNode['setFacts']>[0], status: string): Promise<void> {
+  desk.setFacts(facts);
+  await desk.sees('its own load', ({ nodes }) =>
+    nodes.some((node) => node.name === 'desk' && node.status === status),
+  );
+}
+
+beforeAll(async () => {
+  const upFlags = { desk: ['--slots', '16'] };
+  mesh = await TestMesh.start(['desk', 'tower'], { upFlags, facts: { desk: OVERLOADED } });
+  desk = mesh.node('desk');
+  cwd = mesh.folder('app');
+  const notes = join(mesh.folder('notes'), 'all');
+  const programs = Object.entries(PROGRAMS).map(([path, work]) => [path, program(notes, work)]);
+  writeTree(cwd, { '.meshwork.toml': '', ...Object.fromEntries(programs) });
+  writeScript(join(cwd, 'python'), 'true');
+
+  agent = await McpSession.start(desk.home, cwd);
+  await until('the other node is the best', async () =>
+    (await desk.must(['explain', '--', 'node render.js'], { cwd })).includes('> tower'),
+  );
+});
+afterAll(async () => {
+  await agent.close();
+  await mesh.stop();
+});
+
+const explain = async (command: string) =>
+  (await agent.call('explain_route', { command })).document;
+const call = async (command: string, env = {}) =>
+  (await agent.call('cluster_bash', { command, env })).document;
+
+/** The nodes on which a quick run of the command begins, in their order. */
+async function nodesOf(command: string): Promise<string> {
+  const notes = join(folder(), 'nodes');
+  await call(command, { QUICK: '1', NOTES: notes });
+  return readFileSync(notes, 'utf8').trim();
+}
+
+describe('before any run', () => {
+  it.each([
+    { command: 'node scripts/check-db.js --new', rule: `only by its name, and ${NOT_YET}` },
+    { command: './python -m manage migrate', rule: 'stays here because' },
+    { command: 'node simulate.js --new', rule: `a check or a build, and ${NOT_YET}` },
+  ])(
+    '`$command` stays on an overloaded machine, and only its route says why',
+    async ({ command, rule }) => {
+      expect(await call(command, { QUICK: '1' })).toMatchObject({
+        executed_on: 'desk',
+        route: expect.stringContaining(rule),
+        notices: [],
+      });
+    },
+  );
+
+  it('`explain` says how to let a command go that lacks evidence', async () => {
+    expect(await desk.must(['explain', '--auto', '--', 'node render.js --new'], { cwd })).toMatch(
+      /\(`meshwork run.*`, or \[classes\] heavy in config.toml, lets it go now\)/,
+    );
+  });
+});
+
+describe('after one run here', () => {
+  const afterOneRun = sharedRun(async () => {
+    const typedInto = ['run', '--local', '--cwd', cwd, '--', 'node scripts/check-typed.js'];
+    await Promise.all([
+      call('node scripts/check-all.js 2>&1 | grep error'),
+      call('node scripts/check-red.js 2>&1 | tail -20'),
+      call('node scripts/check-db.js'),
+      call('node simulate.js | tail -20'),
+      call('node wait.js'),
+      desk.must(['run', '--auto', '--', 'node render.js'], { cwd }),
+      atTerminal(desk, typedInto, [['begun', 'yes\r']]),
+    ]);
+  });
+
+  it('a check by its name that has computed leaves, and gets its second try', async () => {
+    await afterOneRun();
+    expect(await nodesOf('node scripts/check-all.js | tail -5')).toBe('tower desk');
+  });
+
+  it('an unknown program that has computed leaves an overloaded machine, and runs once', async () => {
+    await afterOneRun();
+    expect(await nodesOf('node simulate.js | tail -20')).toBe('tower');
+  });
+
+  it('a run of `--auto` on an overloaded machine counts as evidence', async () => {
+    await afterOneRun();
+    expect(await explain('node render.js')).toMatchObject({ would_run_on: 'tower' });
+  });
+
+  it.each([
+    { command: 'node scripts/check-db.js', what: 'has only waited' },
+    { command: 'node wait.js', what: 'has only waited' },
+    { command: 'node scripts/check-red.js 2>&1 | tail -20', what: 'has failed behind a pipe' },
+    { command: 'node scripts/check-typed.js', what: 'was typed into' },
+  ])('`$command`, which $what, still stays', async ({ command }) => {
+    await afterOneRun();
+    expect(await explain(command)).toMatchObject({
+      would_run_on: 'desk',
+      route: expect.stringContaining(NOT_YET),
+    });
+  });
+
+  it.each(['node render.js', 'node render.js && node --test'])(
+    '`%s` stays on a calm machine, whatever it has earned',
+    async (command) => {
+      await afterOneRun();
+      onTestFinished(() => setLoad(OVERLOADED, 'overloaded'));
+      await setLoad({ cpu_percent: 1 }, 'healthy');
+
+      expect(await explain(command)).toMatchObject({
+        would_run_on: 'desk',
+        route: expect.stringContaining('is not known to be a check or a build'),
+      });
+    },
+  );
+
+  it('`doctor` names the rule that keeps a long command here, and the setting that lets it go', async () => {
+    await afterOneRun();
+    const { stdout } = await desk.run(['--json', 'doctor']);
+    const { checks } = JSON.parse(stdout.toString()) as { checks: Check[] };
+
+    expect(checks).toContainEqual(
+      expect.objectContaining({
+        name: 'time here',
+        found: expect.stringContaining(NOT_YET),
+        remedy: expect.stringContaining('[classes] heavy'),
+      }),
+    );
+  });
+});
