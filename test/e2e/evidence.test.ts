@@ -96,6 +96,20 @@ describe('before any run', () => {
     },
   );
 
+  it('a program that only the other node has goes there', async () => {
+    const tower = mesh.node('tower');
+    const setProgram = async (isThere: boolean): Promise<void> => {
+      tower.setFacts(isThere ? { tools: { simulate: '1.0' } } : {});
+      await desk.sees('its tools', ({ nodes }) => {
+        return nodes.some((node) => node.capabilities.includes('tool:simulate')) === isThere;
+      });
+    };
+    await setProgram(true);
+    onTestFinished(() => setProgram(false));
+
+    expect(await explain('simulate --all')).toMatchObject({ would_run_on: 'tower' });
+  });
+
   it('`explain` says how to let a command go that lacks evidence', async () => {
     expect(await desk.must(['explain', '--auto', '--', 'node render.js --new'], { cwd })).toMatch(
       /\(`meshwork run.*`, or \[classes\] heavy in config.toml, lets it go now\)/,

@@ -8,12 +8,21 @@ import type { ReasonToStay } from './reasons-to-stay.ts';
 
 const NOT_YET = `has not yet passed here after ${LONG_WORK_S} s of computing`;
 
+interface Circumstances {
+  readonly worksLong: boolean;
+  readonly isOverloaded: boolean;
+  /** False if this machine has no slots, or lacks a program of the command. */
+  readonly canRunHere: boolean;
+}
+
 /** Null if the evidence lets the command leave now. */
 export function whyEvidenceIsLacking(
   evidence: Evidence,
-  { worksLong, isOverloaded }: { readonly worksLong: boolean; readonly isOverloaded: boolean },
+  { worksLong, isOverloaded, canRunHere }: Circumstances,
 ): ReasonToStay | null {
   if (evidence.kind === 'known') return null;
+  // No evidence can ever come, and the command has no state here that a run elsewhere would miss.
+  if (!canRunHere && evidence.kind !== 'acts') return null;
 
   const remedy = `\`${cliCommand('run')}\`, or [classes] heavy in config.toml, lets it go now`;
   const stay = (kind: ReasonToStay['kind'], why: string): ReasonToStay => ({

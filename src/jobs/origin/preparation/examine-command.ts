@@ -39,7 +39,7 @@ import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import { classifyInProject, whyItMustLeave } from './job-class.ts';
+import { classifyInProject, findToolsHere, whyItMustLeave } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -160,6 +160,8 @@ export async function examineCommand(
   // A run without a job is known only by the exit code of its whole line.
   const isProvable = checks !== undefined && checks.codes !== 'lost';
   const worksLong = isProvable && context.history.worksLong(spec.cwd, checks.command);
+  const isOverloaded = context.ownLoad().overloaded;
+  const canRunHere = !mayEarnEvidence || (await hasSlotsAndTools(submitted, classified, context));
 
   return {
     ...submitted,
@@ -170,7 +172,7 @@ export async function examineCommand(
     viewNeeds: { containers, ...(blocker && { without_view: blocker }) },
     tasks,
     lackOfEvidence: evidence
-      ? whyEvidenceIsLacking(evidence, { worksLong, isOverloaded: context.ownLoad().overloaded })
+      ? whyEvidenceIsLacking(evidence, { worksLong, isOverloaded, canRunHere })
       : null,
     checks,
   };
@@ -180,6 +182,18 @@ function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment
   // Caches know an environment by its identity, so it is copied only if it changes.
   if (environment !== null && Object.keys(spec.env).length === 0) return environment;
   return { ...environment, ...spec.env };
+}
+
+async function hasSlotsAndTools(
+  submitted: SubmittedCommand,
+  { tools }: Classification,
+  { probe, origin }: PreparationContext,
+): Promise<boolean> {
+  const variables = submitted.environment && variablesOf(submitted);
+  const found = await findToolsHere([...tools], submitted.spec.cwd, probe, variables);
+  const self = origin.candidates().find(({ isSelf }) => isSelf);
+  const isHere = (tool: string): boolean => found.includes(tool) || tool in probe.facts().tools;
+  return self?.facts.slots !== 0 && tools.every(isHere);
 }
 
 async function decideRouting(

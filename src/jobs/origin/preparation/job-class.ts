@@ -139,7 +139,7 @@ export async function whyItMustLeave(
   return needed.every(isHere) ? undefined : 'containers';
 }
 
-async function findToolsHere(
+export async function findToolsHere(
   tools: string[],
   cwd: string,
   probe: NodeProbe,
