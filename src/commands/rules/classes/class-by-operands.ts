@@ -20,6 +20,11 @@ export interface ClassWithReason {
 
 export const boundBecause = (reason: string): ClassWithReason => ({ class: 'bound', reason });
 
+export const byName = (name: string, found: CommandClass): ClassWithReason => ({
+  class: found,
+  reason: `\`${name}\` is ${found}, by its name`,
+});
+
 export function asksForHelpOrVersion(args: readonly CommandArg[]): boolean {
   return args.length === 1 && (args[0]?.text === '--version' || args[0]?.text === '--help');
 }
@@ -63,14 +68,13 @@ function classOfFetcher(name: string, args: readonly CommandArg[]): ClassWithRea
 function classOfNamedTasks(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   const goals = namedTasksOf(name, args);
   const classOf = (goal: string): CommandClass => {
-    const byName = classOfName(goal);
+    const found = classOfName(goal);
     const isWork = saysCheckOrBuild(goal) || isListedAmong('checks', goal);
-    return byName === 'other' && isWork ? 'heavy' : byName;
+    return found === 'other' && isWork ? 'heavy' : found;
   };
   for (const wanted of ['bound', 'heavy'] as const) {
     const goal = goals.find((operand) => classOf(operand) === wanted);
-    if (goal !== undefined)
-      return { class: wanted, reason: `\`${name} ${goal}\` is ${wanted}, by its name` };
+    if (goal !== undefined) return byName(`${name} ${goal}`, wanted);
   }
   return null;
 }

@@ -39,13 +39,9 @@ interface ClassedPattern {
 /** Patterns by the name of their program. */
 type PatternTable = Pick<ReadonlyMap<string, readonly ClassedPattern[]>, 'get'>;
 
-/**
- * The class patterns in use. If a pattern of the settings matches, the built-in patterns are
- * ignored.
- */
+/** The user's patterns. If one of them matches, `builtInPatterns` are ignored. */
 export interface ClassLists {
   readonly settings: PatternTable;
-  readonly builtIn: PatternTable;
 }
 
 const CLASS_PATTERNS_MAX = 1000;
@@ -91,16 +87,14 @@ function builtInPatternsOf(tool: string): readonly ClassedPattern[] | undefined 
 export const isListedAmong = (list: 'checks' | 'builds' | 'live', pattern: string): boolean =>
   defaultClassTexts[list].includes(`\n${pattern}\n`);
 
-export const defaultClassLists: ClassLists = {
-  settings: new Map(),
-  builtIn: { get: builtInPatternsOf },
-};
+export const builtInPatterns: PatternTable = { get: builtInPatternsOf };
+export const defaultClassLists: ClassLists = { settings: new Map() };
 
 export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
   const count = sumOf(CLASS_ORDER, (name) => settings[name]?.length ?? 0);
   if (count > CLASS_PATTERNS_MAX) return err(`more than ${CLASS_PATTERNS_MAX} patterns`);
   const table = compilePatterns(settings);
-  return table.ok ? ok({ settings: table.value, builtIn: defaultClassLists.builtIn }) : table;
+  return table.ok ? ok({ settings: table.value }) : table;
 }
 
 export interface ClassMatch {

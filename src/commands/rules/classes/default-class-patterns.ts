@@ -221,7 +221,7 @@ const bound = [
   ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
   ...list('mill run*, lein install, lein deploy, lein repl'),
   // publish and deploy
-  ...list(`twine upload, poetry publish, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
+  ...list(`twine upload, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
     mix hex.publish, cap, capistrano, mina, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),

@@ -2,7 +2,7 @@
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
-import { type ClassLists, matchClass } from './class-lists.ts';
+import { builtInPatterns, type ClassLists, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
 import { fileRunBy } from './named-work.ts';
 import { saysActs, VARIANTS } from './names.ts';
@@ -35,7 +35,7 @@ export function isKnownTool(invocation: Invocation, lists: ClassLists): boolean 
   if (found === 'bound') return false;
 
   if (found === 'light' || isCompiler(invocation) || isInSettings(invocation, lists)) return true;
-  return tasksOf(invocation) === null && matchClass(lists.builtIn, name, args)?.class === 'heavy';
+  return tasksOf(invocation) === null && matchClass(builtInPatterns, name, args)?.class === 'heavy';
 }
 
 /** Whether its name, or that of each of its tasks, says check or build. */

@@ -2,7 +2,13 @@
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { asksForHelpOrVersion, type ClassWithReason } from './class-by-operands.ts';
-import { type ClassLists, type ClassMatch, isStricter, matchClass } from './class-lists.ts';
+import {
+  builtInPatterns,
+  type ClassLists,
+  type ClassMatch,
+  isStricter,
+  matchClass,
+} from './class-lists.ts';
 import { classOfScriptCall, classOfUnknownProgram } from './named-work.ts';
 import { hasWatchOption, watchesAtTerminal } from './servers-and-watchers.ts';
 
@@ -23,16 +29,16 @@ export function classifyInvocation(
   const found =
     invocation.classByArguments ??
     classOfHelpOrVersion(invocation) ??
-    classByBuiltInLists(invocation, lists, isAttended);
+    classByBuiltInLists(invocation, isAttended);
   const mayLeave = found?.class === 'heavy' || found?.class === 'other';
   if (!mayLeave || !hasWatchOption(invocation)) return found;
   return { class: 'bound', reason: `\`${invocation.name} --watch\` is bound` };
 }
 
 /** A file of the project, such as `scripts/test`, is not the system's light program of its name. */
-function builtInMatchOf(invocation: Invocation, lists: ClassLists): ClassMatch | null {
+function builtInMatchOf(invocation: Invocation): ClassMatch | null {
   const { name, args } = invocation;
-  const match = matchClass(lists.builtIn, name, args);
+  const match = matchClass(builtInPatterns, name, args);
   const isNamesake = match?.class === 'light' && match.pattern === name && isOwnFile(invocation);
   return isNamesake ? null : match;
 }
@@ -48,12 +54,8 @@ function classOfHelpOrVersion({ name, args }: Invocation): ClassWithReason | nul
   return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
 }
 
-function classByBuiltInLists(
-  invocation: Invocation,
-  lists: ClassLists,
-  isAttended: boolean,
-): ClassWithReason | null {
-  const match = builtInMatchOf(invocation, lists);
+function classByBuiltInLists(invocation: Invocation, isAttended: boolean): ClassWithReason | null {
+  const match = builtInMatchOf(invocation);
   // A wrapper has a class of its own only if that is a strict one, as that of `sudo` is.
   if (invocation.onlyRunsOthers && (match === null || !isStricter(match.class, 'other')))
     return classOfScriptCall(invocation);
@@ -96,7 +98,7 @@ export function workingCommandsOf(
     const found = classifyInvocation(invocation, lists);
     if (found === null) return [];
 
-    const pattern = builtInMatchOf(invocation, lists)?.pattern ?? null;
+    const pattern = builtInMatchOf(invocation)?.pattern ?? null;
     return { invocation, class: found.class, pattern };
   });
 }

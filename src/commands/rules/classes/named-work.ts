@@ -3,7 +3,7 @@ import { baseName, canonicalName, operandsOf } from '../../../settings/rules/com
 import { type Invocation, isOwnFile } from '../shell/command-walk.ts';
 import { INTERPRETERS } from '../shell/inner-commands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
-import type { ClassWithReason } from './class-by-operands.ts';
+import { byName, type ClassWithReason } from './class-by-operands.ts';
 import {
   classOfFileName,
   classOfName,
@@ -26,11 +26,6 @@ export function fileRunBy(invocation: Invocation): string | null {
   const path = operandsOf(tool, args).operands.find((word) => word !== 'run') ?? '';
   return /\.\w+$/.test(path) ? baseName(path) : null;
 }
-
-const byName = (name: string, found: ClassWithReason['class']): ClassWithReason => ({
-  class: found,
-  reason: `\`${name}\` is ${found}, by its name`,
-});
 
 /** `./build.sh deploy` and `npm test -- --open` do more than their names say. */
 const isToldMore = ({ args }: Invocation): boolean =>

@@ -5,11 +5,10 @@ import type { Invocation } from '../shell/command-walk.ts';
 import { asksForHelpOrVersion } from './class-by-operands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { saysLive } from './names.ts';
-import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
+import { builtInPatterns, isListedAmong, matchClass } from './class-lists.ts';
 import { namedTasksOf } from './task-tools.ts';
 
 interface Circumstances {
-  readonly lists: ClassLists;
   /** Whether a person sits at the command's terminal. */
   readonly isAttended?: boolean;
   readonly env?: Variables;
@@ -18,7 +17,7 @@ interface Circumstances {
 /** Whether a command is a known server or watcher, whatever class the settings give it. */
 export function servesOrWatches(
   invocation: Invocation,
-  { lists, isAttended = false, env }: Circumstances,
+  { isAttended = false, env }: Circumstances,
 ): boolean {
   const { name, args } = invocation;
   if (asksForHelpOrVersion(args) || testsOnceInCi(invocation, env)) return false;
@@ -28,7 +27,7 @@ export function servesOrWatches(
   if (script !== null) return saysLive(script.name);
   if (namedTasksOf(tool, args).some(saysLive)) return true;
 
-  const match = matchClass(lists.builtIn, name, args);
+  const match = matchClass(builtInPatterns, name, args);
   if (match?.class === 'bound') return isLivePattern(match.pattern);
   if (match?.class !== 'light' && hasWatchOption(invocation)) return true;
   return isAttended && watchesAtTerminal(invocation);

@@ -4,6 +4,7 @@ import { canonicalName, type CommandArg } from '../../../settings/rules/command-
 import {
   asksForHelpOrVersion,
   boundBecause,
+  byName,
   classByOperands,
   type ClassWithReason,
 } from '../classes/class-by-operands.ts';
@@ -141,9 +142,9 @@ function classOfTask(wrapper: string, word: string): ClassWithReason | null {
   // Nix puts a flake before the task, as in `nix run .#serve`.
   const task = word.replace(/^.*#/, '');
   const isFile = /\.\w+$/.test(task);
-  const byName = classOfName(task);
-  if (isFile || byName === 'other' || isListedAmong('checks', task)) return null;
-  return { class: byName, reason: `\`${wrapper} ${task}\` is ${byName}, by its name` };
+  const found = classOfName(task);
+  if (isFile || found === 'other' || isListedAmong('checks', task)) return null;
+  return byName(`${wrapper} ${task}`, found);
 }
 
 const REMOTE_OPTION = /^(?:-S|--sshlogin|--slf|--sshloginfile|--onall|--nonall)/;

@@ -1,6 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
+  builtInPatterns,
   classListsWith,
   defaultClassLists,
 } from '../../../../src/commands/rules/classes/class-lists.ts';
@@ -443,7 +444,7 @@ describe('commands for devices', () => {
 it('every built-in pattern is valid, and is found by the name of its tool', () => {
   const patterns = Object.values(defaultClassPatterns).flat();
   const isFound = (source: string): boolean =>
-    defaultClassLists.builtIn
+    builtInPatterns
       .get(source.split(' ')[0] ?? '')
       ?.some(({ pattern }) => pattern.source === source) === true;
   expect(patterns.filter((source) => !isFound(source))).toEqual([]);
