@@ -1,7 +1,6 @@
 // Finds out, without a daemon, whether a project's `[locks]` name a command that an agent is about
 // to run.
-import { classify } from '../commands/rules/classify.ts';
-import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
+import { walkCommand } from '../commands/rules/shell/command-walk.ts';
 import { locksFor } from '../commands/rules/command-locks.ts';
 import { parsePattern } from '../settings/rules/command-pattern.ts';
 import { readSettingsFile, tableOf } from '../client/settings-file.ts';
@@ -14,10 +13,7 @@ import { rootWithSettings, settingsFileOf } from './shims/lock-notes.ts';
 export function takesLock(line: string, folder: string): boolean {
   const patterns = lockedPatterns(folder);
   if (patterns.length === 0) return false;
-  const { invocations } = classify(
-    { kind: 'line', line },
-    { lists: defaultClassLists, scripts: () => null },
-  );
+  const { invocations } = walkCommand({ kind: 'line', line });
   return locksFor({ any: patterns }, invocations).length > 0;
 }
 

@@ -2,10 +2,11 @@
 // effect is the same.
 import { resolve } from 'node:path';
 import {
+  isExpandedByShell,
+  type LineNode,
   nodesOf,
   parseShellLine,
   readWord,
-  type LineNode,
 } from '../commands/rules/shell/shell-line.ts';
 import { quoted } from '../util/index.ts';
 import { commandMayBeHeavy } from '../commands/rules/classify.ts';
@@ -160,7 +161,7 @@ function plainCommand({ name, args, prefix, redirects }: SimpleCommand): PlainCo
     (word) => word.type === 'Assignment' && !HARMLESS_VARIABLE.test(word.text),
   );
   if (name === undefined || setsVariable || !redirects.every(changesNoFile)) return null;
-  if (![name, ...args].every(needsNoExpansion)) return null;
+  if ([name, ...args].some(isExpandedByShell)) return null;
 
   return {
     name: name.value,
@@ -174,9 +175,6 @@ function changesNoFile(redirect: SimpleCommand['redirects'][number]): boolean {
   const target = redirect.target?.text ?? '';
   return redirect.operator === '>&' ? target === '1' || target === '2' : target === '/dev/null';
 }
-
-const needsNoExpansion = (word: SimpleCommand['args'][number]): boolean =>
-  !readWord(word).dynamic && !word.text.startsWith('~');
 
 export interface SessionShell {
   readonly isZsh: boolean;

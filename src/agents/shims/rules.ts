@@ -13,7 +13,7 @@ import {
 } from '../../commands/rules/classes/default-class-patterns.ts';
 import { heavyWords, VERB_PATTERN } from '../../commands/rules/classes/heavy-words.ts';
 import { FILE_RUNNERS } from '../../commands/rules/classes/named-work.ts';
-import { projectLaunchers } from '../../commands/rules/shell/wrappers.ts';
+import { wrappersThat } from '../../commands/rules/shell/wrappers.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
 export interface BuiltShims {
@@ -111,7 +111,7 @@ export function builtShims(template: string): BuiltShims {
   // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or
   // option.
   const { programs, tools } = heavyWords();
-  const launchers = new Set([...projectLaunchers(), TIMEOUT]);
+  const launchers = new Set([...wrappersThat('hasOwnSearchPath'), TIMEOUT]);
 
   // Version managers (launchers of the class `bound`) get no shim, since they must see the PATH
   // unchanged.

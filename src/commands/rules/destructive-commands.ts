@@ -33,7 +33,7 @@ type Locate = (word: CommandArg) => string[];
 
 /** Says what a shell line would destroy, or null. It only reads the line. */
 export function destructionOf(line: string, place: Place): Destruction | null {
-  const { invocations, otherWords } = walkCommand({ kind: 'line', line }, { scripts: () => null });
+  const { invocations, otherWords } = walkCommand({ kind: 'line', line });
   const ofCommands = invocations.flatMap((invocation) => {
     const locate: Locate = (word) => {
       const asInShell = withoutEmptyVariable(withRealHome(word, otherWords), line, place);

@@ -49,7 +49,7 @@ export function checkExecPolicy(command: Command, policy: ExecPolicy): Result<nu
   if (policy.mode === 'off')
     return refuse('exec_off', 'this node runs no commands of others (exec.mode is off)');
 
-  const walk = walkCommand(command, { scripts: () => null });
+  const walk = walkCommand(command);
   const denial = whyDenied(walk, policy.deny);
   if (denial !== null) return refuse('denied', denial);
   if (policy.mode === 'shell') return ok(null);
@@ -65,7 +65,7 @@ const refuse = (code: Reason['code'], text: string): Result<never, Reason> =>
 export function whyNoInput(command: Command, deny: readonly string[]): string | null {
   if (deny.length === 0) return null;
 
-  const { invocations } = walkCommand(command, { scripts: () => null });
+  const { invocations } = walkCommand(command);
   return invocations.some(mayRunItsInput) ? PIPED_SHELL_REFUSAL : null;
 }
 

@@ -93,7 +93,7 @@ async function programsOfCall(
  */
 function programsIn(value: string): string[] {
   const argv = value.match(/[^\s;]+/g) ?? [];
-  const { invocations } = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
+  const { invocations } = walkCommand({ kind: 'argv', argv });
   const absolutePaths = invocations
     .map((one) => one.argv[0]?.text ?? '')
     .filter((path) => /^\/[^\0]*$/.test(path));

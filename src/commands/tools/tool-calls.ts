@@ -10,9 +10,10 @@ import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
-import { type Argv, UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
-import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
+import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
+import { PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { wordSet } from '../rules/word-lists.ts';
+import { assignmentsAmong } from '../rules/shell/word-expansion.ts';
 
 /**
  * A program that a command runs, itself or by way of a package script, a makefile or a shell
@@ -82,7 +83,9 @@ export function callOf(invocation: Invocation, start: LineStart, home: string): 
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
 
-  const inWords = ACCEPTS_VARIABLES.has(program) ? variablesAmong(args) : {};
+  const inWords = ACCEPTS_VARIABLES.has(program)
+    ? Object.fromEntries(assignmentsAmong(args, VARIABLE_IN_WORD))
+    : {};
   const own = withoutPlaceholders({ ...assigned, ...inWords }, start.cwd, home);
   const variableOfProgram = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.slice(1) ?? [];
 
@@ -96,14 +99,6 @@ export function callOf(invocation: Invocation, start: LineStart, home: string): 
     variables: { ...start.inherited, ...own },
     usedVariables: new Set([...Object.keys(inWords), ...variableOfProgram]),
   };
-}
-
-function variablesAmong(args: Argv): Variables {
-  const entries = args.flatMap((word) => {
-    const [, name, value = ''] = VARIABLE_IN_WORD.exec(pathsOf(word).at(-1) ?? '') ?? [];
-    return name === undefined ? [] : [[name, value] as const];
-  });
-  return Object.fromEntries(entries);
 }
 
 function withoutPlaceholders(variables: Variables, cwd: string, home: string): Variables {

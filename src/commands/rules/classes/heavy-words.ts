@@ -2,7 +2,7 @@
 // can't be heavy.
 import { ALIASES, parsePattern } from '../../../settings/rules/command-pattern.ts';
 import { programsThatRunScripts } from '../shell/package-scripts.ts';
-import { programsThatRunTasks } from '../shell/wrappers.ts';
+import { wrappersThat } from '../shell/wrappers.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 import { VERBS } from './names.ts';
 import { taskToolsThat } from './task-tools.ts';
@@ -36,7 +36,7 @@ export function heavyWords(): HeavyWords {
     // The lists have all subcommands by which Cargo runs a task.
     ...taskToolsThat(({ isBuildTool }) => isBuildTool !== true).filter((name) => name !== 'cargo'),
     ...programsThatRunScripts(),
-    ...programsThatRunTasks(),
+    ...wrappersThat('runsTasks'),
     ...patterns.filter(({ weight }) => weight === WEIGHT_OF_NAME_ALONE).map(({ name }) => name),
   ]);
 

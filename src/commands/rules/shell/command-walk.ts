@@ -161,7 +161,10 @@ export interface WalkContext {
   readonly isClassedBySetting?: (name: string, args: Argv) => boolean;
 }
 
-export function walkCommand(command: Command, context: WalkContext): Walk {
+export function walkCommand(
+  command: Command,
+  context: WalkContext = { scripts: () => null },
+): Walk {
   const walker = new Walker(context);
   const scope = startScope(context.env);
   try {
@@ -547,7 +550,7 @@ const deeper = (scope: Scope): Scope => ({ ...fork(scope), depth: scope.depth + 
 
 /** The scope of the commands that a program runs, which was called with these words in `outer`. */
 function scopeWithin(name: string, args: Argv, commands: InnerCommands, outer: Scope): Scope {
-  const { parameters, label, hasOwnSearchPath, assignsPath } = commands;
+  const { parameters, launcher, assignsPath } = commands;
   const input = pathsFromInputOf(canonicalName(name), args, outer) ?? outer.pathsFromInput;
   // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not
   // fed with it.
@@ -563,12 +566,12 @@ function scopeWithin(name: string, args: Argv, commands: InnerCommands, outer: S
   return {
     ...copy,
     depth: outer.depth + 1,
-    via: hasOwnSearchPath ? (outer.via ?? label) : outer.via,
+    via: outer.via ?? launcher,
     assigned: SETS_FOR_COMMAND.has(name) ? withAssigned(outer.assigned, args) : outer.assigned,
     functions: SHELLS.has(name) ? new Map(exported) : copy.functions,
     pathsFromInput: isInputUsedUp ? null : input,
     isPathUnknown: outer.isPathUnknown || assignsPath,
-    hasOwnSearchPath: outer.hasOwnSearchPath || hasOwnSearchPath,
+    hasOwnSearchPath: outer.hasOwnSearchPath || launcher !== null,
     isPiped: false,
   };
 }

@@ -23,13 +23,11 @@ export interface InnerCommands {
   readonly lines: readonly string[];
   /** The words after the line of `sh -c`, from `$0` on. */
   readonly parameters?: readonly CommandArg[];
-  /** The words that name the outer command in reasons: `poetry run`. */
-  readonly label: string;
   /**
-   * The inner commands may come from node_modules, a virtualenv or the like, so PATH need not have
-   * them.
+   * Set if the inner commands may come from node_modules, a virtualenv or the like, so that PATH need
+   * not have them: the words that name the outer command in reasons, such as `poetry run`.
    */
-  readonly hasOwnSearchPath: boolean;
+  readonly launcher: string | null;
   /**
    * They get another PATH, by an assignment or from an environment that brings its own basic tools.
    */
@@ -45,8 +43,7 @@ export interface InnerCommands {
 const NOTHING: InnerCommands = {
   argvs: [],
   lines: [],
-  label: '',
-  hasOwnSearchPath: false,
+  launcher: null,
   assignsPath: false,
   onlyRunsOthers: false,
   classByArguments: null,
@@ -80,7 +77,7 @@ export function seeThroughWrappers(
 
   if (RUN_ALL_PROGRAMS.includes(name)) {
     const scripts = args.flatMap(({ text }) => (text.startsWith('-') ? [] : text.split(' ', 1)));
-    return onlyRunning(name, { argvs: scripts.map((one) => ['npm', 'run', one].map(literal)) });
+    return onlyRunning({ argvs: scripts.map((one) => ['npm', 'run', one].map(literal)) });
   }
 
   const wrapped = unwrapListedWrapper(name, args);
@@ -90,8 +87,7 @@ export function seeThroughWrappers(
   if (SHELLS.has(canonical)) return unwrapShell(name, args, input);
 
   const execOptions = FINDERS.get(canonical);
-  if (execOptions !== undefined)
-    return { ...NOTHING, argvs: executedBy(execOptions, args), label: name };
+  if (execOptions !== undefined) return { ...NOTHING, argvs: executedBy(execOptions, args) };
 
   const isDenoTask = canonical === 'deno' && args[0]?.text === 'task';
   if (INTERPRETERS.has(canonical) && !isDenoTask) return unwrapInterpreter(canonical, args, input);
@@ -105,9 +101,8 @@ const classedAs = (classByArguments: ClassWithReason | null): InnerCommands => (
 });
 
 /** The outer command does nothing but run the inner ones. */
-const onlyRunning = (label: string, inner: Partial<InnerCommands>): InnerCommands => ({
+const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
   ...NOTHING,
-  label,
   onlyRunsOthers: true,
   ...inner,
 });
@@ -125,10 +120,10 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
 
   const { hasOwnSearchPath = false, bringsTools = false, runsTasks = false } = wrapper;
   const command = hasOwnSearchPath ? withToolOfPackage(argv) : argv;
-  return onlyRunning(key, {
+  return onlyRunning({
     argvs: argv.length === 0 ? [] : [command],
     lines,
-    hasOwnSearchPath,
+    launcher: hasOwnSearchPath ? key : null,
     assignsPath: bringsTools || assigned.includes('PATH'),
     classByArguments: runsTasks ? classOfTask(key, argv[0]?.text ?? '') : null,
   });
@@ -160,12 +155,11 @@ function unwrapParallel(name: string, args: readonly CommandArg[]): InnerCommand
 
   if (options.some((option) => REMOTE_OPTION.test(option)))
     return classedAs(boundBecause(`\`${name}\` runs it on other machines by ssh`));
-  if (options.includes('-q') || options.includes('--quote'))
-    return onlyRunning(name, { argvs: [argv] });
-  if (argv.length > 0) return onlyRunning(name, { lines: [textsOf(argv).join(' ')] });
+  if (options.includes('-q') || options.includes('--quote')) return onlyRunning({ argvs: [argv] });
+  if (argv.length > 0) return onlyRunning({ lines: [textsOf(argv).join(' ')] });
 
   const [separator, ...inputs] = textsOf(args.slice(beforeInputs.length));
-  if (separator === ':::' && inputs.length > 0) return onlyRunning(name, { lines: inputs });
+  if (separator === ':::' && inputs.length > 0) return onlyRunning({ lines: inputs });
   return classedAs(asksForHelpOrVersion(args) ? null : unseenProgram(name));
 }
 
@@ -192,7 +186,7 @@ function unwrapShell(name: string, args: readonly CommandArg[], input: Input): I
     if (!SHELL_OPTION.test(text)) return unwrapShellScript(name, args.slice(at));
   }
 
-  if (input.hereDoc !== null) return onlyRunning(name, { lines: [input.hereDoc] });
+  if (input.hereDoc !== null) return onlyRunning({ lines: [input.hereDoc] });
   return classedAs(classOfPipedProgram(name, input));
 }
 
@@ -206,14 +200,13 @@ function unwrapShellLine(name: string, words: readonly CommandArg[]): InnerComma
   if (line === undefined) return NOTHING;
   if (line.dynamic && UNSEEN_PROGRAM.test(line.text)) return classedAs(unseenProgram(name));
 
-  const label = `${name} -c`;
-  return { ...NOTHING, lines: [line.text], parameters, label, onlyRunsOthers: !line.dynamic };
+  return { ...NOTHING, lines: [line.text], parameters, onlyRunsOthers: !line.dynamic };
 }
 
 /** The lists may know the name of a script file (`deploy.sh`), but PATH is not searched for it. */
 function unwrapShellScript(name: string, argv: readonly CommandArg[]): InnerCommands {
   if (argv[0]?.text.startsWith('<(') === true) return classedAs(unseenProgram(name));
-  return onlyRunning(name, { argvs: [asPath(argv)] });
+  return onlyRunning({ argvs: [asPath(argv)] });
 }
 
 const unseenProgram = (name: string): ClassWithReason =>
@@ -295,5 +288,5 @@ function unwrapInterpretedFile(
   return tool === undefined ? NOTHING : startingTool(interpreter, [literal(tool), ...args]);
 }
 
-const startingTool = (label: string, argv: readonly CommandArg[]): InnerCommands =>
-  onlyRunning(label, { argvs: [argv], hasOwnSearchPath: true });
+const startingTool = (launcher: string, argv: readonly CommandArg[]): InnerCommands =>
+  onlyRunning({ argvs: [argv], launcher });

@@ -151,5 +151,5 @@ function argsAfter(script: string, args: readonly CommandArg[]): readonly Comman
 
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   const dashesAt = rest.findIndex((arg) => arg.text === '--');
-  return dashesAt < 0 ? rest : [...rest.slice(0, dashesAt), ...rest.slice(dashesAt + 1)];
+  return dashesAt < 0 ? rest : rest.toSpliced(dashesAt, 1);
 }

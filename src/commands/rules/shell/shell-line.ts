@@ -97,7 +97,7 @@ export function isPlainCommand(text: string, { commands, errors }: ParsedScript)
   return hasOnlyWords && !words.some(isExpandedByShell);
 }
 
-const isExpandedByShell = (word: Word | Assignment): boolean =>
+export const isExpandedByShell = (word: Word | Assignment): boolean =>
   word.text.startsWith('~') || readWord(word).dynamic;
 
 /**

@@ -48,12 +48,16 @@ export function assignedPaths({ name, value, append }: Assignment, shell: ShellS
   return concatenated([earlier ?? [''], wordPaths(value, shell, isQuoted)]);
 }
 
-/** Adds the assignments among these words to the variables of a command. */
-export function withAssigned(before: Variables, words: readonly CommandArg[]): Variables {
-  const found = words.flatMap((word) => {
-    const [, name, value = ''] = ASSIGNMENT.exec(pathsOf(word).at(-1) ?? '') ?? [];
+/** @param form finds the name and the value of an assignment */
+export const assignmentsAmong = (words: readonly CommandArg[], form: RegExp) =>
+  words.flatMap((word) => {
+    const [, name, value = ''] = form.exec(pathsOf(word).at(-1) ?? '') ?? [];
     return name === undefined ? [] : [[name, value] as const];
   });
+
+/** Adds the assignments among these words to the variables of a command. */
+export function withAssigned(before: Variables, words: readonly CommandArg[]): Variables {
+  const found = assignmentsAmong(words, ASSIGNMENT);
   if (found.length === 0) return before;
   return Object.fromEntries([...Object.entries(before), ...found].slice(-ASSIGNED_MAX));
 }

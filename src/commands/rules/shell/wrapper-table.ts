@@ -258,10 +258,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   caffeinate: { valueOptions: ['-t', '-w'] },
   script: { valueOptions: ['-I', '-O', '-B', '-T', '-t'], lineOptions: ['-c', '--command'] },
   xcrun: { valueOptions: ['-sdk', '--sdk', '-toolchain', '--toolchain'] },
-  'systemd-run': {
-    valueOptions: ['-p', '--property', '--unit', '--slice', '-t', '-u'],
-    assignments: false,
-  },
+  'systemd-run': { valueOptions: ['-p', '--property', '--unit', '--slice', '-t', '-u'] },
   sudo: { valueOptions: SUDO_VALUE_OPTIONS, assignments: true },
   doas: { valueOptions: ['-u', '-C'] },
   pkexec: { valueOptions: ['--user'] },

@@ -3,15 +3,10 @@ import { type CommandArg, nextOperand } from '../../../settings/rules/command-pa
 import { splitAtEquals } from '../../../util/index.ts';
 import { type Wrapper, WRAPPERS } from './wrapper-table.ts';
 
-const programsThat = (trait: keyof Wrapper): readonly string[] =>
+export const wrappersThat = (trait: keyof Wrapper): readonly string[] =>
   [...WRAPPERS].flatMap(([key, wrapper]) =>
     wrapper[trait] === true ? (key.split(' ')[0] ?? []) : [],
   );
-
-export const programsThatRunTasks = (): readonly string[] => programsThat('runsTasks');
-
-/** Programs that find the inner command in a project's own folders, as `npx` does. */
-export const projectLaunchers = (): readonly string[] => programsThat('hasOwnSearchPath');
 
 const WRAPPER_WORDS_MAX = 3;
 const TOOL_IN_PACKAGE =
