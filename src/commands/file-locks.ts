@@ -1,6 +1,6 @@
 // Finds commands that take a file lock. On another node, that lock would not exclude processes on this
 // machine.
-import { escapeControls } from '../util/index.ts';
+import { stayFor } from './outside-files.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Caller, ToolCall } from './tools/tool-calls.ts';
 
@@ -23,6 +23,5 @@ function takesLock({ program, words }: ToolCall): boolean {
 export function whatLocks({ calls }: Caller): ReasonToStay | null {
   const call = calls.find(takesLock);
   if (call === undefined) return null;
-  const text = `${escapeControls(call.name)} takes a lock, which holds only on one machine`;
-  return { kind: 'file lock', text };
+  return stayFor('file lock', `${call.name} takes a lock, which holds only on one machine`);
 }

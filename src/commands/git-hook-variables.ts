@@ -8,7 +8,7 @@ import { namesOf } from '../util/index.ts';
 import { isInProject } from './outside-files.ts';
 import { findOutsidePath } from './rules/environment/named-paths.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
-import type { ToolCall } from './tools/tool-calls.ts';
+import type { Caller } from './tools/tool-calls.ts';
 
 interface Repository {
   readonly workTreeRoot: string;
@@ -45,11 +45,8 @@ const GIT_VARIABLES: Readonly<Record<string, GitVariable>> = {
 };
 const MESSAGE_FILE = /(?:^|\/)COMMIT_EDITMSG$/;
 
-interface GitCaller {
-  readonly env: Readonly<Record<string, string>>;
+interface GitCaller extends Omit<Caller, 'machine'> {
   readonly cwd: string;
-  readonly reader: SmallFileReader;
-  readonly calls: readonly ToolCall[];
 }
 
 /**

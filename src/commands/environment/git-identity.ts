@@ -23,7 +23,14 @@ import {
   parseGitConfig,
   parseGitConfigList,
 } from '../../protocol/sync/git-config.ts';
-import { bytesOfText, DAY_MS, type JobId, RecentMap, type Variables } from '../../util/index.ts';
+import {
+  bytesOfText,
+  DAY_MS,
+  type JobId,
+  RecentMap,
+  textOfBytes,
+  type Variables,
+} from '../../util/index.ts';
 
 type Identity = NonNullable<JobContext['identity']>;
 
@@ -35,8 +42,6 @@ const GIT_MS_MAX = 10_000;
 /** Identity files that no job has used for this long are removed. */
 const UNUSED_MS_MAX = 30 * DAY_MS;
 const OTHERS_EXECUTE_BIT = 0o001;
-
-const textOf = (bytes: string): string => Buffer.from(bytes, 'latin1').toString();
 
 function systemFiles(env: Variables): string[] {
   if (env['GIT_CONFIG_NOSYSTEM']) return [];
@@ -74,7 +79,7 @@ async function readGitSettings(
         if (!INCLUDE_KEY.test(setting.key) || includesLeft === 0) continue;
 
         includesLeft -= 1;
-        const included = textOf(setting.value).replace(/^~(?=\/)/, () => home);
+        const included = textOfBytes(setting.value).replace(/^~(?=\/)/, () => home);
         await read([resolve(dirname(path), included)]);
       }
     }
@@ -86,7 +91,7 @@ async function readGitSettings(
 function identityIn(settings: readonly GitSetting[]): Identity | undefined {
   const nameAndEmail = settings.filter(({ key }) => key === 'user.name' || key === 'user.email');
   const identity = Object.fromEntries(
-    nameAndEmail.map(({ key, value }) => [key.slice('user.'.length), textOf(value)]),
+    nameAndEmail.map(({ key, value }) => [key.slice('user.'.length), textOfBytes(value)]),
   );
   return nameAndEmail.length === 0 ? undefined : identitySchema.safeParse(identity).data;
 }

@@ -11,7 +11,7 @@ import {
   type OutsideEnvironment,
 } from '../../protocol/jobs/job-spec.ts';
 import { escapeControls, holdsPath } from '../../util/index.ts';
-import { isInProject, type JobFolders } from '../outside-files.ts';
+import { isInProject, type JobFolders, stayFor } from '../outside-files.ts';
 import { firstReason, type ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
@@ -101,7 +101,7 @@ const asOptional = ({ used }: EnvironmentNeeds): EnvironmentNeeds => ({
 
 const staying = (text: string): EnvironmentNeeds => ({
   ...NO_ENVIRONMENTS,
-  reasonToStay: { kind: 'outside environment', text: escapeControls(text) },
+  reasonToStay: stayFor('outside environment', text),
 });
 
 /** The words of a call that enters an environment which only that tool could find; else null. */

@@ -1,10 +1,9 @@
 // Reads the files at and above a command's folder that say which scripts it has, and which versions
 // of tools it wants.
 import { join } from 'node:path';
-import { z } from 'zod';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { parseJson, quoteWord } from '../../util/index.ts';
+import { isTable, parseJson, quoteWord } from '../../util/index.ts';
 import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 
 /** How many parent folders are searched. No real project is nested deeper. */
@@ -52,10 +51,9 @@ export async function readPins(folder: string, reader = new SmallFileReader()): 
   );
 }
 
-const manifestSchema = z.object({ scripts: z.record(z.string(), z.unknown()) });
-
 function scriptsOf(manifest: string): Record<string, string> {
-  const all = Object.entries(manifestSchema.safeParse(parseJson(manifest)).data?.scripts ?? {});
+  const json = parseJson(manifest);
+  const all = isTable(json) && isTable(json['scripts']) ? Object.entries(json['scripts']) : [];
   return Object.fromEntries(
     all.flatMap(([name, line]) => (typeof line === 'string' ? [[name, line]] : [])),
   );

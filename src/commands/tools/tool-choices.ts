@@ -38,7 +38,10 @@ export async function chosenFor(
   const line = words.join(' ');
   const folders = projectFoldersFrom(folder, { roots });
   if (onlyForWords?.test(line) === false) return [];
-  if (onlyWithFiles !== undefined && !(await hasAnyOf(onlyWithFiles, folders, reader))) return [];
+  if (onlyWithFiles !== undefined) {
+    const found = await Promise.all(folders.map((one) => readFilesIn(one, onlyWithFiles, reader)));
+    if (found.flat().length === 0) return [];
+  }
 
   const variable = wordsIn(variables).find((name) => env[name]);
   if (variable !== undefined)
@@ -55,18 +58,14 @@ export async function chosenFor(
   return valuesInFiles(settingsPaths(userSettings, env), choice, reader);
 }
 
-async function hasAnyOf(
-  files: Files,
-  folders: readonly string[],
-  reader: SmallFileReader,
-): Promise<boolean> {
-  for (const folder of folders) {
-    for (const [name, pattern] of Object.entries(files)) {
-      const text = await reader.text(join(folder, name));
-      if (text !== null && pattern.test(text)) return true;
-    }
-  }
-  return false;
+/** Those of these files that a folder has, with a text that matches their pattern. */
+export async function readFilesIn(folder: string, files: Files, reader: SmallFileReader) {
+  const found = Object.entries(files).map(async ([name, pattern]) => {
+    const path = join(folder, name);
+    const text = await reader.text(path);
+    return text !== null && pattern.test(text) ? [{ path, text }] : [];
+  });
+  return (await Promise.all(found)).flat();
 }
 
 const filesIn = (folder: string, { files = '' }: ToolChoice): string[] =>

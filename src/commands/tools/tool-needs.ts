@@ -1,13 +1,12 @@
 // Finds what a command needs from outside the project: the files that its words name, and what its
 // tools read besides, as TOOL_READS lists it.
-import { join, relative } from 'node:path';
-import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { relative } from 'node:path';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
-import type { Files, Search, ToolReads } from '../rules/tools/tool-entry.ts';
+import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
@@ -20,6 +19,7 @@ import {
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { STORES } from './tool-stores.ts';
 import { settingsIn, settingsPaths, wordsThatChoose } from './user-settings.ts';
+import { readFilesIn } from './tool-choices.ts';
 
 const NEEDS_SHOWN_MAX = 3;
 
@@ -138,14 +138,4 @@ async function fileAbove(upward: Search, call: ToolCall, search: NeedSearch): Ch
     if ((await readFilesIn(folder, until, reader)).length > 0) break;
   }
   return null;
-}
-
-/** Those of these files that a folder has, with a text that matches their pattern. */
-async function readFilesIn(folder: string, files: Files, reader: SmallFileReader) {
-  const found = Object.entries(files).map(async ([name, pattern]) => {
-    const path = join(folder, name);
-    const text = await reader.text(path);
-    return text !== null && pattern.test(text) ? [{ path, text }] : [];
-  });
-  return (await Promise.all(found)).flat();
 }

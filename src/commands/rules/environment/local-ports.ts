@@ -42,19 +42,20 @@ const ONLY_HOST = new RegExp(String.raw`^(?:${LOCALHOST}|::1)$`, 'i');
  * `PGHOST`.
  */
 const DEFAULT_PORTS: readonly (readonly [RegExp, number])[] = [
-  [/^(?:pg|postgres|postgresql)/i, 5432],
+  [/^(?:pg|postgres)/i, 5432],
   [/^(?:mysql|mariadb)/i, 3306],
-  [/^(?:redis|rediss|valkey)/i, 6379],
-  [/^mongo(?:db)?/i, 27_017],
+  [/^(?:redis|valkey)/i, 6379],
+  [/^mongo/i, 27_017],
   [/^amqp/i, 5672],
   [/^nats/i, 4222],
   [/^mqtt/i, 1883],
-  [/^memcached?/i, 11_211],
+  [/^memcache/i, 11_211],
   [/^https/i, 443],
   [/^http/i, 80],
 ];
 
 export const isProxy = (name: string): boolean => /^(?:https?|ftp|all)_proxy$/i.test(name);
+export const isNoProxy = (name: string): boolean => /^no_proxy$/i.test(name);
 
 /**
  * Whether a variable names a proxy on localhost. That is useless to another node, which has its own
@@ -69,7 +70,7 @@ export const isProxyOnThisMachine = (name: string, value: string): boolean =>
  */
 export function localPortsNamedBy(variables: ClientEnvironment): NamedPort[] {
   const found = Object.entries(variables).flatMap(([name, value]) => {
-    if (describesMachine(name) || isProxy(name) || /^no_proxy$/i.test(name)) return [];
+    if (describesMachine(name) || isProxy(name) || isNoProxy(name)) return [];
     const ports = ONLY_HOST.test(value) ? portOfHost(name, variables) : localPortsIn(value);
     return namedBy(name, value, ports);
   });

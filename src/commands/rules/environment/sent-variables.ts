@@ -13,7 +13,7 @@ import {
 import type { Variables } from '../../../util/index.ts';
 import type { SecretDecision } from '../secret-files.ts';
 import { isSystemPath } from '../system-paths.ts';
-import { isProxy, isProxyOnThisMachine } from './local-ports.ts';
+import { isNoProxy, isProxy, isProxyOnThisMachine } from './local-ports.ts';
 import {
   findOutsidePath,
   type OutsidePath,
@@ -235,8 +235,6 @@ function withinLimits(verdicts: readonly Verdict[], namesMax: number): Verdict[]
     return verdict;
   });
 }
-
-const isNoProxy = (name: string): boolean => /^no_proxy$/i.test(name);
 
 /** Whether the executor does without this variable of the submitter's login, or has its own. */
 const isLeftToNode = (name: string, loginThere: Submitter['loginThere']): boolean =>

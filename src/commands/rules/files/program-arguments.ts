@@ -19,30 +19,15 @@ export interface WordWithRole {
 
 /** How a kind of program reads its words. */
 interface Syntax {
-  /** `-rf` is two options, and not `-r` with the value `f`. */
-  readonly combinesLetters: boolean;
-  /** All words after `--` are operands. */
-  readonly endsOptionsAtDashes: boolean;
+  /**
+   * The program is in UTILITIES, so its entry lists all its short options that take a path. `-rf` is
+   * then two options, and not `-r` with the value `f`. All words after `--` are operands, whereas those
+   * of a tool are mostly for a program that it runs, and so may be options again.
+   */
+  readonly isUtility: boolean;
   /** A word such as `CC=gcc` sets a variable. */
   readonly takesAssignments: boolean;
-  /** The program's entry lists all its short options that take a path. */
-  readonly isWellKnown: boolean;
 }
-
-export const UTILITY_SYNTAX: Syntax = {
-  combinesLetters: true,
-  endsOptionsAtDashes: true,
-  takesAssignments: false,
-  isWellKnown: true,
-};
-
-export const TOOL_SYNTAX: Syntax = {
-  combinesLetters: false,
-  // After `--`, a tool's words are mostly for a program that it runs, so they may be options again.
-  endsOptionsAtDashes: false,
-  takesAssignments: true,
-  isWellKnown: false,
-};
 
 interface Arguments {
   /** The program's entry, in its variant for the given options. */
@@ -106,7 +91,7 @@ function sortWords(args: Argv, entry: Program, syntax: Syntax): SortedWords {
   for (let word = unread.pop(); word !== undefined; word = unread.pop()) {
     const [name, afterEquals] = splitAtEquals(word.text);
     if (word.text === '--') {
-      if (syntax.endsOptionsAtDashes) sorted.operands.push(...unread.splice(0).toReversed());
+      if (syntax.isUtility) sorted.operands.push(...unread.splice(0).toReversed());
     } else if (afterEquals !== undefined && source.takesValue(name)) {
       sorted.options.push(optionWithEquals(word));
     } else if (syntax.takesAssignments && ASSIGNMENT.test(word.text)) {
@@ -130,7 +115,7 @@ function optionsIn(word: CommandArg, source: ValueSource, syntax: Syntax): Given
   if (source.takesValue(text)) return [{ name: text, value: source.takeNextWord() }];
   if (text.startsWith('--')) return [text.includes('=') ? optionWithEquals(word) : { name: text }];
 
-  const letters = (syntax.combinesLetters ? /^-(\w+)/ : /^-(\w)/).exec(text)?.[1] ?? '';
+  const letters = (syntax.isUtility ? /^-(\w+)/ : /^-(\w)/).exec(text)?.[1] ?? '';
   return shortOptionsIn(word, letters, source);
 }
 
@@ -167,7 +152,7 @@ function roleOfOption(option: string, program: Program, syntax: Syntax): Role | 
 
   const takesOnlyText =
     program.operands.every((role) => role === 'text*') && program.write === undefined;
-  if (takesOnlyText || (syntax.isWellKnown && !option.startsWith('--'))) return undefined;
+  if (takesOnlyText || (syntax.isUtility && !option.startsWith('--'))) return undefined;
   return COMMON_OPTIONS.find(([pattern]) => pattern.test(option))?.[1];
 }
 
@@ -185,7 +170,7 @@ function valueOfOption(
   // The value of an unknown option, as in `-O2` or `--color=auto`, counts only if it looks like a
   // path.
   const looksLikePath = pathsOf(value).some((path) => /[/\0]|\.\./.test(path));
-  if (syntax.isWellKnown || !looksLikePath) return null;
+  if (syntax.isUtility || !looksLikePath) return null;
 
   const mayWriteOperands = program.operands.some((one) => one.startsWith('name'));
   return { word: value, role: mayWriteOperands ? 'name' : 'read' };

@@ -64,14 +64,13 @@ const SEARCH = {
 export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf
-    popd`]: {
+    popd export`]: {
     operands: ['text*'],
   },
   [`cat bat tac head tail less more nl wc ls stat file du df readlink realpath test cmp diff diff3 comm join paste
     column fold fmt expand rev md5sum md5 sha1sum sha256sum sha512sum shasum cksum b2sum b3sum base32 hexdump od strings
     nm objdump readelf size ldd otool zcat bzcat xzcat zstdcat zipinfo getfacl lsattr getfattr ffprobe identify cloc
     tokei shellcheck cd pushd source . declare local readonly typeset`]: READS,
-  export: { operands: ['text*'] },
   '[': { operands: ['read*', 'text'] },
   cut: { ...READS, text: ['-d', '-f', '-c', '-b'] },
   'sort shuf iconv base64 tree xmllint': { ...READS, write: ['-o'] },
@@ -297,8 +296,6 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
   'ssh docker kubectl adb': READS,
 });
 
-const CHANGES_TO = ['-C', '--directory'];
-
 /** A program that is in neither table counts as a tool with this entry. */
 export const UNLISTED_TOOL: Program = { operands: ['name*'] };
 
@@ -312,7 +309,7 @@ export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
   'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
   'make ninja': {
     operands: ['name*'],
-    folder: CHANGES_TO,
+    folder: ['-C', '--directory'],
     read: ['-f', '--file', '--makefile'],
     text: ['-o'],
   },

@@ -14,13 +14,7 @@ import { startsOfFind, withPathsFromInput } from '../shell/printed-paths.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { literal, type Paths, pathsOf, PLACEHOLDER, resolvePaths } from '../shell/word-paths.ts';
 import { itemsBefore } from '../word-lists.ts';
-import {
-  readArguments,
-  TOOL_SYNTAX,
-  UTILITY_SYNTAX,
-  valueOfAssignment,
-  type WordWithRole,
-} from './program-arguments.ts';
+import { readArguments, valueOfAssignment, type WordWithRole } from './program-arguments.ts';
 import {
   OUTPUT_VARIABLES,
   type Program,
@@ -171,7 +165,7 @@ function usesOfFind(args: Argv, folders: Paths): Use[] {
 
 function usesOfUtility(name: string, entry: Program, args: Argv, invocation: Invocation): Use[] {
   const { folders } = invocation;
-  const syntax = name === 'export' ? { ...UTILITY_SYNTAX, takesAssignments: true } : UTILITY_SYNTAX;
+  const syntax = { isUtility: true, takesAssignments: name === 'export' };
   const { program, operands, values, moves } = readArguments(args, entry, syntax);
   const directory = directoryAfter(moves, folders);
 
@@ -191,7 +185,8 @@ function usesOfUtility(name: string, entry: Program, args: Argv, invocation: Inv
 
 function usesOfTool(entry: Program, args: Argv, invocation: Invocation): Use[] {
   const { folders, onlyRunsOthers } = invocation;
-  const { program, operands, values, moves } = readArguments(args, entry, TOOL_SYNTAX);
+  const syntax = { isUtility: false, takesAssignments: true };
+  const { program, operands, values, moves } = readArguments(args, entry, syntax);
   const directory = directoryAfter(moves, folders);
 
   // An unknown path keeps a command here only if it counts as written.
