@@ -27,36 +27,38 @@ interface HooksFile {
 
 const HOOKS_PATH = ['hooks', 'PreToolUse'] as const;
 
-/** Tells the command of a hook of any installation of meshwork from those of others. */
-type IsOurs = (command: string) => boolean;
+export const HOOK_PROGRAM = 'dist/codex-hook';
+
+/**
+ * Tells the command of a hook of any installation of meshwork from those of others. It ends with a
+ * quote if the program's path needs quotes.
+ */
+const isOurs = (command: string): boolean => command.replace(/'$/, '').endsWith(`/${HOOK_PROGRAM}`);
 
 /**
  * Adds or removes our `PreToolUse` hook in hooks.json. Hooks of other installations (see `isOurs`)
  * are replaced.
  */
-export function hookEntry(
-  { matcher, command }: { matcher: string; command: string },
-  isOurs: IsOurs,
-): Entry {
+export function hookEntry(command: string): Entry {
   return {
     add: (text) => {
-      if (ownHook(text, isOurs)?.command === command) return ok(text);
+      if (ownHook(text)?.command === command) return ok(text);
 
-      const rest = withoutOwnHooks(text, isOurs);
+      const rest = withoutOwnHooks(text);
       if (!rest.ok) return rest;
-      const group = { matcher, hooks: [{ type: 'command', command }] };
+      const group = { matcher: '^Bash$', hooks: [{ type: 'command', command }] };
       return ok(withValue(rest.value, [...HOOKS_PATH, -1], group));
     },
-    remove: (text) => withoutOwnHooks(text, isOurs),
+    remove: (text) => withoutOwnHooks(text),
   };
 }
 
-function withoutOwnHooks(text: string, isOurs: IsOurs): Result<string, string> {
+function withoutOwnHooks(text: string): Result<string, string> {
   let rest = text;
   for (;;) {
     const read = readHooks(rest);
     if (!read.ok) return read;
-    const path = pathToRemove(read.value, isOurs);
+    const path = pathToRemove(read.value);
     if (path === null) return ok(rest);
     rest = withoutValue(rest, path);
   }
@@ -69,7 +71,7 @@ export interface OwnHook extends Handler {
   readonly place: readonly number[];
 }
 
-export function ownHook(text: string, isOurs: IsOurs): OwnHook | null {
+export function ownHook(text: string): OwnHook | null {
   const handlers = groupsIn(text).flatMap(({ hooks = [], matcher }, groupIndex) =>
     hooks.map((handler, at) => ({ command: '', ...handler, matcher, place: [groupIndex, at] })),
   );
@@ -96,7 +98,7 @@ export function hashOf({ async, command, matcher, statusMessage, timeout }: OwnH
  * Notices about other hooks for Bash calls, since two hooks that change a call interfere with each
  * other.
  */
-export function otherHookNotices(file: string, text: string, isOurs: IsOurs): string[] {
+export function otherHookNotices(file: string, text: string): string[] {
   return groupsIn(text)
     .filter(({ matcher = '' }) => matcher === '' || matcher === '*' || matcher.includes('Bash'))
     .flatMap(({ hooks = [] }) => hooks.flatMap(({ type, command }) => command ?? type ?? []))
@@ -116,7 +118,7 @@ function groupsIn(text: string): readonly Group[] {
  * What to cut out next to remove our hooks: a handler, or the group or object that holds nothing
  * else.
  */
-function pathToRemove(file: HooksFile, isOurs: IsOurs): JSONPath | null {
+function pathToRemove(file: HooksFile): JSONPath | null {
   const groups = file.hooks?.PreToolUse ?? [];
   for (const [groupIndex, { hooks = [] }] of groups.entries()) {
     const handlerIndex = hooks.findIndex(({ command = '' }) => isOurs(command));

@@ -17,14 +17,17 @@ import { namesForShell } from './codex-variables.ts';
 import { fileChange } from './settings-file.ts';
 import { whyIgnored } from './json-text.ts';
 import { textOrEmpty } from '../agent-files.ts';
-import { hashOf, hookEntry, otherHookNotices, type OwnHook, ownHook } from './codex-hooks-file.ts';
+import {
+  hashOf,
+  HOOK_PROGRAM,
+  hookEntry,
+  otherHookNotices,
+  type OwnHook,
+  ownHook,
+} from './codex-hooks-file.ts';
 
-const HOOK_PROGRAM = 'dist/codex-hook';
 const HOOK_IN_SANDBOX =
   'the hook serves only sessions with `--sandbox danger-full-access`, and only once you trust it: type `/hooks` there';
-/** The command ends with a quote if the program's path needs quotes. */
-const isOwnProgram = (command: string): boolean =>
-  command.replace(/'$/, '').endsWith(`/${HOOK_PROGRAM}`);
 
 /**
  * Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package.
@@ -38,13 +41,13 @@ export function codexClient(
   const hooksFile = join(home, 'hooks.json');
   const configFile = join(home, 'config.toml');
   const hookCommand = quoteWord(join(packageFolder, HOOK_PROGRAM));
-  const installedHook = (): OwnHook | null => ownHook(textOrEmpty(hooksFile), isOwnProgram);
+  const installedHook = (): OwnHook | null => ownHook(textOrEmpty(hooksFile));
   const settings = (): CodexSettings => codexSettings(textOrEmpty(configFile));
 
   function plan(isRemoval: boolean): Plan {
     const variables = namesForShell(env, settings().shell_environment_policy);
     const server = serverEntry(serverArgs, variables);
-    const hook = hookEntry({ matcher: '^Bash$', command: hookCommand }, isOwnProgram);
+    const hook = hookEntry(hookCommand);
     const changes = [
       fileChange(hooksFile, hook, isRemoval),
       fileChange(configFile, server, isRemoval),
@@ -54,7 +57,7 @@ export function codexClient(
     const plannedConfig = server.add(withoutBom(textOrEmpty(configFile)));
     const notices = [
       ...(hasSandbox(settings()) ? [HOOK_IN_SANDBOX] : []),
-      ...otherHookNotices(hooksFile, textOrEmpty(hooksFile), isOwnProgram),
+      ...otherHookNotices(hooksFile, textOrEmpty(hooksFile)),
       ...(plannedConfig.ok
         ? serverNotices(codexSettings(plannedConfig.value), variables, configFile)
         : []),

@@ -4,10 +4,11 @@ import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs'
 import { dirname } from 'node:path';
 import { escapeControls } from '../../util/index.ts';
 import {
-  ALIASES,
   baseName,
   canonicalName,
-  parsePattern,
+  type CommandPattern,
+  patternsOf,
+  withAliases,
 } from '../../settings/rules/command-pattern.ts';
 import { ifThere, namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
@@ -40,7 +41,8 @@ export async function noteLocksCommand([
     return 1;
   }
 
-  const line = [...new Set(Object.values(settings.value.locks).flat().flatMap(wordsFor))].join(' ');
+  const patterns = patternsOf(Object.values(settings.value.locks).flat());
+  const line = [...new Set(patterns.flatMap(wordsFor))].join(' ');
   const noteFile = noteFileOf(resolveHome(homePath, process.env), root);
   if (copy !== null) ifThere(() => writeNote(noteFile, `${line}\n${copy}`), UNWRITABLE);
   process.stdout.write(`${line}\n`);
@@ -48,14 +50,10 @@ export async function noteLocksCommand([
 }
 
 /** The program of a pattern as it is written, and all names by which it may be called. */
-function wordsFor(source: string): string[] {
-  const pattern = parsePattern(source);
-  if (!pattern.ok) return [];
-  const path = pattern.value.name;
+function wordsFor({ name: path }: CommandPattern): string[] {
   const name = baseName(path);
   if (!PLAIN_NAME.test(name)) return [];
-  const aliases = [...ALIASES].flatMap(([alias, meant]) => (meant === name ? alias : []));
-  return [...(PLAIN_PATH.test(path) ? [path] : []), name, canonicalName(name), ...aliases];
+  return [...(PLAIN_PATH.test(path) ? [path] : []), ...withAliases(name), canonicalName(name)];
 }
 
 /** The write is atomic, since other shims may write or read the note. */

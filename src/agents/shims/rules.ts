@@ -1,17 +1,17 @@
 // Derives from the class lists the shell tests by which a shim decides, without Node.js, whether a
 // call may be heavy.
 import {
-  type CommandPattern,
-  parsePattern,
   ALIASES,
-  VERSIONED,
+  type CommandPattern,
+  patternsOf,
+  withAliases,
 } from '../../settings/rules/command-pattern.ts';
 import { SHIM_FOLDER_PREFIX } from '../../util/index.ts';
 import {
   defaultClassPatterns,
   smallSteps,
 } from '../../commands/rules/classes/default-class-patterns.ts';
-import { heavyWords, VERB_PATTERN } from '../../commands/rules/classes/heavy-words.ts';
+import { heavyWords, withLists } from '../../commands/rules/classes/heavy-words.ts';
 import { FILE_RUNNERS } from '../../commands/rules/classes/named-work.ts';
 import { wrappersThat } from '../../commands/rules/shell/wrappers.ts';
 
@@ -30,12 +30,6 @@ export interface BuiltShims {
   /** This is the text of shim.sh, in which only the paths of a node are still to be filled in. */
   readonly script: string;
 }
-
-const patternsOf = (sources: readonly string[]): CommandPattern[] =>
-  sources.flatMap((source) => {
-    const pattern = parsePattern(source);
-    return pattern.ok ? [pattern.value] : [];
-  });
 
 const HEAVY = patternsOf([...defaultClassPatterns.heavy, 'node --run']);
 const LIGHT_OR_BOUND = patternsOf([...defaultClassPatterns.light, ...defaultClassPatterns.bound]);
@@ -102,11 +96,6 @@ function caseRule(name: string, branches: readonly string[], otherwise: string):
   return all === '' ? otherwise : `case " \${*:+$* }" in ${all}*) ${otherwise};; esac`;
 }
 
-const spellings = (name: string): string[] => [
-  name,
-  ...[...ALIASES].flatMap(([other, to]) => (to === name ? other : [])),
-];
-
 export function builtShims(template: string): BuiltShims {
   // `programs` may be heavy by their name alone, and `tools` only with a certain subcommand or
   // option.
@@ -128,17 +117,11 @@ export function builtShims(template: string): BuiltShims {
     programs.has(name) ? ruleOfHeavyProgram(name) : ruleOfTool(name, launchers.has(name));
   const rules = Object.fromEntries(names.map((name) => [name, ruleOf(name)]));
 
-  const lists: Readonly<Record<string, string>> = {
+  const script = withLists(template, {
     prefix: SHIM_FOLDER_PREFIX,
     // Their shims leave the PATH unchanged; shim.sh says why.
-    keepers: ['node', TIMEOUT].flatMap(spellings).join(' | '),
-    versioned: VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | '),
-    verbs: VERB_PATTERN,
-    names: names.flatMap(spellings).join(' '),
-  };
-  const script = template.replaceAll(
-    /@(\w+)@/g,
-    (placeholder, name: string) => lists[name] ?? placeholder,
-  );
+    keepers: ['node', TIMEOUT].flatMap(withAliases).join(' | '),
+    names: names.flatMap(withAliases).join(' '),
+  });
   return { rules, shellRule: 'mw_names_one "$mw_program" "$@"', script };
 }

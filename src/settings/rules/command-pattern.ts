@@ -67,6 +67,10 @@ export function parsePattern(source: string): Result<CommandPattern, string> {
   return ok({ source: words.join(' '), name, operands, options, ends, weight });
 }
 
+/** The patterns among these texts, without those that have a fault. */
+export const patternsOf = (sources: readonly string[]): CommandPattern[] =>
+  sources.map(parsePattern).flatMap((pattern) => (pattern.ok ? pattern.value : []));
+
 export function patternFaults(patterns: readonly string[]): string[] {
   return patterns.flatMap((source) => {
     const pattern = parsePattern(source);
@@ -326,6 +330,11 @@ export const ALIASES: ReadonlyMap<string, string> = lookupTable({
   sbtn: 'sbt',
   platformio: 'pio',
 });
+
+export const withAliases = (name: string): string[] => [
+  name,
+  ...[...ALIASES].flatMap(([alias, meant]) => (meant === name ? alias : [])),
+];
 
 export function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1);

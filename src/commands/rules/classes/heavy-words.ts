@@ -1,6 +1,7 @@
 // Collects words from the built-in class lists, so that an agent's hook can skip parsing lines that
 // can't be heavy.
-import { ALIASES, parsePattern } from '../../../settings/rules/command-pattern.ts';
+import { ALIASES, patternsOf, VERSIONED } from '../../../settings/rules/command-pattern.ts';
+import type { Variables } from '../../../util/index.ts';
 import { programsThatRunScripts } from '../shell/package-scripts.ts';
 import { wrappersThat } from '../shell/wrappers.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
@@ -23,14 +24,19 @@ const WEIGHT_OF_NAME_ALONE = 1;
 const capitalized = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);
 
 /** A shell's `case` pattern for a word between two dashes, if it may say check or build. */
-export const VERB_PATTERN = [...VERBS, 'ci']
+const VERB_PATTERN = [...VERBS, 'ci']
   .map((verb) => `*[![:lower:]]${verb}[![:lower:]]*|*${capitalized(verb)}[![:lower:]]*`)
   .join('|');
 
+/** Fills these lists, `@verbs@` and `@versioned@` into the placeholders of a shell script. */
+export function withLists(script: string, own: Variables): string {
+  const versioned = VERSIONED.map((name) => `${name}[0-9]* | ${name}-[0-9]*`).join(' | ');
+  const lists: Variables = { ...own, verbs: VERB_PATTERN, versioned };
+  return script.replaceAll(/@(\w+)@/g, (placeholder, name: string) => lists[name] ?? placeholder);
+}
+
 export function heavyWords(): HeavyWords {
-  const patterns = defaultClassPatterns.heavy
-    .map(parsePattern)
-    .flatMap((pattern) => (pattern.ok ? [pattern.value] : []));
+  const patterns = patternsOf(defaultClassPatterns.heavy);
 
   const programs = new Set([
     // The lists have all subcommands by which Cargo runs a task.

@@ -18,9 +18,8 @@ import { whyIgnored } from '../../../../src/agents/setup/json-text.ts';
 import { hookEntry, otherHookNotices } from '../../../../src/agents/setup/codex-hooks-file.ts';
 
 const folder = temporaryFolders();
-const HOOK = hookEntry({ matcher: '^Bash$', command: 'ours' }, (command) =>
-  command.startsWith('our'),
-);
+const OURS = '/ours/dist/codex-hook';
+const HOOK = hookEntry(OURS);
 const SERVER = serverEntry(['mcp'], ['CC', 'OLD']);
 
 /** A file with this text; '' for none. */
@@ -158,7 +157,7 @@ describe('the variables of the server', () => {
 });
 
 it('a removal leaves a hook that is in one group with ours', () => {
-  const both = { hooks: { PreToolUse: [{ hooks: [{ command: 'theirs' }, { command: 'ours' }] }] } };
+  const both = { hooks: { PreToolUse: [{ hooks: [{ command: 'theirs' }, { command: OURS }] }] } };
   expect(parse(textOf(HOOK.remove(JSON.stringify(both))))).toEqual({
     hooks: { PreToolUse: [{ hooks: [{ command: 'theirs' }] }] },
   });
@@ -166,9 +165,7 @@ it('a removal leaves a hook that is in one group with ours', () => {
 
 /** A file with the hook of another installation, after `setup` has run. */
 function fileAfterSecondInstallation(): string {
-  const other = hookEntry({ matcher: '^Bash$', command: 'our earlier one' }, (command) =>
-    command.startsWith('our'),
-  );
+  const other = hookEntry('/earlier/dist/codex-hook');
   const file = fileWith('{"a": 1}');
   add(file, other);
   add(file, HOOK);
@@ -178,7 +175,7 @@ function fileAfterSecondInstallation(): string {
 it('a hook of another installation is replaced', () => {
   expect(parse(read(fileAfterSecondInstallation()))).toEqual({
     a: 1,
-    hooks: { PreToolUse: [{ matcher: '^Bash$', hooks: [{ type: 'command', command: 'ours' }] }] },
+    hooks: { PreToolUse: [{ matcher: '^Bash$', hooks: [{ type: 'command', command: OURS }] }] },
   });
 });
 
@@ -292,14 +289,13 @@ it('`setup` has nothing against a file of plain JSON', () => {
 it('`setup` names the hooks of others that see a Bash call', () => {
   const groups = [
     { matcher: 'Edit', hooks: [{ command: 'for-edits' }] },
-    { matcher: 'Bash|Edit', hooks: [{ command: 'ours' }] },
+    { matcher: 'Bash|Edit', hooks: [{ command: OURS }] },
     { hooks: [{ command: 'for-all' }, { type: 'mcp_tool' }] },
   ];
-  const isOurs = (command: string): boolean => command === 'ours';
-  const named = otherHookNotices('f', JSON.stringify({ hooks: { PreToolUse: groups } }), isOurs);
+  const named = otherHookNotices('f', JSON.stringify({ hooks: { PreToolUse: groups } }));
   expect(named.map((text) => /`(.*)`/.exec(text)?.[1])).toEqual(['for-all', 'mcp_tool']);
 });
 
 it('`setup` finds no other hooks in a file that is no JSON', () => {
-  expect(otherHookNotices('f', 'no JSON', () => false)).toEqual([]);
+  expect(otherHookNotices('f', 'no JSON')).toEqual([]);
 });
