@@ -5,17 +5,17 @@ import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import {
   type AttemptPlace,
   type DetachedState,
-  type UnresolvedAttempt,
   type RestoredJob,
   type SentState,
+  startOf,
+  type UnresolvedAttempt,
   wasSent,
 } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
-import type { AwayForecast } from './reach-watch.ts';
 import { isPermanent } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { QueueWatch } from './queue-watch.ts';
 import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs/jobs.ts';
-import { AwayLimits } from './away-limits.ts';
+import type { AwayLimits } from './away-limits.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;
 
@@ -47,21 +47,11 @@ export class AttemptWatch {
    * unreachable.
    */
   readonly #linked = new Set<NodeId>();
-  readonly #silentSinceMs: (node: NodeId) => number | null;
 
-  /**
-   * @param silentSinceMs when the last byte came from a node that answers no probes; null for other
-   *   nodes
-   */
-  constructor(
-    shared: OriginState,
-    queue: QueueWatch,
-    silentSinceMs: (node: NodeId) => number | null,
-  ) {
-    this.#silentSinceMs = silentSinceMs;
+  constructor(shared: OriginState, queue: QueueWatch, limits: AwayLimits) {
     this.#shared = shared;
     this.#queue = queue;
-    this.#limits = new AwayLimits(shared, silentSinceMs);
+    this.#limits = limits;
   }
 
   /**
@@ -208,13 +198,8 @@ export class AttemptWatch {
    * left the mesh.
    */
   onLinkDown(job: OriginJob, state: SentState, nowMs: number): void {
-    const startedAtMs = state.kind === 'starting' ? null : state.startedAtMs;
-    this.#detach(
-      job,
-      state.place,
-      { startedAtMs, cancelDeadlineMs: cancelDeadlineOf(state) },
-      nowMs,
-    );
+    const knownTimes = { startedAtMs: startOf(state), cancelDeadlineMs: cancelDeadlineOf(state) };
+    this.#detach(job, state.place, knownTimes, nowMs);
     this.#shared.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
@@ -223,10 +208,6 @@ export class AttemptWatch {
     for (const job of this.#shared.table.inState('detached'))
       this.#giveUpIfLost(job.submission.job, nowMs);
     this.checkResumed(nowMs);
-  }
-
-  forecastOf(job: OriginJob): AwayForecast | null {
-    return this.#limits.forecastOf(job);
   }
 
   get resumed(): readonly JobId[] {
@@ -287,13 +268,7 @@ export class AttemptWatch {
 
     const isLinked = state.kind !== 'detached' || state.isAttachSent;
     if (isLinked) this.#sendCancel({ job: id, attempt: job.attempt }, at.node);
-    if (state.kind !== 'detached')
-      return this.#awaitCancel(
-        job,
-        at,
-        state.kind === 'starting' ? null : state.startedAtMs,
-        nowMs,
-      );
+    if (state.kind !== 'detached') return this.#awaitCancel(job, at, startOf(state), nowMs);
     const cancelDeadlineMs = nowMs + this.#shared.timings.cancelAwayMs;
     const deadlineMs = Math.min(state.deadlineMs, cancelDeadlineMs);
     const detail = `is to be ended on ${at.name}, once it is in reach`;
@@ -355,12 +330,7 @@ export class AttemptWatch {
     knownTimes: Pick<DetachedState, 'startedAtMs' | 'cancelDeadlineMs'>,
     nowMs: number,
   ): void {
-    const endsAtMs = this.#limits.endsAtMs(
-      job,
-      knownTimes.startedAtMs ?? nowMs,
-      this.#silentSinceMs(at.node),
-      nowMs,
-    );
+    const endsAtMs = this.#limits.endsAtMs(job, at.node, knownTimes.startedAtMs ?? nowMs, nowMs);
     const cancelGivenUpAtMs = knownTimes.cancelDeadlineMs ?? Number.POSITIVE_INFINITY;
     const deadlineMs = Math.min(
       nowMs + this.#shared.timings.refusedMs,

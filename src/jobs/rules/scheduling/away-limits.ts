@@ -1,7 +1,7 @@
 import type { JobId, NodeId } from '../../../util/index.ts';
 import { limitAdvice } from '../node-away-text.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
-import { type DetachedState, wasSent } from './origin-job.ts';
+import { type DetachedState, startOf, wasSent } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import type { AwayForecast } from './reach-watch.ts';
 import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
@@ -33,12 +33,11 @@ export class AwayLimits {
     if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
     const silentSinceMs = this.#silentSinceMs(state.place.node);
     if (silentSinceMs === null) return null;
-    const startedAtMs =
-      state.kind === 'starting' ? silentSinceMs : (state.startedAtMs ?? silentSinceMs);
+    const startedAtMs = startOf(state) ?? silentSinceMs;
     const endsAtMs =
       state.kind === 'detached'
         ? state.endsAtMs
-        : this.endsAtMs(job, startedAtMs, silentSinceMs, silentSinceMs);
+        : this.endsAtMs(job, state.place.node, startedAtMs, silentSinceMs);
     const atMs =
       state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
     if (this.#shared.options.endsWithClient?.(job.submission.job) !== true)
@@ -62,16 +61,9 @@ export class AwayLimits {
     return Math.min(countsAsDownAtMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
   }
 
-  /**
-   * When the wait for a node ends. The wait begins at `silentSinceMs` if the link fell silent, else
-   * at `closedAtMs`.
-   */
-  endsAtMs(
-    job: OriginJob,
-    startedAtMs: number,
-    silentSinceMs: number | null,
-    closedAtMs: number,
-  ): number {
+  /** When the wait for a node ends. It begins when the link fell silent, else at `closedAtMs`. */
+  endsAtMs(job: OriginJob, node: NodeId, startedAtMs: number, closedAtMs: number): number {
+    const silentSinceMs = this.#silentSinceMs(node);
     const reconnectMs =
       this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
     const overdueAtMs = this.overdueAtMs(job, startedAtMs);

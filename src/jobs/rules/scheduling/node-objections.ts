@@ -206,26 +206,20 @@ function barredReasons({ barred, isSelf }: Candidate, { target }: PlacementReque
   return barred === undefined || isOwnCommand ? [] : [reasonOf('denied', barred)];
 }
 
+export const NO_LINK = reasonOf('unreachable', 'has no link to this node');
+
 function stateReasons(node: Candidate): Reason[] {
   const reasons: Reason[] = [];
   if (node.mismatch !== undefined) {
     reasons.push(reasonOf('other', node.mismatch));
-  } else if (node.stopped === true && node.state !== 'left') {
-    reasons.push(
-      reasonOf('state', 'is stopped'),
-      reasonOf('unreachable', 'has no link to this node'),
-    );
-  } else if (node.restarting === true && node.state !== 'left') {
-    reasons.push(
-      reasonOf('state', 'is restarting'),
-      reasonOf('unreachable', 'has no link to this node'),
-    );
+  } else if ((node.stopped || node.restarting) && node.state !== 'left') {
+    reasons.push(reasonOf('state', node.stopped ? 'is stopped' : 'is restarting'), NO_LINK);
   } else if (!node.isSelf) {
     if (node.state !== 'alive')
       reasons.push(
         reasonOf('state', node.state === 'left' ? 'has left the mesh' : 'is unreachable'),
       );
-    if (!node.reachable) reasons.push(reasonOf('unreachable', 'has no link to this node'));
+    if (!node.reachable) reasons.push(NO_LINK);
     else if (node.load === null) reasons.push(reasonOf('state', 'has not told its load yet'));
   }
   if (!node.acceptsOurs) reasons.push(reasonOf('not_accepted', 'takes no jobs from this node'));

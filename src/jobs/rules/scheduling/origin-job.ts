@@ -136,6 +136,10 @@ export type SentState = Exclude<
 export const wasSent = (state: OriginJobState): state is SentState =>
   state.kind !== 'queued' && state.kind !== 'reserving' && state.kind !== 'syncing';
 
+/** When the command has started; null if it has not, or if that is not known. */
+export const startOf = (state: OriginJobState): number | null =>
+  'startedAtMs' in state ? state.startedAtMs : null;
+
 export type ReportedState = OriginJobState['kind'] | 'preparing';
 
 /** The job was sent to a node whose link is lost, so nobody knows now what became of it. */

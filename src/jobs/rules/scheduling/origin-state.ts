@@ -1,6 +1,8 @@
 import {
+  type AttemptKey,
   type ErrorCode,
   type JobId,
+  type LeaseId,
   type NodeId,
   ordinal,
   type Random,
@@ -17,6 +19,7 @@ import {
   type OriginEffect,
   type OriginJobState,
   type ReportedState,
+  startOf,
   type Submission,
   wasSent,
   type WatchedJob,
@@ -136,6 +139,10 @@ export class OriginState {
     this.emit({ kind: 'start', job: job.submission.job, attempt: job.attempt, place: at });
   }
 
+  release({ job, attempt }: AttemptKey, node: NodeId, lease: LeaseId): void {
+    this.emit({ kind: 'send', to: node, message: { t: 'job.release', job, attempt, lease } });
+  }
+
   announce(job: JobId, state: ReportedState, detail: string): void {
     this.#reportedDetails.set(job, detail);
     this.emit({ kind: 'state', job, state, detail });
@@ -192,7 +199,7 @@ export class OriginState {
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
       isSent: wasSent(state),
-      startedAtMs: 'startedAtMs' in state ? state.startedAtMs : null,
+      startedAtMs: startOf(state),
       submittedAtMs: job.submittedAtMs,
       syncMs: syncMsOf(state, nowMs),
       route: job.route,
@@ -221,7 +228,7 @@ const reportedStateOf = (state: OriginJobState): ReportedState =>
 function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
   const { state } = job;
   const at = 'place' in state ? state.place : null;
-  const startedAtMs = 'startedAtMs' in state ? state.startedAtMs : null;
+  const startedAtMs = startOf(state);
   return {
     ...end,
     attempts: wasSent(state) ? job.attempt : job.attempt - 1,

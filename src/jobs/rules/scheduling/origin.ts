@@ -4,6 +4,7 @@ import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
 import type { JobMessage } from '../../../protocol/jobs/jobs.ts';
 import { CHANGES_WAIT_MS, LINK_CLOSED_MS_MAX } from '../../../protocol/timings.ts';
 import { AttemptWatch } from './attempt-watch.ts';
+import { AwayLimits } from './away-limits.ts';
 import type { Candidate, UnseenMember } from './candidate.ts';
 import { countStrandedBy, type Impossible } from './job-placement.ts';
 import { assessNode, reasonsOf } from './node-objections.ts';
@@ -38,6 +39,7 @@ export class Origin {
   readonly #exchange: SlotExchange;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
+  readonly #limits: AwayLimits;
   readonly #attempts: AttemptWatch;
   readonly #reach: ReachWatch;
 
@@ -48,9 +50,8 @@ export class Origin {
     this.#search = new SlotSearch(this.#shared, this.#queue, this.#exchange);
     this.#sync = new SyncWatch(this.#shared, this.#queue);
     this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#forecastOf(job, silentMs));
-    this.#attempts = new AttemptWatch(this.#shared, this.#queue, (node) =>
-      this.#reach.silentSinceMs(node),
-    );
+    this.#limits = new AwayLimits(this.#shared, (node) => this.#reach.silentSinceMs(node));
+    this.#attempts = new AttemptWatch(this.#shared, this.#queue, this.#limits);
   }
 
   get jobsQueued(): number {
@@ -150,7 +151,7 @@ export class Origin {
     if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_WAIT_MS };
     return job.state.kind === 'syncing'
       ? { fate: 'not_begun', atMs: closedAtMs }
-      : this.#attempts.forecastOf(job);
+      : this.#limits.forecastOf(job);
   }
 
   #handle(input: OriginInput, nowMs: number): void {

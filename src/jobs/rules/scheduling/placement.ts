@@ -7,8 +7,9 @@ import { chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import {
-  assessNode,
   type Assessment,
+  assessNode,
+  NO_LINK,
   type PlacementContext,
   reasonsOf,
 } from './node-objections.ts';
@@ -34,7 +35,7 @@ export interface RankedCandidate {
   readonly route: string;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
-  readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
+  readonly tools: ReturnType<typeof toolDifferences>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
    * for this node.
@@ -95,13 +96,10 @@ function placeOnNamed(
     ...context.nodes,
     ...unseen,
   ]);
-  if (!found.ok)
-    return {
-      kind: 'impossible',
-      code: found.error.code,
-      message: found.error.message,
-      rejected: [],
-    };
+  if (!found.ok) {
+    const { code, message } = found.error;
+    return { kind: 'impossible', code, message, rejected: [] };
+  }
   const node = found.value;
   if ('facts' in node) return placeOn(node, self, request, context, `${node.name} was named`);
   const rejected = [unseenRejection(node)];
@@ -123,15 +121,11 @@ function placeOn(
     : [...assessed.exclusions, ...assessed.missingTools];
   const others = context.nodes
     .filter((other) => other.id !== node.id)
-    .map((other) => rejection(assessNode(other, self, request, context), reasonOf('other', why)));
+    .map((other) =>
+      whyNotChosen(assessNode(other, self, request, context), reasonOf('other', why)),
+    );
   if (reasons.length > 0) {
-    const refused = {
-      id: node.id,
-      name: node.name,
-      reasons,
-      fitsWithAnyOs: false,
-      ...retryFlagsOf(node, reasons),
-    };
+    const refused = rejection(node, reasons);
     const message = impossibleMessage([refused], self.id);
     return {
       kind: 'impossible',
@@ -173,7 +167,7 @@ function placeAutomatically(
   const chosen = new Set(choice.nodes.map((node) => node.id));
   const rejected = assessed
     .filter(({ node }) => !chosen.has(node.id))
-    .map((item) => rejection(item, choice.othersStayOut))
+    .map((item) => whyNotChosen(item, choice.othersStayOut))
     .concat((context.unseen ?? []).map(unseenRejection));
   if (choice.nodes.length === 0) {
     const [only, ...more] = rejected;
@@ -209,7 +203,7 @@ const hasCapabilities = ({ exclusions, missingTools }: Assessment): boolean =>
 
 const UNSEEN_REASONS: readonly Reason[] = [
   reasonOf('state', 'is known, but nothing was heard of it since this node started, or for a day'),
-  reasonOf('unreachable', 'has no link to this node'),
+  NO_LINK,
 ];
 
 function unseenRejection({ id, name, mismatch, barred }: UnseenMember): Rejection {
@@ -231,41 +225,31 @@ function expectedOf(
   };
 }
 
-/**
- * Says why a node was not chosen.
- * @param othersStayOut why not even capable nodes were considered; null if they were
- */
-function rejection(item: Assessment, othersStayOut: Reason | null): Rejection {
+/** @param othersStayOut why not even capable nodes were considered; null if they were */
+function whyNotChosen(item: Assessment, othersStayOut: Reason | null): Rejection {
   const reasons = reasonsOf(item);
   const fitsWithAnyOs =
     othersStayOut === null &&
     reasons.length > 0 &&
     reasons.length === item.platformMismatches.length;
   const all = othersStayOut === null ? reasons : [...reasons, othersStayOut];
-  return {
-    id: item.node.id,
-    name: item.node.name,
-    reasons: all,
-    fitsWithAnyOs,
-    ...retryFlagsOf(item.node, all),
-  };
+  return { ...rejection(item.node, all), fitsWithAnyOs };
 }
 
 /**
- * Whether the node may take the job later. A drained node counts even if dead, as nodes are drained
- * for restarts.
+ * Says whether the node may take the job later. A drained node counts even if dead, as nodes are
+ * drained for restarts.
  */
-function retryFlagsOf(
-  node: Candidate,
-  reasons: readonly Reason[],
-): Pick<Rejection, 'isTemporary' | 'drained'> {
+function rejection(node: Candidate, reasons: readonly Reason[]): Rejection {
   const mayBeAlive = node.state === 'alive' || node.state === 'suspect';
   const lasting = reasons.filter(
     ({ code }) => code !== 'state' && code !== 'unreachable' && code !== 'memory',
   );
   const drained =
     node.state !== 'left' && isDrained(node) && lasting.every(({ code }) => code === 'draining');
-  return { isTemporary: mayBeAlive && lasting.length === 0, ...(drained ? { drained } : {}) };
+  const isTemporary = mayBeAlive && lasting.length === 0;
+  const { id, name } = node;
+  return { id, name, reasons, fitsWithAnyOs: false, isTemporary, ...(drained && { drained }) };
 }
 
 function toRankedCandidates(

@@ -70,14 +70,14 @@ export class SlotExchange {
 
     const job = this.#shared.table.get(grant.job);
     if (job === undefined || job.attempt !== grant.attempt)
-      return this.#release(from, grant, lease);
+      return this.#shared.release(grant, from, lease);
 
     const { state } = job;
     if (state.kind === 'reserving' && state.node === from)
       return this.#useSlot(job, state, placeOf(state, grant, lease), nowMs);
 
     const isInUse = 'place' in state && state.place.node === from && state.place.lease === lease;
-    if (!isInUse) this.#release(from, grant, lease);
+    if (!isInUse) this.#shared.release(grant, from, lease);
   }
 
   /**
@@ -127,11 +127,6 @@ export class SlotExchange {
     const { copies } = asked;
     if (copies.length > 0)
       this.#shared.emit({ kind: 'send_ahead', job: job.submission.job, copies });
-  }
-
-  #release(node: NodeId, { job, attempt }: Grant, lease: AttemptPlace['lease']): void {
-    const message = { t: 'job.release', job, attempt, lease } as const;
-    this.#shared.emit({ kind: 'send', to: node, message });
   }
 }
 

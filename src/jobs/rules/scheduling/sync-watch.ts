@@ -161,12 +161,6 @@ export class SyncWatch {
 
   #releaseLease(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
-    const message = {
-      t: 'job.release',
-      job: job.submission.job,
-      attempt: job.attempt,
-      lease,
-    } as const;
-    this.#shared.emit({ kind: 'send', to: node, message });
+    this.#shared.release({ job: job.submission.job, attempt: job.attempt }, node, lease);
   }
 }
