@@ -58,11 +58,18 @@ export async function examineTasks(
     unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
     isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
     evidence: weakestOf([
-      ...all.map((one) => one.evidence),
+      ...all
+        .filter((_, at) => !makesConfigure(classified.invocations, at))
+        .map((one) => one.evidence),
       evidenceOfWork(callsOfEach.flat(), lists),
     ]),
   };
 }
+
+/** Elsewhere than before `./configure`, a script of such a name may set up this machine. */
+const makesConfigure = (line: readonly Invocation[], at: number): boolean =>
+  /^(?:bootstrap|autogen)(?:\.sh)?$/.test(line[at]?.name ?? '') &&
+  line[at + 1]?.name === 'configure';
 
 /** @param findings null if the user has chosen the node */
 export function whyTaskStays(
@@ -163,9 +170,11 @@ async function isKnownByRecipe(
 
   const run = calls.filter(({ isRead, isGuess }) => isRead !== true && isGuess !== true);
   const working = workingCommandsOf({ invocations: run.map((one) => one.invocation) }, lists);
+  const work = working.filter((one) => one.class !== 'light' && !one.invocation.onlyRunsOthers);
   return (
     calls[0].isReadWhole === true &&
-    working.some((one) => isListedWork(one) || isCompiler(one.invocation)) &&
+    work.length > 0 &&
+    work.every((one) => isListedWork(one) || isCompiler(one.invocation)) &&
     working.every((one) => one.class !== 'light' || isHarmless(one.invocation))
   );
 }

@@ -36,6 +36,24 @@ seed:
 \tpytest
 survey: of-another-file
 \tpytest
+OBJECTS = $(SOURCES:.c=.o) $(patsubst %.c,%.o,$(wildcard lib/*.c))
+clean:
+\t$(RM) $(OBJECTS)
+build-lib:
+\t$(AR) rcs lib.a main.o
+ci: test db.stamp
+db.stamp: db.sql
+\tpython load.py && touch $@
+e2e: setup
+\tpytest
+setup:
+\tpython manage.py create_tenant > $@
+table.json:
+\tpython table.py > $@ && touch $@
+ping:
+\tgo build ./... && k6 run x.js
+suite:
+\tnpm run test:unit
 `;
 
 const OF_CMAKE = `# CMAKE generated file: DO NOT EDIT!
@@ -74,6 +92,9 @@ beforeAll(() => {
         'build:web:watch': 'tsc --watch',
         'build:api': 'tsc',
         gen: 'node gen.js',
+        compile:
+          'rimraf dist && shx rm -rf out && del-cli tmp && tsc && tsc-alias && copyfiles a b',
+        'test:data': 'node scripts/prepare-fixtures.js && jest',
       },
     }),
   });
@@ -95,7 +116,9 @@ it.each(
     npm run test:unit; run-s build test:unit; source .venv/bin/activate && pytest; node_modules/.bin/tsc; uv run coverage run
     php vendor/bin/phpunit; php -d a=1 bin/phpunit; composer exec phpunit; bin/rails test; ruby bin/rails test; bin/rubocop
     bundle exec rspec; rails test:models; gradle app:lint; gradle server:lintDebug; b2 release; ls
-    npm-run-all build:*:dev; run-p build:*`),
+    npm-run-all build:*:dev; run-p build:*; npm run compile; make clean all; make build-lib; make table.json; make suite
+    cmake --build build --target app; ./bootstrap && ./configure && make; ./gradlew :app:testDebugUnitTest spotlessCheck
+    gradle ktlintCheck; coverage run --source app -m pytest; python -m coverage run -m unittest; coverage run manage.py test`),
 )('the tools of `%s` are known', async (line) => {
   expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'known' }, unknown: null });
 });
@@ -103,7 +126,7 @@ it.each(
 it.each(
   lines(`bin/ci; node scripts/check-db.js; python rebuild_index.py; composer lint; composer test; ./npmw test; npm test
     make check; make lint; just build; scripts/lint; tox; rake test; nox -s tests; turbo --filter www build; nx test app
-    gradle checkDb; cmake --build build --target reindex; cargo xtask test; poetry run test; hatch run lint
+    gradle buildIndex; npm run test:data; make ci; make e2e; cargo xtask test; poetry run test; hatch run lint
     pnpm -r test:server; pytest && bin/ci`),
 )('only a name says that `%s` checks or builds', async (line) => {
   expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'name' }, unknown: null });
@@ -111,14 +134,15 @@ it.each(
 
 it.each(
   lines(`python train.py --split dev; python tests/test_migrate.py; mix ecto.setup; ./other.sh; ./note.sh; npm run gen
-    cargo run; bin/ci && ./tool; script/bootstrap`),
+    cargo run; bin/ci && ./tool; script/bootstrap; ./bootstrap && make; python prepare_data.py; python sim.py --direction down
+    ./tool --mode release; coverage run load.py; jupyter nbconvert --execute a.ipynb; cmake -P reset.cmake`),
 )('nothing is known of `%s`', async (line) => {
   expect((await findingsOf(line)).evidence.kind).toBe('none');
 });
 
 it.each(
   lines(`python -m manage migrate; ./tool deploy; ./tool -v deploy; php artisan db:seed; mix ecto.migrate
-    node scripts/db_migrate.js; make check-data; ./tool && ./tool release`),
+    node scripts/db_migrate.js; make check-data; ./tool && ./tool release; ./tool down; coverage run manage.py migrate`),
 )('a word says that `%s` acts', async (line) => {
   expect((await findingsOf(line)).evidence.kind).toBe('acts');
 });
@@ -134,7 +158,7 @@ it.each([
 
 it.each(
   lines(
-    'make bump; make test bump; make raise; make again; make seed; make survey; make -C cmake reindex',
+    'make bump; make test bump; make raise; make again; make seed; make survey; make -C cmake reindex; make ping; make setup; make db.stamp; cmake --build build --target run',
   ),
 )('the recipe of `%s` does not make its task known', async (line) => {
   expect((await findingsOf(line)).unknown).not.toBeNull();
@@ -145,6 +169,12 @@ it.each([
   { line: './other.sh', heavy: 'other.sh' },
   { line: 'make check-data', heavy: 'make check-data' },
   { line: 'npm run gen', heavy: 'npm run gen' },
+  { line: 'pnpm -r test', heavy: 'pnpm test -r' },
+  { line: 'pnpm --filter a test', heavy: 'pnpm test --filter' },
+  { line: 'npm test -w a', heavy: 'npm test -w' },
+  { line: 'npx turbo run test --filter a', heavy: 'turbo run test' },
+  { line: 'npx nx test a', heavy: 'nx test' },
+  { line: 'tox -e py312', heavy: 'tox' },
 ])('the setting "$heavy" makes `$line` known', async ({ line, heavy }) => {
   expect((await findingsOf(line, [heavy])).evidence.kind).toBe('known');
 });

@@ -326,7 +326,7 @@ const builds = [
   ),
   // compilers
   ...list(`javac, kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
-    dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc, vue-tsc, tsgo, elm make
+    dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc, vue-tsc, tsgo, tsc-alias, elm make
     purs, spago build, elixirc, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
     buf build, buf generate, buf lint, flatc, thrift, swig, cython, cythonize, nuitka, pyinstaller, mypyc, numba, f2py
     latex, pdflatex, xelatex, lualatex, latexmk, tectonic, typst compile, pandoc, sphinx-build, doxygen, javadoc, typedoc
@@ -371,6 +371,7 @@ const light = [
     ps, pgrep, pidof, top, htop, lsof, netstat, ss, sw_vers, system_profiler, getent, last, sleep, yes, seq, shuf, factor
     grep, egrep, fgrep, rg, ag, ack, ugrep, find, fd, fdfind, locate, tree, exa, eza, lsd, stat, file, readlink, realpath
     basename, dirname, mktemp, touch, mkdir, rmdir, rm, unlink, mv, cp, ln, install, chmod, chown, chgrp, truncate, sync
+    rimraf, del-cli, copyfiles
     sed, awk, perl -pe, cut, tr, sort, uniq, comm, join, paste, column, fold, fmt, expand, unexpand, rev, tee, sponge, xargs
     diff, diff3, sdiff, cmp, patch, delta, difft, colordiff, jq, yq, xq, gron, fx, dasel, mlr, xmllint, csvcut, csvlook
     md5sum, md5, sha1sum, sha256sum, sha512sum, shasum, cksum, b2sum, b3sum, sum, base64, base32, xxd, hexdump, od, hd
@@ -451,7 +452,8 @@ const light = [
 const other =
   list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
   asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
-  uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm`);
+  uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm
+  cmake -P, jupyter nbconvert --execute`);
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;
 

@@ -5,7 +5,7 @@ import { scriptCallOf } from '../shell/package-scripts.ts';
 import { builtInPatterns, type ClassLists, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
 import { fileRunBy } from './named-work.ts';
-import { saysActs, VARIANTS } from './names.ts';
+import { saysActs, surelyActs, VARIANTS } from './names.ts';
 import { isInSettings, isKnownTask, isOwnGoal, namesCheckOrBuild, tasksOf } from './tasks.ts';
 
 /** `what` is the call that decides, for people. */
@@ -76,12 +76,16 @@ export function kindOfEvidence(
   return isNamed ? 'name' : 'none';
 }
 
-/** Options, paths and code don't count, nor does a variant such as that of `--mode release`. */
+/**
+ * Options, paths and code don't count. A word after an option is mostly its value, as in
+ * `--direction down` and `--mode release`, but not in `-v deploy`.
+ */
 function hasActingWord(invocation: Invocation): boolean {
   const words = invocation.args.map(({ text }) => text);
-  const operands = words.filter((word, at) => {
-    const isVariant = VARIANTS.has(word) && words[at - 1]?.startsWith('-') === true;
-    return /^\w[\w:.-]*$/.test(word) && !isVariant;
-  });
-  return [invocation.name, fileRunBy(invocation) ?? '', ...operands].some(saysActs);
+  const acts = (word: string, at: number): boolean => {
+    if (!/^\w[\w:.-]*$/.test(word)) return false;
+    if (words[at - 1]?.startsWith('-') === true) return surelyActs(word) && !VARIANTS.has(word);
+    return word.includes('.') ? surelyActs(word) : saysActs(word);
+  };
+  return [invocation.name, fileRunBy(invocation) ?? ''].some(surelyActs) || words.some(acts);
 }

@@ -96,6 +96,12 @@ export function classOfName(name: string): CommandClass {
 export const saysActs = (name: string): boolean =>
   saysMore(name) && (classOfName(name) === 'bound' || !saysCheck(name));
 
+const SURE_ACTS = wordSet('deploy publish release install upload migrate seed');
+
+/** Fewer words count in the name of a file, since `prepare_data.py` may be any program. */
+export const surelyActs = (name: string): boolean =>
+  saysActs(name) && wordsOf(name).some((word) => SURE_ACTS.has(word));
+
 /**
  * The class of a file that is run. Few names bind it, since tests start a `server.js` of their own,
  * and `seed.py` may be any program.

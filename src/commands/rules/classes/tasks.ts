@@ -4,7 +4,7 @@ import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
-import { isUsualGoal, saysCheckOrBuild, saysMore } from './names.ts';
+import { isUsualGoal, saysBuild, saysCheckOrBuild, saysMore } from './names.ts';
 import { plainNameOf, TASK_TOOLS } from './task-tools.ts';
 
 /** Stands for the tasks that `xargs make` gets from its input. */
@@ -29,19 +29,23 @@ export function namesCheckOrBuild(name: string): boolean {
   return !isComputed && (isUsual || saysCheckOrBuild(name));
 }
 
+/** `cmake --build` says itself that it builds, so its target only has to say nothing else. */
+const isPlainTarget = (target: string): boolean =>
+  /^\w[\w.+/-]*$/.test(target) && !/^run|[-_]run(?:$|[-_])/i.test(target) && !saysMore(target);
+
 /** Whether a build tool itself says what a goal does, as of `mvn verify`. */
 export function isOwnGoal(tool: string, task: string): boolean {
   const goal = plainNameOf(tool, task);
+  if (tool === 'cmake' && isPlainTarget(goal)) return true;
+  // Gradle's daemon computes outside of the job, so its checks could never earn their leave.
+  if (tool === 'gradle' && namesCheckOrBuild(goal) && !saysBuild(goal)) return true;
+
   const isListed = isListedAmong('builds', `${tool} ${goal}`);
   return TASK_TOOLS.get(tool)?.isBuildTool === true && (isListed || isUsualGoal(goal));
 }
 
-/** `cmake --build` says itself that it builds, so its target only has to say nothing else. */
-export function isKnownTask(tool: string, task: string): boolean {
-  if (isOwnGoal(tool, task) || namesCheckOrBuild(plainNameOf(tool, task))) return true;
-  const saysRun = /^run|[-_]run(?:$|[-_])/i.test(task);
-  return tool === 'cmake' && /^\w[\w.+/-]*$/.test(task) && !saysRun && !saysMore(task);
-}
+export const isKnownTask = (tool: string, task: string): boolean =>
+  isOwnGoal(tool, task) || namesCheckOrBuild(plainNameOf(tool, task));
 
 /** Light calls, such as `make -n`, run no task. */
 export function unknownTasksOf(invocation: Invocation, lists: ClassLists): string[] {

@@ -22,7 +22,9 @@ const CALL = /\$\(call ([\w.-]+)(?:,(?:[^()]|\([^()]*\))*)?\)/g;
 const SHELL_FUNCTION = /\$\(shell ([^()]*)/g;
 const EXPORT = /^export[ \t]+(\w+(?: \w+)*)/;
 const BUILT_IN = { MAKE: 'make', CURDIR: '.', SHELL: '/bin/sh' };
-const IF_UNSET: ReadonlyMap<string, string> = new Map(Object.entries({ DESTDIR: '', RM: 'rm -f' }));
+const IF_UNSET: ReadonlyMap<string, string> = new Map(
+  Object.entries({ DESTDIR: '', RM: 'rm -f', AR: 'ar' }),
+);
 /** Before a variable's name, this asks for its value in the environment. */
 const OF_ENVIRONMENT = 'environment.';
 

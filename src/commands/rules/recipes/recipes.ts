@@ -118,7 +118,9 @@ const phonyTargetsOf = (rules: RulesByTarget): ReadonlySet<string> =>
   new Set(rules.get('.PHONY')?.flatMap(({ prerequisites }) => prerequisites));
 
 const EXTENSION = /\.\w+$/;
-const OUTPUT = /(?<=\s(?:-o|>) ?)[^\s;]+/g;
+const OUTPUT = /\s(?:-o|>) ?\$@(?![^\s;])/;
+const TOUCH = /\btouch "?\$@/g;
+const TOUCH_OR_REDIRECT = /(?:\btouch |> ?)"?\$@/g;
 
 function kindsOf(goals: readonly string[], rules: RulesByTarget): Map<string, GoalKind> {
   const phony = phonyTargetsOf(rules);
@@ -141,17 +143,19 @@ function fitsPattern(pattern: string, goal: string): boolean {
 
 /**
  * Whether a rule links a program, or makes a file whose name is a path or has an extension. A plain
- * name may be a mere argument, as in `migrate: ; ./manage.py $@`.
+ * name may be a mere argument, as in `migrate: ; ./manage.py $@`. A stamp only notes that a task
+ * has run, as after `touch $@`.
  */
 function makesFile({ prerequisites, lines }: Rule, goal: string): boolean {
   if (lines.length === 0) return prerequisites.some((one) => SOURCE.test(one));
-  const outputs = lines.flatMap((line) => line.match(OUTPUT) ?? []);
-  if (outputs.includes('$@') || outputs.includes(goal)) return true;
+  const recipe = lines.join('\n').replaceAll(goal, () => '$@');
+  const work = recipe.replaceAll(EXTENSION.test(goal) ? TOUCH : TOUCH_OR_REDIRECT, '');
+  if (OUTPUT.test(work)) return true;
   if (!EXTENSION.test(goal) && !goal.includes('/')) return false;
 
   const stem = goal.replace(EXTENSION, '.');
   const hasSource = prerequisites.some((one) => one.startsWith(stem) || one.includes('%.'));
-  return hasSource || lines.some((line) => line.includes('$@') || line.includes(goal));
+  return work.includes('$@') || (hasSource && work === recipe);
 }
 
 /** The part of a pattern or a computed name before anything is filled in. */
@@ -232,10 +236,15 @@ function isLeftToBuiltInRule(
 const withTargetFile = (line: string, file: string | null): string =>
   file === null ? line : line.replaceAll(/(?<!\$)\$@/g, () => file);
 
+/** How make begins to compute names of files, which runs no program: `$(SOURCES:.c=.o)`. */
+const COMPUTED_NAMES =
+  /(?<!\$)\$\((?:\w+:|(?:wildcard|(?:pat)?subst|add(?:pre|suf)fix|(?:not)?dir|basename|filter(?:-out)?) )/g;
+
 /** Turns a line of a recipe into the line that make hands to the shell. */
 const forShell = (line: string): string =>
   line
     .replace(/^[\s@+-]+/, '')
+    .replaceAll(COMPUTED_NAMES, () => '$(: ')
     .replaceAll('$(shell ', () => '$( ')
     .replaceAll(/(?<!\$)\$\((CC|CXX)\)/g, '$${$1}')
     .replaceAll(/\$\$|\$(\([\w.-]+\)|\([@<^*?][DF]\)|[@<^*?+|])/g, asInShell);

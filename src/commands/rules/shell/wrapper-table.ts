@@ -1,6 +1,6 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
 // says for each where among its words that command stands.
-import { byNames, phrasesIn } from '../word-lists.ts';
+import { byNames, phrasesIn, wordsIn } from '../word-lists.ts';
 
 export interface Wrapper {
   /** Options whose value is the next word. */
@@ -219,7 +219,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'chrt, taskset, aws-vault exec': { operands: 1 },
   numactl: { valueOptions: ['-N', '-m', '-C', '-i', '-l'] },
   [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
-    bwrap, unshare, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
+    bwrap, unshare, shx, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
     {},
   stdbuf: { valueOptions: ['-i', '-o', '-e', '--input', '--output', '--error'] },
   timeout: { valueOptions: ['-k', '--kill-after', '-s', '--signal'], operands: 1 },
@@ -294,6 +294,13 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
       '--export-json',
     ],
     lines: 'each',
+  },
+  'coverage run': {
+    valueOptions: wordsIn(
+      '--source --include --omit --rcfile --data-file --context --concurrency --debug',
+    ),
+    commandOptions: ['-m', '--module'],
+    hasOwnSearchPath: true,
   },
   bear: { valueOptions: ['--output', '-o'] },
   'scan-build': { valueOptions: ['-o'] },

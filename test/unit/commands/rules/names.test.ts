@@ -7,7 +7,7 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   'build:dev': 'node make.js',
   test: './scripts/test',
   lint: 'grep -L licence src/*',
-  clean: 'rimraf dist',
+  clean: 'wipe dist',
   docs: 'docsify .',
   release: 'npm run build && node ship.js',
   'release:test': 'node ship.js',
