@@ -126,6 +126,7 @@ describe('after one run here', () => {
       call('node scripts/check-db.js'),
       call('node simulate.js | tail -20'),
       call('node wait.js'),
+      call('node scripts/check-all.js && QUICK=1 node wait.js'),
       desk.must(['run', '--auto', '--', 'node render.js'], { cwd }),
       atTerminal(desk, typedInto, [['begun', 'yes\r']]),
     ]);
@@ -156,6 +157,14 @@ describe('after one run here', () => {
     expect(await explain(command)).toMatchObject({
       would_run_on: 'desk',
       route: expect.stringContaining(NOT_YET),
+    });
+  });
+
+  it('an unknown program earns nothing by what another command of its line has computed', async () => {
+    await afterOneRun();
+    expect(await explain('node scripts/check-all.js && QUICK=1 node wait.js')).toMatchObject({
+      would_run_on: 'desk',
+      route: expect.stringContaining('no run of this line can show'),
     });
   });
 

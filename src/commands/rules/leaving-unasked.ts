@@ -7,9 +7,11 @@ import type { Evidence } from './classes/evidence.ts';
 import type { ReasonToStay } from './reasons-to-stay.ts';
 
 const NOT_YET = `has not yet passed here after ${LONG_WORK_S} s of computing`;
+const NEVER = 'no run of this line can show that it computes and passes';
 
 interface Circumstances {
-  readonly worksLong: boolean;
+  /** Null if no run of the line can tell. */
+  readonly worksLong: boolean | null;
   readonly isOverloaded: boolean;
   /** False if this machine has no slots, or lacks a program of the command. */
   readonly canRunHere: boolean;
@@ -29,15 +31,16 @@ export function whyEvidenceIsLacking(
     kind,
     text: `\`${evidence.what}\` ${why} (${remedy})`,
   });
+  const unproven = worksLong === null ? NEVER : NOT_YET;
   switch (evidence.kind) {
     case 'acts':
       return stay('acting program', 'has a word that says that it acts on this machine');
     case 'name':
-      if (worksLong) return null;
-      return stay('only a name', `is a check or a build only by its name, and ${NOT_YET}`);
+      if (worksLong === true) return null;
+      return stay('only a name', `is a check or a build only by its name, and ${unproven}`);
     case 'none': {
-      if (worksLong && isOverloaded) return null;
-      const lack = worksLong ? 'leaves only an overloaded machine' : NOT_YET;
+      if (worksLong === true && isOverloaded) return null;
+      const lack = worksLong === true ? 'leaves only an overloaded machine' : unproven;
       return stay('unknown program', `is not known to be a check or a build, and ${lack}`);
     }
   }

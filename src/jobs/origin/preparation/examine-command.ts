@@ -10,6 +10,7 @@ import {
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import { workingCommandsOf } from '../../../commands/rules/classes/invocation-class.ts';
 import { whyEvidenceIsLacking } from '../../../commands/rules/leaving-unasked.ts';
 import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import {
@@ -157,9 +158,11 @@ export async function examineCommand(
   const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
   const mayEarnEvidence = evidence?.kind === 'name' || evidence?.kind === 'none';
   const checks = mayBeCheck || mayEarnEvidence ? lineChecksOf(spec.command) : undefined;
+  // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
+  const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, context.lists);
   // A run without a job is known only by the exit code of its whole line.
-  const isProvable = checks !== undefined && checks.codes !== 'lost';
-  const worksLong = isProvable && context.history.worksLong(spec.cwd, checks.command);
+  const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
+  const worksLong = isProvable ? context.history.worksLong(spec.cwd, checks.command) : null;
   const isOverloaded = context.ownLoad().overloaded;
   const canRunHere = !mayEarnEvidence || (await hasSlotsAndTools(submitted, classified, context));
 
@@ -177,6 +180,9 @@ export async function examineCommand(
     checks,
   };
 }
+
+const hasSeveralWorkers = (classified: Classification, lists: ClassLists): boolean =>
+  workingCommandsOf(classified, lists).filter((one) => one.class !== 'light').length > 1;
 
 function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment {
   // Caches know an environment by its identity, so it is copied only if it changes.
