@@ -126,7 +126,7 @@ it.each(
 it.each(
   lines(`bin/ci; node scripts/check-db.js; python rebuild_index.py; composer lint; composer test; ./npmw test; npm test
     make check; make lint; just build; scripts/lint; tox; rake test; nox -s tests; turbo --filter www build; nx test app
-    gradle buildIndex; npm run test:data; make ci; make e2e; cargo xtask test; poetry run test; hatch run lint
+    gradle checkDb; gradle buildIndex; npm run test:data; make ci; make e2e; cargo xtask test; poetry run test; hatch run lint
     pnpm -r test:server; pytest && bin/ci`),
 )('only a name says that `%s` checks or builds', async (line) => {
   expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'name' }, unknown: null });

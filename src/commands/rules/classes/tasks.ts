@@ -4,7 +4,7 @@ import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
-import { isUsualGoal, saysBuild, saysCheckOrBuild, saysMore } from './names.ts';
+import { isUsualGoal, saysCheckOrBuild, saysMore } from './names.ts';
 import { plainNameOf, TASK_TOOLS } from './task-tools.ts';
 
 /** Stands for the tasks that `xargs make` gets from its input. */
@@ -37,8 +37,7 @@ const isPlainTarget = (target: string): boolean =>
 export function isOwnGoal(tool: string, task: string): boolean {
   const goal = plainNameOf(tool, task);
   if (tool === 'cmake' && isPlainTarget(goal)) return true;
-  // Gradle's daemon computes outside of the job, so its checks could never earn their leave.
-  if (tool === 'gradle' && namesCheckOrBuild(goal) && !saysBuild(goal)) return true;
+  if (tool === 'gradle' && /^(?:ktlint|spotless)\w*Check$/.test(goal)) return true;
 
   const isListed = isListedAmong('builds', `${tool} ${goal}`);
   return TASK_TOOLS.get(tool)?.isBuildTool === true && (isListed || isUsualGoal(goal));
