@@ -158,7 +158,13 @@ const SAME: readonly Input[] = [
     files: { 'system/b.h': 'int b;\n' },
     setup: 'ln -s b.h system/longer.h',
     args: ['-isystem', '@/system', 'a.c'],
-    compilers: CLANG,
+  },
+  {
+    what: 'the linked asm/errno.h of Debian 13',
+    source: '#include <asm/errno.h>\nstruct inner one;\n',
+    files: { 'uapi/errno.h': 'struct inner { int b; };\n' },
+    setup: 'mkdir -p system/asm && ln -s ../../uapi/errno.h system/asm/errno.h',
+    args: ['-g', '-MD', '-isystem', '@/system', 'a.c'],
   },
   {
     what: '__has_include of headers that it does not include',
@@ -339,15 +345,6 @@ const KEPT: readonly (Input & { readonly kind: KeptCause['kind'] })[] = [
     source: '#include "b.h"\n#include "c.h"\n',
     files: { 'b.h': 'int b;\n' },
     setup: 'ln b.h c.h',
-    compilers: GCC,
-  },
-  {
-    what: 'a header of the system that is listed by the target of its link',
-    kind: 'failure there',
-    source: '#include <longer.h>\n',
-    files: { 'system/b.h': 'int b;\n' },
-    setup: 'ln -s b.h system/longer.h',
-    args: ['-isystem', '@/system', 'a.c'],
     compilers: GCC,
   },
   {
