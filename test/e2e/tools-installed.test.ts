@@ -537,6 +537,23 @@ offline = true
     },
   );
 
+  it.skipIf(uv === null).each(['here', 'there'])(
+    'no side keeps the old version of a project that uv has installed anew %s',
+    async (side) => {
+      const root = project(`version-${side}`, UV_PROJECT);
+      const lists = 'basename -a .venv/lib/*/site-packages/app-*';
+      here(root, 'uv sync');
+      await run(root, IMPORTS);
+
+      here(root, `sed -i 's/^version = "1"/version = "2"/' pyproject.toml`);
+      if (side === 'here') here(root, 'uv sync');
+      else await run(root, 'uv run python -c pass');
+
+      expect(await run(root, lists)).toMatchObject({ stdout: 'app-2.dist-info\n', notices: [] });
+      expect(here(root, lists)).toBe('app-2.dist-info\n');
+    },
+  );
+
   const withExtraOfUv = sharedRun(async () => {
     const root = project('uv', {
       'pyproject.toml': `[project]

@@ -14,6 +14,7 @@ import {
   pathsWhere,
   type Plan,
 } from '../../rules/round/path-states.ts';
+import { isMachineSpecific } from '../../rules/sent-dependencies.ts';
 import type { Scan } from '../../scan/scan-types.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
@@ -29,6 +30,9 @@ import { installedThere, removeInstalls } from '../comparing/kept-dependencies.t
  */
 const DERIVED_CACHE =
   /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
+
+/** A package manager's record is about its folder, and keeps half a package alive if it stays. */
+const isDerived = (path: string): boolean => DERIVED_CACHE.test(path) || isMachineSpecific(path);
 
 /** The unsynced paths in the folders that a plan removes. */
 interface Leftovers {
@@ -56,7 +60,7 @@ function findLeftovers(
   const toKeep: string[] = [];
   for (const [path, why] of excluded) {
     if (!isWithin(folderOf(path), removedFolders)) continue;
-    const isDerivedCache = why === 'cache' && DERIVED_CACHE.test(path);
+    const isDerivedCache = why === 'cache' && isDerived(path);
     if (isDerivedCache || mayDelete(path, why)) toDelete.push(path);
     else toKeep.push(path);
   }
@@ -87,9 +91,7 @@ export async function clearRemovedHere(
     isRemadeByTool(why) && isWithin(path, namedByRm) && isGoneOrOlderThanJobs(path);
 
   const { toDelete, toKeep } = findLeftovers(scans.here, plan, mayDelete);
-  await clearOn(store.endpoint, toDelete, (path) =>
-    DERIVED_CACHE.test(path) ? 'remakeable' : 'unwanted',
-  );
+  await clearOn(store.endpoint, toDelete, (path) => (isDerived(path) ? 'remakeable' : 'unwanted'));
 
   const deletion = `a folder was deleted on ${request.nodeName}`;
   report.notifyIfAny(
