@@ -132,6 +132,8 @@ export const prepareStepSchema = z.object({
    * must run.
    */
   makes: z.array(treePath).max(PREPARE_INPUTS_MAX),
+  /** Since protocol 8: the command is the project's own, which knows where its packages go. */
+  is_configured: z.boolean().optional(),
 });
 const comparedStepSchema = prepareStepSchema.extend({
   /** What the origin has in these folders, for the executor to compare. */

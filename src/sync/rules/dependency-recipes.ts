@@ -47,9 +47,12 @@ export interface DependencyRecipe {
    * gets them, and the command that waits for it. `name` is that of the folder, or null if the step
    * is not known to make it.
    */
-  readonly variables?: (name: string | null) => VariableChanges;
-  /** Further ones, which would mislead other uses of the tool. `path` is the folder's, absolute. */
-  readonly installVariables?: (path: string) => VariableChanges;
+  readonly variables?: (name: string | null, step: PrepareStep) => VariableChanges;
+  /**
+   * Further ones, which would mislead other uses of the tool. `path` is the folder's, absolute. It is
+   * null for the project's own line, which may fill several.
+   */
+  readonly installVariables?: (path: string | null) => VariableChanges;
   /**
    * What happens to a copy of the folder at another path: it works, needs a new install, or must be
    * removed first.
@@ -129,9 +132,9 @@ const PYTHON_PINS = ['pyproject.toml', '.python-version'];
  * pip's variables beat its files: https://red-bean.com/doc/python3-pip/html/topics/configuration.html.
  * No value undoes a `target` that a file sets, but pip refuses that beside a prefix.
  */
-const pipVariables = (path: string): VariableChanges => ({
+const pipVariables = (path: string | null): VariableChanges => ({
   PIP_PREFIX: path,
-  PIP_SRC: `${path}/src`,
+  PIP_SRC: path && `${path}/src`,
   PIP_ROOT: '/',
   PIP_USER: '0',
   PIP_TARGET: null,
@@ -279,8 +282,11 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['composer.lock'],
     inputs: ['composer.json', 'composer.lock'],
     run: 'composer install --no-interaction',
-    // Many projects set `bin-dir` themselves, so it gets no value.
-    variables: (name) => ({ COMPOSER_VENDOR_DIR: name, COMPOSER_BIN_DIR: null }),
+    // Many projects set `bin-dir` themselves, and one with its own line may set `vendor-dir`.
+    variables: (name, step) => ({
+      COMPOSER_VENDOR_DIR: step.is_configured === true ? null : name,
+      COMPOSER_BIN_DIR: null,
+    }),
     copy: 'works',
     installs: ['install', 'i'],
   },

@@ -8,7 +8,8 @@ import { matchedSuffix, recipeOf, type VariableChanges } from './dependency-reci
 export function environmentAfter(steps: readonly PrepareStep[], env: Variables): Variables {
   return steps.reduce((before, step) => {
     const folder = folderMadeBy(step);
-    return changed(before, recipeOf(step)?.variables?.(folder === null ? null : nameOf(folder)));
+    const name = folder === null ? null : nameOf(folder);
+    return changed(before, recipeOf(step)?.variables?.(name, step));
   }, env);
 }
 
@@ -20,7 +21,9 @@ export function environmentOfInstall(step: PrepareStep, root: string, env: Varia
   const folder = folderMadeBy(step);
   const ofCommand = environmentAfter([step], env);
   if (folder === null) return ofCommand;
-  return changed(ofCommand, recipeOf(step)?.installVariables?.(`${root}/${textOfBytes(folder)}`));
+
+  const path = step.is_configured === true ? null : `${root}/${textOfBytes(folder)}`;
+  return changed(ofCommand, recipeOf(step)?.installVariables?.(path));
 }
 
 /** A line from the project's settings may make no folder of its tool's recipe. */

@@ -289,6 +289,7 @@ function configuredStep(
     tool,
     inputs: inputs.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
     makes: makes.toSorted(outerFirst).slice(0, PREPARE_INPUTS_MAX),
+    is_configured: true,
   };
 }
 

@@ -50,3 +50,11 @@ it.each(['python3', 'composer'])(
     expect(environmentOfInstall(stepOf(tool, 'libraries'), '/app', {})).toEqual({});
   },
 );
+
+it.each([
+  { tool: 'composer', makes: ['lib/vendor'], name: 'COMPOSER_VENDOR_DIR' },
+  { tool: 'python3', makes: ['.venv', 'docs/.venv'], name: 'PIP_PREFIX' },
+])("a project's own line that runs $tool gets no $name from anybody", ({ tool, makes, name }) => {
+  const step = { ...stepOf(tool, ...makes), is_configured: true };
+  expect(environmentOfInstall(step, '/app', { [name]: OWN })).not.toHaveProperty(name);
+});

@@ -343,6 +343,7 @@ describe('[prepare]', () => {
         tool: 'pnpm',
         inputs: [...files].sort(),
         makes: ['node_modules'],
+        is_configured: true,
       },
     ]);
   });
