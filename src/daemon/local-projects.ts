@@ -69,6 +69,7 @@ export interface LocalProjectsOptions extends ThisNode {
     | 'noteSync'
     | 'announce'
     | 'showNotice'
+    | 'noteApplied'
     | 'parentOf'
     | 'followed'
   >;
@@ -128,6 +129,7 @@ export class LocalProjects implements ProjectSync {
       projects,
       hasContainers: (node, root) => options.originJobs().followed.mayWriteInto(node, root),
       tell: (job, text) => options.originJobs().showNotice(job, text),
+      noteAllHome: (job) => options.originJobs().noteApplied(job),
     });
     this.rounds = rounds;
     this.temporary = new TemporaryProjects({ ...shared, projects });

@@ -6,6 +6,7 @@ import {
   CHANGES_SHOWN_MAX,
   isUnchanged,
   joinedChanges,
+  NONE_OMITTED,
 } from '../../protocol/sync/changes.ts';
 import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { pinsProject } from '../rules/newest-products.ts';
@@ -30,6 +31,8 @@ export interface RoundRecordsOptions {
   readonly projects: { countJobsOf(project: Project): number; noteApplied(project: Project): void };
   /** Sends a notice to every client that follows a running job. */
   readonly tell: (job: JobId, notice: string) => void;
+  /** All changes of a job are here. If it was closed without them, its warning is outdated. */
+  readonly noteAllHome: (job: JobId) => void;
 }
 
 /** A round with its outcome. Its `jobs` are as they were when it began. */
@@ -74,12 +77,25 @@ export class RoundRecords {
   }
 
   record(round: FinishedRound): void {
+    const awaited = this.#options.jobs
+      .inTree(round.terms)
+      .filter(({ stage }) => stage === 'done' || stage === 'partly returned');
     this.#tellRunningJobs(round);
     this.#updateJobs(round);
     if (!hasSettledTree(round)) return;
 
     if (!round.outcome.hasPending) this.#completePartlyReturned(round.terms);
     this.#noteProductsLeftThere(round);
+    for (const job of awaited) this.#noteIfAllHome(job);
+  }
+
+  #noteIfAllHome(before: TreeJob): void {
+    const job = this.#options.jobs.get(before);
+    if (job?.stage !== 'returned' || (job.lostProducts ?? []).length > 0) return;
+
+    const { held_back: held, conflicts, more = NONE_OMITTED } = job.changes;
+    const onShelf = held.length + conflicts.length + more.held_back + more.conflicts;
+    if (onShelf === 0) this.#options.noteAllHome(job.job);
   }
 
   /** Running jobs are told at once, since a server has no result that could carry a notice. */

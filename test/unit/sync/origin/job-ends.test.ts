@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, EXITED, type RoundsRig, roundsRigs } from './rounds-rig.ts';
@@ -72,6 +73,20 @@ test('a job whose node stays away is told how to get its changes', async () => {
   const { ended } = await endWhileAway();
   expect(ended.missing).toMatch(/still on beta, .*once beta is back, `meshwork apply \w+`/);
 });
+
+test.each([
+  { what: 'brings', list: 'returned', isTold: true },
+  { what: 'holds', list: 'held_back', isTold: false },
+])(
+  'a job that was closed without its changes has them, if the next command $what them: $isTold',
+  async ({ list, isTold }) => {
+    const { rig } = await endWhileAway();
+    rig.away.clear();
+    rig.tell = () => ({ changes: { ...NO_CHANGES, [list]: ['a'] } });
+    await rig.start(2);
+    expect(rig.allHome.has(JOB)).toBe(isTold);
+  },
+);
 
 test('apply fails while the node with the changes is away', async () => {
   const { rig } = await endWhileAway();

@@ -114,6 +114,8 @@ export class RoundsRig {
   readonly notices = new Map<JobId, readonly string[]>();
   /** The jobs that have not finished. */
   readonly open = new Set<JobId>();
+  /** The jobs that were told that all their changes are here. */
+  readonly allHome = new Set<JobId>();
   readonly aboutToStart = new Set<JobId>();
   /** The names of nodes without a link, and of those that have one but answer no call. */
   readonly away = new Set<string>();
@@ -174,6 +176,7 @@ export class RoundsRig {
     });
     const rounds = new RoundQueue({
       tell: () => undefined,
+      noteAllHome: (job) => this.allHome.add(job),
       ...shared,
       files: {
         check: () => Promise.reject(new Error('this rig has no check')),
