@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
@@ -111,6 +111,50 @@ it('a build on a node with another C library stays there, and a notice names tha
   const { notices } = await run(root, 'mkdir out; cp program out', 'musl');
   expect(existsSync(join(root, 'out'))).toBe(false);
   expect(notices.join()).toContain('out stays on musl, which has musl 1.2 instead of glibc 2.36');
+});
+
+it("each side keeps its own index of nx, which nx's daemon writes all the time", async () => {
+  const index = '.nx/workspace-data/file-map.json';
+  const root = project('nx', { '.gitignore': '.nx/workspace-data\n', [index]: 'here' });
+  const ran = await run(
+    root,
+    `test ! -e ${index} && mkdir -p ${dirname(index)} && date > ${index}`,
+  );
+  expect(ran).toMatchObject({ success: true, notices: [] });
+  expect(here(root, `cat ${index}`)).toBe('here');
+});
+
+describe('`make` on a named node', () => {
+  const builtProject = (name: string): string =>
+    project(name, {
+      '.gitignore': 'out\n',
+      program: `${ELF}old`,
+      Makefile: 'out/program: program\n\tmkdir -p out; cp program out\n',
+    });
+
+  it('ends with 125 if its program would not start here, also when nothing is left to do', async () => {
+    const root = builtProject('unfit');
+    for (const ran of [await run(root, 'make', 'musl'), await run(root, 'make', 'musl')])
+      expect(ran).toMatchObject({
+        success: false,
+        error: { message: expect.stringMatching(/musl 1.2.*--out.*--no-return/) },
+      });
+  });
+
+  it('brings its program home from an older C library', async () => {
+    const setLibrary = async (ldd: string): Promise<void> => {
+      // The status names tools without their versions.
+      mesh.node('musl').setFacts({ tools: { ...TOOLS, ldd, [`libc${ldd}`]: '1' }, ...BUSY });
+      await mesh.node('origin').sees('the library', (all) => json(all).includes(`libc${ldd}`));
+    };
+    await setLibrary('2.31');
+    onTestFinished(() => setLibrary('1.2.5'));
+
+    const root = builtProject('older');
+    here(root, 'make; printf new >> program');
+    expect(await run(root, 'make', 'musl')).toMatchObject({ success: true });
+    expect(here(root, 'cat out/program')).toBe(`${ELF}oldnew`);
+  });
 });
 
 describe('node_modules', () => {

@@ -179,18 +179,34 @@ describe.skipIf(cargo === null)("a crate whose dependency lies in each account's
     shell(cwd, 'cargo generate-lockfile');
 
     const routed = await run(cwd, 'cargo build');
-    const named = await run(cwd, 'cargo build', ON_PEER);
+    const forLinux = [...ON_PEER, '--os', 'linux'];
+    const named = await run(cwd, 'cargo build', forLinux);
     writeTree(cwd, { 'src/main.rs': 'fn main() {}' });
     const hereAgain = shell(cwd, 'cargo build 2>&1');
-    const thereAgain = await run(cwd, 'cargo build 2>&1', ON_PEER);
-    return { routed, named, again: { here: hereAgain, there: thereAgain.stdout } };
+    const thereAgain = await run(cwd, 'cargo build 2>&1', forLinux);
+
+    writeTree(cwd, { 'src/main.rs': 'fn main() { print!("new") }' });
+    const { return_code: code, notices } = await run(cwd, 'cargo build', ON_PEER);
+    const fetched = { code, notices, prints: shell(cwd, 'target/debug/a') };
+    writeTree(cwd, { 'src/main.rs': 'fn main() { print!("newer") }' });
+    const afterFetch = shell(cwd, 'cargo run -q');
+    const again = { here: hereAgain, there: thereAgain.stdout };
+    return { routed, named, again, fetched, afterFetch };
   });
 
   it("routing keeps a build from a node that has Cargo's packages at another path", async () => {
     expect((await builtInTurns()).routed).toMatchObject(ranOn('here', '', `peer ${REASON}`));
   });
 
-  it("a named node that has Cargo's packages at another path says that it keeps its build", async () => {
+  it("the build of a named node comes home although Cargo's packages lie elsewhere there", async () => {
+    expect((await builtInTurns()).fetched).toEqual({ code: 0, notices: [], prints: 'new' });
+  });
+
+  it('cargo builds here after the build of such a node has come home', async () => {
+    expect((await builtInTurns()).afterFetch).toBe('newer');
+  });
+
+  it('with `--os`, such a node says that it keeps its build', async () => {
     const { notices } = (await builtInTurns()).named;
     expect(notices).toEqual(noticeWith(`target stays on peer, which ${REASON}`));
   });

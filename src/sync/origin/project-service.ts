@@ -28,7 +28,7 @@ import { whenResponsive } from '../../platform/files/user-files.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import { homeDifference, libraryDifference } from '../rules/machine-fit.ts';
+import { homeDifference, libraryDifference, runsProgramsOf } from '../rules/machine-fit.ts';
 import { BEST_RECEIVER, type Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
@@ -297,6 +297,14 @@ export class ProjectService {
       libraryDifference(probe.facts(), there) ??
       homeDifference(survey.recordedHomes, homes, homesThere)
     );
+  }
+
+  /** Whether a node's programs start here. Undefined unless both are Linuxes of one platform. */
+  runsProgramsOf(node: NodeId): boolean | undefined {
+    const { hasThisPlatform, probe, factsOfNode } = this.#options;
+    const there = factsOfNode(node);
+    if (there?.os !== 'linux' || !hasThisPlatform(node)) return undefined;
+    return runsProgramsOf(probe.facts(), there);
   }
 
   /**

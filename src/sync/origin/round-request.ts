@@ -232,6 +232,7 @@ export function roundJobOf(job: TreeJob): RoundJob {
     isPreparing: job.isPreparing,
     purpose: job.purpose,
     wantsBuildHere: job.wantsBuildHere,
+    doesBuildRunHere: job.terms.doesBuildRunHere,
     awaitsProducts: job.awaitsProducts,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };

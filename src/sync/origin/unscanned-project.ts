@@ -58,6 +58,8 @@ export async function describeUnscanned(
   const live = isLive(spec, classified);
   const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
   const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
+  const isLoneNamedJob = spec.target.kind === 'node' && spec.batch === undefined;
+  const isForBuild = isRunToBuild(classified) && wantsAllBack;
   return {
     project,
     folder: await folderBelow(project, spec.cwd),
@@ -66,7 +68,8 @@ export async function describeUnscanned(
     calls,
     files: classified.files,
     purpose: jobPurposeOf(classified),
-    wantsBuildHere: isRunToBuild(classified) && wantsAllBack && !asksForPlace,
+    wantsBuildHere: isForBuild && !asksForPlace,
+    isNamedBuild: isForBuild && isLoneNamedJob && spec.requires.os === null,
     sync,
     item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
     budget: budgetOf(sync, config, { isUnlimited: spec.target.kind === 'node' }),

@@ -40,7 +40,23 @@ const COMPILER: Library = { tool: 'c++', describe: (version) => `c++ ${leading(1
  * Older ones count like newer ones. Each machine continues the other's build, and runs or links
  * what that one has compiled, so one of the two would get machine code that is too new for it.
  */
-export function libraryDifference(here: Machine, there: Machine): string | null {
+export const libraryDifference = (here: Machine, there: Machine): string | null =>
+  firstMisfit(here, there, (ours, theirs) => ours === theirs);
+
+/** Whether programs start here that a node of this platform has built: its libraries are no newer. */
+export const runsProgramsOf = (here: Machine, there: Machine): boolean =>
+  firstMisfit(here, there, isSameOrNewer) === null;
+
+/** Compares texts such as `glibc 2.36`. */
+const isSameOrNewer = (ours: string, theirs: string): boolean =>
+  ours.split(' ')[0] === theirs.split(' ')[0] &&
+  ours.localeCompare(theirs, 'en', { numeric: true }) >= 0;
+
+function firstMisfit(
+  here: Machine,
+  there: Machine,
+  fits: (ours: string, theirs: string) => boolean,
+): string | null {
   for (const library of LIBRARIES[here.os]) {
     const isReported = library.tool in here.tools && library.tool in there.tools;
     const { tool, describe } = library.isLater && !isReported ? COMPILER : library;
@@ -52,7 +68,7 @@ export function libraryDifference(here: Machine, there: Machine): string | null 
       if (here.overridden || there.overridden) continue;
       return `may have other system libraries (a version of ${library.tool} is not known)`;
     }
-    if (describe(ours) !== describe(theirs))
+    if (!fits(describe(ours), describe(theirs)))
       return escapeControls(`has ${describe(theirs)} instead of ${describe(ours)}`);
   }
   return null;

@@ -128,6 +128,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly purpose?: JobPurpose | undefined;
   /** A build folder of the job that does not fit here counts as lost. */
   readonly wantsBuildHere?: boolean | undefined;
+  /** As in `TreeTerms`. If true, such a folder is fetched as by `--out`. */
+  readonly doesBuildRunHere?: boolean | undefined;
   /** The job is a build that has passed, and its result waits until its products are here. */
   readonly awaitsProducts?: boolean | undefined;
 }
@@ -146,6 +148,8 @@ export interface TreeTerms {
   readonly isSamePlace: boolean;
   /** Why it is not the same place. Jobs that release 1.2.0 has stored lack this and the next field. */
   readonly placeDifference?: string | null;
+  /** Set only for a build on a Linux node that the user has named. It is lost unless this is true. */
+  readonly doesBuildRunHere?: boolean | undefined;
   /** The node sees the project at the same path. */
   readonly isOwnPath?: boolean;
   /**

@@ -53,7 +53,10 @@ export function planStart(
   const notices = withheldIgnoredNotices(terms);
   if (whyNoInstall !== undefined && scanned.waitsForInstall([]))
     notices.push(withoutInstallText(whyNoInstall));
-  return ok({ terms, neededSteps, installSteps, notices });
+
+  const wantsNamedBuild = scanned.isNamedBuild && grant.is_own_path;
+  const doesBuildRunHere = wantsNamedBuild ? projects.runsProgramsOf(job.node) : undefined;
+  return ok({ terms: { ...terms, doesBuildRunHere }, neededSteps, installSteps, notices });
 }
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {

@@ -171,7 +171,7 @@ export function treeJobOf(
     isLive,
     ...(isLive && spec.serves !== undefined && { isFollower: true }),
     purpose: scanned.purpose,
-    wantsBuildHere: scanned.wantsBuildHere,
+    wantsBuildHere: scanned.wantsBuildHere || terms.doesBuildRunHere !== undefined,
     outputs,
     asked: outputs.slice(settings.outputs.length),
     returns: sync.returns,

@@ -1,11 +1,12 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
 import { isBuildState } from '../../rules/machine-code.ts';
+import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
 import { hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
-import type { Situation } from '../situation.ts';
+import { firstStartMs, type Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 
 /**
@@ -27,17 +28,37 @@ export function noteLostProducts(
   }
 }
 
+/**
+ * The build folders of a passed build on a named node that rounds don't carry: those in which it has
+ * worked, and those that are newer there, since it may have had nothing left to do.
+ */
+export function buildsOfNamedNode(
+  { states, scans, jobs }: Situation,
+  { runHere }: { readonly runHere: boolean },
+): Set<string> {
+  if (!jobs.some((job) => job.doesBuildRunHere === runHere && job.awaitsProducts)) return new Set();
+
+  const newestHere = newestUnportable(states, 'here');
+  const startUs = firstStartMs(jobs) * 1000;
+  const isNews = ([folder, timeUs]: [string, number]): boolean =>
+    timeUs - scans.skewMs * 1000 >= Math.min(startUs, newestHere.get(folder) ?? 0);
+  return new Set([...newestUnportable(states, 'there')].filter(isNews).map(([folder]) => folder));
+}
+
 /** Placement can't know that a project's first build will hold machine code, as a bundle may. */
 export function noteUnfitBuilds(
   { report }: Pick<Round, 'report'>,
-  { jobs }: Situation,
+  situation: Situation,
   left: readonly LeftFiles[],
 ): void {
+  const { jobs } = situation;
   // Nobody knows which of several builds has made a folder, and one may have been sent there for it.
   const builds = jobs.filter(({ purpose }) => purpose === 'build');
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
+  for (const path of buildsOfNamedNode(situation, { runHere: false }))
+    report.lostProducts.add(path);
 }
 
 /**

@@ -24,6 +24,7 @@ import {
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
+import { buildsOfNamedNode } from '../notices/missed-products.ts';
 import { pluralize, type Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, firstStartMs, type Situation } from '../situation.ts';
@@ -62,11 +63,13 @@ export async function bringOutputs(round: Round, roundSituation: Situation): Pro
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
-  if (globs.isEmpty) return NO_OUTPUTS;
+  const builds = buildsOfNamedNode(roundSituation, { runHere: true });
+  if (globs.isEmpty && builds.size === 0) return NO_OUTPUTS;
 
   const filesThere = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
   const spared = sparedPaths(roundSituation);
-  const matching = filesThere.filter((path) => globs.matches(path) && !isWithin(path, spared));
+  const isAsked = (path: string): boolean => globs.matches(path) || isWithin(path, builds);
+  const matching = filesThere.filter((path) => isAsked(path) && !isWithin(path, spared));
   const unsynced = matching.filter(
     (path) =>
       !states.changed.has(path) && !isEquivalent(states.here.get(path), states.there.get(path)),

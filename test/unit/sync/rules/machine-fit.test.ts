@@ -1,6 +1,10 @@
 import { expect, test } from 'vitest';
 import { homesOf } from '../../../../src/protocol/mesh/hello.ts';
-import { homeDifference, libraryDifference } from '../../../../src/sync/rules/machine-fit.ts';
+import {
+  homeDifference,
+  libraryDifference,
+  runsProgramsOf,
+} from '../../../../src/sync/rules/machine-fit.ts';
 
 type Tools = Record<string, string>;
 
@@ -29,6 +33,16 @@ test.each<[string, Tools, string]>([
   ['no ldd', { 'libstdc++': '6.0.30' }, UNKNOWN],
 ])('machine code does not pass to or from a node with %s', (_, tools, difference) => {
   expect(libraryDifference(linux(DEBIAN), linux(tools))).toBe(difference);
+});
+
+test.each<[string, Tools, boolean]>([
+  ['an older glibc', { ...DEBIAN, ldd: '2.9' }, true],
+  ['a newer glibc', { ...DEBIAN, ldd: '2.41' }, false],
+  ['a newer libstdc++', { ...DEBIAN, 'libstdc++': '6.0.33' }, false],
+  ['musl', { ...DEBIAN, ldd: '1.2.5' }, false],
+  ['an unknown C library', { ...DEBIAN, ldd: '' }, false],
+])('only libraries that are no newer let programs start here: %s', (_, tools, starts) => {
+  expect(runsProgramsOf(linux(DEBIAN), linux(tools))).toBe(starts);
 });
 
 test.each<[string, Tools]>([
