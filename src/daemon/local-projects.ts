@@ -10,7 +10,7 @@ import {
 } from '../util/index.ts';
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
-import { libraryDifference } from '../sync/rules/machine-fit.ts';
+import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
 import { whenResponsive } from '../platform/files/user-files.ts';
 import {
@@ -189,6 +189,7 @@ export class LocalProjects implements ProjectSync {
     return {
       isOwnPath: linked?.ownPaths !== false,
       libraryDifference: libraryDifference(here, there),
+      runsOurPrograms: here.os === 'linux' && runsProgramsOf(there, here),
       toolsHere: here.tools,
       toolsThere: there.tools,
       programs: null,

@@ -114,7 +114,12 @@ function allDependenciesTo(
   const sendsNoDependencies = receiver === null || sync.clean || hasOwnCommand;
   const receiverWithTools = sendsNoDependencies
     ? null
-    : { ...receiver, toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) } };
+    : {
+        ...receiver,
+        // What an install makes there would have to work on both machines.
+        runsOurPrograms: receiver.runsOurPrograms === true && !mayInstall,
+        toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) },
+      };
 
   const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
   const lockfiles = survey.lockfiles.map(bytesOfText);

@@ -25,6 +25,8 @@ export interface Receiver {
   readonly isOwnPath: boolean;
   /** How its system libraries differ from those here; null if they don't. */
   readonly libraryDifference: string | null;
+  /** It is a Linux whose libraries are no older than those here, so it runs what runs here. */
+  readonly runsOurPrograms?: boolean;
   /** The versions of tools, by their names. */
   readonly toolsHere: Readonly<Record<string, string>>;
   readonly toolsThere: Readonly<Record<string, string>>;
@@ -115,7 +117,7 @@ export function sendingPlanOf(
  */
 function mayTravelOnceMade(name: string, receiver: Receiver, staying: readonly string[]): boolean {
   if (isBuildFolder(name) || isVirtualEnv(name)) return false;
-  if (runtimeDifference(receiver, name) !== null) return false;
+  if ((receiver.libraryDifference ?? runtimeDifference(receiver, name)) !== null) return false;
 
   const recipesRunThere = staying.flatMap(recipesFor);
   return !recipesFor(name).some((recipe) => recipesRunThere.includes(recipe));
@@ -134,13 +136,10 @@ function whyUnfit(
   return difference === null ? null : `may hold machine code, and that node ${difference}`;
 }
 
-/**
- * Why the folder's machine code would not work on both machines; null if it would. Both count,
- * since what a command compiles into a sent folder comes home.
- */
+/** Why the folder's machine code would not work on that node; null if it would. */
 function runtimeDifference(receiver: Receiver, folder: string): string | null {
-  const { toolsHere, toolsThere, libraryDifference } = receiver;
-  if (libraryDifference !== null) return libraryDifference;
+  const { toolsHere, toolsThere, libraryDifference, runsOurPrograms = false } = receiver;
+  if (libraryDifference !== null && !runsOurPrograms) return libraryDifference;
 
   // An environment has an interpreter of its own.
   const runtimes = isVirtualEnv(folder)

@@ -148,6 +148,8 @@ export interface TreeTerms {
   readonly isSamePlace: boolean;
   /** Why it is not the same place. Jobs that release 1.2.0 has stored lack this and the next field. */
   readonly placeDifference?: string | null;
+  /** It is a Linux of this platform whose programs may not start here. */
+  readonly hasUnfitLibraries?: boolean;
   /** Set only for a build on a Linux node that the user has named. It is lost unless this is true. */
   readonly doesBuildRunHere?: boolean | undefined;
   /** The node sees the project at the same path. */

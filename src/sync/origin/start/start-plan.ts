@@ -54,9 +54,12 @@ export function planStart(
   if (whyNoInstall !== undefined && scanned.waitsForInstall([]))
     notices.push(withoutInstallText(whyNoInstall));
 
-  const wantsNamedBuild = scanned.isNamedBuild && grant.is_own_path;
-  const doesBuildRunHere = wantsNamedBuild ? projects.runsProgramsOf(job.node) : undefined;
-  return ok({ terms: { ...terms, doesBuildRunHere }, neededSteps, installSteps, notices });
+  const runsHere = projects.runsProgramsOf(job.node);
+  const fit = {
+    ...(runsHere === false && { hasUnfitLibraries: true }),
+    ...(scanned.isNamedBuild && grant.is_own_path && { doesBuildRunHere: runsHere }),
+  };
+  return ok({ terms: { ...terms, ...fit }, neededSteps, installSteps, notices });
 }
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {

@@ -25,6 +25,7 @@ import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { checkContents } from './check-contents.ts';
 import { findMovedAway } from './moved-away.ts';
+import { findUnfitInstalls } from './unfit-installs.ts';
 
 export async function findHeldChanges(
   round: RoundSetup,
@@ -41,6 +42,7 @@ export async function findHeldChanges(
     units,
     lostByLfs: await lostByLfs(round.store, states, fetcher),
     movedAway: await findMovedAway(round, situation),
+    unfitInstalls: await findUnfitInstalls(round, situation),
   };
   const held = heldChanges(states, rules);
 

@@ -58,6 +58,9 @@ export function describeHeldChanges(
     'moved away':
       `what was moved on ${node} to a place that does not travel (${names}) is still ` +
       `at its old path here, and so there again: ${apply} deletes it`,
+    'unfit install':
+      `what it changed in dependencies on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
+      `since it has machine code for other system libraries: install or build that here, or else ${remedy}`,
     secret:
       `what was written on ${node} into a secret that is not sent any more (${names}) is held, ` +
       `since the file had to leave that node: ${apply} applies it here`,

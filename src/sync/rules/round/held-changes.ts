@@ -32,6 +32,7 @@ export type HoldReason =
   | 'mass deletion'
   | 'lfs'
   | 'moved away'
+  | 'unfit install'
   | 'secret';
 
 /** `apply` leaves such changes on the shelf until somebody has been warned of them. */
@@ -84,6 +85,8 @@ export interface HoldRules extends RunRules {
   readonly lostByLfs?: ReadonlySet<string>;
   /** Files that are gone there since they were moved to a place that does not travel. */
   readonly movedAway?: readonly string[];
+  /** Changes of dependencies that came with machine code which may not start here. */
+  readonly unfitInstalls?: readonly string[];
   /**
    * What the changes of ignore files, settings and lockfiles would let travel.
    */
@@ -114,7 +117,9 @@ type HoldReasons = Map<string, HoldReason>;
 /** Applies the rules in their order. Each sees what the earlier ones hold, and adds to that. */
 export function heldChanges(states: States, rules: HoldRules): HeldChanges {
   const changes = changedThere(states);
-  const holdReasons: HoldReasons = new Map();
+  const holdReasons: HoldReasons = new Map(
+    rules.unfitInstalls?.map((path) => [path, 'unfit install']),
+  );
 
   for (const path of changes) {
     const doubt = doubtAboutCause(states, rules, path);

@@ -33,6 +33,7 @@ test.each<[string, Partial<Receiver>, readonly string[]]>([
   ['is alike', { programs: { [PYTHON.path]: PYTHON.name } }, []],
   ['has a newer Node.js', withTools({ node: '22.9.0' }), []],
   ['has other system libraries', NEWER_GLIBC, ['.venv', ...WORKSPACE]],
+  ['has newer system libraries', { ...NEWER_GLIBC, runsOurPrograms: true }, []],
   ['has another Node.js', withTools({ node: '20.1.0' }), WORKSPACE],
   ['has this Node.js in its nvm', withTools({ node: '20.1.0', 'node@22.3.0': '22.3.0' }), []],
   ['has other paths', { isOwnPath: false }, ['.venv']],
