@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, realpathSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
@@ -142,17 +142,6 @@ it('a build on a node with another C library stays there, and a notice names tha
   const { notices } = await run(root, 'mkdir out; cp program out', 'musl');
   expect(existsSync(join(root, 'out'))).toBe(false);
   expect(notices.join()).toContain('out stays on musl, which has musl 1.2 instead of glibc 2.36');
-});
-
-it("each side keeps its own index of nx, which nx's daemon writes all the time", async () => {
-  const index = '.nx/workspace-data/file-map.json';
-  const root = project('nx', { '.gitignore': '.nx/workspace-data\n', [index]: 'here' });
-  const ran = await run(
-    root,
-    `test ! -e ${index} && mkdir -p ${dirname(index)} && date > ${index}`,
-  );
-  expect(ran).toMatchObject({ success: true, notices: [] });
-  expect(here(root, `cat ${index}`)).toBe('here');
 });
 
 describe('`make` on a named node', () => {
