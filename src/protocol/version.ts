@@ -30,7 +30,7 @@ export interface ProtocolRange {
  * - 7: an executor tells the exit codes of the checks in a line. A cluster tells how many CPUs
  *   suit one job, and withdraws a job that has not begun.
  * - 8: an executor tells which containers an attempt has left, and lists their ports. A tree
- *   tells whether it has changed.
+ *   tells whether it has changed. An install step says whether it is the project's own.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 8 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -177,7 +177,9 @@ export const LATER_FIELDS: LaterFields = {
     'job.reserve': ['standby'],
     'port.ask': ['jobs.containers'],
     'query.answer': ['answer.steered.reads_stdin'],
-    'ws.tree': ['only_containers'],
+    'ws.open': ['prepare.is_configured'],
+    'ws.tree': ['only_containers', 'prepare.is_configured'],
+    'ws.filled': ['prepare.is_configured'],
   },
 };
 
