@@ -88,8 +88,8 @@ function completeRecord(
 }
 
 /**
- * Notes the work of a command that has passed here, marks one that has left processes running on
- * another node, and reports the end to `TriesByHand`.
+ * Records what a job's end means for later runs of its command: how long it has computed here,
+ * whether it has left processes running on another node, and where it has passed or failed.
  * @returns a notice if the command stays here, or a node is left out, from now on
  */
 function learnWhetherToStay(

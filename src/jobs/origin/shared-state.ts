@@ -41,7 +41,7 @@ export interface ProjectSync {
     | 'noticesOnUnknownOutcome'
     | 'giveUp'
   >;
-  /** Null if the job's files are not sent. */
+  /** Finds the project whose files are sent for a job. It is null if the job sends no files. */
   projectOf(job: JobId): Project | null;
   /**
    * Called when the job has finished and its journal says so.

@@ -46,7 +46,7 @@ export interface JobProject extends Scanned {
   readonly purpose: JobPurpose | undefined;
   /** The job is run for its build, and the user has asked for no node, platform or single files. */
   readonly wantsBuildHere: boolean;
-  /** The same, except that the user has named its node. */
+  /** The job is run for its build on a node that the user has named, without `--os` or `--out`. */
   readonly isNamedBuild: boolean;
   /** Whether the command waits for these install steps, or runs without them. */
   readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;

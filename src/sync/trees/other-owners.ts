@@ -1,8 +1,9 @@
 // What a container or `sudo` leaves in a tree belongs to another user. Where that is in the way of a
 // round, a container engine hands it back. Root loses nothing by that, but any other user would lose
 // its access. So such a user's paths are only lent for a change, and never for reading: they may be
-// a database's. While a container mounts them, only a change of sources gets them. What can't be had
-// is no fault. A scan leaves it out, and a placing fails with a code.
+// a database's. While a container mounts such a path, it is lent only for the change of a source.
+// A path that can't be handed back does not fail the round: a scan leaves it out, and a write to it
+// reports an error code.
 import { realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { EngineAccount } from '../../platform/container-engines.ts';

@@ -1,4 +1,4 @@
-// The table of the tools that run tasks, such as make and Gradle, and how their words name those.
+// Lists the tools that run tasks, such as make and Gradle, and says which of their arguments are tasks.
 import {
   type CommandArg,
   type Operands,

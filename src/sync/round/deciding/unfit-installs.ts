@@ -7,7 +7,10 @@ import type { RoundSetup, Situation } from '../situation.ts';
 
 const HEADS_PER_CALL = 512;
 
-/** All that the node has changed in dependencies, if some of it is machine code that is unfit here. */
+/**
+ * Lists the paths that the node has changed in folders of dependencies. The list is empty unless one
+ * of them is machine code, and the node's programs may not start here.
+ */
 export async function findUnfitInstalls(
   { request, tree }: Pick<RoundSetup, 'request' | 'tree'>,
   { states, scans }: Situation,
