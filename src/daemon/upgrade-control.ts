@@ -11,7 +11,12 @@ import {
 } from '../util/index.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
-import { outputOnSuccess, type ProgramEnd, runProgram } from '../platform/run-program.ts';
+import {
+  outputOnSuccess,
+  type ProgramEnd,
+  runProgram,
+  whyFailed,
+} from '../platform/run-program.ts';
 import type { JobAnswer } from '../protocol/jobs/job-query.ts';
 import {
   type UpgradeEnd,
@@ -286,13 +291,9 @@ export class UpgradeControl {
 }
 
 function whyProofFailed(end: ProgramEnd): string {
-  if (end.kind === 'not_started') return end.message;
-  if (end.kind !== 'exited') return 'the process for that did not end';
-  const answer = parseJson(end.stdout.toString()) as { error?: { message?: string } } | undefined;
-  return (
-    answer?.error?.message ??
-    (end.stderr.toString().trim() || `the process for that ended with ${end.code}`)
-  );
+  const stdout = end.kind === 'exited' ? end.stdout.toString() : '';
+  const answer = parseJson(stdout) as { error?: { message?: string } } | undefined;
+  return answer?.error?.message ?? whyFailed('the process for that', end);
 }
 
 const refused = (message: string): UpgradeResult => ({ outcome: 'refused', message });

@@ -2,7 +2,7 @@
 // that, and answer in the same JSON.
 import { z } from 'zod';
 import { bounded, err, MIB, ok, parseJson, type Result } from '../util/index.ts';
-import { type Program, runProgram } from './run-program.ts';
+import { outputOnSuccess, type Program, runProgram, whyFailed } from './run-program.ts';
 
 /** The account in whose name an engine is called. Its PATH finds the engine. */
 export type EngineAccount = Pick<Program, 'env' | 'user'>;
@@ -60,12 +60,8 @@ export async function runEngine(
 ): Promise<Result<string, string>> {
   const limits = { timeoutMs, outputBytesMax: ANSWER_BYTES_MAX, isUrgent: true };
   const end = await runProgram({ file: engine, args, ...account, ...limits });
-  if (end.kind === 'not_started') return err(end.message);
-  if (end.kind !== 'exited') return err(`${engine} has given no whole answer in time`);
-  if (end.code === 0) return ok(end.stdout.toString());
-
-  const said = bounded(end.stderr.toString().trim(), FAULT_CHARS_MAX);
-  return err(said === '' ? `${engine} has ended with ${end.code}` : said);
+  const output = outputOnSuccess(end);
+  return output === null ? err(bounded(whyFailed(engine, end), FAULT_CHARS_MAX)) : ok(output);
 }
 
 /** The containers that run, are paused, or are about to be started again; or why that is unknown. */

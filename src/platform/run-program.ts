@@ -144,6 +144,15 @@ function collectOutput(
 export const outputOnSuccess = (end: ProgramEnd): string | null =>
   end.kind === 'exited' && end.code === 0 ? end.stdout.toString('utf8') : null;
 
+/** Why a program has failed: in its own words, if it has written any to stderr. */
+export function whyFailed(name: string, end: ProgramEnd): string {
+  if (end.kind === 'not_started') return `${name} cannot be started: ${end.message}`;
+  if (end.kind !== 'exited')
+    return `${name} ${end.kind === 'timeout' ? 'took too long' : 'printed too much'}`;
+  const said = end.stderr.toString().trim().replaceAll('\n', ' ');
+  return said || `${name} ended with ${end.code ?? 'a signal'}`;
+}
+
 export const outputOf = (program: Program): Promise<string | null> =>
   runProgram(program).then(outputOnSuccess);
 

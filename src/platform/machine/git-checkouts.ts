@@ -2,7 +2,7 @@
 import { join, relative } from 'node:path';
 import { holdsPath, sharedRuns } from '../../util/index.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
-import { type ProgramEnd, runProgram } from '../run-program.ts';
+import { type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 import { userFiles } from '../files/user-files.ts';
 import { withParents } from '../files/with-parents.ts';
 import { findExecutable } from './path-scan.ts';
@@ -125,9 +125,9 @@ async function inspectWorkTree(workTreeRoot: string, options: GitOptions): Promi
 
   const [status, files] = await Promise.all([run(STATUS_ARGS), run(['ls-files', '-v', '-z'])]);
   if (status.kind !== 'exited' || status.code !== 0)
-    return { commit: null, why: `git status ${whyGitFailed(status)}` };
+    return { commit: null, why: whyGitFailed('git status', status) };
   if (files.kind !== 'exited' || files.code !== 0)
-    return { commit: null, why: `git ls-files ${whyGitFailed(files)}` };
+    return { commit: null, why: whyGitFailed('git ls-files', files) };
   return workTreeStateOf(status.stdout.toString('utf8'), files.stdout.toString('utf8'));
 }
 
@@ -173,12 +173,9 @@ function statusPathOf(entry: string): string {
   return entry.split(' ').slice(fieldsBefore).join(' ').slice(0, SHOWN_CHARS_MAX);
 }
 
-function whyGitFailed(end: ProgramEnd): string {
-  if (end.kind === 'not_started') return `could not be started (${end.message})`;
-  if (end.kind !== 'exited')
-    return end.kind === 'timeout' ? 'took too long' : 'lists too many files';
-  const [firstLine = ''] = end.stderr.toString('utf8').trim().split('\n');
-  return `failed (${firstLine.slice(0, SHOWN_CHARS_MAX)})`;
+function whyGitFailed(name: string, end: ProgramEnd): string {
+  const why = whyFailed(name, end).slice(0, SHOWN_CHARS_MAX);
+  return end.kind === 'exited' ? `${name} failed (${why})` : why;
 }
 
 /**

@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd, whyFailed } from '../run-program.ts';
 import { waitUntil } from '../pause.ts';
 import {
   type ServiceCommand,
@@ -10,7 +10,6 @@ import {
   type ServiceState,
   runManager,
   mustSucceed,
-  reasonOf,
 } from './service-host.ts';
 
 /** `bootout` returns before the service has ended. A daemon takes up to 12 s for that. */
@@ -51,7 +50,7 @@ export class Launchd implements ServiceHost {
   async whyUnusable(): Promise<string | null> {
     const end = await launchctl('print-disabled', this.#domain);
     if (outputOnSuccess(end) !== null) return null;
-    const reason = reasonOf('launchctl', end);
+    const reason = whyFailed('launchctl', end);
     return this.#scope === 'system'
       ? reason
       : `${reason}. Its user must be logged in at the screen`;

@@ -1,6 +1,6 @@
 // The interface that systemd and launchd both implement, and helpers for calling their programs.
 import { MeshError } from '../../util/index.ts';
-import { outputOnSuccess, type ProgramEnd, runProgram } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 
 /**
  * Whose service manager starts the daemon: the account's own, or that of the whole machine, as
@@ -76,20 +76,10 @@ export function runManager(
   return runProgram({ file, args, env: { ...process.env, LC_ALL: 'C', ...env }, ...limits });
 }
 
-/** Why a program of the service manager failed, in its own words. */
-export function reasonOf(file: string, end: ProgramEnd): string {
-  if (end.kind === 'not_started') return `${file} cannot be started: ${end.message}`;
-  if (end.kind !== 'exited') return `${file} did not answer`;
-  const output = end.stderr.toString('utf8').trim();
-  return output === ''
-    ? `${file} ended with ${end.code ?? 'a signal'}`
-    : output.replaceAll('\n', ' ');
-}
-
 export function mustSucceed(
   file: string,
   end: ProgramEnd,
   code: 'refused' | 'daemon_start_failed',
 ): void {
-  if (outputOnSuccess(end) === null) throw new MeshError(code, reasonOf(file, end));
+  if (outputOnSuccess(end) === null) throw new MeshError(code, whyFailed(file, end));
 }

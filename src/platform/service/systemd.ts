@@ -2,7 +2,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { ownAccount } from '../own-account.ts';
-import { outputOnSuccess, type ProgramEnd } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd, whyFailed } from '../run-program.ts';
 import {
   type ServiceCommand,
   type ServiceHost,
@@ -10,7 +10,6 @@ import {
   type ServiceState,
   runManager,
   mustSucceed,
-  reasonOf,
 } from './service-host.ts';
 
 /** What differs between a service of the user and one of the whole machine. */
@@ -74,7 +73,7 @@ export class Systemd implements ServiceHost {
 
   async whyUnusable(): Promise<string | null> {
     const end = await this.#systemctl('show', '--property=Version');
-    return outputOnSuccess(end) === null ? reasonOf('systemctl', end) : null;
+    return outputOnSuccess(end) === null ? whyFailed('systemctl', end) : null;
   }
 
   async enable(): Promise<void> {
@@ -130,7 +129,7 @@ export class Systemd implements ServiceHost {
       'enable-linger',
       ownAccount().name,
     ]);
-    return outputOnSuccess(end) === null ? reasonOf('loginctl', end) : null;
+    return outputOnSuccess(end) === null ? whyFailed('loginctl', end) : null;
   }
 
   #systemctl(...args: readonly string[]): Promise<ProgramEnd> {
