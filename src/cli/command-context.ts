@@ -160,7 +160,7 @@ export async function withDaemon<T>(
   use: (api: ApiClient) => Promise<T>,
   { flags = [], staysUp = false, isTemporary = false }: StartOptions = {},
 ): Promise<T> {
-  const { api, started } = await ensureDaemon(home, 'cli', { cliPath, flags });
+  const { api, started } = await ensureDaemon(home, { cliPath, flags });
   try {
     if (started) await reportStart(api, isTemporary);
     return await use(api);

@@ -14,7 +14,7 @@ import { DEFAULT_TIMINGS } from '../protocol/timings.ts';
 import { ifThere, NO_ACCESS } from '../platform/files/if-there.ts';
 import { pause } from '../platform/pause.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
-import type { ApiHello, ApiParams } from '../protocol/control-requests.ts';
+import type { ApiParams } from '../protocol/control-requests.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { Home } from '../settings/home-paths.ts';
 import {
@@ -161,7 +161,7 @@ export async function connectNextDaemon(
   let isLastTry = false;
   for (;;) {
     try {
-      return await connectDaemon(home.controlSocket, 'cli');
+      return await connectDaemon(home.controlSocket);
     } catch (error) {
       if (!isDaemonGone(error)) throw error;
 
@@ -188,10 +188,7 @@ function hasFreshMarker(path: string): boolean {
   return Math.abs(Date.now() - writtenMs) < RECONNECT_MS;
 }
 
-export async function connectDaemon(
-  controlSocket: string,
-  client: ApiHello['client'] = 'other',
-): Promise<ApiClient> {
-  const open = (): Promise<ApiConnection> => openConnection(controlSocket, client);
+export async function connectDaemon(controlSocket: string): Promise<ApiClient> {
+  const open = (): Promise<ApiConnection> => openConnection(controlSocket);
   return new ApiClient(await open(), open);
 }

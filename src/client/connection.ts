@@ -245,10 +245,7 @@ function environmentTooLarge(): MeshError {
 }
 
 /** @throws MeshError `daemon_not_running`, `protocol_mismatch`, `timeout`, `io`, `lost` */
-export function openConnection(
-  controlSocket: string,
-  client: ApiHello['client'],
-): Promise<ApiConnection> {
+export function openConnection(controlSocket: string): Promise<ApiConnection> {
   return new Promise((resolve, reject) => {
     let connection: ApiConnection | undefined;
     const socket = connect(socketAddress(controlSocket));
@@ -287,13 +284,14 @@ export function openConnection(
       },
     });
 
-    channel.sendControl(ownHello(client));
+    channel.sendControl(ownHello());
   });
 }
 
-function ownHello(client: ApiHello['client']): ApiHello {
+function ownHello(): ApiHello {
   const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
-  return { t: 'hello', protocol: PROTOCOL_VERSION, client, parent_job: parentJob };
+  // Daemons require `client`, though none reads it.
+  return { t: 'hello', protocol: PROTOCOL_VERSION, client: 'other', parent_job: parentJob };
 }
 
 function connectFailure(error: Error, controlSocket: string): MeshError {

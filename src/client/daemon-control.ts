@@ -125,11 +125,11 @@ interface ReadyDaemon {
  */
 export async function ensureDaemon(
   home: Home,
-  client: 'cli' | 'mcp',
+
   options: LaunchOptions,
 ): Promise<ReadyDaemon> {
   const connect = (): Promise<ApiClient | null> =>
-    connectDaemon(home.controlSocket, client).catch(nullOn('daemon_not_running'));
+    connectDaemon(home.controlSocket).catch(nullOn('daemon_not_running'));
   const running = await connect();
   if (running !== null) return { api: running, started: false };
 

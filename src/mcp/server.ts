@@ -129,7 +129,7 @@ function hooksOfClaudeCode({ home }: OwnProgram, callers: Callers): ServeOptions
  */
 async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi> {
   const other = otherNodeHome(home);
-  if (other === null) return (await ensureDaemon(home, 'mcp', { cliPath, flags: [] })).api;
+  if (other === null) return (await ensureDaemon(home, { cliPath, flags: [] })).api;
   throw new MeshError(
     'already_running',
     `your node has its home in ${other}, but this MCP server was started without MESHWORK_HOME: give it "args": ["--home", "${other}", "mcp"] in the client's settings. To begin a second node in ${home.path}, run \`meshwork up\` once`,

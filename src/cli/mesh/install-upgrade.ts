@@ -131,7 +131,7 @@ function exchange(root: string, next: string, aside: string): void {
  */
 async function whenSocketIsClosed(home: Home): Promise<void> {
   const isSettled = (): Promise<boolean> =>
-    connectDaemon(home.controlSocket, 'cli').then(
+    connectDaemon(home.controlSocket).then(
       (api) => {
         api.close();
         return true;
@@ -190,7 +190,7 @@ type DaemonStart = Pick<HandOver, 'flags' | 'env'> & { readonly cliPath: string 
  * @throws MeshError if it does not start, or ends within PROBATION_MS
  */
 async function startOnProbation(home: Home, start: DaemonStart): Promise<string> {
-  const { api } = await ensureDaemon(home, 'cli', { ...start, waitMsMax: START_MS_MAX });
+  const { api } = await ensureDaemon(home, { ...start, waitMsMax: START_MS_MAX });
   await waitUpTo(api.whenClosed, PROBATION_MS);
 
   const hasEnded = api.closed;
@@ -207,6 +207,6 @@ async function replaceFailedDaemon(home: Home, start: DaemonStart): Promise<void
   }
   await whenSocketIsClosed(home);
 
-  const { api } = await ensureDaemon(home, 'cli', start);
+  const { api } = await ensureDaemon(home, start);
   api.close();
 }

@@ -152,7 +152,7 @@ export async function upCommand(
 async function startInBackground(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const { home, cliPath } = context;
-  const { api, started } = await ensureDaemon(home, 'cli', { cliPath, flags: flagWords(options) });
+  const { api, started } = await ensureDaemon(home, { cliPath, flags: flagWords(options) });
 
   let status: StatusReport;
   try {

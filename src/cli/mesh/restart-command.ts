@@ -104,7 +104,7 @@ async function startAgain(
   beforeFallback?: () => void,
 ): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
-    (await ensureDaemon(context.home, 'cli', { cliPath: context.cliPath, flags: words, env })).api;
+    (await ensureDaemon(context.home, { cliPath: context.cliPath, flags: words, env })).api;
 
   try {
     return await start(withFlags(earlierFlags, options));

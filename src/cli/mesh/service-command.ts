@@ -188,7 +188,7 @@ async function startDaemon(
   { home, cliPath }: CliContext,
   { flags, env }: StartedWith,
 ): Promise<number> {
-  const { api } = await ensureDaemon(home, 'cli', { cliPath, flags, env });
+  const { api } = await ensureDaemon(home, { cliPath, flags, env });
   api.close();
   return api.daemon.pid;
 }

@@ -87,7 +87,7 @@ async function uninstallCommand(context: CliContext, options: UninstallOptions):
   // A daemon that is started only for this should accept no links. But an installed service would
   // keep the flags that say so for all later starts, so then none are given.
   const flags = (await installedService(home)) === null ? NO_LISTEN_FLAGS : [];
-  const daemonOrFault = await ensureDaemon(home, 'cli', { cliPath, flags }).catch(messageOf);
+  const daemonOrFault = await ensureDaemon(home, { cliPath, flags }).catch(messageOf);
   if (typeof daemonOrFault === 'string')
     return uninstallWith(await nodeThatCannotStart(home, daemonOrFault));
 

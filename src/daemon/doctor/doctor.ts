@@ -212,7 +212,7 @@ interface DaemonReport {
 async function checkDaemon(home: Home): Promise<DaemonReport> {
   let api: ApiClient;
   try {
-    api = await connectDaemon(home.controlSocket, 'cli');
+    api = await connectDaemon(home.controlSocket);
   } catch (error) {
     return { finding: connectFailure(home, error), api: null, report: null };
   }

@@ -48,7 +48,7 @@ afterEach(async () => {
 });
 
 async function client(): Promise<ApiClient> {
-  const api = await connectDaemon(path, 'other');
+  const api = await connectDaemon(path);
   clients.push(api);
   return api;
 }
