@@ -2,21 +2,13 @@
 // of these variables, and has only the repository that git finds without them. If the two differ, a
 // check there would test other content than is being committed here.
 import { join, resolve } from 'node:path';
-import { realPathOf, type SmallFileReader } from '../platform/files/small-file-reader.ts';
-import { withParents } from '../platform/files/with-parents.ts';
+import { type Repository, repositoryAt } from '../platform/files/repository.ts';
+import { realPathOf } from '../platform/files/small-file-reader.ts';
 import { namesOf } from '../util/index.ts';
 import { isInProject } from './outside-files.ts';
 import { findOutsidePath } from './rules/environment/named-paths.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Caller } from './tools/tool-calls.ts';
-
-interface Repository {
-  readonly workTreeRoot: string;
-  /** The folder in which git keeps the HEAD and the index of this work tree. */
-  readonly own: string;
-  /** Linked work trees share this folder. */
-  readonly shared: string;
-}
 
 interface GitVariable {
   /** What it names, for messages. */
@@ -121,24 +113,4 @@ async function whySettingsStay(
   const { outside } = findOutsidePath(settings, { roots: roots ?? [cwd], topNames });
   if (outside === null) return null;
   return `GIT_CONFIG_PARAMETERS names ${namesOf([outside])}, outside the project`;
-}
-
-/**
- * The repository that git finds from a folder if no variable names one (gitrepository-layout(5)).
- */
-export async function repositoryAt(
-  cwd: string,
-  reader: SmallFileReader,
-): Promise<Repository | null> {
-  for (const workTreeRoot of withParents(await realPathOf(cwd))) {
-    const dotGit = join(workTreeRoot, '.git');
-    if (!(await reader.exists(dotGit))) continue;
-
-    // In a linked work tree, `.git` is a file that names the folder.
-    const linked = /^gitdir: (.+)/.exec((await reader.text(dotGit)) ?? '')?.[1];
-    const own = resolve(workTreeRoot, linked ?? dotGit);
-    const common = (await reader.text(join(own, 'commondir')))?.trim();
-    return { workTreeRoot, own, shared: resolve(own, common ?? '.') };
-  }
-  return null;
 }

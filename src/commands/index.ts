@@ -37,7 +37,7 @@ export { type ServerAccess, type ServerNeeds, findLocalServers } from './local-s
 export { noticesThere, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
 export type { Evidence } from './rules/classes/evidence.ts';
 export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
-export { gitReasonToStay, repositoryAt } from './git-hook-variables.ts';
+export { gitReasonToStay } from './git-hook-variables.ts';
 export {
   type EnvironmentNeeds,
   findOutsideEnvironments,

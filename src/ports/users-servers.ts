@@ -2,9 +2,10 @@
 // keep a command here, or are named as missed. Leading back a test's own port would take it from
 // the same test on the other node.
 import { relative } from 'node:path';
-import { readScripts, repositoryAt } from '../commands/index.ts';
+import { readScripts } from '../commands/index.ts';
 import { classify } from '../commands/rules/classify.ts';
 import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
+import { repositoryAt } from '../platform/files/repository.ts';
 import { realPathOf, SmallFileReader } from '../platform/files/small-file-reader.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { JobId } from '../util/index.ts';

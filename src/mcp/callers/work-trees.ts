@@ -1,13 +1,10 @@
 // Finds the work trees of the git repository in which a folder lies.
-import { readdir, readFile, realpath, stat } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
-import { withParents } from '../../platform/files/with-parents.ts';
+import { repositoryAt } from '../../platform/files/repository.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { realPathOrNull } from '../../platform/files/user-files.ts';
 
 const WORKTREES_MAX = 256;
-const LEVELS_UP_MAX = 64;
-
-const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREADABLE);
 
 /**
  * Finds the top of a folder's repository, and the real paths of its work trees, the main one first;
@@ -16,56 +13,40 @@ const orNull = <T>(read: Promise<T>): Promise<T | null> => whenThere(read, UNREA
  */
 export async function repositoryAround(
   folder: string,
-): Promise<{ workTreeRoot: string; worktrees: string[] } | null> {
-  for (const workTreeRoot of withParents(folder).slice(0, LEVELS_UP_MAX)) {
-    const gitFolder = await gitFolderOf(workTreeRoot);
-    if (gitFolder !== null)
-      return { workTreeRoot, worktrees: await worktreesOf(workTreeRoot, gitFolder) };
-  }
-  return null;
-}
+): Promise<{ readonly workTreeRoot: string; readonly worktrees: readonly string[] } | null> {
+  const reader = new SmallFileReader();
+  const repository = await repositoryAt(folder, reader);
+  if (repository === null) return null;
 
-/** `.git` itself, or the folder that the file `.git` of a linked work tree or submodule names. */
-async function gitFolderOf(workTreeRoot: string): Promise<string | null> {
-  const path = join(workTreeRoot, '.git');
-  if ((await orNull(stat(join(path, 'HEAD')))) !== null) return path;
-  const named = /^gitdir: (.+?)\r?\n?$/.exec(await textOf(path))?.[1];
-  return named === undefined ? null : resolve(workTreeRoot, named);
-}
+  const { workTreeRoot, own, shared } = repository;
+  const isRepository =
+    own !== join(workTreeRoot, '.git') || (await reader.exists(join(own, 'HEAD')));
+  if (!isRepository) return workTreeRoot === '/' ? null : repositoryAround(dirname(workTreeRoot));
 
-/** All work trees of the repository that exist, `workTreeRoot` among them. */
-async function worktreesOf(workTreeRoot: string, gitFolder: string): Promise<string[]> {
-  const commonText = await textOf(join(gitFolder, 'commondir'));
-  const common = resolve(gitFolder, commonText.trim());
-  const isLinked = commonText !== '';
-  const main = isLinked ? mainWorkTreeAround(common) : workTreeRoot;
-  const found = [main, ...(await linkedWorkTreesOf(common))];
-
-  // git lists removed work trees until `git worktree prune`.
-  const real = await Promise.all(
-    found.map((path) => (path === null ? null : orNull(realpath(path)))),
+  const main = own === shared ? workTreeRoot : mainWorkTreeAround(shared);
+  const found = [main, ...(await linkedWorkTreesOf(shared, reader))].filter(
+    (path) => path !== null,
   );
-  return [...new Set(real.filter((path) => path !== null))];
+  // git lists removed work trees until `git worktree prune`.
+  const real = await Promise.all(found.map(realPathOrNull));
+  return { workTreeRoot, worktrees: [...new Set(real.filter((path) => path !== null))] };
 }
 
 /** A bare repository has no main work tree, and the git folder of a submodule lies elsewhere. */
-const mainWorkTreeAround = (common: string): string | null =>
-  basename(common) === '.git' ? dirname(common) : null;
+const mainWorkTreeAround = (shared: string): string | null =>
+  basename(shared) === '.git' ? dirname(shared) : null;
 
 /** Null stands for an entry that names no work tree. */
-async function linkedWorkTreesOf(common: string): Promise<(string | null)[]> {
+async function linkedWorkTreesOf(
+  shared: string,
+  reader: SmallFileReader,
+): Promise<(string | null)[]> {
   const workTreeNamed = async (name: string): Promise<string | null> => {
-    const entry = join(common, 'worktrees', name);
-    const gitFile = await textOf(join(entry, 'gitdir'));
-    return gitFile === '' ? null : dirname(resolve(entry, gitFile.trim()));
+    const entry = join(shared, 'worktrees', name);
+    const gitFile = await reader.text(join(entry, 'gitdir'));
+    return gitFile ? dirname(resolve(entry, gitFile.trim())) : null;
   };
 
-  const names = (await orNull(readdir(join(common, 'worktrees')))) ?? [];
-  return Promise.all(names.sort().slice(0, WORKTREES_MAX).map(workTreeNamed));
-}
-
-/** The text of a regular file; '' if there is none, or a FIFO, which could block for ever. */
-async function textOf(path: string): Promise<string> {
-  const isFile = (await orNull(stat(path)))?.isFile() === true;
-  return (isFile ? await orNull(readFile(path, 'utf8')) : null) ?? '';
+  const names = await reader.names(join(shared, 'worktrees'));
+  return Promise.all(names.toSorted().slice(0, WORKTREES_MAX).map(workTreeNamed));
 }
