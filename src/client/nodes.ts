@@ -1,20 +1,16 @@
-import { MeshError, type NodeId } from '../util/index.ts';
-import { lookupNode } from '../mesh/rules/node-lookup.ts';
+import type { NodeId } from '../util/index.ts';
+import { lookupNode, nodeNamed } from '../mesh/rules/node-lookup.ts';
 import type { NodeReport, StatusReport } from '../protocol/control-reports.ts';
+
+type Members = readonly (NodeReport & { readonly id: NodeId })[];
 
 /** Finds the node that a person means, by the same rules as the daemon. */
 export const resolveNode = (typed: string, { nodes }: StatusReport) =>
-  lookupNode(typed, nodes as readonly (NodeReport & { readonly id: NodeId })[]);
+  lookupNode(typed, nodes as Members);
 
-/**
- * As `resolveNode`.
- * @throws MeshError `unknown_node`, `ambiguous_node`
- */
-export function requireNode(typed: string, status: StatusReport): NodeReport {
-  const found = resolveNode(typed, status);
-  if (!found.ok) throw new MeshError(found.error.code, found.error.message);
-  return found.value;
-}
+/** See `nodeNamed`. */
+export const requireNode = (typed: string, { nodes }: StatusReport, state?: string): NodeReport =>
+  nodeNamed(typed, nodes as Members, state);
 
 /** Whether the node that has made this report is an admin. */
 export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>

@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { MeshError, type NodeId, cliCommand, quoteWord } from '../util/index.ts';
-import { lookupNode } from '../mesh/rules/node-lookup.ts';
+import { nodeNamed } from '../mesh/rules/node-lookup.ts';
 import { flushPath, replaceFile } from '../platform/files/replace-file.ts';
 import type { DrainReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
@@ -48,10 +48,8 @@ export class DrainControl {
    */
   async change({ node: typed, drain }: ApiParams<'drain'>): Promise<DrainReport> {
     const self = this.#options.self();
-    const found = lookupNode(typed ?? self, nodesWithNames(this.#options));
-    if (!found.ok)
-      throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
-    const { id, name } = found.value;
+    const members = nodesWithNames(this.#options);
+    const { id, name } = nodeNamed(typed ?? self, members, 'nothing was changed');
 
     const changed =
       id === self ? this.#setDrained(drain, self) : await this.#changeOther(id, name, drain);

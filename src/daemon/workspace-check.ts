@@ -1,14 +1,14 @@
 // Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has
 // each tree checked.
-import { cliCommand, err, MeshError, type NodeId, type Result } from '../util/index.ts';
+import { cliCommand, err, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
-import { lookupNode } from '../mesh/rules/node-lookup.ts';
-import { whenResponsive } from '../platform/files/user-files.ts';
+import { nodeNamed } from '../mesh/rules/node-lookup.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { CHECK_PROTOCOL, type CheckReport, type TreeCheck } from '../protocol/sync/check.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { nodesWithNames } from './node-views.ts';
+import { projectAt } from './project-paths.ts';
 
 interface WorkspaceCheckOptions extends ThisNode {
   readonly files: Pick<ProjectFiles, 'findProject'>;
@@ -25,7 +25,7 @@ export async function checkWorkspaces(
   options: WorkspaceCheckOptions,
   { cwd, node: typedNode }: ApiParams<'workspaces_check'>,
 ): Promise<CheckReport> {
-  const project = await projectAt(options, cwd);
+  const project = await projectAt(options.files, cwd);
   const trees: CheckReport['trees'][number][] = [];
   const unchecked: CheckReport['unchecked'][number][] = [];
   for (const node of nodesToCheck(options, project, typedNode)) {
@@ -38,28 +38,16 @@ export async function checkWorkspaces(
   return { ok, root: project.root, trees, unchecked };
 }
 
-async function projectAt({ files }: WorkspaceCheckOptions, cwd: string): Promise<Project> {
-  await whenResponsive(cwd);
-  const found = await files.findProject(cwd, null);
-  if (!found.ok) throw new MeshError('no_project', found.error.message);
-  if (found.value !== null) return found.value;
-  throw new MeshError(
-    'no_project',
-    `${cwd} lies in no project, so nothing was checked. Run this in a project's folder`,
-  );
-}
-
 function nodesToCheck(
   options: WorkspaceCheckOptions,
   project: Project,
   typedNode: string | undefined,
 ): NamedNode[] {
   const members = nodesWithNames(options);
-  const named = typedNode === undefined ? null : lookupNode(typedNode, members);
-  if (named?.ok === false)
-    throw new MeshError(named.error.code, `${named.error.message}; nothing was checked`);
+  const named =
+    typedNode === undefined ? members : [nodeNamed(typedNode, members, 'nothing was checked')];
   const withTree = options.projects.nodesWithTreeOf(project);
-  return (named === null ? members : [named.value])
+  return named
     .filter(({ id }) => withTree.includes(id))
     .map(({ id, name }) => ({ node: name, node_id: id }));
 }

@@ -14,7 +14,7 @@ import {
   saveName,
   mergedFlags,
 } from '../../client/daemon-control.ts';
-import { resolveNode, isAdminHere } from '../../client/nodes.ts';
+import { isAdminHere, requireNode } from '../../client/nodes.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -146,10 +146,7 @@ async function revokeCommand(
  */
 async function confirmRevoke(context: CliContext, typed: string): Promise<string> {
   const status = await askDaemon(context.connect, 'status', {});
-  const found = resolveNode(typed, status);
-  if (!found.ok)
-    throw new MeshError(found.error.code, `${found.error.message}; nothing was changed`);
-  const { id, name } = found.value;
+  const { id, name } = requireNode(typed, status, 'nothing was changed');
 
   if (isAdminHere(status) && id !== status.local_node) {
     const effect =

@@ -1,13 +1,14 @@
 import {
-  type ErrorCode,
-  type NodeId,
-  type Result,
   editDistance,
   err,
+  type ErrorCode,
   ID_CHARS_SHOWN,
+  MeshError,
   namesOf,
   NODE_ID_PREFIX_CHARS_MIN,
+  type NodeId,
   ok,
+  type Result,
 } from '../../util/index.ts';
 
 interface Named {
@@ -51,6 +52,18 @@ export function lookupNode<T extends Named>(
   }
   const message = `there is no node ${shown}${hintFor(typed, nodes)}; nodes: ${namesWithIds(nodes)}`;
   return err({ code: 'unknown_node', message });
+}
+
+/**
+ * As `lookupNode`.
+ * @param state what has become of the request, such as `nothing was changed`
+ * @throws MeshError `unknown_node`, `ambiguous_node`
+ */
+export function nodeNamed<T extends Named>(typed: string, nodes: readonly T[], state?: string): T {
+  const found = lookupNode(typed, nodes);
+  if (found.ok) return found.value;
+  const { code, message } = found.error;
+  throw new MeshError(code, state === undefined ? message : `${message}; ${state}`);
 }
 
 function nodesMeantBy<T extends Named>(typed: string, nodes: readonly T[]): T[] {
