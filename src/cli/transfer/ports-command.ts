@@ -14,12 +14,11 @@ import {
   printLine,
   terminalColumns,
 } from '../output/print.ts';
-import { cutToWidth, headerOf, painter, textTable, widthOf } from '../output/text-table.ts';
+import { fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import { helperJobSpec } from '../job-spec.ts';
 
-const COMMAND_CELLS_MIN = 12;
-/** What `textTable` leaves between two columns. */
-const GAP_CELLS = 2;
+const COMMAND_COLUMN = { charsMin: 12, kept: 'start' } as const;
+
 const OPEN_MS_MAX = 30_000;
 const POLL_MS = 100;
 
@@ -156,18 +155,11 @@ function endsOf({ port, port_there: portThere, node, leads }: ListedPort): reado
 
 function portsView(ports: readonly ListedPort[]): string {
   const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
-  const firstCells = ports.map((one) =>
-    [...endsOf(one), one.job.slice(0, JOB_ID_CHARS)].map((text) => ({ text })),
+  const rows = ports.map((one) =>
+    [...endsOf(one), one.job.slice(0, JOB_ID_CHARS), escapeControls(one.command)].map((text) => ({
+      text,
+    })),
   );
-
-  const widthLeft = Math.max(
-    COMMAND_CELLS_MIN,
-    (terminalColumns() ?? Infinity) - widthOf(firstCells) - GAP_CELLS,
-  );
-
-  const commands = ports.map(({ command }) => ({
-    text: cutToWidth(escapeControls(command), widthLeft, 'start'),
-  }));
-  const rows = firstCells.map((cells, at) => [...cells, ...commands.slice(at, at + 1)]);
-  return textTable([header, ...rows], painter(colourWanted()));
+  const table = fitted([header, ...rows], terminalColumns(), COMMAND_COLUMN);
+  return textTable(table, painter(colourWanted()));
 }
