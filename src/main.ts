@@ -44,8 +44,7 @@ function entryPointsOf(realCliPath: string): EntryPoints {
       const { startUi } = await import('./web/start-ui.ts');
       return startUi({ folder: beside('web'), port, connect, examine: () => examine(home, null) });
     },
-    runMcp: async (home, path) =>
-      (await import('./mcp/server.ts')).runMcpServer({ home, cliPath: path }),
+    runMcp: async (home) => (await import('./mcp/server.ts')).runMcpServer({ home, cliPath }),
     answerHook,
   };
 }

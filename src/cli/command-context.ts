@@ -33,7 +33,7 @@ export interface EntryPoints {
   readonly runDaemon: (home: Home, flags: UpOptions) => Promise<number>;
   readonly examine: Examine;
   readonly startUi: StartUi;
-  readonly runMcp: (home: Home, cliPath: string) => Promise<number>;
+  readonly runMcp: (home: Home) => Promise<number>;
   readonly answerHook: (agent: HookedAgent) => Promise<number>;
 }
 
@@ -184,8 +184,7 @@ async function reportStart(api: ApiClient, isTemporary: boolean): Promise<void> 
 }
 
 async function endStartedDaemon(api: ApiClient, home: Home): Promise<void> {
-  const drain = false;
-  await bringDown(api, drain);
+  await bringDown(api);
   await stopService(home);
   process.stderr.write('the daemon that was started for this has ended again\n');
 }

@@ -26,9 +26,8 @@ export async function explainCommand(
   { connect, json, words }: CliContext,
   options: JobOptions,
 ): Promise<number> {
-  const sendsStdin = false;
   const spec = {
-    ...jobSpecOf(words, options, sendsStdin),
+    ...jobSpecOf(words, options),
     terminal: getsTerminal(options, json) ? terminalSize() : null,
   };
 

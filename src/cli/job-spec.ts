@@ -26,7 +26,7 @@ import type { JobOptions } from './job-options.ts';
  * Makes a job of the options and the user's command.
  * @param stdin whether the client will send stdin; otherwise the command reads an empty one
  */
-export function jobSpecOf(words: readonly string[], options: JobOptions, stdin: boolean): JobSpec {
+export function jobSpecOf(words: readonly string[], options: JobOptions, stdin = false): JobSpec {
   const variables = (options.env ?? []).map(wellFormed);
   const command = jobCommandOf(words, options);
   const cwd = directoryOf(options.cwd === undefined ? undefined : wellFormed(options.cwd));

@@ -61,7 +61,7 @@ function addAgentCommands(program: CliCommand, entryPoints: EntryPoints): void {
   program
     .subcommand('mcp', 'the MCP server on stdio, for coding agents; starts the daemon if none runs')
     .example('claude mcp add meshwork -- meshwork mcp')
-    .runs(({ home }) => entryPoints.runMcp(home, entryPoints.cliPath));
+    .runs(({ home }) => entryPoints.runMcp(home));
   program
     .subcommand(
       'hook',

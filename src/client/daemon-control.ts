@@ -294,7 +294,7 @@ const POLL_DOWN_MS = 20;
  * Ends the daemon, with `drain` once its jobs have finished, and waits for that.
  * @returns how many jobs were ended
  */
-export async function bringDown(api: ApiClient, drain: boolean): Promise<number> {
+export async function bringDown(api: ApiClient, drain = false): Promise<number> {
   try {
     const { jobs_ended: jobsEnded } = await api.call('down', { drain });
     await api.whenClosed;

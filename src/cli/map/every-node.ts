@@ -51,8 +51,7 @@ export async function meshIfAll(
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
-  const sendsStdin = false;
-  const spec = jobSpecOf(words, options, sendsStdin);
+  const spec = jobSpecOf(words, options);
 
   const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));

@@ -40,9 +40,8 @@ const PARALLEL_DEFAULT = 64;
 export async function mapCommand(context: CliContext, options: MapOptions): Promise<number> {
   const { command, listedArgs } = commandAndArguments(context.words);
   const { width, halt } = checkedBatchOptions(options);
-  const sendsStdin = false;
   // Reports a wrong option or an empty command before anything is read or run.
-  const sharedSpec = jobSpecOf(command, options, sendsStdin);
+  const sharedSpec = jobSpecOf(command, options);
   requireUsableWords(command, listedArgs);
   const template = checkedCommand(command, listedArgs ?? []);
 

@@ -107,8 +107,7 @@ const isDaemonRunning = (context: CliContext): Promise<boolean> =>
  */
 export async function removeNode(context: CliContext): Promise<string> {
   const { home } = context;
-  const drain = false;
-  if (await isDaemonRunning(context)) await bringDown(await context.connect(), drain);
+  if (await isDaemonRunning(context)) await bringDown(await context.connect());
 
   const service = await installedService(home);
   await service?.host.stop();

@@ -47,8 +47,7 @@ export const mayRunInPlace = (options: JobOptions): boolean =>
  * to say nothing.
  */
 export async function whyInPlace({ connect, words, options }: JobCall): Promise<string | null> {
-  const sendsStdin = false;
-  const spec = jobSpecOf(words, options, sendsStdin);
+  const spec = jobSpecOf(words, options);
   if (isSwitchedOff()) return '';
 
   try {
@@ -127,8 +126,7 @@ export async function runWithoutJob(
   { connect, words, options }: JobCall,
   why: string,
 ): Promise<number> {
-  const sendsStdin = false;
-  const spec = jobSpecOf(words, options, sendsStdin);
+  const spec = jobSpecOf(words, options);
   const tellDaemon = (exitCode: number | null) =>
     askDaemon(connect, 'run_in_place', { spec, exit_code: exitCode }).catch(nullIfRefused);
   const tellOfStart = () => tellDaemon(null);

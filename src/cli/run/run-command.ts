@@ -71,8 +71,7 @@ async function runWithOpenFiles(
   { connect, words, options, json }: JobCall,
   openFds: readonly number[],
 ): Promise<number> {
-  const sendsStdin = false;
-  const spec = jobSpecOf(words, options, sendsStdin);
+  const spec = jobSpecOf(words, options);
   await checkRunsHere(openFds, options, connect);
   if (json) throw openFilesRefusal(openFds, 'a job with --json');
 
@@ -103,8 +102,7 @@ async function runInForeground(call: JobCall): Promise<number> {
  */
 async function runInBackground(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
-  const sendsStdin = false;
-  const plain = jobSpecOf(words, options, sendsStdin);
+  const plain = jobSpecOf(words, options);
   const asked = options.tty === true ? withTerminal(plain) : plain;
 
   const result = await withApi(connect, async (api) => {

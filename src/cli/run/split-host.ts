@@ -14,8 +14,7 @@ import { printSplitSummary } from './run-report.ts';
 /** @param batch the id under which the parts run, and under which the submitter finds the result */
 export async function hostSplitRun(call: JobCall, batch: JobId): Promise<number> {
   const { home, cliPath, words, options, json } = call;
-  const sendsStdin = false;
-  const spec = { ...jobSpecOf(words, options, sendsStdin), batch };
+  const spec = { ...jobSpecOf(words, options), batch };
   const isSummedUpBySubmitter = options.splitQuiet === true;
 
   const { exitCode, facts } = await hostCommand(

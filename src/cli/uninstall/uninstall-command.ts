@@ -112,8 +112,7 @@ async function endStartedDaemon(api: ApiClient, home: Home, noListenFlags: reado
   // Jobs outlive a daemon that crashed, and `down` would end them.
   const { jobs } = await nodeFindings(api, home);
   if (jobs.length === 0) {
-    const drains = false;
-    await bringDown(api, drains);
+    await bringDown(api);
     await stopService(home);
   } else if (noListenFlags.length > 0) await handOver(api);
 }
@@ -286,8 +285,7 @@ async function leaveMesh(
       .catch(nullOn('job_unreachable'));
 
   const left = await api.call('leave', { force: true, purge: true, gives_up: givesUpOnlyCopies });
-  const drains = false;
-  await bringDown(api, drains);
+  await bringDown(api);
   // `already` means that the node was alone in its mesh.
   return 'already' in left ? [] : [...left.notices];
 }

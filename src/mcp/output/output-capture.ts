@@ -1,4 +1,5 @@
 import { HeadAndTail, KIB, messageOf } from '../../util/index.ts';
+import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import { bytesOfText, escaped, textCharsUpTo, decode } from '../results/shown-text.ts';
 import type { OutputFile } from './output-files.ts';
 
@@ -22,8 +23,7 @@ export class OutputCapture {
   #file: OutputFile | null = null;
   #fileTried = false;
   /** The last answer of `escapedChars`, which a batch asks for many times. */
-  #measured: { readonly bytes: number; readonly enough: number; readonly chars: number } | null =
-    null;
+  #measured: { readonly bytes: number; readonly chars: number } | null = null;
   #lastBytes: Uint8Array = new Uint8Array(0);
 
   /** `openFile` returns null if this stream gets no file. */
@@ -63,17 +63,18 @@ export class OutputCapture {
   }
 
   /**
-   * The length of `text` within JSON. Above `enough` the answer is only a lower bound, which saves
-   * time.
+   * The length of `text` within JSON. Above RESULT_CHARS_MAX the answer is only a lower bound, which
+   * saves time.
    */
-  escapedChars(enough: number): number {
-    if (this.#measured?.bytes === this.totalBytes && this.#measured.enough >= enough)
-      return this.#measured.chars;
-
-    const { head, tail } = this.text();
-    const chars = textCharsUpTo(head, enough) + (tail === null ? 0 : textCharsUpTo(tail, enough));
-    this.#measured = { bytes: this.totalBytes, enough, chars };
-    return chars;
+  escapedChars(): number {
+    if (this.#measured?.bytes !== this.totalBytes) {
+      const { head, tail } = this.text();
+      this.#measured = {
+        bytes: this.totalBytes,
+        chars: textCharsUpTo(head + (tail ?? ''), RESULT_CHARS_MAX),
+      };
+    }
+    return this.#measured.chars;
   }
 
   /**

@@ -3,7 +3,6 @@ import { addCount, messageOf, sumOf, totalOf } from '../../util/index.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
 import { brief, briefChanges, briefError } from './brief-fields.ts';
-import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import type { OutputCapture } from '../output/output-capture.ts';
 import type { OutputFile } from '../output/output-files.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
@@ -180,7 +179,7 @@ function outputsOf(drafts: readonly Draft[]): Output[] {
   for (const { entry, withoutOutput } of drafts) {
     for (const stream of ['stderr', 'stdout'] as const) {
       const capture = entry.outcome[stream];
-      const textChars = capture.escapedChars(RESULT_CHARS_MAX);
+      const textChars = capture.escapedChars();
       if (textChars === 0) continue;
 
       const fieldChars = stream in withoutOutput ? 0 : jsonChars({ [stream]: '' });

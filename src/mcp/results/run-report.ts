@@ -5,7 +5,6 @@ import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import type { RunReport } from '../../client/run-reports.ts';
 import type { LeftThere } from '../../client/types.ts';
-import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from '../output/output-capture.ts';
 import {
   fitText,
@@ -134,7 +133,7 @@ function withOutputs(bare: RunReport, outcome: JobOutcome, charsLeft: number): J
 /** A short output is shown whole; two long ones share the space. */
 function sharesOf({ stdout, stderr }: JobOutcome, charsLeft: number) {
   const needOf = (capture: OutputCapture): number =>
-    capture.text().tail === null ? capture.escapedChars(RESULT_CHARS_MAX) : KEPT_BYTES_MAX;
+    capture.text().tail === null ? capture.escapedChars() : KEPT_BYTES_MAX;
   const shareBeside = (other: OutputCapture): number =>
     Math.max(Math.floor(charsLeft / 2), charsLeft - needOf(other));
   return { stdout: shareBeside(stderr), stderr: shareBeside(stdout) };
