@@ -2,9 +2,9 @@
 // it tests them.
 import { readlinkSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
+import { findExecutable } from '../../platform/machine/path-scan.ts';
+import { MeshError, messageOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { outputOf } from '../../platform/run-program.ts';
 import type { Check } from '../../client/types.ts';
 import { claudeClient } from './claude.ts';
 import type { AgentClient, Change, Sandbox } from './agent-interface.ts';
@@ -12,7 +12,6 @@ import { codexClient } from './codex.ts';
 import { realFolder } from '../agent-files.ts';
 import { shimsFinding } from './shims-finding.ts';
 
-const LOOKUP_MS_MAX = 10 * MS_PER_SECOND;
 /**
  * A test command that the built-in lists call heavy, and that nobody's permission rules mention.
  */
@@ -33,7 +32,8 @@ interface SetupOptions {
  */
 export async function agentClients(options: SetupOptions) {
   const { env, packageFolder, serverArgs = ['mcp'], wantsStatusLine = false } = options;
-  const program = await pathOfProgram(env);
+  // Agents start it by this name.
+  const program = await findExecutable('meshwork', env['PATH'] ?? '');
   const folder = program === null ? packageFolder : stablePath(program, packageFolder);
   return {
     program,
@@ -42,21 +42,6 @@ export async function agentClients(options: SetupOptions) {
       codex: codexClient(env, folder, serverArgs),
     },
   };
-}
-
-/** The program `meshwork` as a shell finds it. Agents start it by that name. */
-async function pathOfProgram(env: SetupOptions['env']): Promise<string | null> {
-  const variables = Object.entries(env).filter(
-    (entry): entry is [string, string] => entry[1] !== undefined,
-  );
-  const args = ['-c', 'command -v meshwork'];
-  const found = await outputOf({
-    file: 'sh',
-    args,
-    env: Object.fromEntries(variables),
-    timeoutMs: LOOKUP_MS_MAX,
-  });
-  return found?.trim() || null;
 }
 
 /**

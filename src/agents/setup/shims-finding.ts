@@ -1,7 +1,7 @@
 // Tells `doctor` whether the shims can work, and come first in the PATH of the shell that called it.
 import { existsSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
-import { isShimFolder } from '../../util/index.ts';
+import { isShimFolder, namesOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { Check } from '../../client/types.ts';
 import { neededByShims } from '../shims/folder.ts';
@@ -42,14 +42,10 @@ function examineShims(env: NodeJS.ProcessEnv): Finding {
   if (hiding.length === 0)
     return { ok: true, found: `come first in this shell's PATH: ${folder}`, remedy: null };
 
-  const hidden = someOf([...new Set(hiding.flatMap(hiddenBy))]);
+  const names = [...new Set(hiding.flatMap(hiddenBy))];
+  const hidden = namesOf(names, names.length, NAMES_SHOWN_MAX);
   const found = `do not come first in this shell's PATH: ${hidden} of ${hiding.join(', ')} run without meshwork. Their line belongs at the end of ${file}`;
   return { ok: hiding.every((entry) => isOfActiveEnvironment(entry, env)), found, remedy: line };
-}
-
-function someOf(names: readonly string[]): string {
-  const shown = names.slice(0, NAMES_SHOWN_MAX).join(', ');
-  return names.length > NAMES_SHOWN_MAX ? `${shown} and others` : shown;
 }
 
 /** It is normal that an activated environment (venv, conda, nvm) precedes the shims. */

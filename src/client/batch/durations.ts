@@ -1,4 +1,4 @@
-import { sumOf, totalOf } from '../../util/index.ts';
+import { median, sumOf, totalOf } from '../../util/index.ts';
 
 /**
  * A job that has run longer than expected is assumed to need this fraction of its run time so far
@@ -83,9 +83,8 @@ export class Durations {
    */
   tailCopyAfterMs(estimateMs: number | null): number | null {
     if (estimateMs === null && this.#latestMs.length < TAIL_SAMPLES_MIN) return null;
-    const sorted = [...this.#latestMs].sort((a, b) => a - b);
-    const medianMs = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;
-    const usualMs = estimateMs === null ? medianMs : estimateMs * this.#calibration;
+
+    const usualMs = estimateMs === null ? median(this.#latestMs) : estimateMs * this.#calibration;
     return Math.max(TAIL_AGE_MS_MIN, TAIL_FACTOR * usualMs);
   }
 }

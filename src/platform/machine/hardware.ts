@@ -1,9 +1,10 @@
-import { readdir, readFile } from 'node:fs/promises';
+import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
 import LIST_CARDS_SCRIPT from './list-cards.program.cjs' with { type: 'text' };
+import { readProcAsync } from '../system/proc-files.ts';
 import { system } from '../system/this-system.ts';
 import { GPUS_MAX } from '../../protocol/mesh/facts.ts';
 
@@ -54,7 +55,7 @@ async function modelsOfNvidiaDriver(root: string): Promise<string[]> {
   const folder = join(root, 'proc/driver/nvidia/gpus');
   const models: string[] = [];
   for (const bus of (await namesIn(folder)).slice(0, GPUS_MAX)) {
-    const information = (await textOf(join(folder, bus, 'information'))) ?? '';
+    const information = await readProcAsync(join(folder, bus, 'information'));
     const model = /^Model:\s*(.+)$/m.exec(information)?.[1];
     if (model !== undefined) models.push(model);
   }
@@ -88,5 +89,3 @@ async function graphicsCards({
 
 const namesIn = async (folder: string): Promise<readonly string[]> =>
   (await whenThere(readdir(folder), UNREADABLE)) ?? [];
-const textOf = (path: string): Promise<string | null> =>
-  whenThere(readFile(path, 'utf8'), UNREADABLE);
