@@ -76,6 +76,7 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
     refused: mesh.refusalOf(id),
     version: member?.facts.version ?? null,
     protocol: link?.protocol ?? null,
+    ...(member?.load?.cluster === undefined ? {} : { is_cluster: true as const }),
     clock_ahead_ms: diagnostics.clockAheadMs(id),
     overloaded_ms: diagnostics.overloadedMs(id, nowMs()),
   };

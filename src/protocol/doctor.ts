@@ -60,6 +60,7 @@ export interface PeerFindings {
   readonly refused: string | null;
   readonly version: string | null;
   readonly protocol: number | null;
+  readonly is_cluster?: true;
   /** How far its clock is ahead of this machine's; null if it does not tell. */
   readonly clock_ahead_ms: number | null;
   readonly overloaded_ms: number | null;

@@ -31,6 +31,7 @@ interface LinkedNode {
   readonly name: string;
   readonly version: string | null;
   readonly protocol?: number | null;
+  readonly is_cluster?: true;
 }
 
 /**
@@ -41,17 +42,22 @@ export function olderNodeReport(
   node: LinkedNode,
 ): Record<'found' | 'advice' | 'remedy', string> | null {
   const { name, version, protocol } = node;
+  const byHand = {
+    advice: `Install ${VERSION} there and run \`meshwork restart\``,
+    remedy: `on ${name}: meshwork restart`,
+  };
   const release = earlierRelease(protocol);
   if (release !== null) {
     const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map(
       (one) => one.lacks,
     );
-    const found = `has the older version ${release}, and lacks ${lacks.join(', ')}`;
-    const advice = `Install ${VERSION} there and run \`meshwork restart\``;
-    return { found, advice, remedy: `on ${name}: meshwork restart` };
+    return { found: `has the older version ${release}, and lacks ${lacks.join(', ')}`, ...byHand };
   }
   if (version === null || !isOlderVersion(version, VERSION)) return null;
+
+  const found = `has the older version ${version}`;
+  // A cluster refuses upgrades by default.
+  if (node.is_cluster === true) return { found, ...byHand };
   const remedy = cliCommand(`upgrade ${name}`);
-  const advice = `An admin brings it ${VERSION} by \`${remedy}\``;
-  return { found: `has the older version ${version}`, advice, remedy };
+  return { found, advice: `An admin brings it ${VERSION} by \`${remedy}\``, remedy };
 }

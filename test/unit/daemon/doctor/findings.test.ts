@@ -65,6 +65,11 @@ describe('a peer', () => {
       /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/,
     ],
     [
+      'an older version and a cluster',
+      { version: '0.0.9', is_cluster: true },
+      /^version: has the older version 0\.0\.9.* → on laptop: meshwork restart$/,
+    ],
+    [
       'a newer version',
       { version: '99.0.0' },
       /^version: .*this node the older.* → meshwork restart$/,
