@@ -1,20 +1,25 @@
 /**
- * Takes two nodes from release 1.2.0 to this build by the steps of docs/upgrading.md, while jobs run
+ * Takes two nodes from an earlier release to this build by the steps of docs/upgrading.md, while jobs run
  * in both directions.
  */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { copyPackage } from '../../src/client/program-folder.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { lockHolder } from '../../src/platform/storage/instance-lock.ts';
 import { CLI, PATIENT, type Ran, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, SIXTH_RELEASE } from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, SEVENTH_RELEASE, SIXTH_RELEASE } from '../fixtures/other-builds.ts';
+import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
+
+const RELEASES = [
+  { version: '1.2.0', commit: SIXTH_RELEASE },
+  { version: '1.3.0', commit: SEVENTH_RELEASE },
+].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [
   { from: 'desk', to: 'tower' },
@@ -38,22 +43,6 @@ const shown = ({ code, stdout, stderr }: Ran) => ({
   stdout: stdout.toString(),
   stderr: stderr.toString(),
 });
-
-/** @returns the path of a build's package, as `npm pack` makes it */
-function packageOf(cli: string): string {
-  const folder = folderOfRun('package-');
-  copyPackage(dirname(dirname(cli)), join(folder, 'package'));
-  execFileSync('tar', ['-czf', 'meshwork.tgz', 'package'], { cwd: folder });
-  return join(folder, 'meshwork.tgz');
-}
-
-/** @returns the command `meshwork` that npm has installed */
-function install(packed: string, prefix: string): string {
-  mkdirSync(prefix, { recursive: true });
-  const quietly = ['--offline', '--no-audit', '--loglevel=error'];
-  execFileSync('npm', ['install', '-g', '--prefix', prefix, ...quietly, packed]);
-  return join(prefix, 'bin/meshwork');
-}
 
 function makeProject(mesh: TestMesh, name: string): string {
   const project = mesh.folder(name);
@@ -125,9 +114,9 @@ async function versionsSeenBy(node: TestNode): Promise<Record<string, unknown>> 
 
 const runnerOf = (node: TestNode): number | null => lockHolder(join(node.home, 'runner.lock'));
 
-const upgradeOfMesh = sharedRun(async () => {
+async function upgradeMeshOf(commit: string) {
   const prefixes = realpathSync(folderOfRun('prefixes-'));
-  const release = packageOf(buildAt(SIXTH_RELEASE).cli);
+  const release = packageOf(buildAt(commit).cli);
   const builds = {
     desk: install(release, join(prefixes, 'desk')),
     tower: install(release, join(prefixes, 'tower')),
@@ -179,53 +168,55 @@ const upgradeOfMesh = sharedRun(async () => {
     versions,
     commandOfTower,
   };
-});
-
-async function outcomeOf(job: LongJob) {
-  const outcome = (await upgradeOfMesh()).longJobs.get(nameOf(job));
-  if (outcome === undefined) throw new Error(`no job ${nameOf(job)} has run`);
-  return outcome;
 }
 
-describe.runIf(hasCommit(SIXTH_RELEASE))('the upgrade of a mesh of 1.2.0', () => {
+describe.each(RELEASES)('the upgrade of a mesh of $version', ({ version, commit }) => {
+  const upgradeOfMesh = sharedRun(() => upgradeMeshOf(commit));
+
+  async function outcomeOf(job: LongJob) {
+    const outcome = (await upgradeOfMesh()).longJobs.get(nameOf(job));
+    if (outcome === undefined) throw new Error(`no job ${nameOf(job)} has run`);
+    return outcome;
+  }
+
   it.each(DIRECTIONS)(
-    '$from runs a command with files on $to while only desk is upgraded from 1.2.0',
+    '$from runs a command with files on $to while only desk is upgraded',
     async ({ from }) => {
       const { inMixedMesh } = await upgradeOfMesh();
       expect(inMixedMesh[from]).toMatchObject({ code: 0, stdout: 'first\n', answer: 'EDITED\n' });
     },
   );
 
-  it('`status` advises the upgrade of a node of 1.2.0', async () => {
+  it('`status` advises the upgrade of a node of an earlier release', async () => {
     expect((await upgradeOfMesh()).notices).toContainEqual(
-      expect.stringMatching(/tower has the older version 1\.2\.0.*`meshwork .*upgrade tower/),
+      expect.stringMatching(`tower has the older version ${version}.*\`meshwork .*upgrade tower`),
     );
   });
 
-  it('`upgrade` takes a node of 1.2.0 to this version while its jobs run', async () => {
+  it('`upgrade` takes a node of an earlier release to this version while its jobs run', async () => {
     expect((await upgradeOfMesh()).upgrade).toMatchObject({
       code: 0,
-      stdout: `tower went from version 1.2.0 to ${VERSION}; ${LONG_JOBS.length} jobs ran on\n`,
+      stdout: `tower went from version ${version} to ${VERSION}; ${LONG_JOBS.length} jobs ran on\n`,
     });
   });
 
-  it('a runner of 1.2.0 stays for as long as it has jobs', async () => {
+  it('a runner of an earlier release stays for as long as it has jobs', async () => {
     const { runnersOfRelease, runnersUnderJobs } = (await upgradeOfMesh()).runners;
     expect(runnersUnderJobs).toEqual(runnersOfRelease);
   });
 
-  it('a runner of 1.2.0 is replaced once it is idle', async () => {
+  it('a runner of an earlier release is replaced once it is idle', async () => {
     const { runnersOfRelease, runnersAtEnd } = (await upgradeOfMesh()).runners;
     for (const pid of runnersAtEnd) expect([null, ...runnersOfRelease]).not.toContain(pid);
   });
 
-  it('both nodes see this version everywhere after the upgrade from 1.2.0', async () => {
+  it('both nodes see this version everywhere after the upgrade', async () => {
     const upgraded = { desk: VERSION, tower: VERSION };
     const { versions } = await upgradeOfMesh();
     expect(versions).toEqual({ seenByDesk: upgraded, seenByTower: upgraded });
   });
 
-  it('the command that npm has installed for 1.2.0 has this version after `upgrade`', async () => {
+  it('the command that npm has installed for an earlier release has this version after `upgrade`', async () => {
     expect((await upgradeOfMesh()).commandOfTower.split('\n')[0]).toBe(VERSION);
   });
 

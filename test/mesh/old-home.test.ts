@@ -12,14 +12,22 @@ import {
   hasCommit,
   RELEASED,
   SECOND_RELEASE,
+  SEVENTH_RELEASE,
   SIXTH_RELEASE,
   THIRD_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { someOf } from '../fixtures/soak.ts';
 
-const EARLIER = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE, FIFTH_RELEASE];
-const RELEASES = [...someOf(EARLIER, 4), SIXTH_RELEASE].filter(hasCommit);
+const EARLIER = [
+  RELEASED,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+  SIXTH_RELEASE,
+];
+const RELEASES = [...someOf(EARLIER, 4), SEVENTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:
