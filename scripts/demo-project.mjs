@@ -9,6 +9,8 @@ import { CHECKOUT } from './loopback-mesh.mjs';
 const PROGRAM = 'primes';
 /** It is copied from this checkout, so the demo needs no registry. */
 const PACKAGE = 'smol-toml';
+/** No install makes this file, so the tests pass only where node_modules has gone along. */
+const SIGN_OF_ORIGIN = 'node_modules/sent-along';
 /** Twice the slots of all nodes, so that each node gets some. */
 const TEST_FILES = 12;
 const EDIT_AGAIN_MS = 100;
@@ -47,8 +49,11 @@ sieve.o: sieve.c sieve.h
 `;
 
 const testJs = (part) => `import assert from 'node:assert';
+import { existsSync } from 'node:fs';
 import { test } from 'node:test';
 import { exceptionsIn } from '../goldbach.js';
+
+assert(existsSync('${SIGN_OF_ORIGIN}'), 'node_modules has not gone along');
 
 test('each even number of part ${part} is a sum of two primes', () => assert.deepEqual(exceptionsIn(${part}), []));
 `;
@@ -95,13 +100,15 @@ export async function testsProject(folder) {
   const dependencies = { [PACKAGE]: version };
   const packages = { '': { dependencies }, [installed]: { version } };
   await writeProject(cwd, {
-    '.meshworkignore': 'node_modules\n',
+    // It makes this folder a project, without git.
+    '.meshwork.toml': '',
     'package.json': JSON.stringify({
       type: 'module',
       scripts: { test: 'node --test' },
       dependencies,
     }),
     'package-lock.json': JSON.stringify({ lockfileVersion: 3, packages }),
+    [SIGN_OF_ORIGIN]: '',
     'settings.toml': 'part_size = 20_000\n',
     'goldbach.js': await readFile(new URL('demo-goldbach.mjs', import.meta.url), 'utf8'),
     ...Object.fromEntries(files.map((path, part) => [path, testJs(part)])),

@@ -160,11 +160,10 @@ try {
   // The demo's suite is over before a second node could help.
   writeFileSync(join(tests.cwd, 'settings.toml'), 'part_size = 600_000\n');
   const build = await buildJob(home, tests);
-  // In a git work tree, products come home and dependencies go along.
-  for (const { cwd } of [tests, build]) {
-    renameSync(join(cwd, '.meshworkignore'), join(cwd, '.gitignore'));
-    execFileSync('git', ['init', '-q'], { cwd });
-  }
+  // In a git work tree, products come home without `--out`.
+  renameSync(join(build.cwd, '.meshworkignore'), join(build.cwd, '.gitignore'));
+  writeFileSync(join(tests.cwd, '.gitignore'), 'node_modules\n');
+  for (const { cwd } of [tests, build]) execFileSync('git', ['init', '-q'], { cwd });
   const typed = [
     'meshwork status',
     'cd primes && meshwork run --on tower -- make && ./primes',
