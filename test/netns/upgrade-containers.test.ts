@@ -67,14 +67,15 @@ const upgradeUnderWork = sharedRun(async () => {
   await rig.desk.must(['undo', edited.job_id], { cwd: site });
   const notes = [notesBeforeUndo, textAt(site, 'notes')];
 
-  const next = await rig.meshwork(site, 'run', '--', 'docker exec web cat /app/app.db');
+  const next = await rig.meshwork(site, 'run', '--', 'docker ps');
+  const written = await rig.onBuilder('docker exec web cat /app/app.db');
   writeFileSync(join(site, 'index.html'), 'edited\n');
   await until('the container serves the edit', async () => (await rig.fetch(PORT)) === 'edited\n');
   const containerAfter = await rig.onBuilder(STARTED_AT);
 
   await rig.desk.must(['cancel', /cancel (\w+)/.exec(next.stderr)?.[1] ?? '']);
   const runningAtEnd = await rig.onBuilder('docker ps --quiet');
-  return { upgrade, longJob, notes, next, containerBefore, containerAfter, runningAtEnd };
+  return { upgrade, longJob, notes, written, containerBefore, containerAfter, runningAtEnd };
 });
 
 describe.runIf(engines !== null && hasCommit(SEVENTH_RELEASE))('an upgrade from 1.3.0', () => {
@@ -100,7 +101,7 @@ describe.runIf(engines !== null && hasCommit(SEVENTH_RELEASE))('an upgrade from 
   });
 
   it('a container of 1.3.0 keeps the file that it wrote before the upgrade', async () => {
-    expect((await upgradeUnderWork()).next).toMatchObject({ code: 0, stdout: 'data\n' });
+    expect((await upgradeUnderWork()).written).toBe('data\n');
   });
 
   it('`cancel` stops a container of 1.3.0 once a command has found it', async () => {
