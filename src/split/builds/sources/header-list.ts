@@ -24,38 +24,15 @@ interface Listing {
   readonly args: readonly string[];
 }
 
-type Listings = readonly [Listing, ...Listing[]];
-
-export interface ListedFiles {
-  /** The source and its headers, as the compiler spells them. */
-  readonly listed: readonly string[];
-  /** The same by the paths that lead to them. gcc lists a system's header behind a link otherwise. */
-  readonly included: readonly string[];
-}
-
+/** @returns the source and its headers, as the compiler spells them */
 export async function listFiles(
   place: CallPlace,
   compilation: Compilation,
   compiler: OwnCompiler,
-): Promise<Result<ListedFiles, KeptCause>> {
+): Promise<Result<string[], KeptCause>> {
   if (includesPrecompiled(compilation)) return err({ kind: 'precompiled header' });
 
-  const list = (listings: Listings) => filesOfFirst(place, compilation, listings, compiler);
-  const listed = await list(listingsFor(compilation, place.scratchFile));
-  if (!listed.ok) return listed;
-
-  const withLinks = { file: place.scratchFile, args: ['-M', '-fno-canonical-system-headers'] };
-  const included = isClang(compiler) ? listed : await list([withLinks]);
-  return included.ok ? ok({ listed: listed.value, included: included.value }) : included;
-}
-
-/** Makes all listings, and reads the first. */
-async function filesOfFirst(
-  place: CallPlace,
-  compilation: Compilation,
-  listings: Listings,
-  compiler: OwnCompiler,
-): Promise<Result<string[], KeptCause>> {
+  const listings = listingsFor(compilation, place.scratchFile);
   for (const listing of listings) {
     const ran = await runListing(place, compilation, listing, compiler);
     if (ran?.output.includes('pch_preprocess') === true) return err({ kind: 'precompiled header' });
@@ -73,7 +50,7 @@ const includesPrecompiled = ({ cwd, options }: Compilation): boolean =>
   );
 
 /** The first one lists all files. With -MD, that is the build's own dependency file. */
-function listingsFor({ options, object }: Compilation, scratch: string): Listings {
+function listingsFor({ options, object }: Compilation, scratch: string): [Listing, ...Listing[]] {
   const complete = { file: scratch, args: ['-M'] };
   if (named(options, '-MD', '-MMD').length === 0) return [complete];
 

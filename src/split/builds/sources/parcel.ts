@@ -29,14 +29,13 @@ export async function makeParcel(
   const cause = causeInCompiler(compiler);
   if (cause !== null) return err(cause);
 
-  const files = await listFiles(place, compilation, compiler);
-  if (!files.ok) return files;
-  const { listed, included } = files.value;
+  const listed = await listFiles(place, compilation, compiler);
+  if (!listed.ok) return listed;
 
-  const entries = sources.gather(compilation, compiler, [...new Set([...listed, ...included])]);
+  const entries = sources.gather(compilation, compiler, listed.value);
   if (!entries.ok) return entries;
 
-  return ok({ compilation, compiler, listed, entries: entries.value });
+  return ok({ compilation, compiler, listed: listed.value, entries: entries.value });
 }
 
 /** A script that stands for the compiler may add what no table of options has seen. */

@@ -1,6 +1,6 @@
 // Gathers all that a slot must have for a compilation to find there what it finds here: the
 // listed files, the folders and links on their paths, and the headers whose mere existence counts.
-import { readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { basename, dirname, isAbsolute } from 'node:path';
 import { err, MIB, ok, RecentMap, type Result, sumOf } from '../../../util/index.ts';
 import {
@@ -49,6 +49,7 @@ export class SourceFiles {
     if (!isClang(compiler)) {
       const neighbours = listed.map((path) => dirname(pathFrom(compilation.cwd, path)));
       for (const path of askedPaths(texts, folders, neighbours)) walk.follow(path);
+      for (const path of includedPaths(texts, folders, files.value)) walk.follow(path);
     }
 
     const { pathAboveRoot, entries } = walk;
@@ -100,10 +101,11 @@ function macrosOf({ options }: Compilation): Text {
 }
 
 function causeInTexts(texts: readonly Text[], listed: readonly string[]): KeptCause | null {
-  for (const { name, namesClock, readsFileInAssembly, absoluteIncludes } of texts) {
+  for (const { name, namesClock, readsFileInAssembly, includes } of texts) {
     if (namesClock) return { kind: 'clock', subject: name };
     if (readsFileInAssembly) return { kind: 'file in assembly' };
-    if (absoluteIncludes.some((path) => listed.includes(path)))
+    // Such a path leads another node out of its file copies.
+    if (includes.some((path) => isAbsolute(path) && listed.includes(path)))
       return { kind: 'absolute include', subject: name };
   }
   return null;
@@ -120,6 +122,22 @@ function causeForGcc(texts: readonly Text[]): KeptCause | null {
       return { kind: 'absolute include', subject: name };
   }
   return null;
+}
+
+/**
+ * The paths by which the texts may include the listed files. gcc lists a system's header behind a
+ * link by its real path. If a link is missed, the file fails there and compiles here.
+ */
+function includedPaths(
+  texts: readonly Text[],
+  folders: readonly string[],
+  files: readonly FileEntry[],
+): string[] {
+  const realPaths = new Set(files.map(({ path }) => path));
+  const trial = new PathWalk();
+  return [...new Set(texts.flatMap(({ includes }) => includes))]
+    .flatMap((name) => folders.map((folder) => `${folder}/${name}`))
+    .filter((path) => existsSync(path) && realPaths.has(trial.follow(path).path));
 }
 
 /**

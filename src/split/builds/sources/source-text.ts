@@ -7,8 +7,8 @@ export interface TextFindings {
   readonly namesClock: boolean;
   /** The assembler reads a file, which no list of headers has. */
   readonly readsFileInAssembly: boolean;
-  /** Such a path leads another node out of its file copies. */
-  readonly absoluteIncludes: readonly string[];
+  /** The names that `#include` spells out. */
+  readonly includes: readonly string[];
   /**
    * What `__has_include` and its like ask for, each with its `<` or `"`. gcc does not list these
    * headers. Null if a macro computes one of the names.
@@ -25,7 +25,7 @@ const FILE_IN_ASSEMBLY = new RegExp(
   String.raw`\.(?:${inPieces('incbin')}|(?<=(?:^|\W|\\[nt])\.)${inPieces('include')}\s*["\\])`,
   'i',
 );
-const ABSOLUTE_INCLUDE = /^[ \t]*#[ \t]*include[ \t]*["<](\/[^">\n]*)/gm;
+const INCLUDE = /^[ \t]*#[ \t]*include(?:_next)?[ \t]*["<]([^">\n]+)/gm;
 
 /** Also matches a project's own name for the question, such as `FMT_HAS_INCLUDE`. */
 const ASKER = String.raw`\w*has_(?:include|embed)\w*`;
@@ -44,7 +44,7 @@ const OTHER_QUESTION = new RegExp(String.raw`\b__has_(?:include|embed)|\b${ASKER
 export const findingsIn = (text: string): TextFindings => ({
   namesClock: CLOCK.test(text) && CLOCK.test(withoutComments(text)),
   readsFileInAssembly: FILE_IN_ASSEMBLY.test(text),
-  absoluteIncludes: [...text.matchAll(ABSOLUTE_INCLUDE)].map(([, path = '']) => path),
+  includes: [...text.matchAll(INCLUDE)].map(([, name = '']) => name),
   askedHeaders: /has_(?:include|embed)/i.test(text) ? headersAskedIn(text) : [],
 });
 
