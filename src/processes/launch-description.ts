@@ -165,7 +165,7 @@ async function asUser(
   return throughSetpriv(program, { uid, gid, groups }, env);
 }
 
-/** setpriv runs as root, so it gets no LOADER_VARIABLE: env(1) adds those after it. */
+/** setpriv runs as root, so it gets no LOADER_VARIABLE: a shell adds those after it. */
 async function throughSetpriv(
   program: Program,
   { uid, gid, groups }: NonNullable<RunnerRun['user']>,
@@ -179,13 +179,12 @@ async function throughSetpriv(
 
   // setpriv searches PATH as well. So a command found by its bare name is passed by that name,
   // which keeps its argv[0].
-  const name = program.argv0.includes('/') ? program.file : program.argv0;
-  const envCall = await envCallFor(env, name);
-  if (envCall === null) {
-    return failed(
-      `"${name}" cannot be run with loader variables such as LD_PRELOAD as another user. Nothing was run.`,
-    );
-  }
+  const argv = [program.argv0.includes('/') ? program.file : program.argv0, ...program.args];
+  const forLoader = Object.keys(env).flatMap((name) =>
+    LOADER_VARIABLE.test(name) ? `${name}=${env[name]}` : [],
+  );
+  const carried = [...forLoader, ...droppedByShell(env)];
+  const words = forLoader.length === 0 ? argv : wrapInShell({ kind: 'argv', argv }, { carried });
 
   const groupOptions = groups.length === 0 ? ['--clear-groups'] : ['--groups', groups.join(',')];
   const options = ['--reuid', String(uid), '--regid', String(gid), ...groupOptions];
@@ -194,29 +193,8 @@ async function throughSetpriv(
     cwd: program.cwd,
     file: setpriv.file,
     argv0: 'setpriv',
-    args: [...options, '--', ...envCall, name, ...program.args],
+    args: [...options, '--', ...words],
     env: Object.fromEntries(harmless),
     ids: null,
   };
-}
-
-/**
- * Makes the env(1) call that adds each LOADER_VARIABLE. Null if env(1) is missing, or would take the
- * command that follows for a further variable.
- */
-async function envCallFor(
-  env: RunnerRun['env'],
-  commandName: string,
-): Promise<readonly string[] | null> {
-  const loaderEntries = Object.entries(env).filter(([variable]) => LOADER_VARIABLE.test(variable));
-  if (loaderEntries.length === 0) return [];
-
-  const envProgram = await lookUpCommand('env', process.env['PATH'], '/');
-  const looksLikeAssignment = commandName.includes('=');
-  if (envProgram.kind !== 'found' || looksLikeAssignment) return null;
-  return [
-    envProgram.file,
-    '--',
-    ...loaderEntries.map(([variable, value]) => `${variable}=${value}`),
-  ];
 }

@@ -14,14 +14,14 @@ type Command =
  */
 export const isDyldVariable = (name: string): boolean => /^DYLD_\w+$/.test(name);
 
-/**
- * Variables that a shell may drop, as NAME=VALUE. Dash drops those with unusual names, such as
- * exported functions.
- */
+/** Dash drops variables with unusual names, such as exported functions. */
+const isDropped = (name: string): boolean => !/^[A-Za-z_]\w*$/.test(name) || isDyldVariable(name);
+
+const nameOf = (variable: string): string => variable.split('=')[0] ?? '';
+
+/** Variables that a shell may drop, as NAME=VALUE. */
 export const droppedByShell = (env: Readonly<Record<string, string | undefined>>): string[] =>
-  Object.keys(env).flatMap((name) =>
-    /^[A-Za-z_]\w*$/.test(name) && !isDyldVariable(name) ? [] : `${name}=${env[name]}`,
-  );
+  Object.keys(env).flatMap((name) => (isDropped(name) ? `${name}=${env[name]}` : []));
 
 const LOOKS_LIKE_OPTION = /^[-+]/;
 
@@ -30,7 +30,10 @@ interface ShellSteps {
   readonly first?: readonly string[];
   /** Lines that run just before `exec`, when the shell needs no further process or descriptor. */
   readonly last?: readonly string[];
-  /** Variables that the command must get although a shell drops them, see `droppedByShell`. */
+  /**
+   * Variables for the command, as NAME=VALUE. Only those that a shell drops go through env(1): an
+   * early one of the Rust coreutils stays as the parent, and dies of the command's signals.
+   */
   readonly carried?: readonly string[];
 }
 
@@ -43,7 +46,7 @@ export function wrapInShell(
   // The shell that runs a line would lose the loader's variables again, so the line itself sets
   // them.
   const exports = carried.flatMap((one) =>
-    isDyldVariable(one.split('=')[0] ?? '') ? `export ${quoted(one)}; ` : [],
+    isDyldVariable(nameOf(one)) ? `export ${quoted(one)}; ` : [],
   );
   const words = isLine
     ? [...(LOOKS_LIKE_OPTION.test(command.line) ? ['--'] : []), exports.join('') + command.line]
@@ -52,17 +55,19 @@ export function wrapInShell(
   // `nice` that changes nothing, which then starts the program.
   const guard = !isLine && words[0]?.includes('=') === true ? 'nice -n 0 ' : '';
   // Each variable is an argument of its own, since one argument may have only 128 KiB.
-  const takeCarried = carried.map((_, at) => `mw_${at}=$1; shift`);
+  const dropped = carried.filter((one) => isDropped(nameOf(one)));
+  const kept = carried.filter((one) => !dropped.includes(one));
   const envPrefix =
-    carried.length === 0
+    dropped.length === 0
       ? ''
-      : `/usr/bin/env -- ${carried.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
+      : `/usr/bin/env -- ${dropped.map((_, at) => `"$mw_${at}" `).join('')}${guard}`;
   const script = [
-    ...takeCarried,
+    ...kept.map(() => 'export "$1"; shift'),
+    ...dropped.map((_, at) => `mw_${at}=$1; shift`),
     ...first,
     fillScript(isLine ? FIND_SHELL : FIND_PROGRAM),
     ...last,
     `exec ${envPrefix}"$@"`,
   ];
-  return ['/bin/sh', '-c', script.join('\n'), 'sh', ...carried, ...words];
+  return ['/bin/sh', '-c', script.join('\n'), 'sh', ...kept, ...dropped, ...words];
 }

@@ -137,8 +137,8 @@ export function wordsInView(
   variables: readonly string[],
 ): string[] {
   const setCwdVariables = `mw_cwd=${quoted(ownPathOf(cwd, shown))} mw_typed=${quoted(cwd)}`;
-  const shell = wrapInShell(command, { first: [setCwdVariables, `. "$${VIEW_VARIABLE}/enter"`] });
-  return variables.length === 0 ? shell : ['/usr/bin/env', ...variables, ...shell];
+  const first = [setCwdVariables, `. "$${VIEW_VARIABLE}/enter"`];
+  return wrapInShell(command, { first, carried: variables });
 }
 
 /**

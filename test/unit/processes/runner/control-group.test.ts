@@ -40,7 +40,7 @@ afterAll(async () => {
  */
 function escape(): { readonly line: string; readonly file: string } {
   const file = path.join(folder, String(files++));
-  const line = `(env -i setsid bash -c 'echo $$ > ${file}.new; mv ${file}.new ${file}; exec sleep 98765' >/dev/null 2>&1 &); while ! [ -e ${file} ]; do sleep 0.01; done`;
+  const line = `(setsid bash -c 'exec -c bash -c "$0"' 'echo $$ > ${file}.new; mv ${file}.new ${file}; exec sleep 98765' >/dev/null 2>&1 &); while ! [ -e ${file} ]; do sleep 0.01; done`;
   return { line, file };
 }
 const pidIn = async (file: string): Promise<number> => {
