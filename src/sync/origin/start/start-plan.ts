@@ -57,7 +57,8 @@ export function planStart(
   const runsHere = projects.runsProgramsOf(job.node);
   const fit = {
     ...(runsHere === false && { hasUnfitLibraries: true }),
-    ...(scanned.isNamedBuild && grant.is_own_path && { doesBuildRunHere: runsHere }),
+    // A build from another path may have recorded that path.
+    ...(scanned.isNamedBuild && { doesBuildRunHere: runsHere && grant.is_own_path }),
   };
   return ok({ terms: { ...terms, ...fit }, neededSteps, installSteps, notices });
 }

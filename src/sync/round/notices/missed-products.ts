@@ -4,7 +4,7 @@ import { isBuildState } from '../../rules/machine-code.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
-import { hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
+import { hasSameContent, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import { firstStartMs, type Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
@@ -30,19 +30,26 @@ export function noteLostProducts(
 
 /**
  * The build folders of a passed build on a named node that rounds don't carry: those in which it has
- * worked, and those that are newer there, since it may have had nothing left to do.
+ * worked, and those that are newer there. If it had nothing to do, any folder may be its own.
  */
-export function buildsOfNamedNode(
-  { states, scans, jobs }: Situation,
-  { runHere }: { readonly runHere: boolean },
-): Set<string> {
-  if (!jobs.some((job) => job.doesBuildRunHere === runHere && job.awaitsProducts)) return new Set();
+export function buildsOfNamedNode({ states, scans, jobs }: Situation): {
+  readonly folders: readonly string[];
+  readonly areFetched?: boolean;
+} {
+  const build = jobs.find((job) => job.doesBuildRunHere !== undefined && job.awaitsProducts);
+  if (build === undefined) return { folders: [] };
 
-  const newestHere = newestUnportable(states, 'here');
+  const here = newestUnportable(states, 'here');
+  const there = newestUnportable(states, 'there');
   const startUs = firstStartMs(jobs) * 1000;
-  const isNews = ([folder, timeUs]: [string, number]): boolean =>
-    timeUs - scans.skewMs * 1000 >= Math.min(startUs, newestHere.get(folder) ?? 0);
-  return new Set([...newestUnportable(states, 'there')].filter(isNews).map(([folder]) => folder));
+  const news = pathsWhere(
+    there,
+    (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, here.get(folder) ?? 0),
+  );
+  const areFetched = build.doesBuildRunHere === true;
+  if (news.length > 0 || states.changed.size > 0) return { folders: news, areFetched };
+  // One of several may be outdated, and must not replace a newer one.
+  return { folders: [...there.keys()], areFetched: areFetched && there.size === 1 };
 }
 
 /** Placement can't know that a project's first build will hold machine code, as a bundle may. */
@@ -57,8 +64,8 @@ export function noteUnfitBuilds(
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
-  for (const path of buildsOfNamedNode(situation, { runHere: false }))
-    report.lostProducts.add(path);
+  const { folders, areFetched } = buildsOfNamedNode(situation);
+  if (!areFetched) for (const path of folders) report.lostProducts.add(path);
 }
 
 /**

@@ -63,7 +63,8 @@ export async function bringOutputs(round: Round, roundSituation: Situation): Pro
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
-  const builds = buildsOfNamedNode(roundSituation, { runHere: true });
+  const { folders, areFetched } = buildsOfNamedNode(roundSituation);
+  const builds = new Set(areFetched ? folders : []);
   if (globs.isEmpty && builds.size === 0) return NO_OUTPUTS;
 
   const filesThere = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
