@@ -16,13 +16,19 @@ import { parseOptions, USAGE, UsageError } from './options.mjs';
 import { printSkipped } from './skipped.mjs';
 import { runStaticChecks } from './static-checks.mjs';
 import { Steps, workersFor } from './steps.mjs';
-import { canUseApt, installPackages, missingPackages } from './system-packages.mjs';
+import {
+  canBootstrapDebian13,
+  canUseApt,
+  installPackages,
+  missingPackages,
+} from './system-packages.mjs';
 import { makeTestSurroundings } from './test-surroundings.mjs';
 import { ToolCache, toolsFrom } from './tool-cache.mjs';
 import {
   ARM64_NODE,
   CODING_AGENTS,
   CONDA_TOOLS,
+  DEBIAN_13,
   DEBIAN_TOOLS,
   NEWEST_NODE,
   NEWEST_NODE_PACKAGE,
@@ -68,7 +74,8 @@ function toolsOfSuites() {
   const hasMicromamba = spawnSync('micromamba', ['--version']).status === 0;
   const fromConda = hasMicromamba ? toolsFrom('conda-forge', CONDA_TOOLS) : [];
   const fromDebian = canUseApt() ? toolsFrom('Debian', DEBIAN_TOOLS) : [];
-  return [...fromNpm, ...toolsFrom('npm', NEWEST_NODE), ...fromConda, ...fromDebian];
+  const debian13 = canBootstrapDebian13() ? toolsFrom('Debian 13', DEBIAN_13) : [];
+  return [...fromNpm, ...toolsFrom('npm', NEWEST_NODE), ...fromConda, ...fromDebian, ...debian13];
 }
 
 function announce(packages, tools, cache) {
@@ -86,9 +93,14 @@ async function install({ steps, toolsFolder }, tools, packages = []) {
   const toFetch = tools.filter((tool) => !cache.has(tool));
   announce(packages, toFetch, cache);
 
+  // With debootstrap and apt's lists in place, Debian 13 can be fetched beside all the rest.
+  await installPackages(steps, packages.slice(0, 1));
   const fromDebian = tools.filter((tool) => tool.source === 'Debian');
   const others = tools.filter((tool) => !fromDebian.includes(tool));
-  await Promise.all([installPackages(steps, packages), cache.provide(steps, others, toolsFolder)]);
+  await Promise.all([
+    installPackages(steps, packages.slice(1)),
+    cache.provide(steps, others, toolsFolder),
+  ]);
   // Only one apt can work at a time.
   await cache.provide(steps, fromDebian, toolsFolder);
 }

@@ -1,10 +1,12 @@
 // The Debian packages that the long run needs, and their installation without starting a service.
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
 /** By what the tests need them for. */
 const PACKAGES = {
+  // main.mjs installs the first package ahead of the others.
+  systems: ['debootstrap'],
   basics: ['git', 'bash', 'procps', 'util-linux', 'tzdata', 'acl', 'shellcheck'],
   networks: ['iproute2', 'nftables', 'avahi-daemon', 'avahi-utils', 'dbus', 'openssh-server'],
   services: ['systemd', 'postgresql', 'munge', 'slurm-client', 'slurmd', 'slurmctld'],
@@ -36,6 +38,12 @@ const outputOf = (program, ...words) =>
 
 export const canUseApt = () =>
   process.geteuid() === 0 && spawnSync('apt-get', ['--version']).status === 0;
+
+/** The tests of Debian 13 need an older system beside it, and that system's mirror. */
+export const canBootstrapDebian13 = () =>
+  canUseApt() &&
+  /^VERSION_CODENAME=bookworm$/m.test(readFileSync('/etc/os-release', 'utf8')) &&
+  spawnSync('unshare', ['--mount', 'true']).status === 0;
 
 /** The packages that this run is to install. Only root on a system with apt installs any. */
 export function missingPackages() {

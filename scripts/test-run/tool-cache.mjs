@@ -27,6 +27,12 @@ const INSTALLERS = {
     ...packages,
   ],
   Debian: (folder, packages) => ['sh', 'scripts/test-run/unpack-packages.sh', folder, ...packages],
+  'Debian 13': (folder, packages) => [
+    'sh',
+    'scripts/test-run/bootstrap-debian.sh',
+    folder,
+    ...packages,
+  ],
 };
 
 function usersCacheFolder() {

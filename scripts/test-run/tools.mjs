@@ -78,3 +78,6 @@ export const DEBIAN_TOOLS = {
     'curl',
   ],
 };
+
+/** A whole system with these packages, for test/fixtures/debian-13.ts. */
+export const DEBIAN_13 = { debian13: ['g++', 'make', 'git', 'distcc', 'rust-coreutils'] };

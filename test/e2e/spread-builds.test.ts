@@ -534,7 +534,7 @@ for (const { version, commit } of [
   { version: '1.1.0', commit: FIFTH_RELEASE },
 ]) {
   describe.runIf(hasTools && hasCommit(commit))(`a node of ${version}`, () => {
-    const mesh = new BuildMesh(() => buildAt(commit).cli);
+    const mesh = new BuildMesh({ cliThere: () => buildAt(commit).cli });
 
     it(`a node of ${version} compiles for a spread build`, { timeout: BUILD_MS_MAX }, async () => {
       expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);

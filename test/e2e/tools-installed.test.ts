@@ -106,68 +106,11 @@ function installed(
   return root;
 }
 
-/** Gives the node `musl` another C library, until the test ends. */
-async function withLibrary(version: string): Promise<void> {
-  const set = async (ldd: string): Promise<void> => {
-    // The status names tools without their versions.
-    mesh.node('musl').setFacts({ tools: { ...TOOLS, ldd, [`libc${ldd}`]: '1' }, ...BUSY });
-    await mesh.node('origin').sees('the library', (all) => json(all).includes(`libc${ldd}`));
-  };
-  await set(version);
-  onTestFinished(() => set('1.2.5'));
-}
-
-describe('dependencies with machine code and no lockfile, on a newer C library,', () => {
-  const onNewerLibrary = sharedRun(async () => {
-    await withLibrary('2.41');
-    const root = project('newer', { 'node_modules/dep/addon.node': ELF });
-    const sent = await run(root, 'cd node_modules; ls dep; touch dep/generated.js', 'musl');
-    const compiled = await run(root, 'cd node_modules; cp -R dep other', 'musl');
-    return { sent, compiled, home: here(root, 'cd node_modules; find * -type f | sort') };
-  });
-
-  it('are sent', async () => {
-    expect((await onNewerLibrary()).sent).toMatchObject({ stdout: 'addon.node\n', notices: [] });
-  });
-
-  it('get no part of a package that is compiled there, but other changes', async () => {
-    const { compiled, home } = await onNewerLibrary();
-    expect(home).toBe('dep/addon.node\ndep/generated.js\n');
-    expect(compiled.notices).toEqual([expect.stringMatching(/is held, since it has machine code/)]);
-  });
-});
-
 it('a build on a node with another C library stays there, and a notice names that library', async () => {
   const root = project('build', { '.gitignore': 'out\n', program: ELF });
   const { notices } = await run(root, 'mkdir out; cp program out', 'musl');
   expect(existsSync(join(root, 'out'))).toBe(false);
   expect(notices.join()).toContain('out stays on musl, which has musl 1.2 instead of glibc 2.36');
-});
-
-describe('`make` on a named node', () => {
-  const builtProject = (name: string): string =>
-    project(name, {
-      '.gitignore': 'out\n',
-      program: `${ELF}old`,
-      Makefile: 'out/program: program\n\tmkdir -p out; cp program out\n',
-    });
-
-  it('ends with 125 if its program would not start here, also when nothing is left to do', async () => {
-    const root = builtProject('unfit');
-    for (const ran of [await run(root, 'make', 'musl'), await run(root, 'make', 'musl')])
-      expect(ran).toMatchObject({
-        success: false,
-        error: { message: expect.stringMatching(/musl 1.2.*--out.*--no-return/) },
-      });
-  });
-
-  it('brings its program home from an older C library', async () => {
-    await withLibrary('2.31');
-    const root = builtProject('older');
-    here(root, 'make; printf new >> program');
-    expect(await run(root, 'make', 'musl')).toMatchObject({ success: true });
-    expect(here(root, 'cat out/program')).toBe(`${ELF}oldnew`);
-  });
 });
 
 describe('node_modules', () => {
