@@ -1,6 +1,7 @@
 // The entrance to a node's origin: what clients, links and the rest of the daemon can ask of it.
 import { randomBytes } from 'node:crypto';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { Pending } from '../../platform/pending-requests.ts';
 import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import { groupIdOf, isListed, itemIndexOf } from '../../protocol/jobs/groups.ts';
@@ -42,7 +43,6 @@ import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { letStdoutFlow } from './job-tries.ts';
-import { JobWaits } from './job-waits.ts';
 import { BackPortsFile } from './journal/back-ports-file.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported } from './late-ends.ts';
@@ -57,6 +57,8 @@ import { StepTimes } from './records/job-trace.ts';
 import { withoutApplyAdvice } from './records/record-notices.ts';
 import { OriginRestore } from './restore-jobs.ts';
 
+const WAITS_MAX = 4096;
+
 export interface SubmittedJob {
   readonly job: JobId;
   readonly result: Promise<ApiResults['submit']>;
@@ -68,7 +70,8 @@ export interface SubmittedJob {
  */
 export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
-  readonly #waits = new JobWaits((job) => this.record(job));
+  /** The callers that wait for the end of a job, each with that job. */
+  readonly #waits = new Pending<symbol, null, JobId>();
   readonly #idleCallbacks: (() => void)[] = [];
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
@@ -146,7 +149,7 @@ export class OriginService {
 
   /** Answers those who wait for this job and, if it was the last one, those who wait for all. */
   #answerWaits(ended: JobId): void {
-    this.#waits.answerAllFor(ended);
+    this.#waits.settleAll(null, (job) => job === ended);
 
     if (this.openJobs.length > 0) return;
     for (const callback of this.#idleCallbacks.splice(0)) callback();
@@ -403,9 +406,15 @@ export class OriginService {
     return droppedAt(this.#shared.store.dropped, prefix, onlyInMesh);
   }
 
-  /** Resolves with the job's record once it has finished, and after `waitMs` at the latest. */
-  wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
-    return this.#waits.wait(job, waitMs, signal);
+  /**
+   * Resolves with the job's record once it has finished, and after `waitMs` at the latest. It does
+   * so at once, maybe with an unfinished job, if too many callers wait.
+   */
+  async wait(job: JobId, waitMs: number, signal?: AbortSignal): Promise<JobRecord | null> {
+    const isUnderWay = (this.record(job)?.state ?? 'finished') !== 'finished';
+    if (isUnderWay && waitMs > 0 && this.#waits.size < WAITS_MAX)
+      await this.#waits.wait(Symbol(), job, { waitMs, signal, giveUp: () => null });
+    return this.record(job);
   }
 
   /**
