@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from 'node:timers/promises';
 import { offerFor } from '../split/offer.ts';
 import { isJobId, MS_PER_SECOND, type NodeId, nothingRun } from '../util/index.ts';
 import { waitUpTo } from '../platform/pause.ts';
@@ -20,6 +21,8 @@ import { settingsOfEnv } from '../settings/daemon-flags.ts';
 import { homeNotice } from '../settings/home-risk.ts';
 import { buildServices, type NodeServices, type NodeSetup } from './node-services.ts';
 import { promoteMember, reachMember, revokeMember, STOPPED_ON_REQUEST } from '../mesh/index.ts';
+
+const IDLE_CHECK_MS = 50;
 
 /** How long a stopping daemon waits for origins to fetch what their jobs changed in trees here. */
 const COLLECT_MS_MAX = 8000;
@@ -359,7 +362,8 @@ export class LocalNode {
       // Containers may run for weeks, and do so without the jobs that follow them.
       originJobs.cancelFollowers();
       executorJobs.cancelStandbys();
-      await Promise.all([originJobs.whenIdle(), executorJobs.whenIdle()]);
+      // This timer must not keep a daemon alive that is restarted meanwhile.
+      while (this.#openJobCount > 0) await sleep(IDLE_CHECK_MS, null, { ref: false });
     }
     // The answer goes out before the node goes down.
     setImmediate(() => this.#resolveDown({ why: STOPPED_ON_REQUEST, comesBack: false }));

@@ -228,10 +228,6 @@ export class ExecutorService {
     this.post({ kind: 'link_down', peer, heardAtMs });
   }
 
-  whenIdle(): Promise<void> {
-    return this.#running.whenIdle();
-  }
-
   /**
    * Waits until nothing runs and all reachable origins have fetched their changes and acknowledged
    * their results.

@@ -42,7 +42,6 @@ export class RunningAttempts {
   readonly #attempts = new Map<string, FollowedAttempt>();
   /** The runner will report the ends of these attempts once more, when it answers again. */
   readonly #endedWithoutRunner = new Set<string>();
-  readonly #waitingForIdle: (() => void)[] = [];
 
   constructor(options: ExecutorServiceOptions, collaborators: Collaborators) {
     this.#options = options;
@@ -55,11 +54,6 @@ export class RunningAttempts {
 
   get isIdle(): boolean {
     return this.#attempts.size === 0;
-  }
-
-  whenIdle(): Promise<void> {
-    if (this.isIdle) return Promise.resolve();
-    return new Promise((resolve) => this.#waitingForIdle.push(resolve));
   }
 
   /** Counts an attempt as running, and returns the handlers that the runner is to call for it. */
@@ -187,8 +181,5 @@ export class RunningAttempts {
     // not urgent.
     if (isJournaled) this.#options.runner()?.acknowledge(key);
     retention.dropExpired();
-
-    if (!this.isIdle) return;
-    for (const resolve of this.#waitingForIdle.splice(0)) resolve();
   }
 }

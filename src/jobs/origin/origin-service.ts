@@ -72,7 +72,7 @@ export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
   /** The callers that wait for the end of a job, each with that job. */
   readonly #waits = new Pending<symbol, null, JobId>();
-  readonly #idleCallbacks: (() => void)[] = [];
+
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   readonly followed: FollowedContainers;
@@ -105,7 +105,7 @@ export class OriginService {
       backPorts: options.ports && new BackPortsFile(options),
       post: this.post,
       isDaemonEnding: () => this.#isDaemonEnding,
-      answerWaits: (job) => this.#answerWaits(job),
+      answerWaits: (ended) => this.#waits.settleAll(null, (job) => job === ended),
     };
     this.#shared = { ...shared, ends: new OriginEnds(shared) };
     this.#restore = new OriginRestore(this.#shared);
@@ -140,19 +140,6 @@ export class OriginService {
 
   compact(): void {
     this.#shared.store.compact(this.#shared.mesh().id);
-  }
-
-  whenIdle(): Promise<void> {
-    if (this.openJobs.length === 0) return Promise.resolve();
-    return new Promise((resolve) => this.#idleCallbacks.push(resolve));
-  }
-
-  /** Answers those who wait for this job and, if it was the last one, those who wait for all. */
-  #answerWaits(ended: JobId): void {
-    this.#waits.settleAll(null, (job) => job === ended);
-
-    if (this.openJobs.length > 0) return;
-    for (const callback of this.#idleCallbacks.splice(0)) callback();
   }
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */

@@ -54,7 +54,7 @@ test('a command that has ended keeps its outcome if the runner falls silent whil
 
   running.endWithoutRunner({ key: KEY, kind: 'timeout', atMs: 0 });
   finishCollecting();
-  await running.whenIdle();
+  await expect.poll(() => running.isIdle).toBe(true);
 
   expect(results).toMatchObject([{ outcome: { kind: 'exited' } }]);
 });
@@ -65,7 +65,7 @@ test('a command that is ended without its runner still tells how long its origin
 
   running.endWithoutRunner({ key: KEY, kind: 'cancelled', atMs: 0, awayMs: 1000 });
   finishCollecting();
-  await running.whenIdle();
+  await expect.poll(() => running.isIdle).toBe(true);
 
   expect(results).toMatchObject([{ origin_away_ms: 1000 }]);
 });

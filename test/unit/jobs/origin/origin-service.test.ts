@@ -442,7 +442,6 @@ describe('a durable job', () => {
     expect(next.service.records()).toMatchObject([running]);
     expect(next.service.openJobs).toEqual([job]);
     const ended = next.service.wait(job, 60_000);
-    const idle = next.service.whenIdle();
     next.end(job);
     expect(await ended).toMatchObject({
       state: 'finished',
@@ -450,7 +449,6 @@ describe('a durable job', () => {
       return_code: 3,
       late: true,
     });
-    await idle;
     expect(next.service.openJobs).toEqual([]);
   });
 
@@ -713,10 +711,7 @@ describe('a foreground job of an earlier daemon', () => {
   test('a foreground job of an earlier daemon counts as unfinished while its client is away', async () => {
     const { file, rig, job } = await running(specOf());
     const next = linkedSuccessor(file, rig);
-    let isIdle = false;
-    void next.service.whenIdle().then(() => (isIdle = true));
     await next.settle();
-    expect(isIdle).toBe(false);
     expect(next.service.openJobs).toEqual([job]);
 
     void next.service.attach(job, next.front().streams, { stdout: 0, stderr: 0 }, () => undefined);
@@ -727,7 +722,6 @@ describe('a foreground job of an earlier daemon', () => {
     stderr?.end();
     next.end(job);
     await next.settle();
-    expect(isIdle).toBe(true);
     expect(next.service.openJobs).toEqual([]);
   });
 
