@@ -25,7 +25,8 @@ import {
   CurrentSources,
   mayBeInProject,
   namesInProject,
-  mayNamePrograms,
+  SKIPPED_FOR_PROGRAMS,
+  SKIPPED_FOR_TEXTS,
   VariableMentions,
 } from './variable-mentions.ts';
 
@@ -261,17 +262,19 @@ export class EnvironmentFilter {
   }
 
   /** False only if a recent search has shown that no source of the project has this text. */
-  async mayMention(root: string, text: string): Promise<boolean> {
-    const found = await this.#sharedSearch([root, text], async (searchPath) =>
-      (await mayBeInProject(root, text, searchPath)) ? text : '',
-    );
-    return found !== '';
+  mayMention(root: string, text: string): Promise<boolean> {
+    return this.#mayFind(root, ['-i', '-e', text], SKIPPED_FOR_TEXTS);
   }
 
-  /** False only if a recent search by `mayNamePrograms` has found none of these programs. */
-  async mayStart(root: string, programs: readonly string[]): Promise<boolean> {
-    const found = await this.#sharedSearch(['programs', root, ...programs], async (searchPath) =>
-      (await mayNamePrograms(root, programs, searchPath)) ? 'found' : '',
+  /** False only if a recent search has shown that no source names one of these programs. */
+  mayStart(root: string, programs: readonly string[]): Promise<boolean> {
+    const options = ['-w', ...programs.flatMap((program) => ['-e', program])];
+    return this.#mayFind(root, options, SKIPPED_FOR_PROGRAMS);
+  }
+
+  async #mayFind(root: string, options: string[], skipped: string[]): Promise<boolean> {
+    const found = await this.#sharedSearch([root, ...options], async (searchPath) =>
+      (await mayBeInProject(root, options, skipped, searchPath)) ? 'found' : '',
     );
     return found !== '';
   }

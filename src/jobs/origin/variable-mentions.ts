@@ -181,25 +181,14 @@ function pathsIn(listing: string | null): string[] | null {
   return paths.length > PATHS_MAX ? null : paths;
 }
 
-/**
- * Whether a project's sources have a text, in any case. Markdown does not count, since nothing runs
- * it. True also if git is missing or too slow.
- */
-export async function mayBeInProject(
-  root: string,
-  text: string,
-  searchPath = '',
-): Promise<boolean> {
-  const pathspecs = [...WHOLE_PROJECT, ':(exclude)*.md'];
-  const end = await runProgram(searchOfSources(root, ['-qi', '-e', text], pathspecs, searchPath));
-  return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
-}
+/** Markdown does not count as a mention, since nothing runs it. */
+export const SKIPPED_FOR_TEXTS = [':(exclude)*.md'];
 
 /**
  * Prose and lockfiles start nothing. Python's files start nothing unless Python runs, and what
  * makefiles and package scripts start is known from reading them.
  */
-const SKIPPED_FOR_PROGRAMS = [
+export const SKIPPED_FOR_PROGRAMS = [
   '*.md',
   '*.rst',
   '*.txt',
@@ -213,18 +202,15 @@ const SKIPPED_FOR_PROGRAMS = [
   'package.json',
 ].map((files) => `:(exclude,glob)**/${files}`);
 
-/**
- * Whether a project's sources, except SKIPPED_FOR_PROGRAMS, name one of these programs. True also
- * if git is missing or too slow.
- */
-export async function mayNamePrograms(
+/** Whether `git grep` finds anything with these options. True also if git is missing or too slow. */
+export async function mayBeInProject(
   root: string,
-  programs: readonly string[],
+  options: readonly string[],
+  skipped: readonly string[],
   searchPath = '',
 ): Promise<boolean> {
-  const options = ['-qw', ...programs.flatMap((program) => ['-e', program])];
-  const pathspecs = [...WHOLE_PROJECT, ...SKIPPED_FOR_PROGRAMS];
-  const end = await runProgram(searchOfSources(root, options, pathspecs, searchPath));
+  const pathspecs = [...WHOLE_PROJECT, ...skipped];
+  const end = await runProgram(searchOfSources(root, ['-q', ...options], pathspecs, searchPath));
   return end.kind !== 'exited' || end.code !== NOTHING_FOUND;
 }
 
