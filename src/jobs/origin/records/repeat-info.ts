@@ -1,4 +1,5 @@
 // What a record says about how to submit its job again.
+import { hasRequirements } from '../../../commands/rules/placement-request.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import { type JobRecord, VENV_VARIABLES } from '../../../protocol/jobs/job-record.ts';
 import {
@@ -33,20 +34,10 @@ export const withoutRepeatInfo = (record: JobRecord): JobRecord => ({
 
 function hasOnlyPlainOptions(spec: Partial<JobSpec>): boolean {
   const { requires, sync, env = {}, locks = [] } = spec;
-  if (requires === undefined || !requiresNothing(requires)) return false;
+  if (requires === undefined || hasRequirements(requires)) return false;
   if (sync == null || !isPlainSync(sync)) return false;
   if (spec.named_env !== undefined || !Object.keys(env).every(isInheritedVariable)) return false;
   return locks.length === 0 && spec.shell === undefined && spec.ports !== 'none';
-}
-
-function requiresNothing({
-  os,
-  arch,
-  cpus,
-  memory_bytes: memoryBytes,
-  capabilities,
-}: JobSpec['requires']): boolean {
-  return [os, arch, cpus, memoryBytes].every((need) => need == null) && capabilities.length === 0;
 }
 
 function isPlainSync({ root, include, exclude, outputs, returns, clean }: SyncSpec): boolean {
