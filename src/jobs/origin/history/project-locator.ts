@@ -2,14 +2,15 @@
 // repository.
 import { homedir } from 'node:os';
 import { join, relative } from 'node:path';
+import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import { holdsPath, RecentMap, systemCodeOf } from '../../../util/index.ts';
+import { holdsPath, RecentMap } from '../../../util/index.ts';
 import type { ProjectLocation } from '../../rules/history/duration-history.ts';
 import { withParents } from '../../../platform/files/with-parents.ts';
 
 const LEVELS_UP_MAX = 32;
 const SEARCHES_KEPT_MAX = 512;
-const GIT_FILE_BYTES_MAX = 8192;
+
 const PROJECT_MARKERS = ['.meshwork.toml', '.meshworkignore'];
 
 interface Search {
@@ -53,11 +54,12 @@ export class ProjectLocator {
 
 async function locateProject(cwd: string): Promise<ProjectLocation> {
   const home = homedir();
+  const reader = new SmallFileReader();
   for (const root of withParents(cwd).slice(0, LEVELS_UP_MAX)) {
     // Home directories and folders above them are no projects.
     if (holdsPath(root, home)) break;
 
-    const repository = await repositoryOf(root);
+    const repository = await repositoryOf(root, reader);
     if (repository !== null || (await userFiles.hasAny(root, PROJECT_MARKERS))) {
       return { id: repository ?? root, root, prefix: relative(root, cwd) };
     }
@@ -69,21 +71,10 @@ async function locateProject(cwd: string): Promise<ProjectLocation> {
  * The top of the repository's main work tree, if `folder` is the top of any of its work trees; else
  * null.
  */
-async function repositoryOf(folder: string): Promise<string | null> {
+async function repositoryOf(folder: string, reader: SmallFileReader): Promise<string | null> {
   const path = join(folder, '.git');
-  try {
-    const stats = await userFiles.stat(path);
-    if (stats.isDirectory()) return folder;
-
-    // In a linked work tree, `.git` is a file that points into the main one.
-    const file = await userFiles.readStart(path, GIT_FILE_BYTES_MAX);
-    if (file === null) return null;
-    const gitdirLine = /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(file.bytes.toString());
-    const mainWorkTree = gitdirLine?.[1];
-    return mainWorkTree ?? folder;
-  } catch (error) {
-    const isSystemError = systemCodeOf(error) !== '';
-    if (!isSystemError) throw error;
-    return null;
-  }
+  if (!(await reader.exists(path))) return null;
+  // In a linked work tree, `.git` is a file that points into the main one.
+  const text = (await reader.text(path)) ?? '';
+  return /^gitdir: (\/.+)\/\.git\/worktrees\/[^/\n]+\n?$/.exec(text)?.[1] ?? folder;
 }
