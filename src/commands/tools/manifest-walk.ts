@@ -1,10 +1,11 @@
 // Searches the manifests of a project, such as Cargo.toml, for dependencies that are not synced.
-import { basename, dirname, join, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
+import { namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { pathsIn } from '../rules/tools/setting-values.ts';
 import type { Manifest, ToolReads } from '../rules/tools/tool-entry.ts';
-import { hasSshAgent, type NeedSearch, type OutsideNeed } from './outside-needs.ts';
+import { BY_AGENT, hasSshAgent, type NeedSearch, type OutsideNeed } from './outside-needs.ts';
 
 const MANIFESTS_MAX = 256;
 const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
@@ -47,9 +48,11 @@ export class ManifestWalk {
 
     const paths = pathsIn(manifest.form, text).slice(0, MANIFESTS_MAX);
     const outside = await this.#pathsOutside(manifest, paths);
-    if (outside.length > 0) return { kind: 'named paths', manifest: file, paths: outside };
+    const shown = relative(this.#search.job.cwd, file);
+    if (outside.length > 0)
+      return { text: `${shown} names ${namesOf(outside)}, outside the project` };
     if (hasSshAgent(this.#search) && manifest.form.ssh?.test(text) === true)
-      return { kind: 'ssh in manifest', manifest: file };
+      return { text: `${shown} names a git repository ${BY_AGENT}` };
 
     const further = await Promise.all(paths.map((path) => this.#checkAt(path, manifest, ofTool)));
     return further.flat().find((need) => need !== null) ?? null;

@@ -5,7 +5,12 @@ import { ownAccount } from '../../platform/own-account.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isInProject } from '../outside-files.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
-import { type NeedSearch, type OutsideNeed, projectFoldersFrom } from './outside-needs.ts';
+import {
+  needOfFileAbove,
+  type NeedSearch,
+  type OutsideNeed,
+  projectFoldersFrom,
+} from './outside-needs.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 const MODULES_MAX = 128;
@@ -54,8 +59,7 @@ export async function mavenArtefacts(
 
     const parent = await parentOnDisk(file, pom, reader);
     if (parent === null) continue;
-    if (!isInProject(job, parent.file))
-      return { kind: 'file above', tool: call.name, path: parent.file };
+    if (!isInProject(job, parent.file)) return needOfFileAbove(call.name, parent.file, job);
     if (files.size < MODULES_MAX) files.add(parent.file);
     namesAtHand.add(parent.name);
   }
@@ -179,7 +183,9 @@ async function firstInstalledHere(
     if (found === undefined) continue;
 
     const artefact = [found.group, found.name, found.version].filter((one) => one !== '').join(':');
-    return { kind: 'installed artefact', tool: call.name, artefact, repository };
+    return {
+      text: `${call.name} needs ${artefact} as it is installed in ${repository} of this machine`,
+    };
   }
   return null;
 }

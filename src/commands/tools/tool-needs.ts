@@ -10,8 +10,9 @@ import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
-  describeNeed,
+  BY_AGENT,
   hasSshAgent,
+  needOfFileAbove,
   type NeedSearch,
   type OutsideNeed,
   projectFoldersFrom,
@@ -35,7 +36,7 @@ export async function whatIsOutside(
   const named = await filesOutside(job, files);
   const needs = await needsOfTools(calls, { job, reader, env, machine });
 
-  const texts = needs.map((need) => escapeControls(describeNeed(need, job.cwd)));
+  const texts = needs.map(({ text }) => escapeControls(text));
   if (named.length > 0) texts.unshift(`it names ${namesOf(named)}, outside the project`);
   if (texts.length > 0) return { kind: 'outside need', text: texts.join('; ') };
 
@@ -81,7 +82,7 @@ async function needsOfTools(
 function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): OutsideNeed | null {
   if (program !== 'git' || !hasSshAgent(search)) return null;
   const address = operands.find((word) => SSH_ADDRESS.test(word));
-  return address === undefined ? null : { kind: 'ssh in words', address };
+  return address === undefined ? null : { text: `git reaches ${address} ${BY_AGENT}` };
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */
@@ -103,9 +104,7 @@ function checksOf(
  * Several tools may read the same file. Of equal needs the first is kept, in the place of the last.
  */
 function distinct(needs: readonly OutsideNeed[]): OutsideNeed[] {
-  const keyOf = (need: OutsideNeed): string =>
-    need.kind === 'file above' ? need.path : JSON.stringify(need);
-  const byKey = new Map(needs.toReversed().map((need) => [keyOf(need), need]));
+  const byKey = new Map(needs.toReversed().map((need) => [need.path ?? need.text, need]));
   return [...byKey.values()].toReversed();
 }
 
@@ -132,7 +131,7 @@ async function fileAbove(upward: Search, call: ToolCall, search: NeedSearch): Ch
       } else if (!userFiles.includes(path)) {
         const matters = canChangeResult(text) && !textsInProject.has(text);
         if (matters || (await reader.isTruncated(path)))
-          return { kind: 'file above', tool: call.name, path };
+          return needOfFileAbove(call.name, path, job);
       }
     }
     if ((await readFilesIn(folder, until, reader)).length > 0) break;

@@ -8,7 +8,9 @@ import type { ToolReads } from '../rules/tools/tool-entry.ts';
 import { GO_SETTINGS } from '../rules/tools/tool-settings.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';
 import {
+  BY_AGENT,
   hasSshAgent,
+  needOfFileAbove,
   type NeedSearch,
   type OutsideNeed,
   projectFoldersFrom,
@@ -40,7 +42,8 @@ async function largeFilesOfGit(
     const isUsed =
       LFS_FILTER.test(attributes) ||
       (await reader.names(join(above, '.git/lfs/objects'))).length > 0;
-    if (isUsed) return { kind: 'git-lfs', program, subcommand: operands[0] ?? '' };
+    const call = `${program} ${operands[0] ?? ''}`;
+    if (isUsed) return { text: `\`${call}\` needs what git-lfs keeps in .git/lfs of this machine` };
   }
   return null;
 }
@@ -69,7 +72,7 @@ async function modulesBySsh({ folder }: ToolCall, search: NeedSearch): Promise<O
   const isNeeded = required.some(
     (one) => beginsWithAny(one, startsBySsh) && beginsWithAny(one, startsWithoutProxy),
   );
-  return isNeeded ? { kind: 'ssh for go modules' } : null;
+  return isNeeded ? { text: `go.mod names a module that your git fetches ${BY_AGENT}` } : null;
 }
 
 const beginsWithAny = (text: string, starts: readonly string[]): boolean =>
@@ -101,7 +104,7 @@ async function packagesAbove(call: ToolCall, search: NeedSearch): Promise<Outsid
   if (storesAbove.length === 0) return null;
 
   const wanted = [...(await dependenciesOf(call.folder, search)), `.bin/${call.name}`];
-  const needOf = (path: string): OutsideNeed => ({ kind: 'file above', tool: call.name, path });
+  const needOf = (path: string): OutsideNeed => needOfFileAbove(call.name, path, job);
   for (const store of storesAbove) {
     if (ownStores.length === 0 && (await hasPackages(store, reader))) return needOf(store);
 
