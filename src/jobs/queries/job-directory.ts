@@ -289,24 +289,15 @@ export class JobDirectory {
       // Each question adds a listener, and Node.js warns above ten.
       setMaxListeners(members.length, asking.signal);
       let furtherAnswersTimer: NodeJS.Timeout | undefined;
-      await new Promise<void>((resolve) => {
-        let unansweredCount = members.length;
-        const resolveIfDone = (): void => {
-          if (unansweredCount === 0) resolve();
-          else if (isSettled()) furtherAnswersTimer ??= setTimeout(resolve, FURTHER_ANSWERS_MS);
-        };
-        const askMember = async (id: NodeId, name: string): Promise<void> => {
-          const answer = await this.ask(id, question, waitMs, asking.signal);
-          if (!asking.signal.aborted) addAnswer(id, name, answer);
-          unansweredCount -= 1;
-          resolveIfDone();
-        };
-        resolveIfDone();
-        for (const { id, name } of members) void askMember(id, name);
-      });
+      const askMember = async (id: NodeId, name: string): Promise<void> => {
+        const answer = await this.ask(id, question, waitMs, asking.signal);
+        if (!asking.signal.aborted) addAnswer(id, name, answer);
+        if (isSettled()) furtherAnswersTimer ??= setTimeout(stop, FURTHER_ANSWERS_MS);
+      };
+      if (isSettled()) furtherAnswersTimer = setTimeout(stop, FURTHER_ANSWERS_MS);
+      await Promise.all(members.map(({ id, name }) => askMember(id, name)));
       clearTimeout(furtherAnswersTimer);
       signal.removeEventListener('abort', stop);
-      stop();
     }
     return { reported, more, dropped, silent };
   }
