@@ -31,10 +31,8 @@ import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { ExplainService, type PlacementBasis } from './control/explain.ts';
 import {
   AttemptJournal,
+  BackPortsFile,
   checkJob,
-  shownCommand,
-  steeringRefusal,
-  TriesByHand,
   EnvironmentFilter,
   ExecutorService,
   findContainers,
@@ -48,9 +46,12 @@ import {
   type PeerQuestions,
   type PreparationContext,
   prepareJob,
+  RunnerHost,
+  shownCommand,
+  steeringRefusal,
   ToolSearch,
   TrackStore,
-  RunnerHost,
+  TriesByHand,
 } from '../jobs/index.ts';
 import { DrainControl } from './drain-control.ts';
 import { UpgradeControl } from './upgrade-control.ts';
@@ -196,6 +197,7 @@ export function buildServices(
     await later().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
     return prepared;
   };
+  const store = openJobStore(setup);
   const originJobs = new OriginService({
     ...node,
     origin,
@@ -206,7 +208,8 @@ export function buildServices(
     triesByHand,
     ports,
     prepare,
-    store: openJobStore(setup),
+    store,
+    backPorts: new BackPortsFile({ ...node, store }),
     askForContainers: (...question) => later().jobs.askForContainers(...question),
     busyShareOf: (job) => later().executorJobs.memory.busyShareOf(job),
   });

@@ -29,6 +29,7 @@ export { type PreparedJob, prepareJob } from './origin/preparation/job-preparati
 export { TriesByHand } from './origin/history/tries-by-hand.ts';
 export { TrackStore } from './origin/history/track-store.ts';
 export { HistoryStore } from './origin/history/history-store.ts';
+export { BackPortsFile } from './origin/journal/back-ports-file.ts';
 export { JobStore } from './origin/journal/job-store.ts';
 export { newJobId, OriginService, type SubmittedJob } from './origin/origin-service.ts';
 export type { ClientStreams } from './origin/origin-streams.ts';

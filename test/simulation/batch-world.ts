@@ -23,6 +23,7 @@ import { NO_CHANGES } from '../../src/protocol/sync/changes.ts';
 import type { Load } from '../../src/protocol/mesh/facts.ts';
 import type { JobMessage, JobMessageOf } from '../../src/protocol/jobs/jobs.ts';
 import { StreamMux } from '../../src/protocol/streams/stream-mux.ts';
+import { IDLE_AT_ORIGIN } from '../fixtures/idle-services.ts';
 import { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import { type BatchLedger, HOME } from './batch-ledger.ts';
 import { framesTo, LocalSocket, SimulatedControl } from './simulated-control.ts';
@@ -230,7 +231,7 @@ export class BatchWorld {
         onViolation: (text) => this.#ledger.violations.push(text),
         onSyncedRun: () => undefined,
         refusalsOf: ({ group }) =>
-          group === undefined || setup.takesGroups ? [] : groupRefusals(exec),
+          group === undefined || setup.takesGroups ? [] : groupRefusals(exec, { elsewhere: null }),
         onAttach: (attach) => {
           const { streams, stdout_offset: stdout, stderr_offset: stderr } = attach;
           const mux = machine.toOrigin?.mux;
@@ -271,7 +272,7 @@ export class BatchWorld {
       }),
       origin: new Origin({ nodes, rules: RULES, random: this.#random, endsWithClient }),
       store: new JobStore(file.open(), file.values, { log: silentLogger, ...bounds }),
-      askForContainers: () => Promise.resolve({ ok: true, value: [] }),
+      ...IDLE_AT_ORIGIN,
       jobLinks: {
         executor: (node) => (this.#home?.service === service ? this.#linkTo(node) : null),
       },
@@ -300,7 +301,7 @@ export class BatchWorld {
 
   /** Rounds that take their time and bring nothing. */
   #rounds(): ProjectSync {
-    const nothing = (): void => undefined;
+    const { projects } = IDLE_AT_ORIGIN;
     const round = (): Promise<ReturnResult> =>
       new Promise((resolve) =>
         this.#clock.after(this.#random.next() * ROUND_MS_MAX, () =>
@@ -308,20 +309,12 @@ export class BatchWorld {
         ),
       );
     return {
-      sync: { openChannelTo: nothing, begin: nothing, abort: nothing },
-      firstCopies: { send: () => Promise.resolve() },
-      projectOf: () => null,
-      finished: nothing,
-      takeBack: () => Promise.resolve([]),
-      outdateUntilEnd: () => Promise.resolve(true),
+      ...projects,
       returns: {
+        ...projects.returns,
         nodeOf: ({ job }) => this.#machines[this.#ledger.nodes.get(job) ?? -1]?.id ?? null,
         bringBack: round,
         bringBackSoFar: round,
-        notStarted: nothing,
-        giveUp: nothing,
-        holdLateChanges: () => null,
-        noticesOnUnknownOutcome: () => [],
       },
     };
   }

@@ -336,6 +336,8 @@ export class SimulatedOrigin {
       cancelAsked: open.cancel_asked,
       lostBecause: null,
       noticesIfFailed: [],
+      projectOf: (cwd) => cwd,
+      notShownRecently: (notices) => notices,
     });
     if (result.kind === 'unknown') {
       const { attempts: attempt, place } = result;

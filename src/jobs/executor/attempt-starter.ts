@@ -146,7 +146,7 @@ export class AttemptStarter {
     const { contexts, post } = this.#collaborators;
     contexts.ended(start.job);
     const isUnused = true;
-    if (runsInTree) this.#options.workspaces?.release(attemptKey(start), isUnused);
+    if (runsInTree) this.#options.workspaces.release(attemptKey(start), isUnused);
     post({ kind: 'not_run', ...attemptKey(start), reason });
   }
 
@@ -157,8 +157,7 @@ export class AttemptStarter {
   #run({ effect, link }: PendingStart, applied: Required<Applied>): string | null {
     const { from, start, runsInTree } = effect;
     const { workspaces, attempts } = this.#options;
-    if (runsInTree && workspaces?.begin(from, attemptKey(start)) !== true)
-      return 'its workspace is gone';
+    if (runsInTree && !workspaces.begin(from, attemptKey(start))) return 'its workspace is gone';
 
     const runner = this.#options.runner();
     if (link === null || link.mux.isDead) return 'the link to the origin is down';
@@ -213,7 +212,7 @@ export class AttemptStarter {
     const request = runRequestOf(this.#options, effect, applied);
     const where = { cwd, user: login.user };
     if (spec.group !== undefined) items.started(attempt, spec.group.commands, where);
-    streams.run(link, runner, launcher.adaptRun(request, workspaces?.changeListOf(start)), start, {
+    streams.run(link, runner, launcher.adaptRun(request, workspaces.changeListOf(start)), start, {
       onStarted: (pid) => running.onStarted(attempt, pid, request.timeout_ms),
       ...handlers,
     });

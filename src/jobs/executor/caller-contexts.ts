@@ -90,7 +90,7 @@ export class CallerContexts {
   /** Removes what `apply` has made for the job. */
   ended(job: JobId): void {
     this.#identities.ended(job);
-    this.#options.ports?.executor.ended(job);
+    this.#options.ports.executor.ended(job);
   }
 
   async #applyOrThrow({ from, start }: RunEffect, env: Variables): Promise<Required<Applied>> {
@@ -128,7 +128,7 @@ export class CallerContexts {
     if (from === self()) return undefined;
 
     // A command that runs on a cluster's machine has a different localhost than this daemon.
-    if (ports === undefined || launcher.elsewhere !== null) return failToOpenAny;
+    if (launcher.elsewhere !== null) return failToOpenAny;
     return (wanted) => ports.executor.openBackPorts(from, job, wanted);
   }
 }

@@ -30,6 +30,6 @@ export interface ExecutorServiceOptions extends ThisNode {
     readonly preparer: Pick<DependencyInstaller, 'environmentAt'>;
   };
   /** The trees in which attempts of other nodes run. */
-  readonly workspaces?: AttemptTrees | undefined;
-  readonly ports?: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };
+  readonly workspaces: AttemptTrees;
+  readonly ports: { readonly executor: Pick<ExecutorPorts, 'openBackPorts' | 'ended'> };
 }

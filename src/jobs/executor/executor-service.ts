@@ -219,7 +219,7 @@ export class ExecutorService {
     const message = received.t === 'job.reserve' ? launcher.adaptReserve(received) : received;
     const post = (): void => this.post({ kind: 'message', from, message });
 
-    const waitsForTree = needsTree(message) && workspaces?.tryDefer(from, message, post) === true;
+    const waitsForTree = needsTree(message) && workspaces.tryDefer(from, message, post);
     if (!waitsForTree) post();
   }
 
@@ -316,7 +316,7 @@ export class ExecutorService {
         this.#options.runner()?.resize(attemptKey(effect), effect.size);
         return;
       case 'lease_ended':
-        return this.#options.workspaces?.leaseEnded(effect);
+        return this.#options.workspaces.leaseEnded(effect);
       case 'acked':
         this.#options.attempts.record({ e: 'acked', ...attemptKey(effect) });
         return;

@@ -15,10 +15,10 @@ const IDLE_COMMAND: Command = { kind: 'argv', argv: ['/bin/sh', '-c', ':'] };
 /** The reasons why this node accepts no groups. The batch then sends their items one by one. */
 export function groupRefusals(
   exec: Pick<Config['exec'], 'output_max_bytes'>,
-  launcher?: Pick<Launcher, 'elsewhere'>,
+  launcher: Pick<Launcher, 'elsewhere'>,
 ): Reason[] {
   const obstacles: string[] = [];
-  if (launcher !== undefined && launcher.elsewhere !== null) obstacles.push('it has a launcher');
+  if (launcher.elsewhere !== null) obstacles.push('it has a launcher');
   if (exec.output_max_bytes !== 0) obstacles.push('it limits the output of each command');
 
   return obstacles.map((why) =>

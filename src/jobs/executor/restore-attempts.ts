@@ -22,14 +22,11 @@ export async function restoreAttempts(options: RestoreOptions): Promise<void> {
   const runner = options.runner();
   const inRunner = runner?.kept ?? [];
 
-  let found: readonly KeptAttempt[] = inRunner;
-  if (workspaces !== undefined) {
-    // The journal has no end of these, but they may have ended while no daemon ran.
-    const withoutJournaledEnd = attempts.records.running;
-    const inTrees = withoutJournaledEnd.filter(({ cwd }) => workspaces.isInTrees(cwd));
-    await workspaces.restore(inTrees);
-    found = await collectChangesOfEnded(inTrees, inRunner, workspaces);
-  }
+  // The journal has no end of these, but they may have ended while no daemon ran.
+  const withoutJournaledEnd = attempts.records.running;
+  const inTrees = withoutJournaledEnd.filter(({ cwd }) => workspaces.isInTrees(cwd));
+  await workspaces.restore(inTrees);
+  const found = await collectChangesOfEnded(inTrees, inRunner, workspaces);
   restoreStateMachine(options, found, runner?.instance ?? null);
 
   if (runner === null) return;
@@ -48,7 +45,7 @@ function restoreStateMachine(
   const restored = journal.records.restore(found, Date.now());
   for (const entry of restored.entries) journal.record(entry);
   for (const attempt of found) {
-    if (attempt.kind === 'ended') workspaces?.release(attemptKey(attempt));
+    if (attempt.kind === 'ended') workspaces.release(attemptKey(attempt));
   }
 
   const { attempts, given, unjournaled } = restored;

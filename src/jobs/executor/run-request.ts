@@ -85,7 +85,7 @@ function projectPlaceOf(
   { start, cwd, runsInTree }: RunEffect,
 ): { readonly place: ProjectPlace | null; readonly shownCwd: string } {
   if (runsInTree) {
-    const place = node.workspaces?.placeOf(attemptKey(start)) ?? null;
+    const place = node.workspaces.placeOf(attemptKey(start));
     return { place, shownCwd: place?.cwd ?? cwd };
   }
 

@@ -2,7 +2,6 @@
 // command has ended, since the changes in its tree are collected first.
 import type { RunHandlers } from '../../processes/index.ts';
 import { emptyResult, type ItemEnd, type RunResult } from '../../protocol/jobs/jobs.ts';
-import type { AttemptTrees } from '../../sync/index.ts';
 import { attemptKey, type AttemptKey, attemptName, type JobId } from '../../util/index.ts';
 import { endedEntry } from '../rules/executor/attempt-records.ts';
 import type { AttemptResult, ExecutorInput } from '../rules/executor/executor-state.ts';
@@ -144,17 +143,13 @@ export class RunningAttempts {
       ...(awayMs === undefined ? {} : { origin_away_ms: awayMs }),
     };
 
-    if (workspaces?.isInUse(attempt) === true)
-      void this.#recordEndOnceCollected(attempt, measured, workspaces);
+    if (workspaces.isInUse(attempt)) void this.#recordEndOnceCollected(attempt, measured);
     else this.#recordEnd(attempt, measured);
   }
 
   /** The attempt keeps its slot until its changes are collected. */
-  async #recordEndOnceCollected(
-    attempt: AuditedAttempt,
-    result: RunResult,
-    workspaces: AttemptTrees,
-  ): Promise<void> {
+  async #recordEndOnceCollected(attempt: AuditedAttempt, result: RunResult): Promise<void> {
+    const { workspaces } = this.#options;
     const changes = await workspaces.collect(attempt, result.outcome);
     const dependencies = await workspaces.changedDependencies(attempt);
     this.#recordEnd(attempt, { ...result, changes, ...dependencies });
@@ -172,7 +167,7 @@ export class RunningAttempts {
     for (const entry of items.ended(attempt, result)) audit.append(entry);
     audit.append(endEntry(attempt, result));
     const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
-    workspaces?.release(key);
+    workspaces.release(key);
     // The journal does without the codes, since earlier releases would take the entry for damaged.
     const codes = readCheckCodes(this.#options, key);
     post({ kind: 'ended', ...key, result: { ...result, ...(codes && { check_codes: codes }) } });

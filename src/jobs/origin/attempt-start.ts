@@ -73,7 +73,7 @@ export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
 function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
-  stage.sentEnvironment = shared.environments?.forNode(place.node, active) ?? null;
+  stage.sentEnvironment = shared.environments.forNode(place.node, active);
   const inheritance = {
     variables: stage.sentEnvironment?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
@@ -87,7 +87,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
   const backPorts = tunnelNoticeOf(place) === null ? [] : (inheritance.context?.ports?.back ?? []);
-  shared.backPorts?.note(place.lease, backPorts);
+  shared.backPorts.note(place.lease, backPorts);
   watchPorts(shared, linked, backPorts);
 
   if (!runsInBackground(active.spec)) return sendStart(shared, linked, inheritance);
@@ -120,7 +120,7 @@ function fileNotices(
   { projects }: SharedState,
   { job, attempt, place, active, stage }: LinkedAttempt,
 ): readonly string[] {
-  const runsInTree = projects?.returns.nodeOf({ job, attempt }) === place.node;
+  const runsInTree = projects.returns.nodeOf({ job, attempt }) === place.node;
   return runsInTree ? stage.attemptNotices : otherFolderNotices(active.spec, place);
 }
 
@@ -200,7 +200,7 @@ function watchPorts(
   const wasSentAway = isAutomatic(active.spec) && active.prepared?.isCheckOrBuild === true;
   const mayPublish = active.prepared?.containers?.mayPublish || shared.followed.of(job);
   const containers = mayPublish && !wasSentAway ? containerSearchOf(shared, active, node) : null;
-  shared.ports?.origin.watch({
+  shared.ports.origin.watch({
     job,
     attempt,
     node,
@@ -283,7 +283,7 @@ export function attachAttempt(
     connectAttempt(shared, linked, 'attach');
     // The ports that an earlier release has led back can only be found anew.
     const foundAnew = contextForNode(shared, place.node, active.stage.context)?.ports?.back ?? [];
-    watchPorts(shared, linked, shared.backPorts?.of(place.lease) ?? foundAnew);
+    watchPorts(shared, linked, shared.backPorts.of(place.lease) ?? foundAnew);
   }
 
   link.send({

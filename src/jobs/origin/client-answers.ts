@@ -51,7 +51,7 @@ function recordOfStage(shared: OriginServiceOptions, active: ActiveJob, atMs: nu
 
   // A group whose last item is still running is shown with only that item's command.
   const { spec } = runningLastItem === undefined ? active : itemOf(active, runningLastItem);
-  const { ports = [], notices: portNotices = [] } = shared.ports?.origin.of(job) ?? {};
+  const { ports, notices: portNotices } = shared.ports.origin.of(job);
   const notices = [...new Set([...portNotices, ...noticesOf(active), ...active.liveNotices])];
   const facts = {
     ...factsOfJob(shared, entry, spec),

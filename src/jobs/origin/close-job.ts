@@ -36,7 +36,7 @@ export function closeJob(
   shared.followed.replace(job, null, 0);
 
   const placeOfRun = result.kind === 'ended' ? result.place : null;
-  shared.projects?.finished(job, placeOfRun?.node ?? null);
+  shared.projects.finished(job, placeOfRun?.node ?? null);
   if (result.kind === 'ended') acknowledge(shared, active, result);
 
   streams?.finish();
@@ -97,8 +97,6 @@ function learnWhetherToStay(
   active: ActiveJob,
   { place, ended }: EndedResult,
 ): string[] {
-  if (triesByHand === undefined) return [];
-
   const { job, spec, prepared, streams } = active;
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const isPass = hasPassed(outcomeOfTry(active, ended));
@@ -106,14 +104,14 @@ function learnWhetherToStay(
     const wasTypedInto = spec.terminal !== null && streams?.hasReceivedInput === true;
     const seconds = ended.duration_ms / MS_PER_SECOND;
     if (isPass && !wasTypedInto && spec.group === undefined)
-      history?.recordWork(spec.cwd, tracked.command, seconds, busyShareOf?.(job) ?? 0);
+      history.recordWork(spec.cwd, tracked.command, seconds, busyShareOf(job));
     return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
   }
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
   if (wasTypedWithoutMeshwork && ended.left_running > 0) {
     const why = `it leaves processes running, which end on ${place.name}`;
-    track?.mark(spec, why);
+    track.mark(spec, why);
     return [`${why}, so it stays here from now on`];
   }
 
@@ -171,7 +169,7 @@ function onRecorded(
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  if (spec.group === undefined) history?.onFinished(record, spec, hadInput, loadFactor);
+  if (spec.group === undefined) history.onFinished(record, spec, hadInput, loadFactor);
 
   answerWaits(record.job);
 }

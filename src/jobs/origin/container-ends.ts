@@ -49,7 +49,7 @@ export function containerSearchOf(
   if (engines.length === 0) return null;
 
   const words = containers?.startWords.filter((word) => word.length <= CONTAINER_NAME_CHARS_MAX);
-  const project = projects?.projectOf(job)?.key;
+  const project = projects.projectOf(job)?.key;
   return { engines, project, start_words: words?.slice(0, START_WORDS_MAX) };
 }
 
@@ -122,7 +122,7 @@ async function followNew(
   search: ContainerSearch,
 ): Promise<string[]> {
   const { node, name } = result.place;
-  const root = shared.projects?.projectOf(active.job)?.root ?? '';
+  const root = shared.projects.projectOf(active.job)?.root ?? '';
   shared.followed.noteDoubt(node, root, true);
   const found = await shared.askForContainers(node, result.ended, search);
   if (shared.isDaemonEnding()) return [];
@@ -168,7 +168,7 @@ function isLeftBy(
     const runsBeside = other.job !== job && connectedAttemptOf(other)?.node === place.node;
     if (!runsBeside || !other.prepared?.containers?.startWords.length) return false;
     const ageMs = Date.now() - other.entry.submitted_ms;
-    const hasSameProject = projects?.projectOf(other.job)?.key === projects?.projectOf(job)?.key;
+    const hasSameProject = projects.projectOf(other.job)?.key === projects.projectOf(job)?.key;
     return mayRunInForegroundOf({ ageMs, hasSameProject }, container);
   });
 }
@@ -178,7 +178,7 @@ function filesAndPortsOf(
   { projects }: SharedState,
   { job, spec: { sync, ports } }: ActiveJob,
 ): Pick<Followed, 'project' | 'ports'> {
-  const root = projects?.projectOf(job)?.root;
+  const root = projects.projectOf(job)?.root;
   const hasSharedTree = root !== undefined && sync?.returns === true && !sync.clean;
   return { project: hasSharedTree ? { root, sync } : null, ports };
 }
@@ -192,7 +192,7 @@ async function whenFollowed(
   containers: readonly FoundContainer[],
 ): Promise<string[]> {
   const published = spec.ports === undefined ? containers.flatMap((one) => one.ports) : [];
-  const notices = (): string[] => published.flatMap((it) => ports?.origin.noticeOn(node, it) ?? []);
+  const notices = (): string[] => published.flatMap((it) => ports.origin.noticeOn(node, it) ?? []);
   const isReady = (): boolean =>
     origin.statusOf(follower, nowMs())?.state === 'running' &&
     notices().length === published.length;

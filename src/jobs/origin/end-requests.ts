@@ -41,7 +41,7 @@ function interruptStage(shared: SharedStateWithEnds, { job, stage }: ActiveJob):
     case 'scheduled':
       return shared.post({ kind: 'cancel', job });
     case 'returning':
-      return shared.projects?.returns.giveUp(job);
+      return shared.projects.returns.giveUp(job);
   }
 }
 

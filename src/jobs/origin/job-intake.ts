@@ -63,7 +63,7 @@ async function examineAndSchedule(shared: SharedStateWithEnds, active: ActiveJob
     shared.ends.finish(job, refusedResult(errorCodeOf(error), messageOf(error)));
   } finally {
     // If the job was cancelled meanwhile, what was noted about its project must be removed.
-    if (!isUnfinished(shared, active)) shared.projects?.finished(job, null);
+    if (!isUnfinished(shared, active)) shared.projects.finished(job, null);
   }
 }
 
@@ -79,7 +79,7 @@ async function examineJob(shared: SharedState, active: ActiveJob): Promise<Prepa
 
   const prepared = await shared.prepare(job, spec, environment);
   if (spec.target.kind === 'local')
-    await shared.triesByHand?.onBeginsHere(trackedSpecOf(spec, prepared.checks));
+    await shared.triesByHand.onBeginsHere(trackedSpecOf(spec, prepared.checks));
   return prepared;
 }
 

@@ -44,7 +44,7 @@ export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: JobEnded):
 /** Whether an attempt of the job would be a first try on a node that has never passed it. */
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
-  if (shared.track?.isRuleOn !== true || prepared === null) return false;
+  if (!shared.track.isRuleOn || prepared === null) return false;
   return (
     failedTryOf(shared, active) === undefined && mayGetSecondTry(spec, prepared.placement, prepared)
   );
@@ -65,7 +65,7 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const { spec, streams, prepared } = active;
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
-  if (shared.track?.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node) === true) return;
+  if (shared.track.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node)) return;
 
   const timer = setTimeout(() => letStdoutFlow(active), STDOUT_WAIT_MS_MAX).unref();
   active.firstTry = { holdsStdout: true, timer };
@@ -154,15 +154,14 @@ export async function takeBackFirstTry(
 ): Promise<FailedTry | null> {
   const { job, spec } = active;
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
-  const takenBack = cameHome.length === 0 ? [] : ((await projects?.takeBack(job, endedMs)) ?? []);
+  const takenBack = cameHome.length === 0 ? [] : await projects.takeBack(job, endedMs);
   const leftInProject = cameHome.filter((path) => !takenBack.includes(path));
   const keptNames = bounded(
     namesOf(leftInProject, leftInProject.length, KEPT_NAMES_MAX),
     KEPT_CHARS_MAX,
   );
   const mayMisleadBuilds =
-    leftInProject.length > 0 &&
-    (await projects?.outdateUntilEnd(job, spec, leftInProject)) !== true;
+    leftInProject.length > 0 && !(await projects.outdateUntilEnd(job, spec, leftInProject));
   if (mayMisleadBuilds) return null;
 
   const leftMs = leftMsAfter(active, ended);
@@ -173,7 +172,7 @@ export async function takeBackFirstTry(
     node: place.node,
     name: place.name,
     outcome: outcomeOfTry(active, ended),
-    lockfiles: (await track?.hashOfLockfiles(spec)) ?? '',
+    lockfiles: await track.hashOfLockfiles(spec),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
@@ -218,7 +217,7 @@ function learnFromOnlyTry(
 ): void {
   const { track, self } = shared;
   const { spec, prepared } = active;
-  if (track === undefined || spec.group !== undefined) return;
+  if (spec.group !== undefined) return;
   if (!hasPassed(outcomeOfTry(active, ended))) return;
 
   const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
@@ -251,10 +250,10 @@ export function learnFromTries(
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
   switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
-      track?.noteWrongFailure(tracked, failed.node, failed.lockfiles);
+      track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':
-      track?.noteFailureHere(tracked);
+      track.noteFailureHere(tracked);
       return [failsHereTooText(failed)];
     case 'cut short':
       return [

@@ -20,7 +20,7 @@ export function recordLateEnd(
   unresolved: UnresolvedAttempt,
   ended: JobEnded,
 ): void {
-  const heldChangesNotice = shared.projects?.returns.holdLateChanges(ended) ?? null;
+  const heldChangesNotice = shared.projects.returns.holdLateChanges(ended);
   const tellsSomethingNew = ended.outcome.kind !== 'unknown' || heldChangesNotice !== null;
   if (tellsSomethingNew) updateJob(shared, unresolved, ended, heldChangesNotice);
 

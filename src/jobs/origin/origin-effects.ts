@@ -39,7 +39,7 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
     case 'sync':
       return beginSendingFiles(shared, effect);
     case 'sync_abort':
-      return shared.projects?.sync.abort(effect);
+      return shared.projects.sync.abort(effect);
     case 'send_ahead':
       return sendProjectAhead(shared, effect);
     case 'start':
@@ -77,7 +77,7 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
 
 function sendMessage(shared: SharedState, { to, message }: EffectOf<'send'>): void {
   const filesWillFollow = message.t === 'job.reserve' && message.workspace;
-  if (filesWillFollow) shared.projects?.sync.openChannelTo(to);
+  if (filesWillFollow) shared.projects.sync.openChannelTo(to);
   sendToExecutor(shared, to, message);
 }
 
@@ -88,8 +88,8 @@ function beginSendingFiles(shared: SharedState, { job, attempt, place }: EffectO
   // The tree's path on the executor is not known yet, so variables with paths in the project are
   // left out.
   const env =
-    shared.environments?.forNode(place.node, active)?.withoutProjectPaths ?? active.spec.env;
-  shared.projects?.sync.begin(
+    shared.environments.forNode(place.node, active)?.withoutProjectPaths ?? active.spec.env;
+  shared.projects.sync.begin(
     job,
     attempt,
     place,
@@ -107,7 +107,7 @@ function sendProjectAhead(shared: SharedState, { job, copies }: EffectOf<'send_a
     name,
     requestLease: (signal: AbortSignal) => shared.copyLeases.request(node, reserve, signal),
   }));
-  void shared.projects?.firstCopies.send(job, active.spec, targets);
+  void shared.projects.firstCopies.send(job, active.spec, targets);
 }
 
 function onLinkLost({ jobs }: SharedState, job: JobId): void {
@@ -120,7 +120,7 @@ function onLinkLost({ jobs }: SharedState, job: JobId): void {
 
 function onAttemptNotStarted(shared: SharedState, { job, attempt }: AttemptKey): void {
   shared.store.note({ e: 'requeued', job, attempt });
-  shared.projects?.returns.notStarted({ job, attempt });
+  shared.projects.returns.notStarted({ job, attempt });
   forgetAttempt(shared, job);
 
   // This attempt did not start, but a damaged journal may lack a later one that did.
@@ -156,7 +156,7 @@ function onAttemptLost(shared: SharedState, effect: EffectOf<'rerun'>): void {
 
 /** Forgets what belongs to the present attempt, since another one follows. */
 function forgetAttempt({ ports, jobs }: SharedState, job: JobId): void {
-  ports?.origin.forget(job);
+  ports.origin.forget(job);
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 

@@ -66,7 +66,7 @@ export class OriginEnds {
     // in the journal.
     if (isDaemonEnding()) return;
 
-    ports?.origin.forget(job);
+    ports.origin.forget(job);
     active.portAdvice?.lateServers.stop();
 
     const items = result.kind === 'ended' ? this.#announceBegunItems(active, result) : [];
@@ -131,8 +131,7 @@ export class OriginEnds {
 
   /** The service that brings the attempt's changes back; null if the attempt ran in no tree. */
   #returnsIfRanInTree(attempt: AttemptKey, place: AttemptPlace): Returns | null {
-    const returns = this.#shared.projects?.returns;
-    if (returns === undefined) return null;
+    const { returns } = this.#shared.projects;
     return returns.nodeOf(attempt) === place.node ? returns : null;
   }
 
@@ -163,7 +162,7 @@ export class OriginEnds {
   ): readonly string[] {
     const { projects, jobLinks } = this.#shared;
     const mayStillRun = runsInBackground(spec);
-    const adviceOnChanges = projects?.returns.noticesOnUnknownOutcome(job, node, mayStillRun) ?? [];
+    const adviceOnChanges = projects.returns.noticesOnUnknownOutcome(job, node, mayStillRun);
     if (adviceOnChanges.length > 0) return adviceOnChanges;
 
     const isNodeInReach = jobLinks.executor(node) !== null;
@@ -271,7 +270,7 @@ export class OriginEnds {
     const hasExitedWithError =
       draft.reason === 'exited' && hasFailedByItself(outcomeOfTry(active, result.ended));
     if (hasExitedWithError && mayBeRepeatedByHand(active))
-      await triesByHand?.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
+      await triesByHand.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => withChanges(item, returned));
@@ -280,7 +279,7 @@ export class OriginEnds {
     // If the node went down, the record's error says only that, and not where the changes are.
     const needsAdvice = returned.missing !== null && endedByShutdown(draft);
     const advice = needsAdvice
-      ? (projects?.returns.noticesOnUnknownOutcome(active.job, result.place.node) ?? [])
+      ? projects.returns.noticesOnUnknownOutcome(active.job, result.place.node)
       : [];
     closeJob(this.#shared, active, withRemedies(withChanges(draft, returned), advice), result);
   }
@@ -295,7 +294,7 @@ export class OriginEnds {
 
   #recordOf(active: ActiveJob, result: JobResult): JobRecord {
     const { job, entry, spec, endRequest, streams } = active;
-    const project = this.#shared.history?.projectOf(spec.cwd) ?? spec.cwd;
+    const project = this.#shared.history.projectOf(spec.cwd);
     const projectAndNode = `${project} ${result.kind === 'ended' ? result.place.node : ''}`;
 
     return recordOf(result, {

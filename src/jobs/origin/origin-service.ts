@@ -43,7 +43,6 @@ import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { letStdoutFlow } from './job-tries.ts';
-import { BackPortsFile } from './journal/back-ports-file.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -102,7 +101,6 @@ export class OriginService {
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
       copyLeases: new CopyLeases(this.send, newJobId),
-      backPorts: options.ports && new BackPortsFile(options),
       post: this.post,
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (ended) => this.#waits.settleAll(null, (job) => job === ended),
@@ -161,7 +159,7 @@ export class OriginService {
     this.#isDaemonEnding = true;
     this.followed.stop();
     clearInterval(this.#compaction);
-    this.#shared.track?.close();
+    this.#shared.track.close();
     await this.#shared.store.close();
   }
 
@@ -558,7 +556,7 @@ export class OriginService {
     // back soon, and the changes of an interrupted job are held anyway.
     for (const { job, stage } of this.#jobs.values()) {
       if (stage.at !== 'returning' || stage.shownRecord.executed_on_id !== node) continue;
-      if (stage.isNodeDown) this.#shared.projects?.returns.giveUp(job);
+      if (stage.isNodeDown) this.#shared.projects.returns.giveUp(job);
     }
   }
 

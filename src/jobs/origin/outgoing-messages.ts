@@ -89,8 +89,7 @@ export function contextForNode(
 ): JobContext | undefined {
   if (context?.ports === undefined) return context;
 
-  const leadsToNode = (port: number): boolean =>
-    shared.ports?.origin.isForwardedTo(node, port) ?? false;
+  const leadsToNode = (port: number): boolean => shared.ports.origin.isForwardedTo(node, port);
   const tunnelledToOrigin = context.ports.back.filter((port) => !leadsToNode(port));
   return { ...context, ports: { ...context.ports, back: tunnelledToOrigin } };
 }

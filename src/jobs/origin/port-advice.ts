@@ -6,14 +6,9 @@ import { type ActiveJob, addResultNotice, isFromEarlierDaemon } from './active-j
 import { notifyFollowers, recordOfActive } from './client-answers.ts';
 import type { SharedState } from './shared-state.ts';
 
-type SharedStateWithPorts = SharedState & Required<Pick<SharedState, 'ports'>>;
-
-const hasPorts = (shared: SharedState): shared is SharedStateWithPorts =>
-  shared.ports !== undefined;
-
 /** Call this when an attempt is sent or reattached. */
 export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: AttemptPlace): void {
-  if (!hasPorts(shared) || active.portAdvice !== undefined) return;
+  if (active.portAdvice !== undefined) return;
   // The jobs of `cp` and `ports open` neither open a port nor look for a server.
   const isMeshworksOwnJob = active.spec.serves !== undefined;
   if (isMeshworksOwnJob) return;
@@ -27,11 +22,7 @@ export function beginPortAdvice(shared: SharedState, active: ActiveJob, place: A
 }
 
 /** Explains that a command here could not open a port because another job's tunnel holds it. */
-function takenPortsOf(
-  shared: SharedStateWithPorts,
-  active: ActiveJob,
-  { node }: AttemptPlace,
-): TakenPorts {
+function takenPortsOf(shared: SharedState, active: ActiveJob, { node }: AttemptPlace): TakenPorts {
   return new TakenPorts({
     held: () => (node === shared.self() ? shared.ports.held() : []),
     commandOf: (job) => {
@@ -45,7 +36,7 @@ function takenPortsOf(
 
 /** Explains that a server came up here too late to get a tunnel from the command's node. */
 function lateServersOf(
-  shared: SharedStateWithPorts,
+  shared: SharedState,
   active: ActiveJob,
   { node, name }: AttemptPlace,
 ): LateServers {

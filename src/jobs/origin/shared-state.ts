@@ -64,12 +64,13 @@ export interface OriginServiceOptions extends ThisNode {
   /** The scheduler: the pure state machine that decides where and when jobs run. */
   readonly origin: Origin;
   readonly store: JobStore;
+  readonly backPorts: Pick<BackPortsFile, 'of' | 'note'>;
   /** Whether the journal has just come here in a copy of a MESHWORK_HOME. */
   readonly isNewCopy?: boolean;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
-  readonly history?: Pick<HistoryStore, 'projectOf' | 'onFinished' | 'recordWork'>;
+  readonly history: Pick<HistoryStore, 'projectOf' | 'onFinished' | 'recordWork'>;
   /** The share of its time in which a job that has just ended here did not only wait. */
-  readonly busyShareOf?: (job: JobId) => number;
+  readonly busyShareOf: (job: JobId) => number;
   /**
    * Finds out what placement needs to know, see `prepareJob`. Throws a MeshError if the job can't
    * be placed.
@@ -79,14 +80,14 @@ export interface OriginServiceOptions extends ThisNode {
     spec: JobSpec,
     environment: ClientEnvironment | null,
   ) => Promise<PreparedJob>;
-  readonly projects?: ProjectSync;
+  readonly projects: ProjectSync;
   readonly askForContainers: (
     node: NodeId,
     key: AttemptKey,
     search: ContainerSearch,
   ) => Promise<Result<FoundContainer[], string>>;
-  /** Knows where commands have passed. Without it, every failure counts. */
-  readonly track?: Pick<
+  /** Knows where commands have passed. */
+  readonly track: Pick<
     TrackStore,
     | 'isRuleOn'
     | 'hasPassedOn'
@@ -97,13 +98,12 @@ export interface OriginServiceOptions extends ThisNode {
     | 'mark'
     | 'close'
   >;
-  readonly triesByHand?: Pick<
+  readonly triesByHand: Pick<
     TriesByHand,
     'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere'
   >;
-  /** If missing, other nodes get only the variables that a job's spec names. */
-  readonly environments?: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
-  readonly ports?: Pick<PortService, 'held' | 'servers'> & {
+  readonly environments: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
+  readonly ports: Pick<PortService, 'held' | 'servers'> & {
     readonly origin: Pick<
       OriginPorts,
       'watch' | 'forget' | 'of' | 'noticeOn' | 'isForwardedTo' | 'isServedAt'
@@ -118,8 +118,6 @@ export interface SharedState extends OriginServiceOptions {
   readonly acks: Acknowledgements;
   readonly copyLeases: CopyLeases;
   readonly followed: FollowedContainers;
-  /** Undefined without `ports`. */
-  readonly backPorts: BackPortsFile | undefined;
   /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   /**
@@ -144,7 +142,7 @@ export function factsOfJob(
     submittedMs: entry.submitted_ms,
     origin: { id: shared.self(), name: shared.name },
     factsOfNode: shared.factsOfNode,
-    projectOf: shared.history?.projectOf,
+    projectOf: shared.history.projectOf,
   };
 }
 

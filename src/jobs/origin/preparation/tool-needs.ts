@@ -34,7 +34,7 @@ export async function toolNeedsOf(
     return { tools: directTools, pins: {}, toolsHere: found };
   }
 
-  const variables = { named: spec.env, login: login?.env ?? {} };
+  const variables = { named: spec.env, login: login.env };
   const chosen = await programsChosen(caller, root ?? spec.cwd, variables);
   const tools = [...new Set([...directTools, ...chosen.tools])];
   const pins = projectPins(await readPins(spec.cwd, caller.reader));

@@ -217,7 +217,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
     again: isOneWholeCommand ? repeatInfoOf(facts) : undefined,
-    project: spec.cwd === undefined ? undefined : projectOf?.(spec.cwd),
+    project: projectOf(spec.cwd),
   };
 }
 

@@ -9,9 +9,9 @@ export interface JobFacts {
   readonly job: JobId;
   readonly origin: { readonly id: NodeId; readonly name: string };
   readonly mesh?: MeshId | undefined;
-  readonly spec: Pick<JobSpec, 'command' | 'durable'> & Partial<JobSpec>;
+  readonly spec: JobSpec;
   readonly environment?: ClientEnvironment | null;
-  readonly projectOf?: ((cwd: string) => string) | undefined;
+  readonly projectOf: (cwd: string) => string;
   /** Wall clock, milliseconds. */
   readonly submittedMs: number;
   readonly factsOfNode: (node: NodeId) => Facts | null;
@@ -39,6 +39,6 @@ export interface RecordContext extends JobFacts {
   /** Those of `notices` which say that the packages there differ from those here. */
   readonly noticesOnPackages?: readonly string[] | undefined;
   readonly noticesIfFailed: readonly string[];
-  /** Filters the project's recurring notices. Without it, all of them are shown. */
-  readonly notShownRecently?: (recurring: readonly string[]) => readonly string[];
+  /** Filters the project's recurring notices. */
+  readonly notShownRecently: (recurring: readonly string[]) => readonly string[];
 }

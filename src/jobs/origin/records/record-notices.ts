@@ -47,7 +47,7 @@ function whyItRanHere({ keptHereBy }: JobResult, { notShownRecently }: RecordCon
 
   // That a large folder has grown is no news.
   const withoutSizes = keptHereBy.text.replaceAll(/\b\d[\d.,]*/g, '');
-  return notShownRecently?.([withoutSizes]).length === 0 ? [] : [`ran here: ${keptHereBy.text}`];
+  return notShownRecently([withoutSizes]).length === 0 ? [] : [`ran here: ${keptHereBy.text}`];
 }
 
 /** Drops the notices that apply to every command of the project and were shown recently. */
@@ -63,7 +63,7 @@ function withoutRecentlyShown(
   const isRecurring = (notice: string): boolean => aboutProject.includes(notice);
 
   const recurring = notices.filter(isRecurring);
-  const shownAgain = notShownRecently?.(recurring) ?? recurring;
+  const shownAgain = notShownRecently(recurring);
   return notices.filter((notice) => !isRecurring(notice) || shownAgain.includes(notice));
 }
 

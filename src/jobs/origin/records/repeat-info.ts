@@ -16,13 +16,13 @@ type RepeatInfo = NonNullable<JobRecord['again']>;
 /** What is needed besides the command; undefined if the job had special variables or options. */
 export function repeatInfoOf({ spec, origin, environment }: JobFacts): RepeatInfo | undefined {
   const { cwd, target } = spec;
-  if (cwd === undefined || target === undefined || !hasOnlyPlainOptions(spec)) return undefined;
+  if (!hasOnlyPlainOptions(spec)) return undefined;
 
   const activated = activatedVenvOf(environment ?? {});
   return {
     cwd,
     node: namedNodeOf(target, origin.id),
-    timeout_ms: spec.timeout_ms ?? null,
+    timeout_ms: spec.timeout_ms,
     ...(activated !== undefined && { activated }),
   };
 }
@@ -32,10 +32,9 @@ export const withoutRepeatInfo = (record: JobRecord): JobRecord => ({
   again: undefined,
 });
 
-function hasOnlyPlainOptions(spec: Partial<JobSpec>): boolean {
-  const { requires, sync, env = {}, locks = [] } = spec;
-  if (requires === undefined || hasRequirements(requires)) return false;
-  if (sync == null || !isPlainSync(sync)) return false;
+function hasOnlyPlainOptions(spec: JobSpec): boolean {
+  const { requires, sync, env, locks = [] } = spec;
+  if (hasRequirements(requires) || sync === null || !isPlainSync(sync)) return false;
   if (spec.named_env !== undefined || !Object.keys(env).every(isInheritedVariable)) return false;
   return locks.length === 0 && spec.shell === undefined && spec.ports !== 'none';
 }

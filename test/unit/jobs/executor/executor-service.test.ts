@@ -26,6 +26,7 @@ import type {
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs/jobs.ts';
 import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
+import { IDLE_AT_EXECUTOR } from '../../../fixtures/idle-services.ts';
 import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { FACTS, LOAD, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
@@ -178,6 +179,7 @@ class Rig {
       check: () => Promise.resolve({ ok: true, cwd: '/work', toolsFound: [] }),
       accessRefusal: () => null,
       attempts: this.attempts,
+      ...IDLE_AT_EXECUTOR,
       ...(workspaces === null ? {} : { workspaces }),
     });
     this.restored = this.executors.restore();
@@ -450,6 +452,7 @@ describe('a daemon that starts again', () => {
     const home = await homeAfterCrash();
     const runner = new StubRunner([{ ...key, kind: 'running' }]);
     const second = new Rig(home, runner);
+    await second.restored;
     expect(runner.calls).toEqual(['adopt']);
     expect(second.executors.runningJobs).toEqual([JOB]);
     second.receive({ ...reserve, job: makeJobId(2, new Uint8Array(16)) });
@@ -474,6 +477,7 @@ describe('a daemon that starts again', () => {
     'a daemon that starts again tells the outcome $outcome of an attempt that $attempt',
     async ({ kept, outcome }) => {
       const second = new Rig(await homeAfterCrash(), new StubRunner(kept));
+      await second.restored;
       second.attach(null);
       const ended = second.sent.at(-1);
       expect(second.told()).toEqual(['attached over 0', 'ended']);
@@ -522,6 +526,7 @@ describe('a daemon that starts again', () => {
   test('a daemon that starts again ends what the runner has and its journal has not', async () => {
     const runner = new StubRunner([{ ...key, kind: 'running' }]);
     const rig = new Rig(folder(), runner);
+    await rig.restored;
     expect(runner.calls).toEqual(['adopt', 'cancel']);
     rig.end();
     expect(runner.calls.slice(2)).toEqual(['acknowledge', 'drop']);
@@ -532,6 +537,7 @@ describe('a daemon that starts again', () => {
 
   test('a daemon with a whole journal answers not_started for an attempt that never came', async () => {
     const rig = new Rig(folder(), new StubRunner());
+    await rig.restored;
     rig.attach(null);
     expect(rig.told()).toEqual(['gone not_started']);
     await rig.die();
@@ -543,6 +549,7 @@ describe('a daemon that starts again', () => {
     writeFileSync(join(home, 'executor.journal'), 'this is no line of a journal\n');
 
     const damaged = new Rig(home, new StubRunner());
+    await damaged.restored;
     damaged.attach(null);
 
     expect(damaged.told()).toEqual(['gone unknown']);

@@ -1,3 +1,4 @@
+import { BackPortsFile } from '../../../../src/jobs/origin/journal/back-ports-file.ts';
 import type { JobId, LeaseId, MeshId } from '../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../src/util/random.ts';
 import type { Candidate } from '../../../../src/jobs/rules/scheduling/candidate.ts';
@@ -13,6 +14,7 @@ import {
   STREAM_WINDOW_BYTES,
   type OutgoingStream,
 } from '../../../../src/protocol/streams/stream-mux.ts';
+import { IDLE_AT_ORIGIN } from '../../../fixtures/idle-services.ts';
 import type { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/nodes.ts';
@@ -116,6 +118,7 @@ export class OriginRig {
     });
     const mesh = { id: MESH, links: { probe: () => undefined } };
     const timings = { clientMs: options.clientGraceMs ?? 10_000 };
+    const home = options.services?.home;
     this.service = new OriginService({
       ...fakeNode({
         loop,
@@ -128,7 +131,7 @@ export class OriginRig {
       }),
       origin: this.origin,
       store: this.store,
-      askForContainers: () => Promise.resolve({ ok: true, value: [] }),
+      ...IDLE_AT_ORIGIN,
       jobLinks: {
         executor: () => {
           const { link } = this;
@@ -147,6 +150,7 @@ export class OriginRig {
         recordWork: () => undefined,
       },
       ...(options.projects === undefined ? {} : { projects: options.projects }),
+      ...(home && { backPorts: new BackPortsFile({ home, log, store: this.store }) }),
       ...options.services,
     });
   }

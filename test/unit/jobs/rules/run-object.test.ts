@@ -25,6 +25,7 @@ import { runSchema } from '../../../../src/mcp/results/result-schemas.ts';
 import { jobFacts } from '../../../../src/mcp/results/job-facts.ts';
 import type { RecordContext } from '../../../../src/jobs/origin/records/record-context.ts';
 import { withRemedies } from '../../../../src/jobs/origin/records/record-notices.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const PLACE: AttemptPlace = {
@@ -51,7 +52,9 @@ const CONTEXT: RecordContext = {
   job: JOB,
   factsOfNode: () => null,
   origin: { id: 'c'.repeat(52) as NodeId, name: 'here' },
-  spec: { command: { kind: 'line', line: 'make' }, durable: false },
+  spec: lineSpec('make'),
+  projectOf: (cwd) => cwd,
+  notShownRecently: (notices) => notices,
   submittedMs: 1,
   finishedMs: 2,
   received: { stdout: 7, stderr: 0 },
@@ -265,7 +268,7 @@ function recordOfBackgroundArgv() {
   };
   return recordOf(ended({ kind: 'exited', code: 0 }), {
     ...CONTEXT,
-    spec: { command, durable: true },
+    spec: { ...CONTEXT.spec, command, durable: true },
   });
 }
 
