@@ -294,7 +294,7 @@ export class JoinAndLeave {
 
     notices.push(...(await this.#options.settleDataLeftBehind(purge, givesUpOnlyCopies)));
     const revocation = signRevocationOf(this.id, mesh);
-    await mesh.sayGoodbye();
+    mesh.sayGoodbye();
     mesh.roster.add(revocation);
     return notices;
   }

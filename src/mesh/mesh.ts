@@ -46,7 +46,6 @@ import { TrustService } from './trust-service.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
-import { waitUpTo } from '../platform/pause.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
 
@@ -55,7 +54,6 @@ import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
  * than a second.
  */
 const FIRST_LINKS_MS = 5000;
-const LEAVE_MS_MAX = 2000;
 
 export interface MeshOptions {
   readonly home: Home;
@@ -120,7 +118,7 @@ export class Mesh {
   readonly #addressSaver: AddressSaver;
   #port: number;
   #discoveryState: DiscoveryState = { kind: 'off' };
-  #onLeft: () => void = () => undefined;
+
   #facts: Facts | null = null;
   /** The addresses that the members were last told, as one text. */
   #announcedAddresses = '';
@@ -142,7 +140,14 @@ export class Mesh {
     this.missingLinks = new MissingLinks(this, self, () => options.discovery?.refresh());
     this.#addressSaver = new AddressSaver(home.members, () => this.#addressesOfMembers(), log);
 
-    this.#membership = new Membership({ self, mesh: meshId, incarnation, random });
+    this.#membership = new Membership({
+      self,
+      mesh: meshId,
+      incarnation,
+      random,
+      sign: (text) => signText(this.identity, text),
+      isSignedBy: (id, text, sig) => isSignedBy(this.trust.members.get(id), text, sig),
+    });
     this.#membershipLoop = loop.add(this.#membership, { kind: 'timer' }, (effect) =>
       this.#carryOutMembership(effect),
     );
@@ -357,11 +362,9 @@ export class Mesh {
     this.#options.onChanged();
   }
 
-  /** Tells the linked peers that this node leaves the mesh. Waits for that LEAVE_MS_MAX at most. */
-  async sayGoodbye(): Promise<void> {
-    const left = new Promise<void>((resolve) => (this.#onLeft = resolve));
+  /** Tells the linked peers that this node leaves the mesh. */
+  sayGoodbye(): void {
     this.#membershipLoop.post({ kind: 'leave' });
-    await waitUpTo(left, LEAVE_MS_MAX);
   }
 
   async stop(reason: string): Promise<void> {
@@ -541,14 +544,7 @@ export class Mesh {
       }
       case 'broadcast':
         return this.#sendMemberMessage(this.links.peers, effect.msg);
-      case 'sign': {
-        const sig = signText(this.identity, effect.text);
-        return this.#membershipLoop.post({ kind: 'signed', token: effect.token, sig });
-      }
-      case 'verify': {
-        const ok = isSignedBy(this.trust.members.get(effect.id), effect.text, effect.sig);
-        return this.#membershipLoop.post({ kind: 'verified', token: effect.token, ok });
-      }
+
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);
       case 'changed': {
@@ -564,8 +560,6 @@ export class Mesh {
         return this.links.unwant(effect.peer);
       case 'close_link':
         return this.links.close(effect.peer, effect.reason);
-      case 'left_announced':
-        return this.#onLeft();
     }
   }
 

@@ -57,9 +57,21 @@ class SimProcess {
   thawedAtMs = Number.NEGATIVE_INFINITY;
   armedMs: number | null = null;
 
-  constructor(node: SimNode, instance: number, random: Random) {
+  /** @param signed the signatures that all nodes have made, by signer and text */
+  constructor(node: SimNode, instance: number, random: Random, signed: Map<string, string>) {
     this.instance = instance;
-    this.core = new Membership({ self: node.id, mesh: MESH, incarnation: instance, random });
+    this.core = new Membership({
+      self: node.id,
+      mesh: MESH,
+      incarnation: instance,
+      random,
+      sign: (text) => {
+        const sig = `s${signed.size}`;
+        signed.set(`${node.id} ${text}`, sig);
+        return sig;
+      },
+      isSignedBy: (id, text, sig) => signed.get(`${id} ${text}`) === sig,
+    });
     this.dials = new DialSchedule(random);
   }
 }
@@ -159,6 +171,7 @@ export class World {
       node,
       node.disk.incarnation,
       seededRandom(Math.floor(this.random.next() * 2 ** 32)),
+      this.#signed,
     );
     node.process = process;
     node.fate = 'stays';
@@ -244,10 +257,6 @@ export class World {
   }
 
   #carryOut(node: SimNode, process: SimProcess, effect: MembershipEffect): void {
-    const answer = (delayMs: number, input: MembershipInput): void =>
-      this.after(delayMs, () => {
-        if (node.process === process) this.step(node, input);
-      });
     switch (effect.kind) {
       case 'send': {
         const link = process.links.get(effect.to);
@@ -257,15 +266,7 @@ export class World {
       case 'broadcast':
         for (const link of process.links.values()) this.#transmit(node, link, effect.msg);
         return;
-      case 'sign': {
-        const sig = `s${this.#signed.size}`;
-        this.#signed.set(`${node.id} ${effect.text}`, sig);
-        return answer(this.between(0, 5), { kind: 'signed', token: effect.token, sig });
-      }
-      case 'verify': {
-        const ok = this.#signed.get(`${effect.id} ${effect.text}`) === effect.sig;
-        return answer(this.between(0, 5), { kind: 'verified', token: effect.token, ok });
-      }
+
       case 'persist_incarnation':
         this.after(this.between(0, 40), () => {
           if (node.process !== process) return;
@@ -284,14 +285,13 @@ export class World {
         if (link !== undefined) this.#closeEnd(node, process, link);
         return;
       }
-      case 'left_announced':
+      case 'changed':
+        if (effect.peer !== node.id || effect.state !== 'left' || effect.was === 'left') return;
         this.after(this.between(0, 200), () => {
           if (node.process !== process) return;
           this.kill(node);
           node.fate = 'left';
         });
-        return;
-      case 'changed':
         return;
     }
   }

@@ -16,6 +16,10 @@ export interface MembershipOptions {
    */
   readonly incarnation: number;
   readonly random: Random;
+  /** Returns base64 of this node's signature over the UTF-8 of `text`. */
+  readonly sign: (text: string) => string;
+  /** Checks such a signature against the key of `id`. */
+  readonly isSignedBy: (id: NodeId, text: string, sig: string) => boolean;
 }
 
 export type MembershipInput =
@@ -42,15 +46,13 @@ export type MembershipInput =
    * links closed.
    */
   | { readonly kind: 'trust_changed'; readonly trusted: ReadonlySet<NodeId> }
-  | { readonly kind: 'signed'; readonly token: number; readonly sig: string }
-  | { readonly kind: 'verified'; readonly token: number; readonly ok: boolean }
   | { readonly kind: 'persisted'; readonly incarnation: number }
   /**
    * Storing the incarnation failed, so it is not announced. This node tries again when it is next
    * accused.
    */
   | { readonly kind: 'persist_failed'; readonly incarnation: number }
-  /** Announces that this node leaves, for good. The effect `left_announced` follows. */
+  /** Announces that this node leaves, for good. */
   | { readonly kind: 'leave' }
   | { readonly kind: 'timer' }
   | { readonly kind: 'woke' };
@@ -69,10 +71,7 @@ export type ChangeCause =
 export type MembershipEffect =
   | { readonly kind: 'send'; readonly to: NodeId; readonly msg: MemberMessage }
   | { readonly kind: 'broadcast'; readonly msg: MemberMessage }
-  /** Sign the UTF-8 of `text` with this node's key; answer `signed` with base64. */
-  | { readonly kind: 'sign'; readonly token: number; readonly text: string }
-  /** Check `sig` over the UTF-8 of `text` against the key of `id`; answer `verified`. */
-  | Readonly<{ kind: 'verify'; token: number; id: NodeId; text: string; sig: string }>
+
   /** Store durably, then answer `persisted`. */
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
   /**
@@ -95,9 +94,7 @@ export type MembershipEffect =
       readonly addresses: readonly MemberAddress[];
     }
   | { readonly kind: 'dial_unwanted'; readonly peer: NodeId }
-  | { readonly kind: 'close_link'; readonly peer: NodeId; readonly reason: string }
-  /** The signed record that says this node left was sent to every linked peer. Emitted once. */
-  | { readonly kind: 'left_announced' };
+  | { readonly kind: 'close_link'; readonly peer: NodeId; readonly reason: string };
 
 /** One row of the member table. Times are on the caller's monotonic clock. */
 export interface Member {

@@ -58,15 +58,6 @@ const ASK_MIN_MS = MS_PER_SECOND;
 const PUSH_MIN_MS = 500;
 /** Shortest time between two refutations: each costs a durable write and a signature. */
 const REFUTE_MIN_MS = MS_PER_SECOND;
-/**
- * Limit for records that wait for a signature check. Further ones are dropped, and come with the
- * next digests.
- */
-const VERIFICATIONS_MAX = 256;
-/**
- * The same limit for one peer, so that its invalid records can't keep out the records of others.
- */
-export const VERIFICATIONS_PER_PEER_MAX = 64;
 
 /**
  * A time in which no member is accused, which means called suspect or dead, because this process
@@ -83,7 +74,7 @@ type GracePeriod =
  * states and their rules, self-record.ts this node's own record.
  *
  * 1. Only records of trusted ids, verified against their member's key, make rows
- *    (`#recordVerified`).
+ *    (`#recordFrom`).
  * 2. Silence before or during a freeze or sleep of this process counts against no member
  *    (`#afterFreeze`, `#woke`).
  * 3. A heartbeat alone does not clear a suspect. This node sends it `member.accuse`, and the member
@@ -95,9 +86,7 @@ export class Membership {
   readonly #self: SelfRecord;
   readonly #contacts = new Contacts();
   readonly #table: MemberTable;
-  /** Records that wait for their signatures to be checked, by the token of that effect. */
-  readonly #verifying = new Map<number, { readonly item: RecordItem; readonly from: NodeId }>();
-  #lastToken = 0;
+
   #trusted: ReadonlySet<NodeId> = new Set();
   readonly #effects: MembershipEffect[] = [];
   #nowMs = Number.NEGATIVE_INFINITY;
@@ -114,7 +103,7 @@ export class Membership {
 
   constructor(options: MembershipOptions) {
     this.#options = options;
-    this.#self = new SelfRecord(options.mesh, options.self, options.incarnation);
+    this.#self = new SelfRecord(options);
     this.#table = new MemberTable(this.#contacts, (effect) => this.#emit(effect));
   }
 
@@ -124,7 +113,9 @@ export class Membership {
     const lateMs = this.#timerDueMs === null ? 0 : this.#nowMs - this.#timerDueMs;
     if (lateMs > FREEZE_LATE_MS) this.#afterFreeze();
 
+    const ownBefore = this.#self.announced;
     this.#handle(input);
+    this.#announceIfChanged(ownBefore);
     this.#applyDeadlines();
     this.#timerDueMs = this.nextDeadlineMs();
     return this.#effects.splice(0);
@@ -155,10 +146,6 @@ export class Membership {
     return id === this.#options.self ? this.#selfRow() : this.#table.row(id);
   }
 
-  selfRecord(): SignedRecord | null {
-    return this.#self.announced;
-  }
-
   get #canAccuse(): boolean {
     return this.#grace.kind === 'none';
   }
@@ -177,21 +164,18 @@ export class Membership {
       case 'message':
         return this.#onMessage(input.from, input.msg);
       case 'local_changed':
-        return this.#emit(...this.#self.change(input.facts, input.addresses));
+        return this.#self.change(input.facts, input.addresses);
       case 'load':
         return this.#loadSampled(input.load);
       case 'trust_changed':
         return this.#trustChanged(input.trusted);
-      case 'signed':
-        return this.#selfSigned(input.token, input.sig);
-      case 'verified':
-        return this.#recordVerified(input.token, input.ok);
+
       case 'persisted':
-        return this.#emit(...this.#self.persisted(input.incarnation));
+        return this.#self.persisted(input.incarnation);
       case 'persist_failed':
         return this.#self.persistFailed(input.incarnation);
       case 'leave':
-        return this.#emit(...this.#self.leave());
+        return this.#self.leave();
       case 'timer':
         return;
       case 'woke':
@@ -227,15 +211,10 @@ export class Membership {
     if (hasNewlyTrusted) this.#syncAtMs = this.#nowMs;
   }
 
-  /**
-   * Announces this node's new record to all linked peers. Does nothing if `token` is not of the
-   * last request.
-   */
-  #selfSigned(token: number, sig: string): void {
-    const before = this.#self.announced;
-    const { record: signed, effects } = this.#self.signed(token, sig);
-    this.#emit(...effects);
-    if (signed === null) return;
+  /** Announces this node's record to all linked peers, if it is another one than `before`. */
+  #announceIfChanged(before: SignedRecord | null): void {
+    const signed = this.#self.announced;
+    if (signed === null || signed === before) return;
 
     if (before === null) {
       this.#announcedAtMs = this.#nowMs;
@@ -246,7 +225,6 @@ export class Membership {
     const was = before === null ? null : stateOf(before);
     const state = stateOf(signed);
     this.#emit({ kind: 'changed', peer: this.#options.self, was, state, cause: 'record' });
-    if (state === 'left' && was !== 'left') this.#emit({ kind: 'left_announced' });
   }
 
   #loadSampled(load: Load): void {
@@ -263,7 +241,7 @@ export class Membership {
 
   /** Refutes a claim that this node is suspect or dead, by a record with a higher incarnation. */
   #onAccused(incarnation: number, state: MemberState): void {
-    // A claim about a higher incarnation counts only with our own signature; `#recordVerified`
+    // A claim about a higher incarnation counts only with our own signature; `#ownRecordFrom`
     // handles that.
     if (incarnation !== this.#self.incarnation) return;
     if (state === 'alive' || this.#self.announced === null) return;
@@ -368,59 +346,35 @@ export class Membership {
   }
 
   /**
-   * Requests a signature check if the record is newer than the known one. Else only its state
+   * Merges a record if it is newer than the known one, and genuine. Of an older one only the state
    * counts, as hearsay.
    */
   #recordFrom(from: NodeId, item: RecordItem): void {
     const { record } = item;
     if (record.mesh !== this.#options.mesh) return;
-    if (record.id === this.#options.self) return this.#ownRecordFrom(from, item);
+    if (record.id === this.#options.self) return this.#ownRecordFrom(item);
     if (!this.#trusted.has(record.id)) return;
 
     const known = this.#table.versionedState(record.id);
-    if (known === null || isNewer(record, known)) return this.#askToVerify(item, from);
-    if (from === record.id) return;
-    this.#table.mergeHearsay(digestEntry(record, item.state, item.age_ms), this.#nowMs);
+    const isFromMember = from === record.id;
+    if (known === null || isNewer(record, known)) {
+      if (this.#isGenuine(item)) this.#table.mergeRecord(item, isFromMember, this.#nowMs);
+    } else if (!isFromMember)
+      this.#table.mergeHearsay(digestEntry(record, item.state, item.age_ms), this.#nowMs);
   }
 
   /**
    * A newer record stems from a run that this node forgot, as after a restored disk, or from a
    * double. If it is genuine, the incarnation is raised.
    */
-  #ownRecordFrom(from: NodeId, item: RecordItem): void {
-    if (isNewer(item.record, this.#self)) this.#askToVerify(item, from);
-    else this.#onAccused(item.record.incarnation, item.state);
+  #ownRecordFrom(item: RecordItem): void {
+    const { incarnation } = item.record;
+    if (!isNewer(item.record, this.#self)) this.#onAccused(incarnation, item.state);
+    else if (this.#isGenuine(item)) this.#emit(...this.#self.raiseAbove(incarnation));
   }
 
-  #askToVerify(item: RecordItem, from: NodeId): void {
-    const { record, sig } = item;
-    const underWay = [...this.#verifying.values()];
-    const isUnderWay = underWay.some(
-      (one) => one.item.sig === sig && one.item.record.id === record.id,
-    );
-    const ofPeer = underWay.filter((one) => one.from === from);
-    const hasRoom =
-      underWay.length < VERIFICATIONS_MAX && ofPeer.length < VERIFICATIONS_PER_PEER_MAX;
-    if (isUnderWay || !hasRoom || !recordFits(record)) return;
-
-    const token = ++this.#lastToken;
-    this.#verifying.set(token, { item, from });
-    this.#emit({ kind: 'verify', token, id: record.id, text: recordText(record), sig });
-  }
-
-  /**
-   * Merges a record if its signature is valid. A record about this node only raises its incarnation
-   * above that one.
-   */
-  #recordVerified(token: number, ok: boolean): void {
-    const pending = this.#verifying.get(token);
-    this.#verifying.delete(token);
-    if (pending === undefined || !ok) return;
-    const { item, from } = pending;
-    if (item.record.id === this.#options.self)
-      return this.#emit(...this.#self.raiseAbove(item.record.incarnation));
-    if (this.#trusted.has(item.record.id))
-      this.#table.mergeRecord(item, from === item.record.id, this.#nowMs);
+  #isGenuine({ record, sig }: RecordItem): boolean {
+    return recordFits(record) && this.#options.isSignedBy(record.id, recordText(record), sig);
   }
 
   #applyDeadlines(): void {

@@ -1,4 +1,4 @@
-import { MeshError, type MeshId, type NodeId } from '../../../util/index.ts';
+import { MeshError } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import {
   type MemberAddress,
@@ -6,7 +6,7 @@ import {
   INCARNATION_MAX,
   RECORD_BYTES_MAX,
 } from '../../../protocol/mesh/membership.ts';
-import type { MembershipEffect } from './membership-types.ts';
+import { type MembershipEffect, type MembershipOptions } from './membership-types.ts';
 import { recordText, recordFits, type SignedRecord } from './record.ts';
 
 /**
@@ -14,33 +14,24 @@ import { recordText, recordFits, type SignedRecord } from './record.ts';
  * overrides older claims.
  *
  * 1. An incarnation is announced only once it is on the disk (`persisted`).
- * 2. At most one signature and one write are under way. Changes made meanwhile go into the next
- *    record.
- * 3. After `leave` every record says `left`.
+ * 2. After `leave` every record says `left`.
  */
 export class SelfRecord {
-  readonly #mesh: MeshId;
-  readonly #id: NodeId;
+  readonly #options: MembershipOptions;
   #incarnation: number;
   #version = 0;
   #claim: 'here' | 'left' = 'here';
   #content: Pick<MemberRecord, 'facts' | 'addresses'> | null = null;
-  /** The record that is being signed. Its version is the token of that effect. */
-  #signing: MemberRecord | null = null;
-  #changedSinceSigning = false;
+
   #incarnationBeingStored: number | null = null;
   #announced: SignedRecord | null = null;
 
-  constructor(mesh: MeshId, id: NodeId, incarnation: number) {
-    this.#mesh = mesh;
-    this.#id = id;
-    this.#incarnation = incarnation;
+  constructor(options: MembershipOptions) {
+    this.#options = options;
+    this.#incarnation = options.incarnation;
   }
 
-  /**
-   * The newest stored incarnation. The announced record may still carry the one before while a
-   * signature is made.
-   */
+  /** The newest stored incarnation. */
   get incarnation(): number {
     return this.#incarnation;
   }
@@ -57,14 +48,14 @@ export class SelfRecord {
    * Announces new facts or addresses.
    * @throws MeshError `limit`, with nothing changed, if they are too large
    */
-  change(facts: Facts, addresses: readonly MemberAddress[]): MembershipEffect[] {
+  change(facts: Facts, addresses: readonly MemberAddress[]): void {
     const content = { facts, addresses: [...addresses] };
     if (!recordFits(this.#buildRecord(content))) {
       const what = `this node's facts exceed ${RECORD_BYTES_MAX} bytes and were not announced`;
       throw new MeshError('limit', `${what}: give it fewer or shorter labels`);
     }
     this.#content = content;
-    return this.#sign();
+    this.#sign();
   }
 
   /** Asks to store an incarnation above the given one. `persisted` then announces it. */
@@ -76,49 +67,33 @@ export class SelfRecord {
     return [{ kind: 'persist_incarnation', incarnation: next }];
   }
 
-  persisted(incarnation: number): MembershipEffect[] {
+  persisted(incarnation: number): void {
     if (incarnation === this.#incarnationBeingStored) this.#incarnationBeingStored = null;
-    if (incarnation <= this.#incarnation) return [];
+    if (incarnation <= this.#incarnation) return;
     this.#incarnation = incarnation;
-    return this.#sign();
+    this.#sign();
   }
 
   persistFailed(incarnation: number): void {
     if (incarnation === this.#incarnationBeingStored) this.#incarnationBeingStored = null;
   }
 
-  leave(): MembershipEffect[] {
-    if (this.#claim === 'left') return [];
+  leave(): void {
+    if (this.#claim === 'left') return;
     this.#claim = 'left';
-    // This node was never announced, so nobody needs to be told.
-    if (this.#content === null) return [{ kind: 'left_announced' }];
-    return this.#sign();
+    this.#sign();
   }
 
-  /** @returns the record to announce now, or null if the signature is no longer wanted */
-  signed(
-    token: number,
-    sig: string,
-  ): { readonly record: SignedRecord | null; readonly effects: MembershipEffect[] } {
-    const record = this.#signing;
-    if (record?.version !== token) return { record: null, effects: [] };
-    this.#signing = null;
-    const effects = this.#changedSinceSigning ? this.#sign() : [];
-    this.#announced = { record, sig };
-    return { record: this.#announced, effects };
-  }
-
-  #sign(): MembershipEffect[] {
-    if (this.#content === null) return [];
-    this.#changedSinceSigning = this.#signing !== null;
-    if (this.#changedSinceSigning) return [];
+  #sign(): void {
+    if (this.#content === null) return;
     this.#version += 1;
-    this.#signing = this.#buildRecord(this.#content);
-    return [{ kind: 'sign', token: this.#version, text: recordText(this.#signing) }];
+    const record = this.#buildRecord(this.#content);
+    this.#announced = { record, sig: this.#options.sign(recordText(record)) };
   }
 
   #buildRecord({ addresses, facts }: Pick<MemberRecord, 'facts' | 'addresses'>): MemberRecord {
     const stamp = { incarnation: this.#incarnation, version: this.#version };
-    return { mesh: this.#mesh, id: this.#id, ...stamp, state_claim: this.#claim, addresses, facts };
+    const { mesh, self: id } = this.#options;
+    return { mesh, id, ...stamp, state_claim: this.#claim, addresses, facts };
   }
 }

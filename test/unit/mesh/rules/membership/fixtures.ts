@@ -75,17 +75,29 @@ export const item = (
   ...view,
 });
 
-/** One membership whose signatures, checks and writes are answered at once, unless held back. */
+/** One membership whose writes are answered at once, unless held back. */
 export class Rig {
   readonly core: Membership;
   nowMs = 1000;
   /** Everything that came out and was not answered. */
   out: MembershipEffect[] = [];
-  answers = { sign: true, verify: true, persist: true };
+  answers = { verify: true, persist: true };
+  /** The subjects of the records whose signatures were checked. */
+  readonly checked: NodeId[] = [];
   nextLink = 1;
 
   constructor(trusted: readonly NodeId[] = [B, C], incarnation = 1, self: NodeId = A) {
-    this.core = new Membership({ self, mesh: MESH, incarnation, random: seededRandom(1) });
+    this.core = new Membership({
+      self,
+      mesh: MESH,
+      incarnation,
+      random: seededRandom(1),
+      sign: () => 'c2VsZg==',
+      isSignedBy: (id) => {
+        this.checked.push(id);
+        return this.answers.verify;
+      },
+    });
     this.step({ kind: 'trust_changed', trusted: new Set(trusted) });
     this.step({
       kind: 'local_changed',
@@ -97,11 +109,7 @@ export class Rig {
 
   step(input: MembershipInput): void {
     for (const effect of this.core.step(input, this.nowMs)) {
-      if (effect.kind === 'sign' && this.answers.sign)
-        this.step({ kind: 'signed', token: effect.token, sig: 'c2VsZg==' });
-      else if (effect.kind === 'verify' && this.answers.verify)
-        this.step({ kind: 'verified', token: effect.token, ok: true });
-      else if (effect.kind === 'persist_incarnation' && this.answers.persist) {
+      if (effect.kind === 'persist_incarnation' && this.answers.persist) {
         this.out.push(effect);
         this.step({ kind: 'persisted', incarnation: effect.incarnation });
       } else this.out.push(effect);

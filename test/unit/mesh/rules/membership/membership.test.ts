@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { MeshError } from '../../../../../src/util/errors.ts';
 import type { MeshId } from '../../../../../src/util/ids.ts';
-import { VERIFICATIONS_PER_PEER_MAX } from '../../../../../src/mesh/rules/membership/membership.ts';
 import {
   MEMBERS_MAX,
   TOMBSTONE_MS,
@@ -150,7 +149,7 @@ describe('load and facts', () => {
     rig.step({ kind: 'local_changed', facts: facts('renamed'), addresses: [] });
     const [msg] = rig.sent('member.records');
     expect(msg?.items[0]?.record).toMatchObject({ id: A, version: 2, facts: { name: 'renamed' } });
-    expect(rig.core.selfRecord()?.record.version).toBe(2);
+    expect(rig.core.member(A)?.version).toBe(2);
   });
 });
 
@@ -194,7 +193,7 @@ describe('this node accused', () => {
     rig.from(C, { t: 'member.accuse', incarnation: 0, state: 'dead' });
     rig.pass(3000);
     rig.from(C, { t: 'member.digest', reply: false, entries: [entry(A, 1, { state: 'suspect' })] });
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
+    expect(rig.core.member(A)?.incarnation).toBe(2);
   });
 
   test('an incarnation that could not be stored is written again at the next accusation', () => {
@@ -210,7 +209,7 @@ describe('this node accused', () => {
   test("a node overrides a double's record of the same incarnation and a higher version", () => {
     const { rig } = linkedRig();
     rig.records(B, item(A, 1, { version: 9 }));
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
+    expect(rig.core.member(A)?.incarnation).toBe(2);
   });
 
   test('a claim about an incarnation that a node never had moves it only with its own signature', () => {
@@ -218,14 +217,13 @@ describe('this node accused', () => {
     rig.answers.verify = false;
     rig.from(B, { t: 'member.accuse', incarnation: 900, state: 'dead' });
     rig.from(B, { t: 'member.digest', reply: false, entries: [entry(A, 900, { state: 'dead' })] });
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(1);
+    expect(rig.core.member(A)?.incarnation).toBe(1);
     rig.records(B, item(A, 900, {}, { state: 'dead' }));
-    const verify = rig.out.find((effect) => effect.kind === 'verify');
-    rig.step({ kind: 'verified', token: verify?.kind === 'verify' ? verify.token : 0, ok: false });
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(1);
+
+    expect(rig.core.member(A)?.incarnation).toBe(1);
     rig.answers.verify = true;
     rig.records(B, item(A, 40, {}, { state: 'dead' }));
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(41);
+    expect(rig.core.member(A)?.incarnation).toBe(41);
   });
 });
 
@@ -321,10 +319,8 @@ describe('records', () => {
 
   test('records of strangers and of other meshes are not even checked', () => {
     const { rig } = linkedRig();
-    // The rig shows only the checks that it does not answer.
-    rig.answers.verify = false;
     rig.records(B, OF_STRANGER, OF_OTHER_MESH);
-    expect(rig.kinds('verify')).toEqual([]);
+    expect(rig.checked).toEqual([B]);
   });
 
   test('records of strangers and of other meshes make no members', () => {
@@ -337,41 +333,14 @@ describe('records', () => {
     const { rig } = linkedRig();
     rig.answers.verify = false;
     rig.records(B, item(C, 1));
-    const verify = rig.out.find((effect) => effect.kind === 'verify');
-    expect(verify).toMatchObject({ id: C });
-    rig.step({ kind: 'verified', token: verify?.kind === 'verify' ? verify.token : 0, ok: false });
-    expect(rig.state(C)).toBe('unknown');
-    rig.step({ kind: 'verified', token: 777, ok: true });
+    expect(rig.checked).toEqual([B, C]);
     expect(rig.core.members().map(({ id }) => id)).toEqual([A, B]);
-  });
-
-  test('a subject that lost trust while its signature was checked makes no row', () => {
-    const { rig } = linkedRig();
-    rig.answers.verify = false;
-    rig.records(B, item(C, 1));
-    const verify = rig.out.find((effect) => effect.kind === 'verify');
-    rig.step({ kind: 'trust_changed', trusted: new Set([B]) });
-    rig.step({ kind: 'verified', token: verify?.kind === 'verify' ? verify.token : 0, ok: true });
-    expect(rig.state(C)).toBe('unknown');
   });
 
   test('a record that comes twice is checked once', () => {
     const { rig } = linkedRig();
-    rig.answers.verify = false;
     rig.records(B, item(C, 1), item(C, 1));
-    expect(rig.kinds('verify')).toHaveLength(1);
-  });
-
-  test('the records of one peer that wait for their check are bounded', () => {
-    const ids = Array.from({ length: 200 }, (_, i) =>
-      `${i}`.padStart(52, 'a').replaceAll(/[0189]/g, 'z'),
-    );
-    const rig = new Rig([B, ...ids.map((id) => id as typeof B)]);
-    rig.link(B);
-    rig.answers.verify = false;
-    for (const [i, id] of ids.entries())
-      rig.records(B, { ...item(id as typeof B, 1), sig: `s${i}` });
-    expect(rig.kinds('verify').length).toBe(VERIFICATIONS_PER_PEER_MAX);
+    expect(rig.checked).toEqual([B, C]);
   });
 
   test('the table of members is bounded: the oldest tombstone makes room for the living, nothing for the dead', () => {
@@ -412,7 +381,7 @@ describe('records', () => {
         addresses: [],
       });
     expect(change).toThrow(MeshError);
-    expect(rig.core.selfRecord()?.record.version).toBe(1);
+    expect(rig.core.member(A)?.version).toBe(1);
   });
 });
 
@@ -538,7 +507,7 @@ describe('a process that did not run', () => {
   test('after sleep, the incarnation is raised', () => {
     const { rig } = linkedRig();
     rig.step({ kind: 'woke' });
-    expect(rig.core.selfRecord()?.record.incarnation).toBe(2);
+    expect(rig.core.member(A)?.incarnation).toBe(2);
   });
 
   test('after sleep, nobody is accused for 10 s if no digest comes', () => {
@@ -594,8 +563,9 @@ describe('leaving', () => {
     rig.step({ kind: 'leave' });
     rig.from(B, { t: 'member.accuse', incarnation: 1, state: 'left' });
     rig.step({ kind: 'local_changed', facts: facts('again'), addresses: [] });
-    expect(rig.kinds('left_announced')).toHaveLength(1);
-    expect(rig.core.selfRecord()?.record.state_claim).toBe('left');
+    // One record for the leaving, and one for the new facts.
+    expect(rig.sent('member.records')).toHaveLength(2);
+    expect(rig.sent('member.records').at(-1)?.items[0]?.record.state_claim).toBe('left');
     expect(rig.core.member(A)?.state).toBe('left');
   });
 
