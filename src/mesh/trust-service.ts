@@ -38,7 +38,7 @@ export interface TrustServiceOptions {
 }
 
 /**
- * Carries out the trust machine's effects: checks, stores (as the roster) and sends signed grants
+ * Carries out the trust machine's effects: stores (as the roster) and sends signed grants
  * and revocations.
  */
 export class TrustService {
@@ -51,7 +51,8 @@ export class TrustService {
 
   constructor(options: TrustServiceOptions) {
     this.#options = options;
-    const machine = new TrustMachine(options.self, options.meshId, options.statements, Date.now());
+    const { self, meshId, statements } = options;
+    const machine = new TrustMachine(self, meshId, statements, Date.now(), verifyItems);
     const { post, remove } = options.loop.add(
       onMonotonicClock(machine),
       { kind: 'tick' },
@@ -79,14 +80,9 @@ export class TrustService {
     switch (effect.kind) {
       case 'send':
         return this.#options.send(effect.peer, effect.message);
-      case 'verify': {
-        const genuine = verifyItems(effect.items);
-        const forged = effect.items.length - genuine.length;
-        return this.post({ kind: 'verified', peer: effect.peer, genuine, forged });
-      }
+
       case 'persist':
-        this.#save(effect.statements);
-        return this.post({ kind: 'persisted' });
+        return this.#save(effect.statements);
       case 'changed':
         return this.#options.onChanged(effect.trust, effect.removed);
       case 'misbehaved':

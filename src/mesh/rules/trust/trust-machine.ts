@@ -33,11 +33,7 @@ export const PAGE_BYTES_MAX = 256 * KIB;
  */
 const STATEMENTS_BYTES_MAX = PAGE_BYTES_MAX - KIB;
 export const PAGE_STATEMENTS_MAX = 512;
-/**
- * Signatures of one peer that may wait to be checked. Statements beyond that are dropped and come
- * again later.
- */
-export const VERIFYING_PER_PEER_MAX = 1024;
+
 /**
  * Digests answered per peer: first a burst, then one per interval. Each answer may hold all
  * statements.
@@ -56,26 +52,16 @@ export interface VerifyItem {
   readonly signerSpki: string;
 }
 
+/** Returns those of the statements that are genuine. */
+type Verify = (items: readonly VerifyItem[]) => readonly VerifiedStatement[];
+
 export type TrustInput =
   | { readonly kind: 'link_up'; readonly peer: NodeId }
   | { readonly kind: 'link_down'; readonly peer: NodeId }
   | { readonly kind: 'message'; readonly peer: NodeId; readonly message: TrustMessage }
-  /**
-   * Answers `verify` with the genuine statements, in the order given, and the number of forged
-   * ones.
-   */
-  | Readonly<{
-      kind: 'verified';
-      peer: NodeId;
-      genuine: readonly VerifiedStatement[];
-      forged: number;
-    }>
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
-  /**
-   * Answers `persist`, even if writing failed: a revocation must spread although a disk is full.
-   */
-  | { readonly kind: 'persisted' }
+
   /**
    * The caller must send this when `trust.nextExpiryWallMs` is reached, so that the expired grant
    * stops counting.
@@ -84,8 +70,11 @@ export type TrustInput =
 
 export type TrustEffect =
   | { readonly kind: 'send'; readonly peer: NodeId; readonly message: TrustMessage }
-  | { readonly kind: 'verify'; readonly peer: NodeId; readonly items: readonly VerifyItem[] }
-  /** Replace the roster file. The next `persist` comes only after `persisted`. */
+
+  /**
+   * Replace the roster file before the next effect. Go on even if that fails: a revocation must
+   * spread although a disk is full.
+   */
   | { readonly kind: 'persist'; readonly statements: readonly Statement[] }
   /** `removed` nodes are no longer members: close their links and end their jobs at once. */
   | { readonly kind: 'changed'; readonly trust: TrustSet; readonly removed: readonly NodeId[] }
@@ -99,17 +88,6 @@ export interface TrustClock {
    * expired.
    */
   readonly wallMs: number;
-}
-
-interface Unsent {
-  readonly entry: VerifiedStatement;
-  /** The peer that has sent it, and need not get it back. */
-  readonly from: NodeId | null;
-}
-
-interface Peer {
-  verifying: number;
-  readonly digests: TokenBucket;
 }
 
 /**
@@ -126,13 +104,10 @@ interface Peer {
 export class TrustMachine {
   readonly #self: NodeId;
   readonly #store: StatementStore;
-  readonly #peers = new Map<NodeId, Peer>();
+  readonly #verify: Verify;
+  /** The linked peers, each with the limit for its digests. */
+  readonly #peers = new Map<NodeId, TokenBucket>();
   #trust: TrustSet;
-  #persisting = false;
-  /** The new statements that are being saved. They go to peers only after that. */
-  #unsentSaving: Unsent[] = [];
-  /** The new statements that wait for the next write. */
-  #unsentNext: Unsent[] = [];
 
   /** @param statements verified; those without effect in this mesh are dropped */
   constructor(
@@ -140,8 +115,10 @@ export class TrustMachine {
     meshId: MeshId,
     statements: readonly VerifiedStatement[],
     wallMs: number,
+    verify: Verify,
   ) {
     this.#self = self;
+    this.#verify = verify;
     this.#store = new StatementStore(meshId);
     this.#store.offer(statements);
     this.#store.removeSuperseded(wallMs);
@@ -165,14 +142,12 @@ export class TrustMachine {
         return [];
       case 'message':
         return this.#onMessage(input.peer, input.message, clock);
-      case 'verified':
-        return this.#onVerified(input.peer, input.genuine, input.forged, clock);
+
       case 'add':
         return this.#accept([input.entry], null, clock);
       case 'sync':
         return this.#peers.has(input.peer) ? [this.#digest(input.peer, { exchange: true })] : [];
-      case 'persisted':
-        return this.#persisted();
+
       case 'tick':
         return this.#reevaluate(clock);
       default:
@@ -212,22 +187,21 @@ export class TrustMachine {
       DIGEST_BURST_MAX,
       clock.nowMs,
     );
-    this.#peers.set(peer, { verifying: 0, digests });
+    this.#peers.set(peer, digests);
     return [this.#digest(peer, { exchange: false })];
   }
 
   #onMessage(from: NodeId, message: TrustMessage, clock: TrustClock): TrustEffect[] {
-    const peer = this.#peers.get(from);
-    if (peer === undefined) return [];
+    const digests = this.#peers.get(from);
+    if (digests === undefined) return [];
     if (message.mesh !== this.#store.meshId)
       return [misbehaved(from, `sent statements of mesh ${message.mesh}`)];
-    if (message.t === 'trust.digest') return this.#onDigest(from, peer, message, clock);
-    return this.#onStatements(from, peer, message, clock);
+    if (message.t === 'trust.statements') return this.#onStatements(from, message, clock);
+    if (!digests.take(clock.nowMs)) return [misbehaved(from, 'sent too many digests')];
+    return this.#onDigest(from, message);
   }
 
-  #onDigest(from: NodeId, peer: Peer, message: TrustDigest, { nowMs }: TrustClock): TrustEffect[] {
-    if (!peer.digests.take(nowMs)) return [misbehaved(from, 'sent too many digests')];
-
+  #onDigest(from: NodeId, message: TrustDigest): TrustEffect[] {
     const theirs = new Set(message.have);
     const missing = this.#store.relevant.filter(
       ({ hash }) => !theirs.has(hash.slice(0, DIGEST_CHARS)),
@@ -242,24 +216,20 @@ export class TrustMachine {
     return effects;
   }
 
-  #onStatements(
-    from: NodeId,
-    peer: Peer,
-    message: TrustStatements,
-    { wallMs }: TrustClock,
-  ): TrustEffect[] {
+  #onStatements(from: NodeId, message: TrustStatements, clock: TrustClock): TrustEffect[] {
     // Nodes of the first release keep and send superseded grants for ever.
     const unknown = message.statements.filter(
       (statement) =>
-        !this.#store.hasSignature(statement.sig) && !this.#store.isSuperseded(statement, wallMs),
+        !this.#store.hasSignature(statement.sig) &&
+        !this.#store.isSuperseded(statement, clock.wallMs),
     );
     const items = this.#withKeysOfSigners(unknown);
-    if (items.length === 0) return [];
-
-    if (peer.verifying + items.length > VERIFYING_PER_PEER_MAX)
-      return [misbehaved(from, 'sent too many statements')];
-    peer.verifying += items.length;
-    return [{ kind: 'verify', peer: from, items }];
+    const genuine = this.#verify(items);
+    const effects = this.#accept(genuine, from, clock);
+    const forged = items.length - genuine.length;
+    if (forged > 0)
+      effects.push(misbehaved(from, `sent ${forged} statements with a wrong signature`));
+    return effects;
   }
 
   /** A signer's key is stored, or comes in an earlier grant. Without one, nothing is checked. */
@@ -274,20 +244,6 @@ export class TrustMachine {
     return items;
   }
 
-  #onVerified(
-    from: NodeId,
-    genuine: readonly VerifiedStatement[],
-    forged: number,
-    clock: TrustClock,
-  ): TrustEffect[] {
-    const peer = this.#peers.get(from);
-    if (peer !== undefined) peer.verifying = Math.max(0, peer.verifying - genuine.length - forged);
-    const effects = this.#accept(genuine, from, clock);
-    if (forged > 0)
-      effects.push(misbehaved(from, `sent ${forged} statements with a wrong signature`));
-    return effects;
-  }
-
   /**
    * Stores the statements that count, and reports what that changes. `from`: the peer that sent
    * them, if any.
@@ -300,9 +256,11 @@ export class TrustMachine {
     const { stored, irrelevant, refused } = this.#store.offer(entries);
     const effects: TrustEffect[] = [];
     if (stored.length > 0) {
-      for (const entry of stored) this.#unsentNext.push({ entry, from });
       this.#store.removeSuperseded(clock.wallMs);
-      effects.push(...this.#reevaluate(clock), ...this.#persist());
+      const statements = this.#store.all.map(({ statement }) => statement);
+      effects.push(...this.#reevaluate(clock), { kind: 'persist', statements });
+      for (const peer of this.#peers.keys())
+        if (peer !== from) effects.push(...this.#send(peer, stored));
     }
 
     const sender = from ?? this.#self;
@@ -313,27 +271,6 @@ export class TrustMachine {
     if (refused > 0)
       effects.push(misbehaved(sender, `sent ${refused} statements more than are kept`));
     return effects;
-  }
-
-  /**
-   * Saves all statements if there are new ones. While one write is under way, `#persisted` starts
-   * the next.
-   */
-  #persist(): TrustEffect[] {
-    if (this.#persisting || this.#unsentNext.length === 0) return [];
-    this.#persisting = true;
-    this.#unsentSaving = this.#unsentNext.splice(0);
-    return [{ kind: 'persist', statements: this.#store.all.map(({ statement }) => statement) }];
-  }
-
-  #persisted(): TrustEffect[] {
-    const saved = this.#unsentSaving.splice(0);
-    this.#persisting = false;
-    const effects = [...this.#peers.keys()].flatMap((peer) => {
-      const news = saved.filter(({ from }) => from !== peer).map(({ entry }) => entry);
-      return this.#send(peer, news);
-    });
-    return [...effects, ...this.#persist()];
   }
 
   #reevaluate({ wallMs }: TrustClock): TrustEffect[] {

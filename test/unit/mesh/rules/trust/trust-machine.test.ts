@@ -1,5 +1,5 @@
 import * as fc from 'fast-check';
-import { beforeAll, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it, vi } from 'vitest';
 import type { MeshId, NodeId } from '../../../../../src/util/ids.ts';
 import { pick, seededRandom } from '../../../../../src/util/random.ts';
 import type { VerifiedStatement } from '../../../../../src/mesh/rules/trust/authority.ts';
@@ -8,11 +8,10 @@ import {
   DIGEST_BURST_MAX,
   DIGEST_INTERVAL_MS,
   PAGE_BYTES_MAX,
-  PAGE_STATEMENTS_MAX,
-  TrustMachine,
-  VERIFYING_PER_PEER_MAX,
   type TrustEffect,
   type TrustInput,
+  TrustMachine,
+  type VerifyItem,
 } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
 import { EXPIRY_TOLERANCE_MS } from '../../../../../src/mesh/rules/trust/trust-set.ts';
 import {
@@ -36,8 +35,12 @@ const toA = makeGrant(mesh, G, A, { ...ADMIN, at: 1 });
 const toB = makeGrant(mesh, G, B, { at: 2 });
 const CLOCK = { nowMs: 0, wallMs: 0 };
 
+/** A statement with this signature fails its check. */
+const FORGED = 'forged';
+const verify = (items: readonly VerifyItem[]): VerifiedStatement[] =>
+  items.flatMap(({ statement }) => (statement.sig === FORGED ? [] : verified(statement)));
 const machineOf = (self: NodeId, ...entries: VerifiedStatement[]): TrustMachine =>
-  new TrustMachine(self, mesh, [genesis, ...entries], 0);
+  new TrustMachine(self, mesh, [genesis, ...entries], 0, verify);
 const ofKind = <K extends TrustEffect['kind']>(effects: readonly TrustEffect[], kind: K) =>
   effects.filter((effect): effect is Extract<TrustEffect, { kind: K }> => effect.kind === kind);
 const page = (...entries: VerifiedStatement[]): TrustMessage => ({
@@ -51,22 +54,6 @@ const digest = (...entries: VerifiedStatement[]): TrustMessage => ({
   have: entries.map(({ hash }) => hash.slice(0, 16)),
   exchange: false,
 });
-
-/** Carries out verify and persist at once, as a runtime with instant cryptography and disk. */
-function settle(machine: TrustMachine, input: TrustInput, clock = CLOCK): TrustEffect[] {
-  const out: TrustEffect[] = [];
-  const inbox: TrustInput[] = [input];
-  for (let next = inbox.shift(); next !== undefined; next = inbox.shift()) {
-    for (const effect of machine.step(next, clock)) {
-      if (effect.kind === 'verify') {
-        const genuine = effect.items.map(({ statement }) => verified(statement));
-        inbox.push({ kind: 'verified', peer: effect.peer, genuine, forged: 0 });
-      } else if (effect.kind === 'persist') inbox.push({ kind: 'persisted' });
-      out.push(effect);
-    }
-  }
-  return out;
-}
 
 describe('a link', () => {
   it('a link starts with a digest', () => {
@@ -118,48 +105,23 @@ describe('a statement', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const effects = machine.step({ kind: 'add', entry: toB }, CLOCK);
-    expect(effects.map(({ kind }) => kind)).toEqual(['changed', 'persist']);
+    expect(effects.map(({ kind }) => kind)).toEqual(['changed', 'persist', 'send']);
     expect(machine.trust.members.has(B)).toBe(true);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
-      { kind: 'send', peer: A, message: page(toB) },
-    ]);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([]);
-  });
-
-  it('a statement that comes while the disk is busy is written and sent after', () => {
-    const machine = machineOf(G, toA);
-    machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    machine.step({ kind: 'add', entry: toB }, CLOCK);
-    const toC = makeGrant(mesh, G, C, { at: 3 });
-    expect(machine.step({ kind: 'add', entry: toC }, CLOCK).map(({ kind }) => kind)).toEqual([
-      'changed',
-    ]);
-    const effects = machine.step({ kind: 'persisted' }, CLOCK);
-    expect(effects.map(({ kind }) => kind)).toEqual(['send', 'persist']);
-    expect(ofKind(effects, 'persist')[0]?.statements).toHaveLength(4);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
-      { kind: 'send', peer: A, message: page(toC) },
-    ]);
+    expect(ofKind(effects, 'persist')[0]?.statements).toHaveLength(3);
+    expect(ofKind(effects, 'send')).toEqual([{ kind: 'send', peer: A, message: page(toB) }]);
   });
 
   it('a statement of a peer is checked, then passed on to all but that peer', () => {
-    const machine = machineOf(B, toA, toB);
+    const check = vi.fn<typeof verify>(verify);
+    const machine = new TrustMachine(B, mesh, [genesis, toA, toB], 0, check);
     for (const peer of [G, A]) machine.step({ kind: 'link_up', peer }, CLOCK);
     const toC = makeGrant(mesh, A, C);
     const effects = machine.step({ kind: 'message', peer: A, message: page(toC) }, CLOCK);
-    expect(effects).toEqual([
-      {
-        kind: 'verify',
-        peer: A,
-        items: [{ statement: toC.statement, signerSpki: toA.statement.spki }],
-      },
+    expect(check.mock.calls).toEqual([
+      [[{ statement: toC.statement, signerSpki: toA.statement.spki }]],
     ]);
-    expect(machine.trust.members.has(C)).toBe(false);
-    const stored = machine.step({ kind: 'verified', peer: A, genuine: [toC], forged: 0 }, CLOCK);
-    expect(stored.map(({ kind }) => kind)).toEqual(['changed', 'persist']);
-    expect(machine.step({ kind: 'persisted' }, CLOCK)).toEqual([
-      { kind: 'send', peer: G, message: page(toC) },
-    ]);
+    expect(effects.map(({ kind }) => kind)).toEqual(['changed', 'persist', 'send']);
+    expect(ofKind(effects, 'send')).toEqual([{ kind: 'send', peer: G, message: page(toC) }]);
     expect(machine.step({ kind: 'message', peer: G, message: page(toC) }, CLOCK)).toEqual([]);
   });
 
@@ -167,7 +129,7 @@ describe('a statement', () => {
     const machine = machineOf(B, toB);
     machine.step({ kind: 'link_up', peer: G }, CLOCK);
     const toC = makeGrant(mesh, A, C);
-    settle(machine, { kind: 'message', peer: G, message: page(toA, toC) });
+    machine.step({ kind: 'message', peer: G, message: page(toA, toC) }, CLOCK);
     expect(machine.trust.members.has(C)).toBe(true);
   });
 
@@ -176,7 +138,7 @@ describe('a statement', () => {
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
     expect(
-      settle(machine, { kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }),
+      machine.step({ kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }, CLOCK),
     ).toEqual([]);
     expect(machine.statementCount).toBe(before);
   });
@@ -185,20 +147,21 @@ describe('a statement', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
-    const byMember = settle(machine, {
-      kind: 'message',
-      peer: B,
-      message: page(makeGrant(mesh, B, C), makeRevoke(mesh, B, A)),
-    });
+    const byMember = machine.step(
+      { kind: 'message', peer: B, message: page(makeGrant(mesh, B, C), makeRevoke(mesh, B, A)) },
+      CLOCK,
+    );
     expect(ofKind(byMember, 'misbehaved')).toHaveLength(1);
     expect(ofKind(byMember, 'persist')).toEqual([]);
     expect(machine.statementCount).toBe(before);
   });
 
-  it('a statement that was forged is reported', () => {
+  it('a statement that was forged is reported instead of stored', () => {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    const effects = machine.step({ kind: 'verified', peer: A, genuine: [], forged: 2 }, CLOCK);
+    const message = page({ ...toB, statement: { ...toB.statement, sig: FORGED } });
+    const effects = machine.step({ kind: 'message', peer: A, message }, CLOCK);
+    expect(machine.trust.members.has(B)).toBe(false);
     expect(effects).toMatchObject([
       { kind: 'misbehaved', peer: A, what: expect.stringContaining('wrong signature') },
     ]);
@@ -267,27 +230,13 @@ describe('bounds', () => {
     expect(answers(DIGEST_INTERVAL_MS)).toBe(0);
   });
 
-  it('statements being checked are bounded per peer', () => {
-    const machine = machineOf(G, toA);
-    machine.step({ kind: 'link_up', peer: A }, CLOCK);
-    let checking = 0;
-    for (let n = 0; n < 5; n++) {
-      const many = Array.from({ length: PAGE_STATEMENTS_MAX }, (_, i) =>
-        makeGrant(mesh, G, B, { at: n * 1000 + i }),
-      );
-      const effects = machine.step({ kind: 'message', peer: A, message: page(...many) }, CLOCK);
-      checking += ofKind(effects, 'verify').flatMap(({ items }) => items).length;
-    }
-    expect(checking).toBe(VERIFYING_PER_PEER_MAX);
-  });
-
   function floodedByAdmin() {
     const machine = machineOf(G, toA);
     machine.step({ kind: 'link_up', peer: A }, CLOCK);
     const flood = Array.from({ length: GRANTS_PER_ISSUER_MAX + 50 }, (_, n) =>
       makeGrant(mesh, A, B, { at: n }),
     );
-    const effects = machine.step({ kind: 'verified', peer: A, genuine: flood, forged: 0 }, CLOCK);
+    const effects = machine.step({ kind: 'message', peer: A, message: page(...flood) }, CLOCK);
     return { machine, effects };
   }
 
@@ -343,6 +292,7 @@ describe('more statements than fit into a page', () => {
       mesh,
       first.map((statement: Statement) => verified(statement)),
       0,
+      verify,
     );
     expect([...joined.trust.members.keys()]).toEqual(expect.arrayContaining([G, A, C]));
   });
@@ -364,7 +314,7 @@ describe.runIf(thorough)('a network of machines', () => {
     const step = (node: NodeId, input: TrustInput): void => {
       const machine = machines.get(node);
       if (machine === undefined) return;
-      for (const effect of settle(machine, input, { nowMs, wallMs: 0 })) {
+      for (const effect of machine.step(input, { nowMs, wallMs: 0 })) {
         if (effect.kind === 'send')
           flying.push({ to: effect.peer, from: node, message: effect.message });
       }
