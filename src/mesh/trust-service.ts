@@ -12,7 +12,7 @@ import {
 import { TrustMachine, type TrustEffect, type TrustInput } from './rules/trust/trust-machine.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { Statement, TrustMessage } from '../protocol/mesh/trust.ts';
-import { type MachineLoop, nowMs, type Machine } from '../platform/machine-loop.ts';
+import type { MachineLoop } from '../platform/machine-loop.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 
 /**
@@ -53,8 +53,11 @@ export class TrustService {
     this.#options = options;
     const { self, meshId, statements } = options;
     const machine = new TrustMachine(self, meshId, statements, Date.now(), verifyItems);
-    const { post, remove } = options.loop.add(
-      onMonotonicClock(machine),
+    const { post, remove } = options.loop.add<TrustInput, TrustEffect>(
+      {
+        step: (input, nowMs) => machine.step(input, { nowMs, wallMs: Date.now() }),
+        nextDeadlineMs: () => null,
+      },
       { kind: 'tick' },
       (effect) => this.#carryOut(effect),
     );
@@ -106,10 +109,11 @@ export class TrustService {
   }
 
   /**
-   * As an admin, renews linked peers' grants after half of their time. Compares statements with a
-   * random peer.
+   * Ends the grants that have expired. As an admin, renews those of linked peers after half of
+   * their time. Compares statements with a random peer.
    */
   #sync(): void {
+    this.post({ kind: 'tick' });
     const { identity, log, random, linkedPeers } = this.#options;
     for (const grant of this.machine.renewalsDue(linkedPeers(), Date.now())) {
       log.info('a grant is renewed', { peer: grant.node });
@@ -119,36 +123,4 @@ export class TrustService {
     const peer = pick(random, linkedPeers());
     if (peer !== undefined) this.post({ kind: 'sync', peer });
   }
-}
-
-const EXPIRY_CHECK_MS_MIN = 1000;
-/** Maximum time between two checks of what expires, since somebody may set the wall clock. */
-const EXPIRY_CHECK_MS_MAX = 60_000;
-
-/**
- * Adapts the trust machine to the loop: its grants end by the wall clock, and the loop has a
- * monotonic one.
- */
-export function onMonotonicClock(trust: TrustMachine): Machine<TrustInput, TrustEffect> {
-  // Cached for each expiry. If it were counted from now at every call, it would keep moving and
-  // never be reached.
-  let deadline: { readonly expiryWallMs: number; readonly atMs: number } | null = null;
-  return {
-    step: (input, now) => {
-      deadline = null;
-      return trust.step(input, { nowMs: now, wallMs: Date.now() });
-    },
-    nextDeadlineMs: () => {
-      const { nextExpiryWallMs } = trust.trust;
-      if (nextExpiryWallMs === null) return null;
-      if (deadline?.expiryWallMs !== nextExpiryWallMs) {
-        const waitMs = Math.max(
-          EXPIRY_CHECK_MS_MIN,
-          Math.min(EXPIRY_CHECK_MS_MAX, nextExpiryWallMs - Date.now()),
-        );
-        deadline = { expiryWallMs: nextExpiryWallMs, atMs: nowMs() + waitMs };
-      }
-      return deadline.atMs;
-    },
-  };
 }

@@ -1,7 +1,5 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { MachineLoop, type Machine } from '../../../src/platform/machine-loop.ts';
-import type { TrustInput, TrustMachine } from '../../../src/mesh/rules/trust/trust-machine.ts';
-import { onMonotonicClock } from '../../../src/mesh/trust-service.ts';
 
 const START_WALL_MS = 1_700_000_000_000;
 
@@ -201,47 +199,5 @@ describe('the core loop', () => {
 
     expect(machine.steps).toEqual(['in time']);
     expect(vi.getTimerCount()).toBe(0);
-  });
-});
-
-describe('trust on both clocks', () => {
-  /** Runs a trust machine with one grant, whose expiry becomes null at the first step after it. */
-  function startWithGrantUntil(expiryWallMs: number) {
-    const seen = { expiryWallMs: expiryWallMs as number | null, steps: 0 };
-    const trust = {
-      step: (_input: TrustInput, { wallMs }: { wallMs: number }) => {
-        seen.steps += 1;
-        if (wallMs >= expiryWallMs) seen.expiryWallMs = null;
-        return [];
-      },
-      get trust() {
-        return { nextExpiryWallMs: seen.expiryWallMs };
-      },
-    };
-    const { loop } = newLoop();
-    const { post } = loop.add(
-      onMonotonicClock(trust as unknown as TrustMachine),
-      { kind: 'tick' },
-      () => undefined,
-    );
-    post({ kind: 'tick' });
-    return seen;
-  }
-
-  test('the trust machine is stepped when a grant expires by the wall clock, and seldom before', () => {
-    const seen = startWithGrantUntil(START_WALL_MS + 90_000);
-    vi.advanceTimersByTime(89_000);
-    expect(seen.expiryWallMs).not.toBeNull();
-    vi.advanceTimersByTime(2000);
-    expect(seen.expiryWallMs).toBeNull();
-    expect(seen.steps).toBeLessThanOrEqual(4);
-  });
-
-  test('a grant expires within a minute after the wall clock was set past its end', () => {
-    const inOneYearMs = START_WALL_MS + 365 * 86_400_000;
-    const seen = startWithGrantUntil(inOneYearMs);
-    vi.setSystemTime(inOneYearMs + 1);
-    vi.advanceTimersByTime(61_000);
-    expect(seen.expiryWallMs).toBeNull();
   });
 });

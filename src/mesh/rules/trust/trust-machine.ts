@@ -62,10 +62,7 @@ export type TrustInput =
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
 
-  /**
-   * The caller must send this when `trust.nextExpiryWallMs` is reached, so that the expired grant
-   * stops counting.
-   */
+  /** The caller must send this regularly, so that expired grants stop counting. */
   | { readonly kind: 'tick' };
 
 export type TrustEffect =
@@ -334,7 +331,7 @@ const misbehaved = (peer: NodeId, what: string): TrustEffect => ({
 
 function sameTrust(a: TrustSet, b: TrustSet): boolean {
   if (a.members.size !== b.members.size || a.revoked.size !== b.revoked.size) return false;
-  if (a.nextExpiryWallMs !== b.nextExpiryWallMs) return false;
+
   if (![...b.revoked].every((node) => a.revoked.has(node))) return false;
   return [...b.members.values()].every((member) => sameMember(member, a.members.get(member.node)));
 }

@@ -37,10 +37,6 @@ export interface TrustSet {
   readonly members: ReadonlyMap<NodeId, TrustedNode>;
   /** Revoked for good. Such a machine can return only with a new key. */
   readonly revoked: ReadonlySet<NodeId>;
-  /**
-   * When the next grant expires, in milliseconds since 1970, tolerance included; null if none does.
-   */
-  readonly nextExpiryWallMs: number | null;
 }
 
 /**
@@ -58,20 +54,17 @@ export function evaluateTrust(
 /** Like `evaluateTrust`, for a caller that has the result of `evaluateStatements` already. */
 export function trustSetOf(rulings: Rulings | null, meshId: MeshId, nowWallMs: number): TrustSet {
   const members = new Map<NodeId, TrustedNode>();
-  if (rulings === null) return { meshId, members, revoked: new Set(), nextExpiryWallMs: null };
+  if (rulings === null) return { meshId, members, revoked: new Set() };
 
   const valid = validGrants(rulings, nowWallMs);
   for (const [node, grants] of valid)
     if (!rulings.revocationsInForce.has(node)) members.set(node, trustedNodeOf(node, grants));
 
-  const ends = [...valid.values()].flat().flatMap(({ statement }) => statement.expires ?? []);
-  const nextExpiryWallMs = ends.length === 0 ? null : Math.min(...ends) + EXPIRY_TOLERANCE_MS;
-
   const granted = grantedNodes(rulings);
   const revoked = new Set(
     [...rulings.revocationsInForce.keys()].filter((node) => granted.has(node)),
   );
-  return { meshId, members, revoked, nextExpiryWallMs };
+  return { meshId, members, revoked };
 }
 
 export const adminsOf = ({ members }: TrustSet): NodeId[] =>

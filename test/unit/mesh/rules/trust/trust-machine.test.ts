@@ -202,15 +202,13 @@ describe('time', () => {
   it('time ends a grant on a tick', () => {
     const ends = 1_000_000_000;
     const machine = machineOf(G, makeGrant(mesh, G, A, { expires: ends }));
-    const dueMs = machine.trust.nextExpiryWallMs ?? 0;
-    expect(dueMs).toBe(ends + EXPIRY_TOLERANCE_MS);
+    const dueMs = ends + EXPIRY_TOLERANCE_MS;
     expect(machine.step({ kind: 'tick' }, { nowMs: 0, wallMs: dueMs - 1 })).toEqual([]);
     const [changed] = ofKind(
       machine.step({ kind: 'tick' }, { nowMs: 0, wallMs: dueMs }),
       'changed',
     );
     expect(changed?.removed).toEqual([A]);
-    expect(machine.trust.nextExpiryWallMs).toBeNull();
   });
 });
 

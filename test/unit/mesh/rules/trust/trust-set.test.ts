@@ -88,8 +88,6 @@ describe('grants', () => {
   });
 
   it('the trust set says when a grant ends', () => {
-    expect(evaluated(ending, ends).nextExpiryWallMs).toBe(ends + EXPIRY_TOLERANCE_MS);
-    expect(evaluated(ending, ends * 9).nextExpiryWallMs).toBeNull();
     expect(evaluated(ending, 0).members.get(A)?.expiresWallMs).toBe(ends);
   });
 
