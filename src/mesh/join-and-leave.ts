@@ -392,12 +392,12 @@ export class JoinAndLeave {
 
   async #enterMesh(entered: MeshToEnter, lastPort: number | null): Promise<void> {
     const inviter = this.#inviter;
-    const onPair: MeshSeed['onPair'] = async (request, context) => inviter.answer(request, context);
+
     this.#mesh = await this.#options.startMesh({
       identity: this.#identity,
       ...entered,
       port: lastPort,
-      onPair,
+      onPair: (request, context) => inviter.answer(request, context),
     });
     if (this.#facts !== null) this.#mesh.factsChanged(this.#facts);
   }

@@ -76,7 +76,7 @@ export interface MeshOptions {
   readonly peers: readonly Address[];
   /** Null with `--no-mdns`. */
   readonly discovery: Discovery | null;
-  readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
+  readonly onPair: (request: unknown, context: PairContext) => unknown;
   readonly onJob: (from: NodeId, message: JobMessage, protocol: number) => void;
   readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
   readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;

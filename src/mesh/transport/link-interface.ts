@@ -134,7 +134,7 @@ export interface ListenOptions {
   readonly port: number;
   readonly onLink: (link: PeerLink) => void;
   /** Answers a pairing request. `request` is JSON of at most 4 KiB, not checked further. */
-  readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
+  readonly onPair: (request: unknown, context: PairContext) => unknown;
   readonly onRefused?: (refusal: PeerRefusal) => void;
 }
 

@@ -85,7 +85,7 @@ async function requestOnce(
 }
 
 export interface PairServeOptions {
-  readonly onPair: (request: unknown, context: PairContext) => Promise<unknown>;
+  readonly onPair: (request: unknown, context: PairContext) => unknown;
   readonly context: PairContext;
   /** Gets the details of a fault, for the log. The other side is told less. */
   readonly onFault: (detail: string) => void;
@@ -101,30 +101,22 @@ export function servePairing(socket: WebSocket, serving: PairServeOptions): void
     if (code !== CLOSE_DONE) serving.onFault(detail);
     closeSocket(socket, code, reason);
   };
-  const expire = (): void => close(CLOSE_TOO_LATE, 'too late');
-  let timer = deadline(expire, HANDSHAKE_MS);
-  let hasAsked = false;
-
-  const answer = async (request: unknown): Promise<void> => {
-    const reply = JSON.stringify(await serving.onPair(request, serving.context));
-    if (socket.readyState !== socket.OPEN) return serving.onFault('gone before the reply');
-    assert(Buffer.byteLength(reply) <= MESSAGE_BYTES_MAX, 'a pairing reply over its bound');
-    socket.send(reply);
-    close(CLOSE_DONE, '');
-  };
+  const timer = deadline(() => close(CLOSE_TOO_LATE, 'too late'), HANDSHAKE_MS);
 
   socket.on('error', (error) => close(CLOSE_VIOLATION, 'malformed', error.message));
   socket.once('close', () => clearTimeout(timer));
   socket.on('message', (data, isBinary) => {
     if (socket.readyState !== socket.OPEN) return;
-    const request = hasAsked || isBinary ? undefined : parseJson(bytesOf(data).toString());
+    const request = isBinary ? undefined : parseJson(bytesOf(data).toString());
     if (request === undefined) return close(CLOSE_VIOLATION, 'not one pairing request in JSON');
 
-    hasAsked = true;
-    clearTimeout(timer);
-    timer = deadline(expire, PAIR_MS);
-    answer(request).catch((error: unknown) =>
-      close(CLOSE_INTERNAL, 'pairing failed', messageOf(error)),
-    );
+    try {
+      const reply = JSON.stringify(serving.onPair(request, serving.context));
+      assert(Buffer.byteLength(reply) <= MESSAGE_BYTES_MAX, 'a pairing reply over its bound');
+      socket.send(reply);
+      close(CLOSE_DONE, '');
+    } catch (error) {
+      close(CLOSE_INTERNAL, 'pairing failed', messageOf(error));
+    }
   });
 }

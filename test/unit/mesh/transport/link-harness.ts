@@ -25,7 +25,7 @@ export interface TestPeer {
   readonly refusals: PeerRefusal[];
   readonly logged: { readonly message: string; readonly fields: LogFields }[];
   hello: HelloFacts;
-  onPair: (request: unknown, context: PairContext) => Promise<unknown>;
+  onPair: (request: unknown, context: PairContext) => unknown;
 }
 
 /** Everything made by a test file, ended after each test. */
@@ -70,7 +70,7 @@ export async function startPeer(
     host: options.host ?? '127.0.0.1',
     port: 0,
     onLink: (link) => links.push(link),
-    onPair: async (request, context) => peer.onPair(request, context),
+    onPair: (request, context) => peer.onPair(request, context),
     onRefused: (refusal) => refusals.push(refusal),
   });
   const peer: TestPeer = {
@@ -82,7 +82,7 @@ export async function startPeer(
     refusals,
     logged,
     hello: { mesh: MESH, incarnation: 1, ownPaths: true, name: 'test' },
-    onPair: async () => null,
+    onPair: () => null,
   };
   return peer;
 }

@@ -122,7 +122,7 @@ describe('a link', () => {
       host: '127.0.0.1',
       port: b.listening.port,
       onLink: () => undefined,
-      onPair: async () => null,
+      onPair: () => null,
     };
     await b.transport.listen(options);
     const there = record(theirs);
@@ -393,7 +393,7 @@ describe('a dial fails with', () => {
       host: '127.0.0.1',
       port: b.listening.port,
       onLink: () => undefined,
-      onPair: async () => null,
+      onPair: () => null,
     };
     await expect(a.transport.listen(options)).rejects.toMatchObject({ code: 'port_in_use' });
   });

@@ -55,7 +55,7 @@ async function target(): Promise<TestPeer> {
   const peer = await startPeer(own, cleanup);
   peer.trust.set(friend.nodeId, 'trusted');
   peer.trust.set(other.nodeId, 'trusted');
-  peer.onPair = async () => expect.unreachable('onPair');
+  peer.onPair = () => expect.unreachable('onPair');
   return peer;
 }
 
@@ -514,7 +514,7 @@ describe('pairing', () => {
     const peer = await target();
     const joiner = await joinerOf(peer);
     let there: Uint8Array | undefined;
-    peer.onPair = async (request, context) => {
+    peer.onPair = (request, context) => {
       there = context.exporter;
       expect(context.peer).toBe(stranger.nodeId);
       expect(Buffer.from(context.peerSpki)).toEqual(Buffer.from(stranger.spki));
@@ -552,7 +552,7 @@ describe('pairing', () => {
   test('pairing that fails inside says so without details', async () => {
     const peer = await target();
     const joiner = await joinerOf(peer);
-    peer.onPair = async () => {
+    peer.onPair = () => {
       throw new Error('secret path');
     };
     const reply = await joiner.transport.pair({
@@ -584,7 +584,7 @@ describe('pairing', () => {
   test('pairing takes one request per connection', async () => {
     const peer = await target();
     let asked = 0;
-    peer.onPair = async () => ++asked;
+    peer.onPair = () => ++asked;
     const { socket, closed } = await openWebSocket(peer, stranger, 'meshwork.pair.1');
     for (let i = 0; i < 20; i++) socket.send('{}');
     await until('the close', () => closed.length > 0);
