@@ -432,9 +432,9 @@ export class Mesh {
   }
 
   #helloRefused({ peer, fault }: PeerRefusal): void {
-    if (fault.kind === 'protocol_mismatch')
+    if (fault.code === 'protocol_mismatch')
       this.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
-    else this.obstacles.noteRefusedHello(peer, fault.kind);
+    else this.obstacles.noteRefusedHello(peer, fault.code);
   }
 
   #dialRefused(peer: NodeId): void {

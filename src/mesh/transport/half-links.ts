@@ -1,6 +1,6 @@
 import type { WebSocket } from 'ws';
 import type { NodeId } from '../../util/index.ts';
-import type { ListenOptions, PeerRefusal } from './link-interface.ts';
+import type { ListenOptions } from './link-interface.ts';
 import {
   type Hello,
   type HelloFault,
@@ -188,14 +188,9 @@ export class HalfLinks {
     else if (fault.code === 'wrong_mesh')
       refusals.note(fault.code, { ...from, theirs: fault.theirs });
     else refusals.note(fault.code, { ...from, theirs: protocolsText(fault.theirs) });
-    onRefused?.({ peer: key.peer, fault: publicFault(fault) });
+    onRefused?.({ peer: key.peer, fault });
   }
 }
-
-const publicFault = (fault: HelloFault): PeerRefusal['fault'] =>
-  fault.code === 'protocol_mismatch'
-    ? { kind: fault.code, theirs: fault.theirs }
-    : { kind: fault.code };
 
 /**
  * The map key includes the peer's id, so a bulk socket can only join a control socket of the same

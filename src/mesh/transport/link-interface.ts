@@ -2,7 +2,7 @@
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { Daemon } from '../../protocol/mesh/doubles.ts';
-import type { Homes } from '../../protocol/mesh/hello.ts';
+import { type HelloFault, type Homes } from '../../protocol/mesh/hello.ts';
 import type { Route } from '../../protocol/mesh/link-causes.ts';
 import type { DialAddress } from '../../protocol/mesh/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';
@@ -124,9 +124,7 @@ export interface PairContext {
 /** A trusted peer whose hello was refused. `status` shows a notice of it. */
 export interface PeerRefusal {
   readonly peer: NodeId;
-  readonly fault:
-    | { readonly kind: 'protocol_mismatch'; readonly theirs: ProtocolRange }
-    | { readonly kind: 'wrong_mesh' | 'bad_hello' };
+  readonly fault: HelloFault;
 }
 
 export interface ListenOptions {

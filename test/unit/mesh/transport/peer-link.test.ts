@@ -328,7 +328,7 @@ describe('a dial fails with', () => {
       kind: 'untrusted',
       message: expect.stringContaining('another mesh'),
     });
-    expect(b.refusals).toMatchObject([{ peer: a.identity.nodeId, fault: { kind: 'wrong_mesh' } }]);
+    expect(b.refusals).toMatchObject([{ peer: a.identity.nodeId, fault: { code: 'wrong_mesh' } }]);
   });
 
   test('a dial fails with other, where it is this node itself', async () => {

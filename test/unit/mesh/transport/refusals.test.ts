@@ -331,7 +331,7 @@ describe('a hello is refused', () => {
     expect(peer.refusals).toMatchObject([
       {
         peer: friend.nodeId,
-        fault: { kind: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } },
+        fault: { code: 'protocol_mismatch', theirs: { oldest: 3, newest: 3 } },
       },
     ]);
   });
