@@ -20,14 +20,13 @@ export class NearbyMachines {
   readonly #seen = new RecentMap<string, Seen>(NEARBY_MAX);
 
   add(hint: PeerHint, nowMs: number): void {
-    const hintedAddress = formatHostPort(hint);
-    const key = hint.claimedId ?? hintedAddress;
+    const key = hint.claimedId;
     // The first hint of a machine has the address that its packet came from, so later addresses do
     // not replace it.
-    const address = this.#seen.get(key)?.address ?? hintedAddress;
+    const address = this.#seen.get(key)?.address ?? formatHostPort(hint);
     // A machine that left a mesh announces itself at the same address with another key.
     for (const [other, seen] of this.#seen) if (seen.address === address) this.#seen.delete(other);
-    const name = hint.claimedName ?? hint.claimedId?.slice(0, 8) ?? hint.host;
+    const name = hint.claimedName ?? key.slice(0, 8);
     this.#seen.set(key, { name, address, atMs: nowMs });
   }
 

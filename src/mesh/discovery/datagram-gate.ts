@@ -25,7 +25,7 @@ const RESPONSE_BIT = 0x80;
 /** Where the header counts the records of each of the four sections. */
 const COUNTS_AT = [4, 6, 8, 10];
 
-type DatagramClass = { readonly kind: 'query' | 'response' | 'irrelevant' | 'excess' };
+type DatagramClass = 'admitted' | 'irrelevant' | 'excess';
 
 /**
  * Filters and rate-limits packets for the mDNS library, which would need most of a minute for
@@ -48,11 +48,10 @@ export class DatagramGate {
    * the limits.
    */
   check(datagram: Buffer, source: string, nowMs: number): DatagramClass {
-    if (datagram.byteLength < HEADER_BYTES) return { kind: 'irrelevant' };
+    if (datagram.byteLength < HEADER_BYTES) return 'irrelevant';
     const isResponse = ((datagram[2] ?? 0) & RESPONSE_BIT) !== 0;
-    if (!this.#concernsThisNode(datagram, source, isResponse)) return { kind: 'irrelevant' };
-    if (isOversized(datagram) || !this.#isWithinRate(source, nowMs)) return { kind: 'excess' };
-    return { kind: isResponse ? 'response' : 'query' };
+    if (!this.#concernsThisNode(datagram, source, isResponse)) return 'irrelevant';
+    return isOversized(datagram) || !this.#isWithinRate(source, nowMs) ? 'excess' : 'admitted';
   }
 
   #concernsThisNode(datagram: Buffer, source: string, isResponse: boolean): boolean {

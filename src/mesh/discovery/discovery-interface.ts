@@ -5,7 +5,7 @@
 export interface PeerHint {
   readonly host: string;
   readonly port: number;
-  readonly claimedId: string | null;
+  readonly claimedId: string;
   /** The name in the announcement. It must be escaped before people see it. */
   readonly claimedName: string | null;
 }

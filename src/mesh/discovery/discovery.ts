@@ -147,17 +147,17 @@ export class Discovery {
       case 'running':
         return this.#setState({ kind: 'running' });
       case 'failed': {
-        const route = message.no_route === true ? { isNoRoute: true as const } : {};
+        const route = message.isNoRoute === true ? { isNoRoute: true as const } : {};
         return this.#setState({ kind: 'failed', message: message.message, ...route });
       }
       case 'notice':
         return this.#log.warn(`mdns: ${message.text}`);
       case 'hint': {
-        const { host, port, claimed_id: claimedId, claimed_name: claimedName = null } = message;
-        return this.#started.handlers.onHint({ host, port, claimedId, claimedName });
+        const { t: _, ...hint } = message;
+        return this.#started.handlers.onHint(hint);
       }
       case 'gone':
-        return this.#started.handlers.onGone(message.claimed_id);
+        return this.#started.handlers.onGone(message.claimedId);
     }
   }
 

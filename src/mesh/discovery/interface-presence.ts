@@ -231,9 +231,9 @@ export class InterfacePresence {
       this.#options.onChange();
     }
 
-    const { kind } = gate.check(datagram, source, performance.now());
+    const kind = gate.check(datagram, source, performance.now());
     if (kind === 'excess') this.#options.onExcess();
-    return kind === 'query' || kind === 'response';
+    return kind === 'admitted';
   }
 
   #announceAndSearch(): void {

@@ -11,16 +11,16 @@ const text = z.string().max(MESSAGE_CHARS_MAX);
 export const fromThreadSchema = z.discriminatedUnion('t', [
   z.strictObject({ t: z.literal('pong') }),
   z.strictObject({ t: z.literal('running') }),
-  z.strictObject({ t: z.literal('failed'), message: text, no_route: z.boolean().optional() }),
+  z.strictObject({ t: z.literal('failed'), message: text, isNoRoute: z.boolean().optional() }),
   z.strictObject({ t: z.literal('notice'), text }),
   z.strictObject({
     t: z.literal('hint'),
     host: z.union([z.ipv4(), z.ipv6()]),
     port,
-    claimed_id: claimedId,
-    claimed_name: z.string().refine(isNodeName).optional(),
+    claimedId,
+    claimedName: z.string().refine(isNodeName).nullable(),
   }),
-  z.strictObject({ t: z.literal('gone'), claimed_id: claimedId }),
+  z.strictObject({ t: z.literal('gone'), claimedId }),
 ]);
 export type FromThread = z.infer<typeof fromThreadSchema>;
 

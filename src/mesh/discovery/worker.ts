@@ -5,7 +5,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, MS_PER_SECOND } from '../../util/index.ts';
 import { DatagramGate } from './datagram-gate.ts';
-import { HintFilter, type MdnsAnswer } from './hint-filter.ts';
+import { HintFilter } from './hint-filter.ts';
 import { InterfacePresence } from './interface-presence.ts';
 import { isLoopback, listInterfaces, type LanInterface } from './interfaces.ts';
 import { QuerySchedule } from './query-schedule.ts';
@@ -101,9 +101,11 @@ function openPresence(lan: LanInterface): InterfacePresence {
     gate,
     isForeignSource: (source) =>
       !lan.contains(source) && lans.some((other) => other.contains(source)),
-    onAnswer: postHints,
+    onAnswer: (answer) => {
+      for (const hint of filter.offer(answer, performance.now())) post({ t: 'hint', ...hint });
+    },
     onGoodbye: (names) => {
-      for (const id of names) if (filter.forget(id)) post({ t: 'gone', claimed_id: id });
+      for (const id of names) if (filter.forget(id)) post({ t: 'gone', claimedId: id });
     },
     onExcess: () => {
       droppedPackets += 1;
@@ -111,18 +113,6 @@ function openPresence(lan: LanInterface): InterfacePresence {
     },
     onChange: reportState,
   });
-}
-
-function postHints(answer: MdnsAnswer): void {
-  for (const { claimedId, claimedName, ...address } of filter.offer(answer, performance.now())) {
-    if (claimedId !== null)
-      post({
-        t: 'hint',
-        ...address,
-        claimed_id: claimedId,
-        claimed_name: claimedName ?? undefined,
-      });
-  }
 }
 
 /**
@@ -139,7 +129,7 @@ function reportState(): void {
   const isNoRoute = [...presences.values()].some((presence) => presence.isNoRoute);
   const state: FromThread = isUp
     ? { t: 'running' }
-    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), no_route: isNoRoute };
+    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), isNoRoute };
 
   if (JSON.stringify(state) !== reportedState) post(state);
   reportedState = JSON.stringify(state);

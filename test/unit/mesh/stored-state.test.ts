@@ -122,7 +122,7 @@ describe('machines nearby', () => {
   const hint = (n: number, name: string | null = `m${n}`) => ({
     host: `10.0.${n >> 8}.${n & 255}`,
     port: 47_470,
-    claimedId: null,
+    claimedId: `id${n}`,
     claimedName: name,
   });
 
@@ -159,13 +159,10 @@ describe('machines nearby', () => {
     expect(nearby.list(2)).toMatchObject([{ address: '10.0.0.1:47470' }]);
   });
 
-  test('a machine nearby that announces no name is called by its id, or else its host', () => {
+  test('a machine nearby that announces no name is called by its id', () => {
     const nearby = new NearbyMachines();
     nearby.add({ ...hint(1, null), claimedId: A }, 0);
-    nearby.add(hint(3, null), 2);
-    expect(nearby.list(2)).toEqual([
-      { name: 'aaaaaaaa', address: '10.0.0.1:47470' },
-      { name: '10.0.0.3', address: '10.0.0.3:47470' },
-    ]);
+
+    expect(nearby.list(2)).toEqual([{ name: 'aaaaaaaa', address: '10.0.0.1:47470' }]);
   });
 });

@@ -25,15 +25,15 @@ const newGate = (): DatagramGate => new DatagramGate(OWN, 0, (source) => source 
 
 describe('DatagramGate', () => {
   it.each([
-    ['a query for our type', datagram('query', TYPE), 'query'],
-    ['the same in capitals', datagram('query', ['_MeshWork', '_TCP', 'local']), 'query'],
-    ['a query for our host', datagram('query', [OWN, 'local']), 'query'],
+    ['a query for our type', datagram('query', TYPE), 'admitted'],
+    ['the same in capitals', datagram('query', ['_MeshWork', '_TCP', 'local']), 'admitted'],
+    ['a query for our host', datagram('query', [OWN, 'local']), 'admitted'],
     [
       'a query for the list of types',
       datagram('query', ['_services', '_dns-sd', '_udp', 'local']),
-      'query',
+      'admitted',
     ],
-    ['an answer of our type', datagram('response', [PEER, ...TYPE]), 'response'],
+    ['an answer of our type', datagram('response', [PEER, ...TYPE]), 'admitted'],
     ['our own answer', datagram('response', [OWN, ...TYPE]), 'irrelevant'],
     ['a query for a printer', datagram('query', ['_ipp', '_tcp', 'local']), 'irrelevant'],
     ['an answer of a printer', datagram('response', ['_ipp', '_tcp', 'local']), 'irrelevant'],
@@ -47,31 +47,30 @@ describe('DatagramGate', () => {
       'excess',
     ],
   ])('DatagramGate judges %s', (_what, bytes, verdict) => {
-    expect(newGate().check(bytes, OWN_SOURCE, 0).kind).toBe(verdict);
+    expect(newGate().check(bytes, OWN_SOURCE, 0)).toBe(verdict);
   });
 
   it('DatagramGate lets an answer with our id pass if another machine has sent it', () => {
     const answer = datagram('response', [OWN, ...TYPE]);
-    expect(newGate().check(answer, '10.0.0.3', 0).kind).toBe('response');
+    expect(newGate().check(answer, '10.0.0.3', 0)).toBe('admitted');
   });
 
   it('DatagramGate holds a flooding source back, and not the others', () => {
     const gate = newGate();
     const answer = datagram('response', [PEER, ...TYPE]);
-    const verdicts = Array.from({ length: 10_000 }, () => gate.check(answer, '10.0.0.66', 0).kind);
-    expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(SOURCE_BURST_MAX);
-    expect(gate.check(answer, '10.0.0.2', 0).kind).toBe('response');
-    expect(gate.check(answer, '10.0.0.66', 60_000).kind).toBe('response');
+    const verdicts = Array.from({ length: 10_000 }, () => gate.check(answer, '10.0.0.66', 0));
+    expect(verdicts.filter((kind) => kind === 'admitted')).toHaveLength(SOURCE_BURST_MAX);
+    expect(gate.check(answer, '10.0.0.2', 0)).toBe('admitted');
+    expect(gate.check(answer, '10.0.0.66', 60_000)).toBe('admitted');
   });
 
   it('DatagramGate lets only one burst of a flood pass, however many sources it claims', () => {
     const gate = newGate();
     const answer = datagram('response', [PEER, ...TYPE]);
-    const verdicts = Array.from(
-      { length: 10_000 },
-      (_, n) => gate.check(answer, `10.3.${n >> 8}.${n & 255}`, 0).kind,
+    const verdicts = Array.from({ length: 10_000 }, (_, n) =>
+      gate.check(answer, `10.3.${n >> 8}.${n & 255}`, 0),
     );
-    expect(verdicts.filter((kind) => kind === 'response')).toHaveLength(ALL_BURST_MAX);
-    expect(gate.check(answer, '10.0.0.2', 60_000).kind).toBe('response');
+    expect(verdicts.filter((kind) => kind === 'admitted')).toHaveLength(ALL_BURST_MAX);
+    expect(gate.check(answer, '10.0.0.2', 60_000)).toBe('admitted');
   });
 });

@@ -64,7 +64,7 @@ describe('Discovery', () => {
 
   /** Its thread has said twice that it runs, and has then sent a hint. */
   async function afterHint(): Promise<Run> {
-    const hint = { t: 'hint', host: '10.0.0.2', port: 47_470, claimed_id: PEER };
+    const hint = { t: 'hint', host: '10.0.0.2', port: 47_470, claimedId: PEER, claimedName: null };
     const started = run(
       threadOf(
         `answer(); say({ t: 'running' }); say({ t: 'running' }); say(${JSON.stringify(hint)});`,
@@ -119,7 +119,7 @@ describe('Discovery', () => {
     ['is kept busy', `say({ t: 'running' }); for (;;) ;`, /did not answer/, 100],
     [
       'sends something malformed',
-      `say({ t: 'hint', host: 'x; rm -rf /', port: 0, claimed_id: '' });`,
+      `say({ t: 'hint', host: 'x; rm -rf /', port: 0, claimedId: '', claimedName: null });`,
       /malformed/,
       PATIENT_MS,
     ],
