@@ -6,7 +6,7 @@ import {
 } from './rules/membership/address-order.ts';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
 import { isLoopback } from './discovery/interfaces.ts';
-import { isOwnHost, localIpv4Subnets, physicalAddresses } from './own-addresses.ts';
+import { isOwnHost, localIpv4Test, physicalAddresses } from './own-addresses.ts';
 import type { Address } from './transport/link-interface.ts';
 import { parseHostPort } from '../settings/config-schema.ts';
 
@@ -167,7 +167,7 @@ export class KnownAddresses {
     const candidates = known.candidates.map((one): AddressCandidate =>
       one.host === known.lastHost ? { ...one, source: 'packet' } : one,
     );
-    return orderAddresses(candidates, localIpv4Subnets());
+    return orderAddresses(candidates, localIpv4Test());
   }
 }
 

@@ -1,8 +1,7 @@
 // The addresses of this machine, and those of them that this node announces.
 import { networkInterfaces } from 'node:os';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
-import { isLoopback } from './discovery/interfaces.ts';
-import type { LocalSubnet } from './rules/membership/address-order.ts';
+import { isLoopback, subnetTest } from './discovery/interfaces.ts';
 import type { Address } from './transport/link-interface.ts';
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
@@ -18,12 +17,8 @@ export const localAddresses = () =>
     addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
   );
 
-export const localIpv4Subnets = (): LocalSubnet[] =>
-  localAddresses().flatMap(({ address, cidr, family }) =>
-    family === 'IPv4' && cidr !== null
-      ? { address, prefixBits: Number(cidr.split('/')[1] ?? 32) }
-      : [],
-  );
+export const localIpv4Test = (): ((host: string) => boolean) =>
+  subnetTest(localAddresses().filter(({ family }) => family === 'IPv4'));
 
 /**
  * Identifies the network that this machine is on by its physical IPv4 addresses. Those of

@@ -36,12 +36,7 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
   const ipv4 = usable.filter((info) => info.family === 'IPv4');
   if (ipv4[0] === undefined) return null;
 
-  const subnets = new BlockList();
-  for (const { cidr } of ipv4) {
-    const [network, prefix] = (cidr ?? '').split('/');
-    if (network !== undefined && prefix !== undefined)
-      subnets.addSubnet(network, Number(prefix), 'ipv4');
-  }
+  const isOnSubnet = subnetTest(ipv4);
 
   return {
     name,
@@ -50,9 +45,22 @@ function toLanInterface(name: string, infos: readonly NetworkInterfaceInfo[]): L
     // The scope of IPv6 addresses is the interface's index, which changes when a device is removed
     // and comes back.
     key: [name, ...usable.map((info) => `${info.cidr} ${info.mac} ${info.scopeid ?? 0}`)].join('|'),
-    contains: (address) => isIP(address) === 4 && subnets.check(address, 'ipv4'),
+    contains: (address) => isIP(address) === 4 && isOnSubnet(address),
   };
 }
 
 export const isLoopback = (host: string): boolean =>
   host === 'localhost' || host === '::1' || host.startsWith('127.');
+
+export const prefixBitsOf = ({ cidr, family }: NetworkInterfaceInfo): number =>
+  Number(cidr?.split('/')[1] ?? (family === 'IPv4' ? 32 : 128));
+
+const familyOf = (host: string): 'ipv4' | 'ipv6' => (isIP(host) === 6 ? 'ipv6' : 'ipv4');
+
+/** Makes a test of whether a host is an IP address on one of these subnets. */
+export function subnetTest(locals: readonly NetworkInterfaceInfo[]): (host: string) => boolean {
+  const subnets = new BlockList();
+  for (const local of locals)
+    subnets.addSubnet(local.address, prefixBitsOf(local), familyOf(local.address));
+  return (host) => subnets.check(host, familyOf(host));
+}

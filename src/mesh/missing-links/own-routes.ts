@@ -1,7 +1,8 @@
 // Reads this machine's addresses and routes, as evidence of why a dial has failed.
 import { createSocket } from 'node:dgram';
-import { BlockList, isIPv6 } from 'node:net';
+import { isIPv6 } from 'node:net';
 import type { OwnAddress, Route } from '../../protocol/mesh/link-causes.ts';
+import { prefixBitsOf, subnetTest } from '../discovery/interfaces.ts';
 import { localAddresses } from '../own-addresses.ts';
 
 type LocalAddress = ReturnType<typeof localAddresses>[number];
@@ -21,22 +22,12 @@ function subnetOf(local: LocalAddress): string | null {
   return `${network.join('.')}/${prefixBitsOf(local)}`;
 }
 
-const prefixBitsOf = ({ cidr, family }: LocalAddress): number =>
-  Number(cidr?.split('/')[1] ?? (family === 'IPv4' ? 32 : 128));
-
 /** The interfaces, other than tunnels, on whose subnets an IP address lies. */
 export function lansOf(host: string): string[] {
-  const contains = (local: LocalAddress): boolean => {
-    const subnet = new BlockList();
-    subnet.addSubnet(local.address, prefixBitsOf(local), familyOf(local.address));
-    return subnet.check(host, familyOf(host));
-  };
   return localAddresses()
-    .filter((local) => local.mac !== NO_HARDWARE && contains(local))
+    .filter((local) => local.mac !== NO_HARDWARE && subnetTest([local])(host))
     .map(({ name }) => name);
 }
-
-const familyOf = (host: string): 'ipv4' | 'ipv6' => (isIPv6(host) ? 'ipv6' : 'ipv4');
 
 /** Asks the system how it would send to an IP address. Nothing is sent. */
 export async function routeTo(host: string, port: number): Promise<Route> {

@@ -1,4 +1,5 @@
 import { expect, test, describe } from 'vitest';
+import { subnetTest } from '../../../../../src/mesh/discovery/interfaces.ts';
 import { orderAddresses } from '../../../../../src/mesh/rules/membership/address-order.ts';
 import {
   chooseLink,
@@ -191,7 +192,16 @@ test('a link gives way if its dialler has dialled again', () => {
   expect(chooseLink(B, A, theirs, JUST_HEARD, theirs)).toBe('incoming');
 });
 
-const local = [{ address: '192.168.1.5', prefixBits: 24 }];
+const local = subnetTest([
+  {
+    address: '192.168.1.5',
+    cidr: '192.168.1.5/24',
+    netmask: '255.255.255.0',
+    family: 'IPv4',
+    mac: '',
+    internal: false,
+  },
+]);
 const hint = (host: string) => ({ host, port: 1, source: 'hint' as const });
 
 test("addresses are tried once each: the packet's source, known-good ones, the same subnet, then others", () => {
