@@ -228,13 +228,13 @@ export class Mesh {
   static async start(options: MeshOptions, facts: Facts, load: Load): Promise<Mesh> {
     const mesh = new Mesh(options);
     try {
-      const listening = await mesh.transport.listen({
+      mesh.#port = await mesh.transport.listen({
         ...options.listen,
         onLink: (link) => void mesh.#admit(link),
         onPair: options.onPair,
         onRefused: (refusal) => mesh.#helloRefused(refusal),
       });
-      mesh.#port = listening.port;
+
       mesh.#begin(facts, load);
       return mesh;
     } catch (error) {

@@ -136,12 +136,6 @@ export interface ListenOptions {
   readonly onRefused?: (refusal: PeerRefusal) => void;
 }
 
-export interface Listening {
-  readonly port: number;
-  /** Stops listening, and drops connections that are no links yet. Links stay open. */
-  close(): Promise<void>;
-}
-
 export interface DialOptions extends Address {
   /** The id that belongs to the key found there; null accepts any trusted key but our own. */
   readonly expectedPeer: NodeId | null;

@@ -5,7 +5,7 @@ import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { KIB, type LogFields, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
-import type { Listening, ListenOptions } from './link-interface.ts';
+import type { ListenOptions } from './link-interface.ts';
 import { LINK_PATH, PAIR_REQUEST_BYTES_MAX, REVOKED_TEXT } from '../../protocol/mesh/hello.ts';
 import {
   commonProtocol,
@@ -15,7 +15,7 @@ import {
   protocolsText,
 } from '../../protocol/version.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
-import type { AdmissionGate, Ticket } from './admission-gate.ts';
+import { AdmissionGate, type Ticket } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
 import { knockOf, KnockWaiters } from './knock.ts';
@@ -30,9 +30,7 @@ const NO_HEADER_COUNT_LIMIT = 0;
 
 const SERVER_OPTIONS = { ...SOCKET_OPTIONS, noServer: true, clientTracking: false };
 
-export interface LinkListenerOptions extends HalfLinksOptions, Pick<ListenOptions, 'onPair'> {
-  readonly gate: AdmissionGate;
-}
+type LinkListenerOptions = HalfLinksOptions & Pick<ListenOptions, 'onPair'>;
 
 /**
  * Accepts connections of other nodes, each after admission by address, TLS, a check of its key, and
@@ -41,6 +39,7 @@ export interface LinkListenerOptions extends HalfLinksOptions, Pick<ListenOption
 export class LinkListener {
   readonly #options: LinkListenerOptions;
   readonly #halfLinks: HalfLinks;
+  readonly #gate = new AdmissionGate();
   readonly #tcpServer = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
   readonly #tls;
   // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further
@@ -101,8 +100,11 @@ export class LinkListener {
     });
   }
 
-  /** @throws MeshError `port_in_use` or `io` */
-  async listen(host: string, port: number): Promise<Listening> {
+  /**
+   * @returns the port
+   * @throws MeshError `port_in_use` or `io`
+   */
+  async listen(host: string, port: number): Promise<number> {
     try {
       await once(this.#tcpServer.listen({ host, port }), 'listening');
     } catch (error) {
@@ -112,11 +114,11 @@ export class LinkListener {
     this.#tcpServer.on('error', (error) =>
       this.#logRefusal('flood', undefined, { detail: messageOf(error) }),
     );
-    return { port: (this.#tcpServer.address() as AddressInfo).port, close: () => this.#close() };
+    return (this.#tcpServer.address() as AddressInfo).port;
   }
 
   /** Frees the port. Links that are up stay. */
-  async #close(): Promise<void> {
+  async close(): Promise<void> {
     // The port is free at once. The callback of `close` would wait for all links, which live on.
     this.#tcpServer.close();
     this.#halfLinks.close('this node stops listening');
@@ -133,7 +135,7 @@ export class LinkListener {
     // A 'close' event follows, which does the rest. An error without a listener would end the
     // process.
     raw.on('error', () => raw.destroy());
-    const { gate, local } = this.#options;
+    const { local } = this.#options;
     const host = raw.remoteAddress;
     if (host === undefined) return void raw.destroy();
 
@@ -141,11 +143,11 @@ export class LinkListener {
       this.#logRefusal('evicted', undefined, { address: host });
       raw.resetAndDestroy();
     };
-    const ticket = gate.admit(host, performance.now(), evict);
+    const ticket = this.#gate.admit(host, performance.now(), evict);
     if (ticket !== null) return this.#handshake(raw, ticket);
 
     this.#knocks.listen(raw, knockOf(local.hello().mesh), (knocked) => {
-      const memberTicket = knocked ? gate.admitMember(host, performance.now(), evict) : null;
+      const memberTicket = knocked ? this.#gate.admitMember(host, performance.now(), evict) : null;
       if (memberTicket !== null) return this.#handshake(raw, memberTicket);
       this.#logRefusal('flood', undefined, { address: host, knocked });
       raw.resetAndDestroy();

@@ -4,12 +4,10 @@ import { formatSshUrl } from '../../platform/ssh.ts';
 import type {
   DialFailure,
   DialOptions,
-  Listening,
   ListenOptions,
   PairOptions,
   PeerLink,
 } from './link-interface.ts';
-import { AdmissionGate } from './admission-gate.ts';
 import { PeerLimits } from './peer-limits.ts';
 import { RefusalLog } from './refusal-log.ts';
 import { LINK_PING_MS, LINK_SILENCE_MS } from '../../protocol/timings.ts';
@@ -51,9 +49,7 @@ export class WebSocketTransport {
   readonly #local: PeerTransportOptions;
   readonly #linkState: LinkState;
   readonly #refusals: RefusalLog;
-  readonly #gate = new AdmissionGate();
-  readonly #peerLimits = new PeerLimits();
-  readonly #listenings = new Set<Listening>();
+  #listener: LinkListener | undefined;
   readonly #closing = new AbortController();
   /** By the ssh URL. */
   readonly #refusedLogins = new RecentMap<string, RefusedLogin>(REFUSED_LOGINS_MAX);
@@ -65,19 +61,22 @@ export class WebSocketTransport {
     this.#refusals = new RefusalLog(options.log, () => performance.now());
   }
 
-  /** @throws MeshError `port_in_use`, or `io` if the address can't be used */
-  async listen(options: ListenOptions): Promise<Listening> {
+  /**
+   * Listens until `close`.
+   * @returns the port
+   * @throws MeshError `port_in_use`, or `io` if the address can't be used
+   */
+  async listen(options: ListenOptions): Promise<number> {
     const listener = new LinkListener({
       ...options,
       local: this.#local,
       linkState: this.#linkState,
       refusals: this.#refusals,
-      gate: this.#gate,
-      peerLimits: this.#peerLimits,
+      peerLimits: new PeerLimits(),
     });
-    const listening = await listener.listen(options.host, options.port);
-    this.#listenings.add(listening);
-    return listening;
+    const port = await listener.listen(options.host, options.port);
+    this.#listener = listener;
+    return port;
   }
 
   /**
@@ -128,7 +127,7 @@ export class WebSocketTransport {
 
   async close(reason: string): Promise<void> {
     this.#closing.abort();
-    await Promise.all([...this.#listenings].map((listening) => listening.close()));
+    await this.#listener?.close();
     for (const link of this.#linkState.links) link.close(reason);
     this.#refusals.flush();
   }

@@ -5,7 +5,6 @@ import type { KeepaliveTimes } from '../../../../src/mesh/transport/peer-socket-
 import { WebSocketTransport } from '../../../../src/mesh/transport/peer-transport.ts';
 import type {
   HelloFacts,
-  Listening,
   PairContext,
   PeerLink,
   PeerRefusal,
@@ -19,7 +18,7 @@ export const OTHER_MESH = base32(new Uint8Array(32).fill(2)) as MeshId;
 export interface TestPeer {
   readonly identity: TestIdentity;
   readonly transport: WebSocketTransport;
-  readonly listening: Listening;
+  readonly port: number;
   readonly links: PeerLink[];
   readonly trust: Map<NodeId, Trust>;
   readonly refusals: PeerRefusal[];
@@ -66,7 +65,7 @@ export async function startPeer(
     ...(options.keepalive === undefined ? {} : { keepalive: options.keepalive }),
   });
   cleanup.add(async () => transport.close('the test is over'));
-  const listening = await transport.listen({
+  const port = await transport.listen({
     host: options.host ?? '127.0.0.1',
     port: 0,
     onLink: (link) => links.push(link),
@@ -76,7 +75,7 @@ export async function startPeer(
   const peer: TestPeer = {
     identity,
     transport,
-    listening,
+    port,
     links,
     trust,
     refusals,

@@ -38,7 +38,7 @@ function record(link: PeerLink): Recorded {
   return recorded;
 }
 
-async function dialOk(from: TestPeer, to: TestPeer, port = to.listening.port): Promise<PeerLink> {
+async function dialOk(from: TestPeer, to: TestPeer, port = to.port): Promise<PeerLink> {
   const dialled = await from.transport.dial({
     host: '127.0.0.1',
     port,
@@ -77,7 +77,7 @@ describe('a link', () => {
       peer: b.identity.nodeId,
       peerIncarnation: 9,
       dialledByUs: true,
-      remoteAddress: `127.0.0.1:${b.listening.port}`,
+      remoteAddress: `127.0.0.1:${b.port}`,
     });
     expect(theirs).toMatchObject({
       peer: a.identity.nodeId,
@@ -95,11 +95,11 @@ describe('a link', () => {
       trustEachOther(a, b);
       const dialled = await a.transport.dial({
         host: '::1',
-        port: b.listening.port,
+        port: b.port,
         expectedPeer: null,
       });
       expect(dialled.ok && dialled.value.peer).toBe(b.identity.nodeId);
-      expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.listening.port}`);
+      expect(dialled.ok && dialled.value.remoteAddress).toBe(`[::1]:${b.port}`);
     },
   );
 
@@ -113,21 +113,6 @@ describe('a link', () => {
     await dialOk(a, b);
     const theirs = await until('the link', () => b.links[0]);
     expect(theirs.remoteAddress).toMatch(/^127\.0\.0\.1:\d+$/);
-  });
-
-  test('a link goes on when the listening that it came through is closed and begun anew', async () => {
-    const { b, ours, theirs } = await linkedPair();
-    await b.listening.close();
-    const options = {
-      host: '127.0.0.1',
-      port: b.listening.port,
-      onLink: () => undefined,
-      onPair: () => null,
-    };
-    await b.transport.listen(options);
-    const there = record(theirs);
-    ours.sendControl('{"still":"here"}');
-    await until('the message', () => there.control[0] === '{"still":"here"}');
   });
 
   test('a link carries control and bulk both ways, in order, what came before attach included', async () => {
@@ -281,7 +266,7 @@ describe('a link', () => {
 describe('a dial fails with', () => {
   test('a dial fails with refused, where nobody listens', async () => {
     const { a, b } = await twoPeers();
-    await b.listening.close();
+    await b.transport.close('the test closes it');
     expect(await dialError(a, b)).toMatchObject({ kind: 'refused' });
   });
 
@@ -289,7 +274,7 @@ describe('a dial fails with', () => {
     const { a, b } = await twoPeers();
     const dialled = await a.transport.dial({
       host: '127.0.0.1',
-      port: b.listening.port,
+      port: b.port,
       expectedPeer: ids[2].nodeId,
     });
     expect(!dialled.ok && dialled.error.kind).toBe('wrong_key');
@@ -336,7 +321,7 @@ describe('a dial fails with', () => {
     a.trust.set(a.identity.nodeId, 'trusted');
     const dialled = await a.transport.dial({
       host: '127.0.0.1',
-      port: a.listening.port,
+      port: a.port,
       expectedPeer: null,
     });
     expect(!dialled.ok && dialled.error.kind).toBe('other');
@@ -391,7 +376,7 @@ describe('a dial fails with', () => {
     const { a, b } = await twoPeers();
     const options = {
       host: '127.0.0.1',
-      port: b.listening.port,
+      port: b.port,
       onLink: () => undefined,
       onPair: () => null,
     };
@@ -410,7 +395,7 @@ async function dialError(from: TestPeer, to: TestPeer): Promise<unknown> {
   const expectedPeer: NodeId = to.identity.nodeId;
   const dialled = await from.transport.dial({
     host: '127.0.0.1',
-    port: to.listening.port,
+    port: to.port,
     expectedPeer,
   });
   if (dialled.ok) throw new Error('the dial succeeded');
@@ -498,7 +483,7 @@ async function linkedThroughProxy(
   const a = await startPeer(ids[0], cleanup, { keepalive });
   const b = await startPeer(ids[1], cleanup, { keepalive });
   trustEachOther(a, b);
-  const proxy = await startProxy(b.listening.port);
+  const proxy = await startProxy(b.port);
   const ours = await dialOk(a, b, proxy.port);
   return { ours, theirs: await until('the link', () => b.links[0]), proxy };
 }

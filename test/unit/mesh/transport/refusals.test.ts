@@ -62,7 +62,7 @@ async function target(): Promise<TestPeer> {
 const kinds = (peer: TestPeer): unknown[] => peer.logged.map(({ fields }) => fields['kind']);
 
 async function say(peer: TestPeer, identity: TestIdentity | null, text: string): Promise<string> {
-  const socket = await connectTls(peer.listening.port, identity, cleanup);
+  const socket = await connectTls(peer.port, identity, cleanup);
   socket.write(text);
   return readToEnd(socket);
 }
@@ -73,7 +73,7 @@ async function openWebSocket(
   subprotocol: string,
   headers: Readonly<Record<string, string>> = {},
 ): Promise<{ socket: WebSocket; messages: string[]; closed: { code: number; reason: string }[] }> {
-  const socket = new WebSocket(`wss://127.0.0.1:${peer.listening.port}/meshwork`, subprotocol, {
+  const socket = new WebSocket(`wss://127.0.0.1:${peer.port}/meshwork`, subprotocol, {
     key: identity.keyPem,
     cert: identity.certPem,
     rejectUnauthorized: false,
@@ -97,13 +97,13 @@ async function rawLink(
   peer: TestPeer,
   { isPolite = true } = {},
 ): Promise<{ control: TLSSocket; bulk: TLSSocket }> {
-  const control = await connectTls(peer.listening.port, friend, cleanup);
+  const control = await connectTls(peer.port, friend, cleanup);
   control.write(upgradeText('/meshwork', UPGRADE_HEADERS));
   const text = collect(control);
   await until('the upgrade', () => text().includes('101 Switching'));
   control.write(frame(0x81, Buffer.from(hello())));
   await until('the hello', () => text().includes('"link_id"'));
-  const bulk = await connectTls(peer.listening.port, friend, cleanup);
+  const bulk = await connectTls(peer.port, friend, cleanup);
   const headers = {
     ...UPGRADE_HEADERS,
     'Sec-WebSocket-Protocol': 'meshwork.bulk.1',
@@ -277,7 +277,7 @@ describe('TLS is refused', () => {
   test('TLS 1.2 is refused', async () => {
     const peer = await target();
     const tls12 = { minVersion: 'TLSv1.2', maxVersion: 'TLSv1.2' } as const;
-    await expect(connectTls(peer.listening.port, friend, cleanup, tls12)).rejects.toThrow();
+    await expect(connectTls(peer.port, friend, cleanup, tls12)).rejects.toThrow();
     await until('the log line', () => kinds(peer).includes('tls_failed'));
   });
 
@@ -291,7 +291,7 @@ describe('TLS is refused', () => {
 
   test('TLS is refused to bytes that are no TLS', async () => {
     const peer = await target();
-    const socket = connectTcp(peer.listening.port, '127.0.0.1');
+    const socket = connectTcp(peer.port, '127.0.0.1');
     cleanup.add(() => socket.destroy());
     socket.on('error', () => socket.destroy());
     socket.write('GET /meshwork HTTP/1.1\r\nHost: x\r\n\r\n');
@@ -301,7 +301,7 @@ describe('TLS is refused', () => {
 
   test('no TLS session is resumed, so every connection shows its key', async () => {
     const peer = await target();
-    const first = await connectTls(peer.listening.port, friend, cleanup);
+    const first = await connectTls(peer.port, friend, cleanup);
     let session: Buffer | undefined;
     first.on('session', (ticket: Buffer) => {
       session = ticket;
@@ -309,7 +309,7 @@ describe('TLS is refused', () => {
     first.write(upgradeText('/', UPGRADE_HEADERS));
     await readToEnd(first);
     const again = await connectTls(
-      peer.listening.port,
+      peer.port,
       friend,
       cleanup,
       session === undefined ? {} : { session },
@@ -524,7 +524,7 @@ describe('pairing', () => {
     let here: Uint8Array | undefined;
     const reply = await joiner.transport.pair({
       host: '127.0.0.1',
-      port: peer.listening.port,
+      port: peer.port,
       expectedPeer: own.nodeId,
       makeRequest: ({ exporter, peer: inviter }) => {
         here = exporter;
@@ -542,7 +542,7 @@ describe('pairing', () => {
     const joiner = await joinerOf(peer);
     const reply = await joiner.transport.pair({
       host: '127.0.0.1',
-      port: peer.listening.port,
+      port: peer.port,
       expectedPeer: other.nodeId,
       makeRequest: () => expect.unreachable('makeRequest'),
     });
@@ -557,7 +557,7 @@ describe('pairing', () => {
     };
     const reply = await joiner.transport.pair({
       host: '127.0.0.1',
-      port: peer.listening.port,
+      port: peer.port,
       expectedPeer: own.nodeId,
       makeRequest: () => ({}),
     });
@@ -597,7 +597,7 @@ describe('who never finishes', () => {
     const peer = await target();
     const dialler = await startPeer(friend, cleanup);
     dialler.trust.set(own.nodeId, 'trusted');
-    const idle = Array.from({ length: 40 }, () => connectTcp(peer.listening.port, '127.0.0.1'));
+    const idle = Array.from({ length: 40 }, () => connectTcp(peer.port, '127.0.0.1'));
     for (const socket of idle) {
       cleanup.add(() => socket.destroy());
       socket.on('error', () => socket.destroy());
@@ -606,12 +606,12 @@ describe('who never finishes', () => {
     await until('the bound', () => idle.filter((socket) => !socket.destroyed).length <= 10);
     const dialled = await dialler.transport.dial({
       host: '127.0.0.1',
-      port: peer.listening.port,
+      port: peer.port,
       expectedPeer: own.nodeId,
     });
     expect(dialled).toMatchObject({ ok: true });
-    const handshaken = await connectTls(peer.listening.port, friend, cleanup);
-    const halfHead = await connectTls(peer.listening.port, friend, cleanup);
+    const handshaken = await connectTls(peer.port, friend, cleanup);
+    const halfHead = await connectTls(peer.port, friend, cleanup);
     halfHead.write('GET /meshwork HTTP/1.1\r\nHost: x\r\n');
     const noHello = await openWebSocket(peer, friend, 'meshwork.control.1');
     const noBulk = await openWebSocket(peer, friend, 'meshwork.control.1');
@@ -641,7 +641,7 @@ describe('who never finishes', () => {
           attempts++;
           const socket = connectTls_({
             host: '127.0.0.1',
-            port: peer.listening.port,
+            port: peer.port,
             rejectUnauthorized: false,
             key: stranger.keyPem,
             cert: stranger.certPem,
@@ -652,7 +652,7 @@ describe('who never finishes', () => {
           await new Promise((resolve) => socket.once('close', resolve));
         }
       };
-      const options = { host: '127.0.0.1', port: peer.listening.port, expectedPeer: own.nodeId };
+      const options = { host: '127.0.0.1', port: peer.port, expectedPeer: own.nodeId };
       const floods = Array.from({ length: 8 }, flood);
       await until('the flood to be held', () => attempts > 100);
       const linked = await dialler.transport.dial(options);
