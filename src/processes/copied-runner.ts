@@ -1,12 +1,12 @@
-import { once } from 'node:events';
 import { rmSync } from 'node:fs';
-import { connect } from 'node:net';
 import path from 'node:path';
 import { namesIn } from '../platform/files/if-there.ts';
-import { type Logger, systemCodeOf, tryOrWarn } from '../util/index.ts';
+import { tryConnect } from '../platform/try-connect.ts';
+import { type Logger, tryOrWarn } from '../util/index.ts';
 import { parseResult } from './runner/orders.ts';
 import { OutputLog } from './runner/output-log.ts';
 
+const ANSWER_MS_MAX = 10_000;
 const NOBODY_LISTENS = ['ENOENT', 'ECONNREFUSED', 'ENOTSOCK'];
 
 /**
@@ -15,7 +15,8 @@ const NOBODY_LISTENS = ['ENOENT', 'ECONNREFUSED', 'ENOTSOCK'];
  */
 export async function forgetCopiedRunner(socketPath: string, log: Logger): Promise<void> {
   // Some file systems number their folders anew, so that a home only looks like a copy.
-  if (await mayListen(socketPath)) return;
+  const fault = await tryConnect({ path: socketPath }, ANSWER_MS_MAX);
+  if (!NOBODY_LISTENS.includes(fault ?? '')) return;
 
   const home = path.dirname(socketPath);
   rmSync(path.join(home, 'runner.lock'), { recursive: true, force: true });
@@ -33,16 +34,4 @@ function hasResult(folder: string, log: Logger): boolean {
   const load = () => OutputLog.load(folder, Number.MAX_SAFE_INTEGER, log);
   const loaded = tryOrWarn(log, 'an output log cannot be read', { folder }, load);
   return parseResult(loaded?.result ?? '') !== null;
-}
-
-async function mayListen(socketPath: string): Promise<boolean> {
-  const socket = connect(socketPath);
-  try {
-    await once(socket, 'connect');
-    return true;
-  } catch (error) {
-    return !NOBODY_LISTENS.includes(systemCodeOf(error));
-  } finally {
-    socket.destroy();
-  }
 }

@@ -1,8 +1,7 @@
 // `doctor`'s checks of this machine's network: its port, mDNS, and the permission of macOS.
-import { connect } from 'node:net';
+import { tryConnect } from '../../platform/try-connect.ts';
 import { cliCommand } from '../../util/index.ts';
 import type { DoctorReport } from '../../protocol/doctor.ts';
-import { deadline } from '../../platform/pause.ts';
 import { DEFAULT_PORT } from '../../settings/config-schema.ts';
 import { isDenied, networkFaultOf } from '../../mesh/rules/missing-links/cause.ts';
 import {
@@ -25,7 +24,7 @@ export async function portFinding({
 }: DoctorReport): Promise<Finding> {
   const at = `${host}:${port}`;
   const target = ANY_HOST.test(host) ? '127.0.0.1' : host;
-  if (!(await acceptsConnections(target, port))) {
+  if ((await tryConnect({ host: target, port }, ANSWER_MS_MAX)) !== null) {
     const found = `nobody answers at ${target}:${port}, where the daemon listens: a firewall of this machine may be in the way`;
     return fault('port', found, cliCommand('restart'));
   }
@@ -41,20 +40,6 @@ export async function portFinding({
     );
   }
   return pass('port', `listens at ${at}`);
-}
-
-/** A stall of this process, as under load, does not count against the port: see `deadline`. */
-function acceptsConnections(host: string, port: number): Promise<boolean> {
-  const socket = connect({ host, port });
-  let timer: NodeJS.Timeout | undefined;
-  return new Promise<boolean>((resolve) => {
-    timer = deadline(() => resolve(false), ANSWER_MS_MAX);
-    socket.once('connect', () => resolve(true));
-    socket.once('error', () => resolve(false));
-  }).finally(() => {
-    clearTimeout(timer);
-    socket.destroy();
-  });
 }
 
 const MULTICAST = 'multicast';

@@ -1,7 +1,7 @@
 // Finds servers on localhost by connecting to them, where the system's lists tell nothing. To listen
 // on a port would be no test: macOS allows that beside a server that listens on all addresses.
-import { connect } from 'node:net';
-import { PORT_MAX, systemCodeOf } from '../../util/index.ts';
+import { PORT_MAX } from '../../util/index.ts';
+import { tryConnect } from '../try-connect.ts';
 
 const ANSWER_MS_MAX = 1000;
 /** The port refuses connections, or the machine has no such address. */
@@ -22,11 +22,6 @@ export async function portsNotFree(ports: readonly number[]): Promise<number[]> 
   return notFree;
 }
 
-function mayHaveServer(host: string, port: number): Promise<boolean> {
-  return new Promise((resolve) => {
-    const socket = connect({ host, port, timeout: ANSWER_MS_MAX });
-    socket.once('connect', () => socket.destroy()).once('timeout', () => socket.destroy());
-    socket.once('error', (error) => resolve(!NO_SERVER.includes(systemCodeOf(error))));
-    socket.once('close', () => resolve(true));
-  });
+async function mayHaveServer(host: string, port: number): Promise<boolean> {
+  return !NO_SERVER.includes((await tryConnect({ host, port }, ANSWER_MS_MAX)) ?? '');
 }
