@@ -33,16 +33,8 @@ const ZERO_BUDGET: Budget = { bytesMax: 0, filesMax: 0 };
 /** The `bytesMax` of a budget whose limit the user has lifted. */
 const UNLIMITED_BYTES = Number.MAX_SAFE_INTEGER;
 
-interface CachedScope {
-  readonly inputs: readonly unknown[];
-  readonly scope: RoundScope;
-}
-
 /** Storing this removes a path from the agreed state. */
 const NOT_AGREED = null;
-
-/** Each tree's last scope, if it had no differences, so that an idle round compares no paths. */
-const idleScopes = new WeakMap<SyncState, CachedScope>();
 
 /** Finds the paths that differ from the agreed state, and corrects that state on the way. */
 export async function compareAndMendAgreedState(
@@ -149,8 +141,7 @@ function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: Rou
 }
 
 /**
- * Finds the paths that may take part in a round. It reads no file, and changes nothing but the
- * cache `idleScopes`.
+ * Finds the paths that may take part in a round. It reads no file, and changes nothing.
  */
 export function scopeOfScans(
   request: RoundRequest,
@@ -161,27 +152,10 @@ export function scopeOfScans(
   const budget = budgetForProducts(request, scans);
   const followsBuild = budget !== null && request.jobs.some(({ awaitsProducts }) => awaitsProducts);
   const rules = { isSamePlace: request.isSamePlace, budget, followsBuild };
-  const inputs = [
-    project.entries,
-    project.excluded,
-    scans.here.treeRules,
-    scans.there.entries,
-    scans.there.excluded,
-    syncState.agreed.revision,
-    JSON.stringify([rules, request.installed, request.prepared]),
-  ];
-
-  const cached = idleScopes.get(syncState);
-  if (cached !== undefined && inputs.every((input, at) => input === cached.inputs[at]))
-    return cached.scope;
 
   // A clone that a job has made needs its folder here, even if it has no file yet.
   const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];
-  const scope = scopeOf(syncState.agreed.all, project, { ...scans.there, repositories }, rules);
-
-  if (scope.changed.size === 0) idleScopes.set(syncState, { inputs, scope });
-  else idleScopes.delete(syncState);
-  return scope;
+  return scopeOf(syncState.agreed.all, project, { ...scans.there, repositories }, rules);
 }
 
 /**
