@@ -1,5 +1,4 @@
 // Reads the files of an endpoint: in pieces, in chunks, and also if a job has made them unreadable.
-import { createHash } from 'node:crypto';
 import { fstatSync, lstatSync, type Stats } from 'node:fs';
 import { closing, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
@@ -7,7 +6,7 @@ import type { Chunk } from '../../protocol/sync/manifest.ts';
 import type { Piece } from '../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../util/index.ts';
 import { Chunker } from '../files/chunker.ts';
-import { hashOf, openRegular, withReadable } from '../files/file-content.ts';
+import { openRegular, withReadable } from '../files/file-content.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 
 const READ_BYTES = MIB;
@@ -42,41 +41,6 @@ export function openInTree(diskPath: Buffer): ReturnType<typeof openRegular> {
   const file = withReadable(diskPath, stat.mode, () => openRegular(diskPath));
   // Taking the permission away again has changed the file's ctime.
   return file === null ? null : { fd: file.fd, stat: fstatSync(file.fd) };
-}
-
-/**
- * Hashes a file's first `size` bytes, and a prefix of these, in one reading.
- * @returns null if the file is shorter
- */
-export function* hashesOf(
-  fd: number,
-  size: number,
-  prefixBytes: number,
-): Generator<void, { readonly hash: string; readonly prefixHash: string } | null> {
-  if (size <= READ_BYTES) {
-    // For a small file, a running hash costs more than the hashing.
-    const bytes = readAt(fd, 0, size, scratch);
-    if (bytes.length < size) return null;
-    const hash = hashOf(bytes);
-    const prefixHash = prefixBytes === size ? hash : hashOf(bytes.subarray(0, prefixBytes));
-    yield;
-    return { hash, prefixHash };
-  }
-
-  const sum = createHash('sha256');
-  let prefixHash = '';
-  let done = 0;
-  for (const end of [prefixBytes, size]) {
-    while (done < end) {
-      const bytes = readAt(fd, done, Math.min(READ_BYTES, end - done), scratch);
-      if (bytes.length === 0) return null;
-      sum.update(bytes);
-      done += bytes.length;
-      yield;
-    }
-    prefixHash ||= sum.copy().digest('hex');
-  }
-  return { hash: sum.digest('hex'), prefixHash };
 }
 
 /**

@@ -46,7 +46,6 @@ import {
   chunksOf,
   contentsOf,
   type FileOpener,
-  hashesOf,
   isUnchanged,
   type OpenFile,
   openInTree,
@@ -270,8 +269,8 @@ export class FolderEndpoint implements Endpoint {
       cached?.kind === 'file' ? cached.timeUs : timeUsOf(file.diskPath, file.stat);
 
     const readMs = Date.now();
-    const hashes = yield* hashesOf(file.fd, size, Math.min(prefixBytes, size));
-    if (hashes === null) return null;
+    const hashes = yield* hashSteps(file.fd, undefined, { bytesMax: size, prefixBytes });
+    if (hashes.size < size) return null;
     const { hash, prefixHash } = hashes;
 
     const isSteady = presentTimeUs === timeUs && file.stat.size === size && isUnchanged(file);

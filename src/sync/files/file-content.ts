@@ -57,25 +57,31 @@ export function isClosedFile(where: string | Buffer, stat: Stats): boolean {
 /**
  * Hashes an open file in steps, up to its size at the beginning: a process may append to it without
  * end.
+ * @param prefixBytes `prefixHash` is the hash of so many first bytes
  */
 export function* hashSteps(
   fd: number,
   onBytes?: (bytes: Buffer) => void,
-): Generator<void, { readonly hash: ObjectHash; readonly size: number }> {
+  { bytesMax, prefixBytes } = { bytesMax: fstatSync(fd).size, prefixBytes: 0 },
+): Generator<void, { hash: ObjectHash; prefixHash: string; size: number }> {
   const hash = createHash('sha256');
-  const { size: end } = fstatSync(fd);
+  let prefixHash = '';
   let size = 0;
-  while (size < end) {
-    const read = readSync(fd, buffer, 0, Math.min(READ_BYTES, end - size), size);
-    if (read === 0) break;
-    // All calls share one buffer. So its bytes must be used up before the `yield`.
-    const bytes = buffer.subarray(0, read);
-    hash.update(bytes);
-    onBytes?.(bytes);
-    size += read;
-    yield;
+  for (const end of [Math.min(prefixBytes, bytesMax), bytesMax]) {
+    while (size < end) {
+      const read = readSync(fd, buffer, 0, Math.min(READ_BYTES, end - size), size);
+      if (read === 0) break;
+
+      // All calls share one buffer. So its bytes must be used up before the `yield`.
+      const bytes = buffer.subarray(0, read);
+      hash.update(bytes);
+      onBytes?.(bytes);
+      size += read;
+      yield;
+    }
+    prefixHash ||= hash.copy().digest('hex');
   }
-  return { hash: hash.digest('hex') as ObjectHash, size };
+  return { hash: hash.digest('hex') as ObjectHash, prefixHash, size };
 }
 
 /**

@@ -38,6 +38,7 @@ import { ChangeList } from '../files/change-list.ts';
 import { unlockPermanently } from '../files/folder-modes.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { GitEndpoint } from '../repository/git-endpoint.ts';
+import { fillInHashes } from '../round/contents/hash-and-back-up.ts';
 import { filesOf, foldersAboveAll, pathsWhere, sizeOf } from '../rules/round/path-states.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { type RulesThere, type Scanner, scannerThere } from '../scan/scanners.ts';
@@ -477,25 +478,14 @@ export class TreeServer {
       ({ kind }, path) => kind !== 'folder' && !isWithin(path, remakeable),
     );
     const recorded = paths.filter((path) => record.contentsAt(path).length > 0);
-    const hashes = await this.#missingHashes(entries, recorded);
+    const hashed = new Map(filesOf(entries, recorded).map(({ path, entry }) => [path, entry]));
+    await fillInHashes(this.endpoint, hashed, recorded);
 
     return paths.filter((path) => {
-      const entry = entries.get(path);
-      const content = (entry && contentOf(entry)) ?? hashes.get(path);
-      return content === undefined || !record.contentsAt(path).includes(content);
+      const entry = hashed.get(path) ?? entries.get(path);
+      const content = entry === undefined ? null : contentOf(entry);
+      return content === null || !record.contentsAt(path).includes(content);
     });
-  }
-
-  /** Reads those of these files that the scan has not hashed. An unreadable one gets no hash. */
-  async #missingHashes(
-    entries: Entries,
-    paths: readonly string[],
-  ): Promise<Map<string, string | undefined>> {
-    const unread = filesOf(entries, paths).filter(({ entry }) => entry.hash === null);
-    const hashed = await this.endpoint.hash(
-      unread.map(({ path, entry }) => ({ ...entry, path, prefixBytes: 0 })),
-    );
-    return new Map(unread.map(({ path }, at) => [path, hashed[at]?.hash]));
   }
 
   async #finish({

@@ -262,10 +262,11 @@ class ManifestBuilder {
     const opened = openRegular(bufferOf(where));
     if (opened === null) throw goneError(path);
     const chunker = opened.stat.size > WHOLE_FILE_BYTES_MAX ? new Chunker() : null;
-    const content = await closingAsync(opened, () =>
+    const read = await closingAsync(opened, () =>
       this.#slice.runInSlices(hashSteps(opened.fd, chunker?.add)),
     );
-    this.#entries.push({ ...file, ...content, chunks: chunker?.finish() ?? null });
+    const chunks = chunker?.finish() ?? null;
+    this.#entries.push({ ...file, hash: read.hash, size: read.size, chunks });
   }
 
   /** Leaves out a link that the executor would refuse. */
