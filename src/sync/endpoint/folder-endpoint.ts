@@ -30,13 +30,15 @@ import {
 import { filePathProblem, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { waitForDiskClock } from '../../platform/files/disk-clock.ts';
 import { hashSteps, openRegular } from '../files/file-content.ts';
-import { closingAsync } from '../../platform/files/descriptors.ts';
+import { closing, closingAsync } from '../../platform/files/descriptors.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { Remover } from '../files/remover.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
 import { TimeSlice } from '../files/time-slice.ts';
 import { latestTimes } from '../rules/round/file-times.ts';
+import type { Rename } from '../rules/round/renames.ts';
 import { timeUsOf } from '../scan/disk-facts.ts';
+import { renameOne } from './renamer.ts';
 import { ReplacedFiles } from './replaced-files.ts';
 import { type ScanCache, Placer } from './placer.ts';
 import { Receipts } from './receipts.ts';
@@ -97,6 +99,11 @@ export interface Endpoint {
   ): Promise<boolean>;
   stagedBytes(name: string): Promise<number>;
   clear(paths: readonly string[]): Promise<void>;
+  /**
+   * Renames files and folders to unused paths.
+   * @returns for each rename whether it was made
+   */
+  rename(renames: readonly Rename[]): Promise<readonly boolean[]>;
   /**
    * Writes or deletes paths. `body` has their contents in order.
    * @param areClocksApart the clocks of the two nodes differ, so a time in the future is limited
@@ -398,6 +405,17 @@ export class FolderEndpoint implements Endpoint {
     if (remover !== null) await lender.emptyTrash(trash);
   }
 
+  async rename(renames: readonly Rename[]): Promise<boolean[]> {
+    // The file watcher may report late, and a scan that still showed the old names would make the
+    // round undo the renames.
+    this.#options.scanCache.stopWatching();
+    return renames.map((rename) =>
+      closing(this.#openRoot(), (source) =>
+        closing(this.#openRoot(), (target) => renameOne(source, target, rename)),
+      ),
+    );
+  }
+
   async place(
     placings: readonly Placing[],
     body: Uint8Array,
@@ -557,9 +575,12 @@ export class FolderEndpoint implements Endpoint {
     use: (folders: TreeFolders) => Promise<T> | T,
     isAlone = false,
   ): Promise<T> {
+    return closingAsync(this.#openRoot(isAlone), use);
+  }
+
+  #openRoot(isAlone = false): TreeFolders {
     const { root, owner, side } = this.#options;
-    const whose = side === 'there' ? 'ours' : 'theirs';
-    return closingAsync(new TreeFolders(root, owner, whose, isAlone), use);
+    return new TreeFolders(root, owner, side === 'there' ? 'ours' : 'theirs', isAlone);
   }
 }
 

@@ -84,6 +84,7 @@ export type ScanCache = Pick<
   | 'noteHash'
   | 'noteFolderMode'
   | 'forgetEarlyScan'
+  | 'stopWatching'
 >;
 
 export interface PlacerOptions extends AttributeOptions {

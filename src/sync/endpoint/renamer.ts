@@ -4,32 +4,7 @@ import type { Rename } from '../rules/round/renames.ts';
 import { foldedPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { listNames } from '../files/byte-files.ts';
 import { isDiskFull } from '../files/file-content.ts';
-import { pathIn, TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
-
-/**
- * Renames files and folders of a project or a tree, following no symlink.
- * @returns for each whether it was done
- */
-export function renameAll(
-  root: string,
-  owner: TreeOwner,
-  whose: 'ours' | 'theirs',
-  scanner: { stopWatching(): void },
-  renames: readonly Rename[],
-): boolean[] {
-  // The file watcher may report late, and a scan that still showed the old names would make the
-  // round undo the renames.
-  scanner.stopWatching();
-  return renames.map((rename) => {
-    const source = new TreeFolders(root, owner, whose);
-    const target = new TreeFolders(root, owner, whose);
-    try {
-      return renameOne(source, target, rename);
-    } finally {
-      for (const folders of [target, source]) folders.close();
-    }
-  });
-}
+import { pathIn, type TreeFolders } from '../files/tree-folders.ts';
 
 /**
  * Renames a file or folder to an unused path, and makes that path's parent folders. Nothing is
@@ -39,7 +14,7 @@ export function renameAll(
  *   reports errors
  * @throws the system's error if the disk is full
  */
-function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Rename): boolean {
+export function renameOne(source: TreeFolders, target: TreeFolders, { from, to }: Rename): boolean {
   try {
     const old = source.find(from);
     if (old === null || lstatSync(old, { throwIfNoEntry: false }) === undefined) return false;

@@ -342,7 +342,6 @@ export class TreeClient implements Endpoint {
     }
   }
 
-  /** @returns for each rename whether it was made */
   rename(renames: readonly Rename[]): Promise<readonly boolean[]> {
     return this.#callInBatches(renames, (batch) => this.#call({ op: 'rename', renames: batch }));
   }

@@ -31,7 +31,6 @@ import { readDiskStates } from '../check/disk-states.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
 import { writeUvRecords } from '../endpoint/install-records.ts';
-import { renameAll } from '../endpoint/renamer.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { ChangeList } from '../files/change-list.ts';
@@ -223,9 +222,7 @@ export class TreeServer {
       case 'place':
         return withoutBody(await this.#place(call, body));
       case 'rename':
-        return withoutBody(
-          renameAll(this.#tree.root, this.#context.trees.owner, 'ours', this.scanner, call.renames),
-        );
+        return withoutBody(await endpoint.rename(call.renames));
       case 'uv':
         await writeUvRecords(bytesOfText(this.#tree.root), endpoint, call.records);
         return withoutBody(null);

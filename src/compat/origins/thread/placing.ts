@@ -71,6 +71,7 @@ export class PlanPlacer {
         entryIfUnchanged: () => null,
         otherNamesOf: () => 'unknown',
         unlistedDependencies: () => [],
+        stopWatching: () => undefined,
         expectReads: () => undefined,
         forgetEarlyScan: () => undefined,
         noteFolderMode: () => undefined,

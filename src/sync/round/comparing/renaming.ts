@@ -9,7 +9,6 @@ import {
   isProductEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { nameOf } from '../../../protocol/sync/tree-path.ts';
-import { renameAll } from '../../endpoint/renamer.ts';
 import type { StoredMap } from '../../files/stored-map.ts';
 import {
   type EndpointName,
@@ -78,20 +77,10 @@ async function renameOn(
   syncState.update({ renaming: { on, renames } });
   syncState.flush();
 
-  const results = on === 'here' ? renameInProject(store, renames) : await tree.rename(renames);
+  const results = await (on === 'here' ? store.endpoint : tree).rename(renames);
   const made = renames.filter((_, at) => results[at] === true);
   recordRenames(store, syncState, made);
   return made;
-}
-
-/** @returns for each rename whether it was made */
-function renameInProject(
-  { project, scanner }: ProjectStore,
-  renames: readonly Rename[],
-): boolean[] {
-  const asThisUser = null;
-  const inUsersProject = 'theirs';
-  return renameAll(project.root, asThisUser, inUsersProject, scanner, renames);
 }
 
 /**

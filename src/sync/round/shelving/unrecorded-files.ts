@@ -4,8 +4,6 @@
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { removeIfEmpty } from '../../endpoint/only-copy.ts';
-import { renameAll } from '../../endpoint/renamer.ts';
-import type { TreeOwner } from '../../files/tree-folders.ts';
 import {
   fileOf,
   foldersAboveAll,
@@ -64,12 +62,12 @@ export async function moveUnrecordedFiles(
   const renames = findRenames(unshelving, unshelved.set, recorded);
   const moves = planMoves(unshelving, here, recorded, renames, unshelved.stillDue);
 
-  const moved = renameHere(store, moves.allowed);
+  const moved = await renameHere(store, moves.allowed);
   if (moved.size > 0) await removeIfEmpty(store.endpoint, foldersToRemove(recorded));
   const unmoved = moves.needed.filter((move) => !moved.has(move)).map(({ from }) => from);
 
   const respellings = here.foldsNames ? respelledFolders(recorded.old, recorded.wanted) : [];
-  const unrespelled = respell(store, respellings, moves.pinnedFolders);
+  const unrespelled = await respell(store, respellings, moves.pinnedFolders);
 
   for (const path of [...unmoved, ...unrespelled]) report.conflicts.add(path);
   report.notifyIfAny(
@@ -150,11 +148,10 @@ function leftInRemovedFolders(
 }
 
 /** @returns the renames that were made */
-function renameHere({ project, scanner }: ProjectStore, renames: readonly Rename[]): Set<Rename> {
+async function renameHere(store: ProjectStore, renames: readonly Rename[]): Promise<Set<Rename>> {
   if (renames.length === 0) return new Set();
-  const thisUser: TreeOwner = null;
-  const inUsersProject = 'theirs';
-  const wasMade = renameAll(project.root, thisUser, inUsersProject, scanner, renames);
+
+  const wasMade = await store.endpoint.rename(renames);
   return new Set(renames.filter((_, at) => wasMade[at]));
 }
 
@@ -211,14 +208,14 @@ function findRenames(
  * still has its old spelling after the recorded ones were placed.
  * @returns the folders that keep the old spelling, since they are `pinned`
  */
-function respell(
+async function respell(
   store: ProjectStore,
   respellings: readonly Rename[],
   pinned: ReadonlySet<string>,
-): string[] {
+): Promise<string[]> {
   const free = respellings.filter(({ from }) => !pinned.has(from));
   // The folders above come first, and so have their new spelling by then.
   const renames = free.map(({ from, to }) => ({ from: childPath(folderOf(to), nameOf(from)), to }));
-  renameHere(store, renames);
+  await renameHere(store, renames);
   return respellings.filter(({ from }) => pinned.has(from)).map(({ from }) => from);
 }
