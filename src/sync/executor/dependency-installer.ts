@@ -1,60 +1,20 @@
 // Installs the dependencies that an origin does not send. `preparation.ts` decides what each step
 // needs, and this file gives it its turn and its means.
 import { jobEnvironment } from '../../commands/index.ts';
-import type { ThisNode } from '../../mesh/index.ts';
-import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { Runner } from '../../processes/index.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
-import type { Config } from '../../settings/config-schema.ts';
-import { err, KeyedQueue, type NodeId, ok, type Variables } from '../../util/index.ts';
+import { err, KeyedQueue, ok, type Variables } from '../../util/index.ts';
 import { environmentAfter } from '../rules/install-variables.ts';
-import type { OpenedTree } from '../thread/executor-interface.ts';
-import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { InstallReader } from './install-reader.ts';
 import { NoteKeeper } from './note-keeper.ts';
 import { Preparation, type Prepared } from './preparation.ts';
-import type { ProjectPlace } from './project-path.ts';
+import type { DependencyInstallerOptions, PrepareRequest } from './prepare-request.ts';
 import { StepJobs } from './step-jobs.ts';
 import { TreePackages } from './tree-packages.ts';
 
 /** Variables that keep install steps from prompting and from installing git hooks. */
 const UNATTENDED = { CI: 'true', HUSKY: '0', COREPACK_ENABLE_DOWNLOAD_PROMPT: '0' };
-
-export interface DependencyInstallerOptions extends Pick<
-  ThisNode,
-  'runner' | 'login' | 'user' | 'audit' | 'log'
-> {
-  readonly files: Pick<
-    ExecutorFiles,
-    | 'digest'
-    | 'beforeInstall'
-    | 'afterInstall'
-    | 'readNote'
-    | 'writeNote'
-    | 'siblings'
-    | 'readInstall'
-  >;
-  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> &
-    Partial<Pick<NodeProbe, 'managers'>>;
-  readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny' | 'env_allow' | 'timeout_max_s'>;
-}
-
-export interface PrepareRequest {
-  readonly by: NodeId;
-  readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & {
-    readonly prepare: readonly PrepareStep[];
-    readonly only_containers?: boolean | undefined;
-  };
-  /** The project's files must be in place there. */
-  readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
-  /** The steps see the project as commands do. */
-  readonly place: Pick<ProjectPlace, 'root' | 'enter' | 'links'>;
-  /** Ends the running step; `prepare` resolves once its processes are gone. */
-  readonly signal: AbortSignal;
-  /** Gets the command when a step begins, then the last line of its output. */
-  readonly onProgress: (line: string) => void;
-}
 
 interface Ready {
   readonly notices: readonly string[];
@@ -113,24 +73,19 @@ export class DependencyInstaller {
 
   async #prepareNow(request: PrepareRequest, runner: Runner): Prepared<Ready> {
     const startedMs = performance.now();
-    const { files, probe, exec, login, user, audit, log } = this.#options;
-    const { by, wish, openedTree, place, signal, onProgress } = request;
-    const { tree } = openedTree;
-    const env = environmentOfSteps(this.#options, wish);
+    const options = this.#options;
+    const { wish, openedTree, place } = request;
+    const env = environmentOfSteps(options, wish);
+    const command = { ...request, env };
 
-    const note = await NoteKeeper.read(files, openedTree, log);
-    const packages = new TreePackages(this.#reader, { root: tree, shownRoot: place.root, env });
-    const jobs = new StepJobs(
-      { runner, running: this.running, login, user, exec, audit, log },
-      { by, tree, place, env, umask: wish.umask, signal, onProgress },
-      note,
-    );
-    const doesWithout = wish.only_containers === true;
-    const preparation = new Preparation(
-      { files, probe, exec, log },
-      { job: wish.job, openedTree, shownRoot: place.root, env, signal, doesWithout },
-      { note, packages, jobs },
-    );
+    const note = await NoteKeeper.read(options.files, openedTree, options.log);
+    const packages = new TreePackages(this.#reader, {
+      root: openedTree.tree,
+      shownRoot: place.root,
+      env,
+    });
+    const jobs = new StepJobs({ ...options, runner, running: this.running }, command, note);
+    const preparation = new Preparation(options, command, { note, packages, jobs });
 
     const done = await preparation.runSteps(wish.prepare, wish.builds ?? []);
     if (!done.ok) return done;

@@ -2,17 +2,14 @@
 // of another git work tree, or has to run. That follows from what the tree's note says of earlier
 // runs, and from what the origin has installed now.
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
-import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { killTrees } from '../../processes/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
-import type { Config } from '../../settings/config-schema.ts';
 import {
   bytesOfText,
   err,
   formatDuration,
   isProvidedBy,
   type JobId,
-  type Logger,
   ok,
   type Result,
   textOfBytes,
@@ -20,10 +17,10 @@ import {
 import { lstatOrNull } from '../files/byte-files.ts';
 import { recipeOf, recipesFor } from '../rules/dependency-recipes.ts';
 import { differencesOf, fixUpCommand, isIdentical } from '../rules/package-differences.ts';
-import type { OpenedTree, SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
-import type { ExecutorFiles } from '../thread/executor-operations.ts';
+import type { SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import type { NoteKeeper } from './note-keeper.ts';
+import type { DependencyInstallerOptions, WaitingCommand } from './prepare-request.ts';
 import {
   entryOf,
   keyOf,
@@ -55,27 +52,6 @@ export type Prepared<T> = Promise<Result<T, TreeRefusal>>;
 
 type Notices = readonly string[];
 
-interface PreparingNode {
-  readonly files: Pick<ExecutorFiles, 'digest' | 'beforeInstall' | 'afterInstall' | 'siblings'>;
-  readonly probe: Pick<NodeProbe, 'facts' | 'whenProbed' | 'hasTool'> &
-    Partial<Pick<NodeProbe, 'managers'>>;
-  readonly exec: Pick<Config['exec'], 'mode' | 'allow' | 'deny'>;
-  readonly log: Logger;
-}
-
-/** The command that waits for its dependencies. */
-interface WaitingCommand {
-  readonly job: JobId;
-  readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;
-  /** The project's root, as the command and its steps see it. */
-  readonly shownRoot: string;
-  /** The environment of its steps. */
-  readonly env: Readonly<Record<string, string>>;
-  readonly signal: AbortSignal;
-  /** It runs even if a step fails, as a container command does. */
-  readonly doesWithout: boolean;
-}
-
 /** What the tree's note says of a step that has to run. */
 interface EarlierRun {
   /** The step's stamp now. */
@@ -94,7 +70,7 @@ interface CopySource {
 
 /** One pass over the install steps of a command. */
 export class Preparation {
-  readonly #node: PreparingNode;
+  readonly #node: DependencyInstallerOptions;
   readonly #command: WaitingCommand;
   readonly #tree: string;
   readonly #note: NoteKeeper;
@@ -102,7 +78,7 @@ export class Preparation {
   readonly #jobs: StepJobs;
 
   constructor(
-    node: PreparingNode,
+    node: DependencyInstallerOptions,
     command: WaitingCommand,
     { note, packages, jobs }: { note: NoteKeeper; packages: TreePackages; jobs: StepJobs },
   ) {
@@ -132,7 +108,8 @@ export class Preparation {
       const outcome = await this.#installStep(step, cutOff?.key === keyOf(step));
       if (!outcome.ok) {
         const refusal = refusalOfStep(step, outcome.error);
-        if (!this.#command.doesWithout || this.#command.signal.aborted) return err(refusal);
+        const { wish, signal } = this.#command;
+        if (wish.only_containers !== true || signal.aborted) return err(refusal);
         notices.push(withoutInstallText(refusal.message), NO_INSTALL_HINT);
         continue;
       }
@@ -159,16 +136,16 @@ export class Preparation {
   /** Runs a step or copies what it would make, unless nothing has changed since the last time. */
   async #installStep(step: PrepareStep, wasCutOff: boolean): Prepared<Notices> {
     const { files, probe } = this.#node;
-    const { job, openedTree, shownRoot, env, signal } = this.#command;
+    const { wish, openedTree, place, env, signal } = this.#command;
     if (signal.aborted)
       return err({ code: 'prepare_failed', message: 'was cancelled before it began' });
 
     // The stamp is taken before the step runs, so that inputs that change meanwhile make it run
     // again.
     const digests = await files.digest(openedTree.id, step.inputs);
-    const managedTools = probe.managers?.chosenFor(job) ?? [];
+    const managedTools = probe.managers?.chosenFor(wish.job) ?? [];
     const path = env['PATH'] ?? '';
-    const stamp = await stampOf(step, { root: shownRoot, path, digests, probe, managedTools });
+    const stamp = await stampOf(step, { root: place.root, path, digests, probe, managedTools });
 
     const noted = this.#note.entryOf(step);
     const wasMadeWithStamp = noted?.stamp === stamp && noted.made.every(this.#exists);
@@ -260,7 +237,7 @@ export class Preparation {
     }
 
     if (recipeOf(step)?.copy !== 'works') {
-      const wasMadeAtThisPath = noted?.tree === this.#command.shownRoot;
+      const wasMadeAtThisPath = noted?.tree === this.#command.place.root;
       return this.#removeAndRun(wasMadeAtThisPath ? [] : this.#boundToTheirPath(step), step, stamp);
     }
 
@@ -381,7 +358,7 @@ export class Preparation {
   }
 
   #noteMade(step: PrepareStep, stamp: string, made: string[]): Promise<void> {
-    const entry = { key: keyOf(step), tree: this.#command.shownRoot, stamp, made };
+    const entry = { key: keyOf(step), tree: this.#command.place.root, stamp, made };
     if (step.here === undefined) return this.#note.end(entry);
 
     const left = packagesHash(this.#packages.lastRead(step));

@@ -2,55 +2,33 @@
 // the project, and with entries in the audit log.
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
-import type { ThisNode } from '../../mesh/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import type { PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
-import type { Config } from '../../settings/config-schema.ts';
-import {
-  err,
-  escapeControls,
-  makeJobId,
-  type NodeId,
-  ok,
-  type Result,
-  textOfBytes,
-} from '../../util/index.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
+import { err, escapeControls, makeJobId, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { environmentOfInstall } from '../rules/install-variables.ts';
 import type { NoteKeeper } from './note-keeper.ts';
+import type { DependencyInstallerOptions, WaitingCommand } from './prepare-request.ts';
 import { runPreparation, type StepRun } from './prepare-run.ts';
 import { labelOf } from './prepare-texts.ts';
-import type { ProjectPlace } from './project-path.ts';
 
 const OUTCOME_CHARS_MAX = 200;
 
-interface RunningNode extends Pick<ThisNode, 'login' | 'user' | 'audit' | 'log'> {
+interface RunningNode extends Omit<DependencyInstallerOptions, 'runner'> {
   readonly runner: Runner;
   /** Has the job id of each step for as long as that runs. */
   readonly running: Set<string>;
-  readonly exec: Pick<Config['exec'], 'timeout_max_s'>;
-}
-
-/** What is the same for all steps of one command. */
-interface StepTerms {
-  readonly by: NodeId;
-  readonly tree: string;
-  readonly place: Pick<ProjectPlace, 'root' | 'enter' | 'links'>;
-  readonly env: Readonly<Record<string, string>>;
-  readonly umask: TreeRequest['umask'];
-  readonly signal: AbortSignal;
-  readonly onProgress: (line: string) => void;
 }
 
 export class StepJobs {
   /** Whether any line has been started. */
   hasRun = false;
   readonly #node: RunningNode;
-  readonly #terms: StepTerms;
+  readonly #command: WaitingCommand;
   readonly #note: NoteKeeper;
 
-  constructor(node: RunningNode, terms: StepTerms, note: NoteKeeper) {
+  constructor(node: RunningNode, command: WaitingCommand, note: NoteKeeper) {
     this.#node = node;
-    this.#terms = terms;
+    this.#command = command;
     this.#note = note;
   }
 
@@ -60,7 +38,7 @@ export class StepJobs {
    */
   async run(step: PrepareStep, line: string): Promise<Result<number, string>> {
     const { audit, login, runner, running, log } = this.#node;
-    const { signal, onProgress, by, place } = this.#terms;
+    const { signal, onProgress, by, place } = this.#command;
     const job = makeJobId(Date.now(), randomBytes(16));
     const cwd = join(place.root, textOfBytes(step.folder));
 
@@ -86,14 +64,14 @@ export class StepJobs {
   /** @param shownCwd the step's folder, as the line sees it */
   #launchOf(step: PrepareStep, line: string, shownCwd: string): Omit<StepRun, 'job'> {
     const { user, exec } = this.#node;
-    const { tree, place, env, umask } = this.#terms;
+    const { openedTree, place, env, wish } = this.#command;
     return {
       command: place.enter({ kind: 'line', line }, shownCwd),
-      cwd: join(tree, textOfBytes(step.folder)),
+      cwd: join(openedTree.tree, textOfBytes(step.folder)),
       env: { ...environmentOfInstall(step, place.root, env), PWD: shownCwd },
       links: place.links,
       user,
-      umask,
+      umask: wish.umask,
       timeoutMaxS: exec.timeout_max_s,
     };
   }

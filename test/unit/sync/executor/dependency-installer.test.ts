@@ -15,10 +15,8 @@ import { readInstall } from '../../../../src/sync/packages/read-install.ts';
 import { isJobId, type JobId, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
-import {
-  type PrepareRequest,
-  DependencyInstaller,
-} from '../../../../src/sync/executor/dependency-installer.ts';
+import { DependencyInstaller } from '../../../../src/sync/executor/dependency-installer.ts';
+import type { PrepareRequest } from '../../../../src/sync/executor/prepare-request.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
 import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
 import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
