@@ -467,7 +467,7 @@ export class FolderEndpoint implements Endpoint {
         isInUse,
       });
 
-      const results = await this.#placeEach(placer, placings, body, isQuiet);
+      const results = await this.#placeEach(placer, placings, body);
       this.#newestPlacedMs = Math.max(this.#newestPlacedMs, placer.newestMs);
       return results;
     }, isAlone);
@@ -478,7 +478,6 @@ export class FolderEndpoint implements Endpoint {
     placer: Placer,
     placings: readonly Placing[],
     body: Uint8Array,
-    isQuiet: boolean,
   ): Promise<PlacingResult[]> {
     const slice = new TimeSlice();
     const results: PlacingResult[] = [];
@@ -497,11 +496,7 @@ export class FolderEndpoint implements Endpoint {
       const result = isDamaged ? false : placer.place(placing, bytes);
       results.push(result);
 
-      const state = result === true ? 'placed' : 'unplaced';
-      const isNextWrittenDirectly =
-        isQuiet && typeof placings[results.length]?.content === 'number';
-      if (isNextWrittenDirectly) this.receipts.markAndDoubtNext(state);
-      else this.receipts.mark(state);
+      this.receipts.mark(result === true ? 'placed' : 'unplaced');
 
       if (results.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
     }

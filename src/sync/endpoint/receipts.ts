@@ -63,8 +63,6 @@ export class Receipts {
   /** A call may have been interrupted while it had a witness. */
   #mayBeIncomplete = true;
   #open: { readonly fd: number; readonly count: number } | null = null;
-  /** The placing that was marked as in doubt together with the result of the one before it. */
-  #doubtedIndex: number | null = null;
 
   constructor(folder: string) {
     this.#folder = folder;
@@ -85,23 +83,12 @@ export class Receipts {
       throw error;
     } finally {
       this.#open = null;
-      this.#doubtedIndex = null;
       closeSync(fd);
     }
   }
 
   mark(state: keyof typeof RECEIPT): void {
-    const isMarkedAlready = state === 'doubt' && this.#doubtedIndex === this.index;
-    this.#doubtedIndex = null;
-    if (this.#open !== null && !isMarkedAlready)
-      writeSync(this.#open.fd, RECEIPT[state], this.index);
-  }
-
-  /** Marks a result, and by the same write the next placing as in doubt. */
-  markAndDoubtNext(state: keyof typeof RECEIPT): void {
-    if (this.#open === null) return;
-    writeSync(this.#open.fd, RECEIPT[state] + RECEIPT.doubt, this.index);
-    this.#doubtedIndex = this.index + 1;
+    if (this.#open !== null) writeSync(this.#open.fd, RECEIPT[state], this.index);
   }
 
   /** Runs the step that links or renames this staged file into the project. */
