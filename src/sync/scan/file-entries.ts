@@ -70,10 +70,6 @@ export class FileEntries {
    */
   readonly #doubtedHashes = new Map<string, string>();
   #scanMs = Date.now();
-  /**
-   * Files that were written in one tick share their time, so its microseconds are found out once.
-   */
-  #lastTime = { mtimeMs: 0, timeUs: 0 };
 
   /** @param scannedPaths what the walker has found; it keeps this map up to date */
   constructor(root: string, hashFile: string, scannedPaths: ReadonlyMap<string, ScannedPath>) {
@@ -93,7 +89,6 @@ export class FileEntries {
     this.#noted = [];
     this.#doubtedHashes.clear();
     this.#scanMs = scanMs;
-    this.#lastTime = { mtimeMs: 0, timeUs: 0 };
 
     const outdated: string[] = [];
     for (const path of noted) {
@@ -127,7 +122,7 @@ export class FileEntries {
     const cached = this.#hashCache.get(path);
     // The cached time stays valid after chmod or a new hard link, which change only the ctime.
     const hasSameTime = cached?.mtimeMs === stat.mtimeMs && cached.ino === stat.ino;
-    const timeUs = hasSameTime ? cached.timeUs : this.#timeOf(path, stat);
+    const timeUs = hasSameTime ? cached.timeUs : timeUsOf(`${this.#root}/${path}`, stat);
     const hash = cached !== null && isSameStamp(cached, stat) ? cached.hash : null;
 
     if (scanned.entry !== null) this.forgetDerived(scanned);
@@ -317,13 +312,6 @@ export class FileEntries {
   #cachedIfUnchanged(path: string, stamp: Stamp): CachedFile | null {
     const cached = this.#hashCache.get(path);
     return isSameStamp(cached, stamp) ? cached : null;
-  }
-
-  #timeOf(path: string, stat: Stats): number {
-    const { mtimeMs } = stat;
-    if (this.#lastTime.mtimeMs !== mtimeMs)
-      this.#lastTime = { mtimeMs, timeUs: timeUsOf(`${this.#root}/${path}`, stat) };
-    return this.#lastTime.timeUs;
   }
 
   #setFlag<Name extends keyof EntryFlags>(
