@@ -14,6 +14,7 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
+import { changedDependencies } from './dependency-check.ts';
 import { probeIgnoresCase, identityOf } from './disk-facts.ts';
 import type { HashedFile } from './file-entries.ts';
 import { FolderWatch } from './folder-watch.ts';
@@ -24,9 +25,9 @@ import type { Scan, ScanDepth, ScanMark } from './scan-types.ts';
 import type { Scope } from './scope.ts';
 import { isShallowEqual } from './snapshot-map.ts';
 import { clonesAmong, syncedRepositories, refusalOfSize } from './summaries.ts';
-import type { WalkResult } from './walk-memory.ts';
+import { WalkMemory, type WalkResult } from './walk-memory.ts';
 import type { ScanRules, WatcherTrust } from './walk.ts';
-import { Walker } from './walker.ts';
+import { walkAgain } from './walker.ts';
 
 /**
  * File watchers miss some changes. So a thorough scan is repeated after this many times its own
@@ -86,7 +87,7 @@ type Scanned<Finished> = Result<Finished, ScanRefusal>;
 
 /**
  * Scans one folder repeatedly, a project or a tree, and caches the hashes of its files across
- * restarts of the daemon. It decides how far to trust the file watcher, and lets the `Walker` list
+ * restarts of the daemon. It decides how far to trust the file watcher, and lets `walkAgain` list
  * the folder.
  */
 export class Scanner<Rules, Finished extends Scan> {
@@ -95,7 +96,7 @@ export class Scanner<Rules, Finished extends Scan> {
   readonly #root: string;
   readonly #scanRulesOf: (rules: Rules) => ScanRules;
   readonly #finishScan: FinishScan<Finished>;
-  readonly #walker: Walker;
+  readonly #memory: WalkMemory;
   /** The disk is probed again only when another folder has taken the root's place. */
   readonly #foldsNames = memoizeLast((_identity: string) => probeIgnoresCase(this.#root));
   readonly #syncedRepositories = memoizeLast(syncedRepositories);
@@ -125,7 +126,7 @@ export class Scanner<Rules, Finished extends Scan> {
     // classified again.
     this.#scanRulesOf = memoizeLast(scanRulesOf, isDeepStrictEqual);
     this.#finishScan = finishScan;
-    this.#walker = new Walker(this.#root, hashFile);
+    this.#memory = new WalkMemory(this.#root, hashFile);
   }
 
   /**
@@ -176,12 +177,12 @@ export class Scanner<Rules, Finished extends Scan> {
    * null.
    */
   entryIfUnchanged(path: string, stat: Stats): Entry | null {
-    return this.#walker.files.entryIfUnchanged(path, stat, this.#ignoredRootOf);
+    return this.#memory.files.entryIfUnchanged(path, stat, this.#ignoredRootOf);
   }
 
   /** Where the other names of this file lay when the last scan ended. */
   otherNamesOf(path: string, stat: Stats): OtherNames {
-    return this.#walker.files.otherNamesOf(path, stat);
+    return this.#memory.files.otherNamesOf(path, stat);
   }
 
   /** The dependencies that the last scan has left out, such as those that a node installs. */
@@ -195,7 +196,7 @@ export class Scanner<Rules, Finished extends Scan> {
    * (`hash-proofs.ts`).
    */
   expectReads(paths: readonly string[]): void {
-    this.#walker.files.expectReads(paths);
+    this.#memory.files.expectReads(paths);
   }
 
   /**
@@ -204,7 +205,7 @@ export class Scanner<Rules, Finished extends Scan> {
    * proved.
    */
   noteHash(path: string, file: HashedFile, stat: Stats): void {
-    this.#walker.files.note(path, file, stat);
+    this.#memory.files.note(path, file, stat);
   }
 
   /**
@@ -212,11 +213,11 @@ export class Scanner<Rules, Finished extends Scan> {
    * the owner out.
    */
   noteFolderMode(path: string, mode: number): void {
-    this.#walker.lockedByRounds.noteMode(path, mode);
+    this.#memory.lockedByRounds.noteMode(path, mode);
   }
 
   flush(): void {
-    this.#walker.files.flush();
+    this.#memory.files.flush();
   }
 
   /** After this call, the next scan checks every file. */
@@ -246,12 +247,14 @@ export class Scanner<Rules, Finished extends Scan> {
     this.#identity = identity;
 
     const followsIdleTime = this.#lastScan !== null && beganMs - this.#lastScan.atMs >= IDLE_MS_MIN;
-    if (followsIdleTime) this.#walker.recheckHardLinkedDependencies();
+    if (followsIdleTime)
+      for (const path of this.#memory.files.hardLinks.pathsInDependencies())
+        this.#memory.recheckInNextWalk(path);
 
     const mayLackReports = watch === null || hasWatchPaused || reported.has('');
     const trusted = mayLackReports ? NO_TRUST : this.#trustAt(beganMs, depth);
     const request = { ...scanRules, watch, reported, trust: trustOfWalk(trusted) };
-    const walked = await this.#walker.walk(rootStat, request);
+    const walked = await walkAgain(this.#memory, rootStat, request);
     if ('code' in walked) return err(walked);
     const endMs = performance.now();
     this.#renewTrust(trusted, beganMs, endMs);
@@ -309,7 +312,8 @@ export class Scanner<Rules, Finished extends Scan> {
     if (this.#watch === null || this.#watch.mayHaveLostEvents || this.#lastScan === null) return;
     if (performance.now() - this.#lastScan.atMs > CHECKS_AHEAD_END_AFTER_MS) return;
 
-    await this.#walker.checkDependencies();
+    const changed = await changedDependencies(this.#root, this.#memory.ensureItem(''));
+    for (const path of changed) this.#memory.recheckInNextWalk(path);
     this.#trustDependencies(performance.now());
   }
 

@@ -11,6 +11,7 @@ import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import type { Stamp } from './disk-facts.ts';
 import { FileEntries } from './file-entries.ts';
 import type { FolderWatch } from './folder-watch.ts';
+import { FoldersLockedByRounds } from './locked-folders.ts';
 import type { ScannedPath } from './scan-types.ts';
 import type { Scope } from './scope.ts';
 import { SnapshotMap } from './snapshot-map.ts';
@@ -61,7 +62,11 @@ interface RememberedObstacle extends Obstacle {
 }
 
 export class WalkMemory {
+  /** The last walk ended early or threw, so the next one begins from nothing. */
+  isIncomplete = false;
+  readonly root: string;
   readonly files: FileEntries;
+  readonly lockedByRounds: FoldersLockedByRounds;
   readonly scopes = new SnapshotMap<Scope>();
   readonly withDotGit = new SnapshotMap<true>();
   /** Paths that may change without a report from the file watcher, and until when. */
@@ -71,7 +76,9 @@ export class WalkMemory {
   readonly #remarks = new SnapshotMap<Remark>();
 
   constructor(root: string, hashFile: string) {
+    this.root = root;
     this.files = new FileEntries(root, hashFile, this.#items);
+    this.lockedByRounds = new FoldersLockedByRounds(`${hashFile}.locked`);
   }
 
   /**

@@ -16,7 +16,6 @@ import type { TimeSlice } from '../files/time-slice.ts';
 import { isSameStamp } from './disk-facts.ts';
 import { type FolderContents, IGNORE_FILE } from './folder-contents.ts';
 import type { FolderWatch } from './folder-watch.ts';
-import type { FoldersLockedByRounds } from './locked-folders.ts';
 import type { PathClassifier } from './path-classifier.ts';
 import { type Repository, type Scope, tracksBelow } from './scope.ts';
 import type { SecretFilter } from './secret-filter.ts';
@@ -90,7 +89,6 @@ export interface WalkRequest extends ScanRules {
 
 interface WalkOptions extends WalkRequest {
   readonly root: string;
-  readonly lockedByRounds: FoldersLockedByRounds;
   /** When the walk began, by the wall clock. */
   readonly scanMs: number;
   readonly slice: TimeSlice;
@@ -189,7 +187,8 @@ export class Walk {
    * @returns the function that locks it again, or null if it was left as it is
    */
   #unlockIfAllowed(item: Item, stat: Stats): (() => void) | null {
-    const { lockedByRounds, side } = this.#options;
+    const { lockedByRounds } = this.#memory;
+    const { side } = this.#options;
     const wasLockedByRound = lockedByRounds.has(item.path);
     if (wasLockedByRound) lockedByRounds.forgetIfUnlocked(item.path, stat);
 
