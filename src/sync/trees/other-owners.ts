@@ -10,13 +10,13 @@ import type { EngineAccount } from '../../platform/container-engines.ts';
 import { askEngines, changeOwners, type OwnerChange } from '../../platform/hand-back.ts';
 import { folderOf, isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
-import { walkAfresh } from '../check/fresh-walk.ts';
 import type { Lender, WantedChange } from '../endpoint/folder-endpoint.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { isOfOtherUser } from '../files/file-content.ts';
 import { emptyTrash } from '../files/remover.ts';
 import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
 import type { Scan } from '../scan/scan-types.ts';
+import { walkBelow } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 
 const ROOT = 0;
@@ -54,10 +54,7 @@ export class OtherOwners implements Lender {
     const closed: string[] = [];
     if (paths.length === 0) return closed;
 
-    const wanted = new Set(paths);
-    const onTheWay = foldersAboveAll(paths);
-    await walkAfresh(this.#tree.root, 'tree', ({ path, kind }) => {
-      if (!isWithin(path, wanted)) return onTheWay.has(path) ? 'go on' : 'skip';
+    await walkBelow(this.#tree.root, paths, ({ path, kind }) => {
       if (kind === 'unreadable' && this.#otherOwnerOf(path) === ROOT) closed.push(path);
       return 'go on';
     });

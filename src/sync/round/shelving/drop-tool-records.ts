@@ -1,13 +1,11 @@
 // Some build tools keep a record of what they have built, such as `.tsbuildinfo`. If a round
 // replaces the products but not the record, the tool would trust the wrong files. So the round
 // deletes such records, and the tool rebuilds.
-import { readdirSync } from 'node:fs';
-import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
 import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
-import { nativePath } from '../../files/byte-files.ts';
+import { listNames } from '../../files/byte-files.ts';
 import { outdatedRecords, type OutdatedRecords } from '../../rules/round/tool-records.ts';
 import {
   type EndpointName,
@@ -129,10 +127,8 @@ async function entriesBelow(
   folders: readonly string[],
 ): Promise<Map<string, Entry>> {
   const root = bytesOfText(store.project.root);
-  const pathsIn = (folder: string): string[] => {
-    const names = ifThere(() => readdirSync(nativePath(`${root}/${folder}`), 'latin1'), NO_ACCESS);
-    return (names ?? []).map((name) => `${folder}/${name}`);
-  };
+  const pathsIn = (folder: string): string[] =>
+    listNames(`${root}/${folder}`).map((name) => `${folder}/${name}`);
 
   const entries = new Map<string, Entry>();
   let paths = folders;
