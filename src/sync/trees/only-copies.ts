@@ -8,6 +8,7 @@ import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { type Found, type NextStep, walkAfresh } from '../check/fresh-walk.ts';
+import { summedUp } from '../rules/round/left-there.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
@@ -137,13 +138,11 @@ class Proof {
     for (const [path, inode] of this.#linkedOnlyCopies)
       if (this.#linkedCopies.has(inode)) this.#onlyCopies.delete(path);
 
-    const sums = new Map<string, LeftThere>();
-    for (const [path, size] of this.#onlyCopies) {
-      const summedPath =
-        foldersAbove(path).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? path;
-      const { files = 0, bytes = 0 } = sums.get(summedPath) ?? {};
-      sums.set(summedPath, { path: summedPath, files: files + 1, bytes: bytes + size });
-    }
-    return [...sums.values()].toSorted((one, other) => (one.path < other.path ? -1 : 1));
+    const sized = [...this.#onlyCopies].map(([file, bytes]) => {
+      const path =
+        foldersAbove(file).findLast((folder) => !this.#foldersWithCopies.has(folder)) ?? file;
+      return { path, files: 1, bytes };
+    });
+    return summedUp(sized).toSorted((one, other) => (one.path < other.path ? -1 : 1));
   }
 }

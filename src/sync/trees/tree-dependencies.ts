@@ -2,7 +2,6 @@
 // makes them, commands write into them, and they go when the origin's own are to be sent.
 import type { Stats } from 'node:fs';
 import type { InstallState } from '../../protocol/sync/check.ts';
-import type { LeftThere } from '../../protocol/sync/changes.ts';
 import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { TreeAnswer } from '../../protocol/sync/tree-calls.ts';
 import { filePathProblem, isWithin } from '../../protocol/sync/tree-path.ts';
@@ -12,6 +11,7 @@ import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { clearOn, removeIfEmpty } from '../endpoint/only-copy.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
+import { summedUp } from '../rules/round/left-there.ts';
 import { foldersAbove, foldersAboveAll } from '../rules/round/path-states.ts';
 import { isCacheOfDependencies } from '../rules/tool-caches.ts';
 import { memoizeLast } from '../scan/memoize-last.ts';
@@ -96,13 +96,11 @@ export class TreeDependencies {
     const mayBeNamed = (folder: string): boolean =>
       isWithin(folder, asked) && !withInstalled.has(folder);
 
-    const sums = new Map<string, LeftThere>();
-    for (const { path: file, stat } of written) {
+    const sized = written.map(({ path: file, stat }) => {
       const path = foldersAbove(file).findLast(mayBeNamed) ?? file;
-      const { files = 0, bytes = 0 } = sums.get(path) ?? {};
-      sums.set(path, { path, files: files + 1, bytes: bytes + stat.size });
-    }
-    return [...sums.values()].filter(({ path }) => filePathProblem(path) === null);
+      return { path, files: 1, bytes: stat.size };
+    });
+    return summedUp(sized).filter(({ path }) => filePathProblem(path) === null);
   }
 
   /** Copies what commands have written into these folders, since the install may remove it. */

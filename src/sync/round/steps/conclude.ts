@@ -2,7 +2,7 @@
 // know, and both endpoints clean up.
 import type { PlacingResult, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { textOfBytes } from '../../../util/index.ts';
-import { overBudgetThere } from '../../rules/round/carried-products.ts';
+import { overBudgetThere } from '../../rules/round/left-there.ts';
 import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../notices/left-there.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';

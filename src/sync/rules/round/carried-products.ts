@@ -1,7 +1,6 @@
 // Decides which paths take part in a round: all changed sources, and the products that would work
 // at the other endpoint and fit the budget. A Linux `target/`, for example, would not work on a
 // Mac. A path that one scan excludes is left alone on both endpoints.
-import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import {
   type Entries,
   type Entry,
@@ -495,28 +494,4 @@ export function newestUnportable(scope: RoundScope, side: EndpointName): Map<str
       newest.set(unportableRoot, Math.max(entry.timeUs, newest.get(unportableRoot) ?? 0));
   }
   return newest;
-}
-
-/**
- * Counts the files there that exceed the budget, by ignored root.
- * @param isTaken says whether `--out` fetched a file
- */
-export function overBudgetThere(
-  scope: RoundScope,
-  isTaken: (path: string) => boolean,
-): LeftThere[] {
-  const { here, there, agreed, overBudget, ignoredRootOf } = scope;
-  const left = new Map<string, LeftThere>();
-  for (const { path, entry } of filesOf(
-    there,
-    overBudget.flatMap(({ paths }) => paths),
-  )) {
-    if (isSame(entry, agreed.get(path)) || seemsTheSame(entry, here.get(path)) || isTaken(path))
-      continue;
-    const ignoredRoot = ignoredRootOf(path) ?? path;
-    const { files = 0, bytes = 0 } = left.get(ignoredRoot) ?? {};
-    left.set(ignoredRoot, { path: ignoredRoot, files: files + 1, bytes: bytes + entry.size });
-  }
-
-  return [...left.values()].sort((one, other) => other.bytes - one.bytes);
 }

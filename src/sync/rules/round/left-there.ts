@@ -1,6 +1,7 @@
 // Finds the files that jobs wrote in a tree, that its scan lists, and that a round did not bring
 // home. Every such file counts, whatever kept it there. Only caches and the records of
 // tools are passed over.
+import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import {
   type Entries,
   type Entry,
@@ -11,6 +12,7 @@ import { PNPM_STATE } from '../sent-dependencies.ts';
 import { recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
 import {
+  filesOf,
   foldersAbove,
   isEquivalent,
   isFileOrLink,
@@ -142,8 +144,8 @@ const isWritten = (path: string, entry: Entry, { sinceUs, entries }: JobsStart):
   (entry.kind === 'file' && entry.timeUs >= sinceUs) || !looksAlike(entry, entries.get(path));
 
 /** Joins what has the same path, under its first reason. The largest comes first. */
-export function summedUp(all: readonly LeftFiles[]): LeftFiles[] {
-  const sums = new Map<string, LeftFiles>();
+export function summedUp<Left extends LeftThere>(all: readonly Left[]): Left[] {
+  const sums = new Map<string, Left>();
   for (const left of all) {
     const sum = sums.get(left.path);
     sums.set(
@@ -152,4 +154,30 @@ export function summedUp(all: readonly LeftFiles[]): LeftFiles[] {
     );
   }
   return [...sums.values()].toSorted((one, other) => other.bytes - one.bytes);
+}
+
+/**
+ * Counts the files there that exceed the budget, by ignored root.
+ * @param isTaken says whether `--out` fetched a file
+ */
+export function overBudgetThere(
+  scope: RoundScope,
+  isTaken: (path: string) => boolean,
+): LeftThere[] {
+  const { here, there, agreed, overBudget, ignoredRootOf } = scope;
+  const files = filesOf(
+    there,
+    overBudget.flatMap(({ paths }) => paths),
+  );
+  const left = files.filter(
+    ({ path, entry }) =>
+      !isSame(entry, agreed.get(path)) && !seemsTheSame(entry, here.get(path)) && !isTaken(path),
+  );
+  return summedUp(
+    left.map(({ path, entry }) => ({
+      path: ignoredRootOf(path) ?? path,
+      files: 1,
+      bytes: entry.size,
+    })),
+  );
 }
