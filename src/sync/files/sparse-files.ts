@@ -49,7 +49,7 @@ export function writeWithHoles(fd: number, bytes: Uint8Array, position = 0): voi
 }
 
 /** Makes a file with these bytes that only its owner can read. */
-export function writeFileWithHoles(path: string, bytes: Uint8Array): void {
+export function writeFileWithHoles(path: string | Buffer, bytes: Uint8Array): void {
   closing(openSync(path, 'w', 0o600), (fd) => writeWithHoles(fd, bytes));
 }
 

@@ -18,6 +18,7 @@ import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { flushPath } from '../../platform/files/replace-file.ts';
+import { fileOf, type MaybeEntry } from '../rules/round/path-states.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
 const PACK_BYTES_MAX = 32 * MIB;
@@ -215,6 +216,11 @@ export class ContentStore {
     this.#index.flush();
   }
 
+  /** The content of this version of a file, as by `read`. Null also if it is no hashed file. */
+  readVersion(entry: MaybeEntry): Uint8Array | null {
+    return this.read(fileOf(entry)?.hash ?? '');
+  }
+
   /** A content of at most TEXT_BYTES_MAX; null if it is not kept, larger or damaged. */
   read(hash: string): Uint8Array | null {
     const location = this.#index.get(hash);
@@ -232,7 +238,7 @@ export class ContentStore {
    * Writes a content to a new file.
    * @returns false if it is not kept
    */
-  copyTo(hash: string, path: string): boolean {
+  copyTo(hash: string, path: string | Buffer): boolean {
     const bytes = this.read(hash);
     if (bytes !== null) {
       writeFileWithHoles(path, bytes);

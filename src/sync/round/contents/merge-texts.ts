@@ -27,7 +27,6 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { createGit } from '../../git/run-git.ts';
 import type { ProjectStore } from '../state/project-store.ts';
-import { readStoredContent } from './stored-content.ts';
 
 /**
  * To find the base of a file that is new on both sides, at most this many vanished files are read.
@@ -100,7 +99,7 @@ async function mergeOnBase(
     if (withBothEnds !== null) return withBothEnds;
   }
 
-  const baseText = kind === 'lines' ? readStoredContent(store.contents, base) : null;
+  const baseText = kind === 'lines' ? store.contents.readVersion(base) : null;
   if (baseText !== null)
     return isText(baseText) ? mergeByGit(store, [textHere, baseText, textThere]) : null;
 
@@ -157,7 +156,7 @@ function findMovedBase(
   const namesakes = vanished.filter((file) => nameOf(file.path) === nameOf(path));
   const namesakesFirst = [...new Set([...namesakes, ...vanished])];
   for (const { entry } of namesakesFirst.slice(0, BASES_READ_MAX)) {
-    const text = readStoredContent(contents, entry);
+    const text = contents.readVersion(entry);
     if (text !== null && (isMadeFrom(textHere, text) || isMadeFrom(textThere, text)))
       return { entry, text };
   }

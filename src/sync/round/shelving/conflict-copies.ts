@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { closing } from '../../../platform/files/descriptors.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bufferOf } from '../../files/byte-files.ts';
-import { copyWithHoles } from '../../files/sparse-files.ts';
 import { pathIn, TreeFolders, type TreeOwner } from '../../files/tree-folders.ts';
 import type { Shelf, ShelfFile, ShelfSet } from '../../shelf/shelf.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -30,23 +29,19 @@ export function writeConflictCopies(
 
 /** An earlier copy at the path is removed even if the loser's content is not stored. */
 function writeCopy(
-  { contents, endpoint }: ProjectStore,
+  { contents }: ProjectStore,
   folders: TreeFolders,
   { path, after: loser }: ShelfFile,
 ): void {
   const parent = folders.make(folderOf(path), removeWhatIsInTheWay);
   const copyPath = pathIn(parent, nameOf(path));
-  // `copyTo` takes no path of bytes, such as the copy's. So a content goes through a staged file.
-  const stagedPath = endpoint.stagedPath();
   removeWhatIsInTheWay(parent, nameOf(path));
 
   if (loser?.kind === 'link') {
     symlinkSync(bufferOf(loser.target), copyPath);
   } else if (loser?.kind === 'file') {
-    const wasStaged = contents.copyTo(loser.hash ?? '', stagedPath);
-    if (!wasStaged) return;
-    copyWithHoles(stagedPath, copyPath);
-    chmodSync(copyPath, loser.mode | READABLE_BY_OWNER);
+    const wasCopied = contents.copyTo(loser.hash ?? '', copyPath);
+    if (wasCopied) chmodSync(copyPath, loser.mode | READABLE_BY_OWNER);
   }
 }
 

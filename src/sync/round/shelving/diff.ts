@@ -14,7 +14,6 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { type ShelfFile, type ShelfSet, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
-import { readStoredContent } from '../contents/stored-content.ts';
 import { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { describeGitChange } from '../../repository/describe-change.ts';
@@ -79,7 +78,7 @@ async function patchOf(
 function storedVersion({ contents }: ProjectStore, entry: MaybeEntry): Version | null {
   if (entry?.kind === 'link') return { kind: 'link', target: entry.target };
   if (entry?.kind !== 'file') return null;
-  return { kind: 'file', mode: entry.mode, content: readStoredContent(contents, entry) };
+  return { kind: 'file', mode: entry.mode, content: contents.readVersion(entry) };
 }
 
 /** The content of a file here. A missing one counts as empty, and a large one gives null. */

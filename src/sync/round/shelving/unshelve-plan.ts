@@ -38,7 +38,6 @@ import { type ShelfFile, shelvedIgnoredRoot } from '../../shelf/shelf.ts';
 import type { UndoRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { mergeFile } from '../contents/merge-texts.ts';
-import { readStoredContent } from '../contents/stored-content.ts';
 import type { Report } from '../notices/report.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
@@ -175,7 +174,7 @@ async function mergeLosers(
 ): Promise<Map<string, FileEntry>> {
   const mergedEntries = new Map<string, FileEntry>();
   for (const { path, entry } of losers) {
-    const shelvedText = readStoredContent(store.contents, entry);
+    const shelvedText = store.contents.readVersion(entry);
     if (shelvedText === null) continue;
     const merged = await mergeFile(store, states, path, shelvedText);
     if (merged === null || merged === 'changed' || !isText(merged.text)) continue;

@@ -16,7 +16,6 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import type { ShelfFile } from '../../shelf/shelf.ts';
-import { readStoredContent } from '../contents/stored-content.ts';
 import type { PathIntent, Intention } from './intention-log.ts';
 import type { ProjectStore } from './project-store.ts';
 import type { SyncState } from './sync-state.ts';
@@ -234,9 +233,9 @@ async function outcomeByLines(
   { path, seen: before, entry: planned }: PathIntent,
   current: FileEntry,
 ): Promise<Outcome> {
-  const oldText = before === undefined ? NO_BYTES : readStoredContent(contents, before);
+  const oldText = before === undefined ? NO_BYTES : contents.readVersion(before);
   const isTooLargeToRead = current.size > TEXT_BYTES_MAX;
-  const plannedText = isTooLargeToRead ? null : readStoredContent(contents, planned);
+  const plannedText = isTooLargeToRead ? null : contents.readVersion(planned);
   if (oldText === null || plannedText === null || hasLinesOf(oldText, plannedText))
     return 'unknown';
 
