@@ -214,26 +214,13 @@ function joinedScan(scan: ScanRequest, allTerms: readonly TreeTerms[]): ScanRequ
 const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>
   typedExclude.includes(glob);
 
-/** What the sync thread needs of a job. */
-export function roundJobOf(job: TreeJob): RoundJob {
+/** A job's record has all that the sync thread needs of it, but for what its terms say. */
+export function roundJobOf({ terms, ...job }: TreeJob): RoundJob {
   return {
-    job: job.job,
-    isLive: job.isLive,
-    isFailedTry: job.isFailedTry,
-    whyInterrupted: job.whyInterrupted,
-    sinceMs: job.sinceMs,
-    named: job.named,
-    removed: job.removed,
-    cleared: job.cleared,
-    redirected: job.redirected,
+    ...job,
     outputs: job.isFailedTry === true ? [] : job.outputs,
-    asked: job.asked,
-    included: job.terms.scan.typedInclude,
-    isPreparing: job.isPreparing,
-    purpose: job.purpose,
-    wantsBuildHere: job.wantsBuildHere,
-    doesBuildRunHere: job.terms.doesBuildRunHere,
-    awaitsProducts: job.awaitsProducts,
+    included: terms.scan.typedInclude,
+    doesBuildRunHere: terms.doesBuildRunHere,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,
   };
 }
