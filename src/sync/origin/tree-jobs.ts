@@ -2,13 +2,14 @@
 import { mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import {
-  type AttemptKey,
   attemptName,
+  messageOf,
+  tryOrWarn,
+  type AttemptKey,
   type JobId,
   type Logger,
-  messageOf,
 } from '../../util/index.ts';
-import { fileFault } from '../../platform/files/file-fault.ts';
+import { explainingFaults } from '../../platform/files/file-fault.ts';
 import { writeJsonFile } from '../../platform/files/json-file.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { NoticeFact, RoundJob, RoundOutcome, TreeTerms } from '../thread/origin-interface.ts';
@@ -140,11 +141,9 @@ export class TreeJobs {
    *   then not kept.
    */
   add(job: TreeJob, { mustFlush }: { readonly mustFlush: boolean }): void {
-    try {
-      writeJsonFile(this.#pathOf(job), toStored(job), { flush: mustFlush });
-    } catch (error) {
-      throw fileFault(error, this.#folder) ?? error;
-    }
+    explainingFaults(this.#folder, () =>
+      writeJsonFile(this.#pathOf(job), toStored(job), { flush: mustFlush }),
+    );
     this.#jobs.set(attemptName(job), job);
   }
 
@@ -158,14 +157,12 @@ export class TreeJobs {
     this.updateInMemory(key, change);
     const job = this.get(key);
     if (job === null) return;
-    try {
-      writeJsonFile(this.#pathOf(key), toStored(job));
-    } catch (error) {
-      this.#log.warn('what is known of a job in a tree cannot be written', {
-        job: key.job,
-        error: messageOf(error),
-      });
-    }
+    tryOrWarn(
+      this.#log,
+      'what is known of a job in a tree cannot be written',
+      { job: key.job },
+      () => writeJsonFile(this.#pathOf(key), toStored(job)),
+    );
   }
 
   /** Makes a change that a restarted daemon would make again by itself. */

@@ -7,9 +7,7 @@ import {
   linkSync,
   mkdirSync,
   openSync,
-  readSync,
   renameSync,
-  rmSync,
   type Stats,
   writeFileSync,
 } from 'node:fs';
@@ -20,9 +18,9 @@ import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull, bufferOf, readBytes, resolveLinks, statOrNull } from '../files/byte-files.ts';
 import { isSettled } from '../../platform/files/disk-clock.ts';
 import { GitFailure } from './failure.ts';
-import { closingAsync } from '../../platform/files/descriptors.ts';
+import { closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import type { TreeOwner } from '../files/tree-folders.ts';
-import { noteLeftovers } from './leftovers.ts';
+import { noteLeftovers, removeUnlessBehindLink } from './leftovers.ts';
 
 const NO_HARD_LINKS = ['EPERM', 'ENOTSUP', 'EOPNOTSUPP', 'ENOSYS', 'EMLINK', 'EXDEV', 'EACCES'];
 
@@ -51,9 +49,9 @@ export async function withFile<T>(
  * can carry.
  */
 export function readPiece(fd: number, at: number, bytes: number): Uint8Array {
-  const piece = Buffer.alloc(Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0));
-  if (readSync(fd, piece, 0, piece.length, at) < piece.length)
-    throw new GitFailure('a pack changed while it was read');
+  const size = Math.max(Math.min(GIT_PIECE_BYTES, bytes - at), 0);
+  const piece = readAt(fd, at, size);
+  if (piece.length < size) throw new GitFailure('a pack changed while it was read');
   return piece;
 }
 
@@ -196,8 +194,7 @@ export class GitFiles {
 
   /** Removes a file or folder, unless it is reached through a link. */
   remove(path: string): void {
-    if (resolveLinks(folderOf(path)) === folderOf(path))
-      rmSync(bufferOf(path), { force: true, recursive: true });
+    removeUnlessBehindLink(path);
   }
 
   makeFolder(path: string): void {

@@ -83,7 +83,7 @@ function removeLeftover({ path, along }: Leftover): void {
 }
 
 /** Removes a file or folder, but never one that is reached through a link. */
-function removeUnlessBehindLink(path: string): void {
+export function removeUnlessBehindLink(path: string): void {
   const folder = folderOf(path);
   if (resolveLinks(folder) === folder) rmSync(bufferOf(path), { force: true, recursive: true });
 }

@@ -2,9 +2,9 @@
 // switched off or gone when the tree is to be removed. So each round ends by telling the tree what
 // has changed in that state.
 import { join } from 'node:path';
+import { ifThere, NO_ROOM } from '../../platform/files/if-there.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import type { AgreedRepository, AgreedUpdate } from '../../protocol/sync/agreed-update.ts';
-import { isDiskFull } from '../files/file-content.ts';
 import { StoredMap } from '../files/stored-map.ts';
 
 /** The keys that are no paths. No path of a file begins with a slash. */
@@ -71,18 +71,9 @@ export class AgreedRecord {
     if (repositories !== undefined) this.#agreed.set(REPOSITORIES, JSON.stringify(repositories));
     this.#agreed.set(VERSION, to);
 
-    this.#saveIfRoom();
-  }
-
-  #saveIfRoom(): void {
-    try {
-      this.#fetched.flush();
-      this.#agreed.flush();
-    } catch (error) {
-      // The next update writes these changes, too. Until then, the files that they name count as
-      // only copies.
-      if (!isDiskFull(error)) throw error;
-    }
+    // On a full disk the next update writes these changes, too. Until then, the files that they
+    // name count as only copies.
+    for (const map of [this.#fetched, this.#agreed]) ifThere(() => map.flush(), NO_ROOM);
   }
 
   /** Call this when an origin that keeps no such record has worked in the tree. */

@@ -1,6 +1,7 @@
 import { bytesOfText } from '../../../util/index.ts';
 import type { TypedCommands } from '../../../commands/rules/shell/command-walk.ts';
-import { childPath, folderOf } from '../../../protocol/sync/tree-path.ts';
+import { childPath } from '../../../protocol/sync/tree-path.ts';
+import { foldersAbove } from '../../rules/round/path-states.ts';
 import type { Survey } from '../../thread/origin-interface.ts';
 
 /**
@@ -20,18 +21,11 @@ export function missingBuilds(
 ): string[] {
   if (!invocations.some(({ name }) => name === CARGO.name)) return [];
   const locks = new Set(lockfiles.map(bytesOfText));
-  const cargoRoot = nearestFolderWithCargoLock(commandFolder, locks);
-  if (cargoRoot === null) return [];
+  const nearestFirst = [commandFolder, ...foldersAbove(commandFolder), ''];
+  const cargoRoot = nearestFirst.find((folder) => locks.has(childPath(folder, CARGO.lock)));
+  if (cargoRoot === undefined) return [];
 
   const build = childPath(cargoRoot, CARGO.makes);
   const existsHere = ignoredFolders.includes(build);
   return existsHere ? [] : [build];
-}
-
-/** Searches from this folder up to the project's root. */
-function nearestFolderWithCargoLock(start: string, locks: ReadonlySet<string>): string | null {
-  for (let folder = start; ; folder = folderOf(folder)) {
-    if (locks.has(childPath(folder, CARGO.lock))) return folder;
-    if (folder === '') return null;
-  }
 }

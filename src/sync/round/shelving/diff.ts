@@ -2,7 +2,7 @@
 // shelf, which have each file's version before and after.
 import type { DiffFile, DiffReport } from '../../../protocol/control-reports.ts';
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
-import { KIB, textOfBytes } from '../../../util/index.ts';
+import { compareTexts, KIB, textOfBytes } from '../../../util/index.ts';
 import { NO_BYTES } from '../../endpoint/call-frame.ts';
 import { unifiedDiff, type Version } from '../../files/unified-diff.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
@@ -154,7 +154,7 @@ function shownFiles(sets: readonly ShelfSet[]): ShownFile[] {
   return joinSuccessive(changes)
     .filter(({ before, after }) => isFileOrLink(before) || isFileOrLink(after))
     .filter(({ before, after }) => !isEquivalent(before, after))
-    .sort(byPath);
+    .sort((one, other) => compareTexts(one.path, other.path));
 }
 
 /** No file of a build folder is shown, and other ignored files only if held or conflicting. */
@@ -185,9 +185,4 @@ function joinSuccessive(changes: readonly ShownFile[]): ShownFile[] {
     }
   }
   return joined;
-}
-
-function byPath(one: ShownFile, other: ShownFile): number {
-  if (one.path === other.path) return 0;
-  return one.path < other.path ? -1 : 1;
 }

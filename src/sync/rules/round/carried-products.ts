@@ -9,6 +9,7 @@ import {
   isProductEntry,
 } from '../../../protocol/sync/file-entry.ts';
 import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
+import { addCount } from '../../../util/index.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { OLDEST_US } from './file-times.ts';
 import {
@@ -421,7 +422,7 @@ function collidingPaths(states: States, folding: EndpointName): string[] {
   if (added.length === 0) return [];
 
   const counts = new Map<string, number>();
-  for (const key of [...sender.keys()].map(foldedPath)) counts.set(key, (counts.get(key) ?? 0) + 1);
+  for (const path of sender.keys()) addCount(counts, foldedPath(path));
   return added.filter((path) => (counts.get(foldedPath(path)) ?? 0) > 1);
 }
 
