@@ -198,9 +198,10 @@ export class MemberTable {
   }
 
   nextDeadlineMs(canAccuse: boolean): number {
-    return Math.min(
-      ...Array.from(this.#views, ([id, view]) => this.#nextChangeMs(id, view, canAccuse)),
-    );
+    let atMs = Infinity;
+    for (const [id, view] of this.#views)
+      atMs = Math.min(atMs, this.#nextChangeMs(id, view, canAccuse));
+    return atMs;
   }
 
   /** When `applyDeadlines` will next change this member; infinity if nothing is due. */

@@ -90,6 +90,7 @@ export class Membership {
   #trusted: ReadonlySet<NodeId> = new Set();
   readonly #effects: MembershipEffect[] = [];
   #nowMs = Number.NEGATIVE_INFINITY;
+  /** Kept, since the loop asks for it after each input of any machine. */
   #timerDueMs: number | null = null;
   #grace: GracePeriod = { kind: 'none' };
   #heartbeatAtMs: number | null = null;
@@ -117,20 +118,17 @@ export class Membership {
     this.#handle(input);
     this.#announceIfChanged(ownBefore);
     this.#applyDeadlines();
-    this.#timerDueMs = this.nextDeadlineMs();
+    this.#timerDueMs = Math.min(
+      this.#syncAtMs,
+      this.#grace.kind === 'none' ? Infinity : this.#grace.untilMs,
+      this.#heartbeatAtMs ?? Infinity,
+      this.#table.nextDeadlineMs(this.#canAccuse),
+    );
     return this.#effects.splice(0);
   }
 
   nextDeadlineMs(): number | null {
-    if (this.#syncAtMs === null) return null;
-    const graceEndMs = this.#grace.kind === 'none' ? Number.POSITIVE_INFINITY : this.#grace.untilMs;
-    const heartbeatMs = this.#heartbeatAtMs ?? Number.POSITIVE_INFINITY;
-    return Math.min(
-      this.#syncAtMs,
-      graceEndMs,
-      heartbeatMs,
-      this.#table.nextDeadlineMs(this.#canAccuse),
-    );
+    return this.#timerDueMs;
   }
 
   /**
