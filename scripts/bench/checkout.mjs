@@ -39,7 +39,7 @@ export async function addWorkTree(bed, project, name) {
  * What a user of ssh does for the same result: send the project, run the command, and fetch what
  * that has changed.
  */
-async function bySsh({ here, ssh }, cwd, line, similarProject) {
+export async function bySsh({ here, ssh }, cwd, line, similarProject) {
   const copy = `${cwd}.copy`;
   const options = similarProject === undefined ? [] : [`--copy-dest=${similarProject}.copy`];
   await here.run(ssh.rsync(...options, './', `there:${copy}/`), { cwd });

@@ -1,9 +1,9 @@
 // Reads what the daemons of a testbed take of the machine, each with its runner.
 import { readdirSync, readFileSync } from 'node:fs';
+import { sum } from './report.mjs';
 
 const read = (pid, name) => readFileSync(`/proc/${pid}/${name}`, 'utf8');
 const threadsOf = (pid) => readdirSync(`/proc/${pid}/task`);
-const sum = (numbers) => numbers.reduce((all, number) => all + number, 0);
 
 export async function daemonPids(mesh) {
   return [(await mesh.status('here')).daemon_pid, (await mesh.status('there')).daemon_pid];
@@ -16,11 +16,16 @@ function withDescendants(pid) {
   return [pid, ...children.flatMap(withDescendants)];
 }
 
-/** The PSS: a page that several processes share counts for each by its share. */
-export function memoryMib(daemon) {
-  const kibOf = (pid) => Number(/^Pss:\s+(\d+)/m.exec(read(pid, 'smaps_rollup'))[1]);
+function mibBy(pattern, daemon) {
+  const kibOf = (pid) => Number(pattern.exec(read(pid, 'smaps_rollup'))[1]);
   return sum(withDescendants(daemon).map(kibOf)) / 1024;
 }
+
+/** The PSS: a page that several processes share counts for each by its share. */
+export const memoryMib = (daemon) => mibBy(/^Pss:\s+(\d+)/m, daemon);
+
+/** The pages that belong to no file. Unlike the PSS, they do not depend on other processes. */
+export const ownMemoryMib = (daemon) => mibBy(/^Anonymous:\s+(\d+)/m, daemon);
 
 /** The processor time so far, with that of children that have ended. */
 export function processorMs(daemon) {

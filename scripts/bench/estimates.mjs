@@ -1,11 +1,10 @@
 // How well `explain` foretells a command's time on an idle and on a busy node, from runs under
 // either load.
 import { setTimeout as delay } from 'node:timers/promises';
-import { signal } from '../loopback-mesh.mjs';
 import { LINKS } from './network.mjs';
 import { check } from './programs.mjs';
 import { duration, scaled, verdict } from './report.mjs';
-import { meshwork, withTestbed } from './testbed.mjs';
+import { meshwork, whileBusy, withTestbed } from './testbed.mjs';
 
 const LEARNING_RUNS = 3;
 const BUSY_LOOPS = 2;
@@ -65,25 +64,12 @@ async function compare(bed, commands, load) {
   return rows;
 }
 
-/** Runs `use` while programs that are no jobs keep the core of `there` busy. */
-async function whileBusy({ there }, use) {
-  const loops = Array.from({ length: BUSY_LOOPS }, () =>
-    there.start(['sh', '-c', 'while :; do :; done']),
-  );
-  try {
-    return await use();
-  } finally {
-    for (const { pid } of loops) signal(-pid, 'SIGKILL');
-    await Promise.all(loops.map(({ ended }) => ended));
-  }
-}
-
 async function measure(bed, scale) {
   const learntIdle = commandsOf('idle', scale);
   const learntBusy = commandsOf('busy', scale);
   await learn(bed, learntIdle, scale);
   const idle = await compare(bed, learntIdle, 'idle');
-  const busy = await whileBusy(bed, async () => {
+  const busy = await whileBusy(bed.there, BUSY_LOOPS, async () => {
     await learn(bed, learntBusy, scale);
     return compare(bed, [...learntBusy, ...learntIdle], 'busy');
   });

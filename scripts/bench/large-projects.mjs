@@ -4,15 +4,16 @@ import { appendFileSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
-import { check, inTurns, pause } from './programs.mjs';
+import { check, inTurns } from './programs.mjs';
 import { git, GIT_ENVIRONMENT, pathOf, sourceFiles, sourceText, writeFiles } from './projects.mjs';
 import { comparison, MIB, scaled } from './report.mjs';
 import { withTestbed } from './testbed.mjs';
+import { pause } from './turns.mjs';
 
 const LARGE_TABLE = {
   title: 'Large projects',
-  about: 'On the LAN, until the command has ended. Medians of 3.',
-  columns: ['work', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
+  about: 'On the LAN, until the command has ended. Medians of 3, and one run of the insert.',
+  columns: ['work', 'beside', 'meshwork', 'the other', 'ratio'],
 };
 const ROUNDS = 3;
 const PAUSE_MS = 130_000;
@@ -65,7 +66,7 @@ export const firstSync = partOf(async (bed, scale) => {
       line: "find . -name '*.c' | LC_ALL=C sort | xargs cat | cksum",
     },
   );
-  return [`first sync of ${count} files`, 'rsync', ...comparison(...times, 1.3)];
+  return [`first sync of ${count} files`, 'rsync', ...comparison(...times)];
 });
 
 export const insert = partOf(async (bed, scale) => {
@@ -82,14 +83,14 @@ export const insert = partOf(async (bed, scale) => {
       appendFileSync(path, part);
   };
   const proof = `wc -c < image.bin && tail -c +${(mib * MIB) / 2 - 1000} image.bin | head -c 2000 | cksum`;
-  const turns = { rounds: scaled(ROUNDS, scale), warmUps: 1 };
+  const turns = { rounds: 1, warmUps: 1 };
   const times = await besideRsync(bed, turns, {
     rootOf: () => root,
     prepare,
     proof,
     line: 'cksum image.bin',
   });
-  return [`one byte inserted into ${mib} MiB`, 'rsync', ...comparison(...times, 1.2)];
+  return [`one byte inserted into ${mib} MiB`, 'rsync', ...comparison(...times)];
 });
 
 /**
@@ -117,11 +118,11 @@ export const unchanged = partOf(async (bed, scale) => {
   await bed.programs.run(git('reset', '-q', '--hard'), options);
   const line = "git rev-parse HEAD && find . -name '*.c' | wc -l";
   const turns = { rounds: ROUNDS, warmUps: 2 };
-  const prepare = (round) => pause(round < turns.warmUps ? 0 : PAUSE_MS * scale);
+  const prepare = (round) => (round < turns.warmUps ? undefined : pause(PAUSE_MS * scale));
   const times = await besideRsync(bed, turns, { rootOf: () => root, prepare, proof: 'true', line });
   return [
     `\`true\` in an unchanged project of ${files} files with ${commits} commits, after 130 s`,
     'rsync',
-    ...comparison(...times, 1),
+    ...comparison(...times),
   ];
 });

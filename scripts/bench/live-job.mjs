@@ -2,12 +2,13 @@
 // arrives after such a pause.
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
+import { setTimeout as delay } from 'node:timers/promises';
 import { daemonPids, processorMs } from './daemon-costs.mjs';
 import { LINKS } from './network.mjs';
 import { until } from './programs.mjs';
 import { duration, median, scaled, verdict } from './report.mjs';
 import { meshwork, runThere, withTestbed } from './testbed.mjs';
+import { pause } from './turns.mjs';
 import { makeApplication } from './usual-project.mjs';
 
 const SETTLING_MS = 60_000;
@@ -22,8 +23,9 @@ async function idleCosts(mesh, scale) {
   const pids = await daemonPids(mesh);
   await pause(scaled(SETTLING_MS, scale));
   const before = pids.map(processorMs);
-  const measuredMs = scaled(MEASURED_MS, scale);
-  await pause(measuredMs);
+  const beganMs = performance.now();
+  await pause(scaled(MEASURED_MS, scale));
+  const measuredMs = performance.now() - beganMs;
   return pids.map((pid, at) => (100 * (processorMs(pid) - before[at])) / measuredMs);
 }
 
@@ -31,7 +33,7 @@ async function timeChanges(from, to, label, scale) {
   const times = [];
   for (let change = 0; change < scaled(CHANGES, scale); change++) {
     // The random second keeps the changes out of step with the rounds.
-    await pause(scaled(PAUSE_BEFORE_CHANGE_MS, scale) + 1000 * Math.random());
+    await delay(scaled(PAUSE_BEFORE_CHANGE_MS, scale) + 1000 * Math.random());
     const name = `${label}-${change}.c`;
     const began = performance.now();
     writeFileSync(join(from, name), name);

@@ -2,22 +2,24 @@
 // Markdown tables.
 //
 //     npm run bench                                        everything
-//     npm run bench -- --skip headline --skip split        all but the longest parts
+//     npm run bench -- --skip short-command --skip split   all but these parts
 //     npm run bench -- --only streams --link far           one part, on one link
 //     npm run bench -- --only first-sync --scale 0.02      a trial with small trees, short pauses and few repeats
 //
 // It needs Linux and two cores. A missed target is only reported: it fails if it cannot measure, or
-// a command did not do its work. Its files take up to 6 GiB. They lie on a disk, as projects do:
-// below /var/tmp, unless TMPDIR names another folder.
+// a command did not do its work. The other parts are measured all the same. Its files take up to
+// 6 GiB. They lie on a disk, as projects do: below /var/tmp, unless TMPDIR names another folder.
 import { spawnSync } from 'node:child_process';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
+import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
+import { agents } from './agents.mjs';
 import { builds } from './builds.mjs';
 import { cluster } from './cluster.mjs';
 import { estimates } from './estimates.mjs';
 import { firstCommand } from './first-command.mjs';
-import { headline } from './headline.mjs';
+import { idleMesh } from './idle-mesh.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
 import { liveJob } from './live-job.mjs';
 import { LINKS, linkKind } from './network.mjs';
@@ -25,32 +27,37 @@ import { overhead } from './overhead.mjs';
 import { CORES, SEARCH_PATH } from './programs.mjs';
 import { seconds, table } from './report.mjs';
 import { roundTrips } from './round-trips.mjs';
+import { shortCommand } from './short-command.mjs';
 import { smallProject } from './small-project.mjs';
 import { split } from './split.mjs';
 import { streams } from './streams.mjs';
 import { abandonTestbeds } from './testbed.mjs';
+import { takingTurns } from './turns.mjs';
 import { usualProject } from './usual-project.mjs';
 
 /**
  * Each part names its table and the programs that it needs. `measure(options)` returns its rows.
+ *
+ * These run first, and alone: they depend on the machine's load, or read the PSS, and other daemons
+ * would change both.
  */
-const PARTS = {
-  headline,
-  streams,
-  'usual-project': usualProject,
-  'live-job': liveJob,
-  'small-project': smallProject,
-  trips: roundTrips,
-  'first-command': firstCommand,
+const ALONE = { agents, 'idle-mesh': idleMesh, 'usual-project': usualProject, overhead };
+/** These spend most of their time in pauses, which they share. The first one has a long pause. */
+const PAUSING = { 'short-command': shortCommand, 'live-job': liveJob, unchanged };
+/** These fill the long pause, one after the other. The longest come first, so it is hardly overrun. */
+const FILLING = {
+  split,
+  builds,
   'first-sync': firstSync,
   insert,
-  unchanged,
-  builds,
-  overhead,
-  estimates,
-  split,
+  'first-command': firstCommand,
   cluster,
+  trips: roundTrips,
+  streams,
+  estimates,
+  'small-project': smallProject,
 };
+const PARTS = { ...ALONE, ...PAUSING, ...FILLING };
 
 /** Debian's package of each program that is not named like it. */
 const PACKAGES = {
@@ -140,18 +147,45 @@ try {
 }
 checkMachine(options.names);
 const isLeaving = leaveCleanly(abandonTestbeds);
+// An error that no part waits for, as in a timer, must not end the parts that are still to come.
+process.on('uncaughtException', (error) => reportFailure(error.stack));
 console.log(introduction(options.scale));
+
+function reportFailure(text) {
+  if (isLeaving()) return;
+  console.error(`npm run bench: ${text}`);
+  process.exitCode = 1;
+}
+
 let shown = null;
-for (const name of options.names) {
+/** Prints the part's table as soon as it has one, or else says why it has none. */
+async function measure(name) {
+  if (isLeaving()) return;
   const began = performance.now();
   try {
-    const rows = await PARTS[name].measure(options);
+    const rows = await PARTS[name].measure({ ...options, fillPause });
     console.log(table(PARTS[name].table, rows, PARTS[name].table !== shown));
     shown = PARTS[name].table;
     console.error(`… ${name} took ${seconds(performance.now() - began)}`);
   } catch (error) {
-    if (isLeaving()) break;
-    console.error(`npm run bench: ${name} was not measured: ${error.message}`);
-    process.exitCode = 1;
+    reportFailure(`${name} was not measured: ${error.message}`);
   }
 }
+
+const chosenOf = (parts) => options.names.filter((name) => Object.hasOwn(parts, name));
+const filling = chosenOf(FILLING);
+
+/** Lets at least `ms` pass, and measures other parts meanwhile. */
+async function fillPause(ms) {
+  const endMs = performance.now() + ms;
+  while (filling.length > 0 && performance.now() < endMs) await measure(filling.shift());
+
+  const leftMs = endMs - performance.now();
+  if (leftMs <= 0 || isLeaving()) return;
+  console.error(`… pausing for ${Math.round(leftMs / 1000)} s`);
+  await delay(leftMs);
+}
+
+for (const name of chosenOf(ALONE)) await measure(name);
+await Promise.all(chosenOf(PAUSING).map((name) => takingTurns(() => measure(name))));
+for (const name of filling) await measure(name);

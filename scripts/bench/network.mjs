@@ -1,4 +1,5 @@
-// Two hosts, `here` and `there`, with a link between them whose delay and rate are set.
+// Two hosts, `here` and `there`, with a link between them whose delay and rate are set, or many
+// hosts on a bridge.
 import { spawnSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -16,8 +17,8 @@ export const titleOf = ({ name, roundTripMs, mbits }) =>
 export const helper = (name) => fileURLToPath(new URL(name, import.meta.url));
 
 /** From the range that RFC 2544 sets aside for benchmarks. */
-const ADDRESSES = ['198.18.0.1', '198.18.0.2'];
-const DEVICE = 'link0';
+const NETWORK = '198.18.0';
+export const DEVICE = 'link0';
 /** A packet that would wait longer than this for its turn is dropped, as by a router. */
 const QUEUE_MS = 100;
 const PACKET_BYTES = 1500;
@@ -26,23 +27,53 @@ const onCore = (index) => ['taskset', '-c', String(CORES[index])];
 const worksInNamespace = (line) =>
   spawnSync('unshare', ['--net', 'sh', '-c', line], { env: ENVIRONMENT }).status === 0;
 
-/** A namespace has no name, so it goes with its last process. `connect` makes DEVICE in both. */
-async function inNamespaces(programs, connect) {
+/**
+ * A namespace has no name, so it goes with its last process.
+ * @returns the pid of a process in it
+ */
+async function newNamespace(programs) {
   const hold = ['unshare', '--net', 'sh', '-c', `echo ready && exec sleep ${RUN_MS_MAX / 1000}`];
-  const pids = (await Promise.all([0, 1].map(() => programs.serve(hold, /ready/)))).map(({ pid }) =>
-    String(pid),
-  );
-  const enter = pids.map((pid) => ['nsenter', '--net', '--target', pid]);
-  await connect(pids, enter);
-  for (const [index, address] of ADDRESSES.entries()) {
-    const input = `link set lo up\naddress add ${address}/24 dev ${DEVICE}\nlink set ${DEVICE} up\n`;
-    await programs.run([...enter[index], 'ip', '-batch', '-'], { input });
+  return String((await programs.serve(hold, /ready/)).pid);
+}
+
+const entering = (pid) => ['nsenter', '--net', '--target', pid];
+
+const runIp = (programs, pid, lines) =>
+  programs.run([...entering(pid), 'ip', '-batch', '-'], { input: `${lines.join('\n')}\n` });
+
+/** Gives DEVICE in a namespace the address of this number. */
+async function hostIn(programs, pid, index) {
+  const address = `${NETWORK}.${index + 1}`;
+  const lines = [`address add ${address}/24 dev ${DEVICE}`, `link set ${DEVICE} up`];
+  await runIp(programs, pid, ['link set lo up', ...lines]);
+  return { address, prefix: entering(pid) };
+}
+
+/** @param connect makes DEVICE in both namespaces */
+async function inNamespaces(programs, connect) {
+  const pids = [await newNamespace(programs), await newNamespace(programs)];
+  await connect(pids, pids.map(entering));
+  const hostOnCore = async (index) => {
+    const { address, prefix } = await hostIn(programs, pids[index], index);
+    return { address, prefix: [...prefix, ...onCore(index)] };
+  };
+  return { here: await hostOnCore(0), there: await hostOnCore(1), portTo: async (port) => port };
+}
+
+/** @returns so many hosts on one bridge, which passes multicast to all, and adds no delay */
+export async function lanOf(programs, count) {
+  const bridge = await newNamespace(programs);
+  await runIp(programs, bridge, ['link add lan type bridge mcast_snooping 0', 'link set lan up']);
+  const hosts = [];
+  for (let index = 0; index < count; index++) {
+    const pid = await newNamespace(programs);
+    await runIp(programs, bridge, [
+      `link add port${index} type veth peer name ${DEVICE} netns ${pid}`,
+      `link set port${index} master lan up`,
+    ]);
+    hosts.push(await hostIn(programs, pid, index));
   }
-  const [here, there] = ADDRESSES.map((address, index) => ({
-    address,
-    prefix: [...enter[index], ...onCore(index)],
-  }));
-  return { here, there, portTo: async (port) => port };
+  return hosts;
 }
 
 const NETEM = {

@@ -135,9 +135,3 @@ export class Programs {
     }
   }
 }
-
-/** Waits as a user would, and says so, since the benchmark is silent meanwhile. */
-export async function pause(ms) {
-  console.error(`… pausing for ${Math.round(ms / 1000)} s`);
-  await delay(ms);
-}

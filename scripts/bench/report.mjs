@@ -4,6 +4,8 @@ export const MIB = 2 ** 20;
 export const percentile = (values, share) =>
   values.toSorted((a, b) => a - b)[Math.floor(values.length * share)];
 export const median = (values) => percentile(values, 0.5);
+export const sum = (values) => values.reduce((all, value) => all + value, 0);
+export const mean = (values) => sum(values) / values.length;
 /** A size or a number of repeats in a trial. */
 export const scaled = (whole, scale, least = 1) => Math.max(least, Math.round(whole * scale));
 

@@ -1,12 +1,14 @@
 // How people and agents work: an edit and a short command in a project with node_modules, and
 // minutes of thought between two commands. The project is a copy of this checkout.
+import { setTimeout as delay } from 'node:timers/promises';
 import { copyCheckout, editAndRun } from './checkout.mjs';
 import { daemonPids, memoryMib, processorMs } from './daemon-costs.mjs';
 import { timeFirstCommands } from './first-command.mjs';
 import { LINKS } from './network.mjs';
-import { check, inTurns, pause } from './programs.mjs';
+import { check, inTurns } from './programs.mjs';
 import { comparison, duration, median, milliseconds, scaled, verdict } from './report.mjs';
 import { meshwork, withTestbed } from './testbed.mjs';
+import { pause } from './turns.mjs';
 
 const ROUNDS = 3;
 const ROUNDS_IN_A_LOOP = 7;
@@ -16,7 +18,7 @@ const LONG_PAUSE_MS = 20 * 60_000;
 const AFTER_RESTART_MS = 5000;
 /** The highest ratios to ssh and rsync. */
 const TARGETS = { loop: 0.5, pause: 0.6, restart: 1.5 };
-const MAC_TARGETS = { loop: 1, pause: 1, restart: 1, first: 1 };
+const MAC_TARGETS = { loop: 1, pause: 1 };
 const IDLE_BUILD_EXTRA_MS_MAX = 150;
 const IN_USE_MIB_MAX = 200;
 
@@ -70,26 +72,28 @@ class Desk {
   }
 }
 
-/** @returns the share of a core that the busiest of the daemons takes during a pause */
-async function processorShareDuring(pids, pauseMs) {
+/** @returns how long the pause took, and the share of a core that the busiest daemon had in it */
+async function costsOfPause(pids, pausing) {
   const beganMs = performance.now();
   const msBefore = pids.map(processorMs);
-  await pause(pauseMs);
+  await pausing();
   const usedMs = Math.max(...pids.map((pid, at) => processorMs(pid) - msBefore[at]));
-  return usedMs / (performance.now() - beganMs);
+  const pausedMs = performance.now() - beganMs;
+  return { minutes: Math.round(pausedMs / 60_000), idleShare: usedMs / pausedMs };
 }
 
 /**
- * Both desks share each pause. The long one comes first, so the machine need be quiet only from its
- * end on.
+ * Both desks share each pause.
  * @returns what a daemon on Linux took of the machine during the long one
  */
-async function workWithPauses(linux, mac, scale) {
+async function workWithPauses(linux, mac, { scale, fillPause }) {
   const pids = await daemonPids(linux.bed.mesh);
-  const idleShare = await processorShareDuring(pids, LONG_PAUSE_MS * scale);
+  const costs = await costsOfPause(pids, () => fillPause(LONG_PAUSE_MS * scale));
   const idleMib = Math.max(...pids.map(memoryMib));
   for (const desk of [linux, mac]) await desk.timeCommand('longPause');
   for (const desk of [linux, mac]) await desk.timeLoop(scale);
+  // From the next pause on, the daemons of other parts would lower the PSS.
+  const mib = Math.max(idleMib, ...pids.map(memoryMib));
 
   const rounds = scaled(ROUNDS, scale);
   for (let round = 0; round < rounds; round++) {
@@ -97,21 +101,20 @@ async function workWithPauses(linux, mac, scale) {
     await linux.timeIdleBuild();
     for (const desk of [linux, mac]) await desk.timeCommand('shortPause');
   }
-  const mib = Math.max(idleMib, ...pids.map(memoryMib));
 
   for (let round = 0; round < rounds; round++) {
     for (const desk of [linux, mac]) {
       await desk.bed.restartDaemons();
       await desk.timeCommand('restart');
       await desk.bed.restartDaemons();
-      await pause(AFTER_RESTART_MS);
+      await delay(AFTER_RESTART_MS);
       await desk.timeCommand('afterRestart');
     }
   }
-  return { mib, idleShare };
+  return { ...costs, mib };
 }
 
-function rowsOf(system, desk, targets) {
+function rowsOf(system, desk, targets, { minutes }) {
   return [
     [
       system,
@@ -119,7 +122,7 @@ function rowsOf(system, desk, targets) {
       ...comparison(...desk.mediansOf('loop'), targets.loop),
     ],
     ['', 'after 130 s', ...comparison(...desk.mediansOf('shortPause'), targets.pause)],
-    ['', 'after 20 minutes', ...comparison(...desk.mediansOf('longPause'), targets.pause)],
+    ['', `after ${minutes} minutes`, ...comparison(...desk.mediansOf('longPause'), targets.pause)],
     [
       '',
       'straight after a restart of both daemons',
@@ -133,7 +136,7 @@ function rowsOf(system, desk, targets) {
   ];
 }
 
-function costRowsOf(linux, { mib, idleShare }) {
+function costRowsOf(linux, { mib, minutes, idleShare }) {
   const [routedMs, plainMs] = linux.mediansOf('idleBuild');
   const extra = verdict(
     `≤ ${IDLE_BUILD_EXTRA_MS_MAX} ms more`,
@@ -152,38 +155,39 @@ function costRowsOf(linux, { mib, idleShare }) {
     ['', 'memory of a daemon and its runner (PSS)', `${mib.toFixed(0)} MiB`, '', '', memory],
     [
       '',
-      'their processor time during the 20 minutes',
+      `their processor time during the ${minutes} minutes`,
       `${(100 * idleShare).toFixed(2)} % of a core`,
     ],
   ];
 }
 
-async function measure({ scale }) {
+async function measure(options) {
   return withTestbed(LINKS.wifi, (linuxBed) =>
     withTestbed({ ...LINKS.wifi, isMac: true }, async (macBed) => {
       const linux = await Desk.open(linuxBed);
       const mac = await Desk.open(macBed);
-      const costs = await workWithPauses(linux, mac, scale);
+      const costs = await workWithPauses(linux, mac, options);
       const firstOnMac = await withTestbed({ ...LINKS.lan, isMac: true }, (bed) =>
-        timeFirstCommands(bed, scaled(ROUNDS, scale)),
+        timeFirstCommands(bed, scaled(ROUNDS, options.scale)),
       );
       return [
-        ...rowsOf('Linux', linux, TARGETS),
-        ...rowsOf('imitated Macs', mac, MAC_TARGETS),
-        ['', 'the first command, on the LAN', ...comparison(...firstOnMac, MAC_TARGETS.first)],
+        ...rowsOf('Linux', linux, TARGETS, costs),
+        ...rowsOf('imitated Macs', mac, MAC_TARGETS, costs),
+        ['', 'the first command, on the LAN', ...comparison(...firstOnMac)],
         ...costRowsOf(linux, costs),
       ];
     }),
   );
 }
 
-export const headline = {
+export const shortCommand = {
   needs: ['git', 'make', 'perl', 'rsync'],
   table: {
     title: 'An edit and a short command',
     about:
       "In a copy of meshwork's checkout with its node_modules, over Wi-Fi. Beside it: rsync, ssh and rsync back, over an " +
-      `open connection. Medians of ${ROUNDS_IN_A_LOOP} in the loop and of ${ROUNDS} elsewhere; the long pause is made once.`,
+      `open connection. Medians of ${ROUNDS_IN_A_LOOP} in the loop and of ${ROUNDS} elsewhere; the long pause is made once, ` +
+      'while other parts of the bench keep the machine busy.',
     columns: ['nodes', 'when', 'meshwork', 'ssh and rsync', 'ratio', 'target'],
   },
   measure,

@@ -1,13 +1,12 @@
 // Measures `run --split` with the tests that the zod package ships.
-import { cpSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { cpSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { setTimeout as delay } from 'node:timers/promises';
-import { CHECKOUT } from '../loopback-mesh.mjs';
 import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';
-import { check, until } from './programs.mjs';
+import { check } from './programs.mjs';
 import { seconds, verdict } from './report.mjs';
-import { meshwork, runThere, withTestbed } from './testbed.mjs';
+import { meshwork, runThere, untilCalm, withTestbed } from './testbed.mjs';
+import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
 
 /**
  * The targets hold for suites of this length. On a fast machine, the files are copied until it is
@@ -15,35 +14,13 @@ import { meshwork, runThere, withTestbed } from './testbed.mjs';
  */
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
-const CALM_PERCENT = 15;
-/** Asking for the status loads the node's one core, and shows in its load for this long. */
-const SETTLE_MS = 2200;
 const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
-/** On a slowed node, one of zod's tests can outlast the five seconds that vitest allows. */
-const TEST_TIMEOUT_MS = 60_000;
-const CONFIG = `import { resolve } from 'node:path';
-const entry = (find, replacement) => ({ find, replacement: resolve('src', replacement) });
-export default { resolve: { alias: [entry(/^zod$/, 'index.ts'), entry(/^zod\\/(.*)$/, '$1/index.ts')] }, test: { include: FILES, testTimeout: ${TEST_TIMEOUT_MS} } };
-`;
 
 async function installSuite(programs, cwd, scale) {
-  const { zod, vitest } = JSON.parse(
-    readFileSync(join(CHECKOUT, 'package.json'), 'utf8'),
-  ).devDependencies;
-  const manifest = {
-    type: 'module',
-    scripts: { test: 'vitest run' },
-    devDependencies: { zod, vitest },
-  };
-  mkdirSync(cwd);
-  writeFileSync(join(cwd, 'package.json'), JSON.stringify(manifest));
-  writeFileSync(join(cwd, '.gitignore'), 'node_modules\n');
+  await installZod(programs, cwd);
   await programs.run(['git', 'init', '--quiet'], { cwd });
-  // The hosts of a testbed can't reach npm's registry.
-  await programs.run(['npm', 'install', '--no-audit', '--no-fund'], { cwd, env: process.env });
-  cpSync(join(cwd, 'node_modules/zod/src'), join(cwd, 'src'), { recursive: true });
   const all = readdirSync(join(cwd, 'src'), { recursive: true })
     .map((path) => `src/${path}`)
     .filter(
@@ -62,12 +39,12 @@ async function installSuite(programs, cwd, scale) {
       chosen.push(copy === 0 ? file : file.replace(/\.test\.ts$/, `.${copy}.test.ts`));
       if (copy > 0) cpSync(join(cwd, file), join(cwd, chosen.at(-1)));
     }
-    writeFileSync(join(cwd, 'vitest.config.js'), CONFIG.replace('FILES', JSON.stringify(chosen)));
-    return `${files.length} test files of zod ${zod}${copy === 0 ? '' : `, each ${copy + 1} times`}, with vitest ${vitest}`;
+    chooseTests(cwd, chosen);
+    return `${files.length} test files of zod ${VERSIONS.zod}${copy === 0 ? '' : `, each ${copy + 1} times`}, with vitest ${VERSIONS.vitest}`;
   };
 }
 
-const passedOf = ({ stdout }) => Number(/Tests .*?(\d+) passed/.exec(stdout)?.[1]);
+const passedOf = ({ stdout }) => passedIn(stdout);
 
 async function measure({ here, there, path, programs, mesh }, scale) {
   const cwd = path('suite');
@@ -94,14 +71,9 @@ async function measure({ here, there, path, programs, mesh }, scale) {
       parts,
     ];
   };
-  // A split run plans differently for a node that still reports the load of the run before.
-  const isCalm = async () => {
-    await delay(SETTLE_MS);
-    const { nodes } = await mesh.status('here');
-    return nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
-  };
   const bySplit = async (title, target) => {
-    await until('calm nodes', isCalm);
+    // A split run plans differently for a node that still reports the load of the run before.
+    await untilCalm(mesh);
     const { stdout, code, ms } = await timed(
       here,
       ...meshwork('run', '--split', '--json', '--', 'npm', 'test'),

@@ -49,15 +49,15 @@ async function measureLink(bed, link, scale) {
   check(Math.min(...echoes) >= link.roundTripMs, 'the keys did not take the link');
   const rate = (mbits) =>
     `${mbits.toFixed(0)} Mbit/s, ${(mbits / link.mbits).toFixed(2)} of the link`;
+  // At the rate of the LAN, a stream is bound by the nodes' cores.
   const filled = (mbits) => [
     rate(mbits),
-    verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits),
+    link === LINKS.lan ? '' : verdict(`≥ ${SHARE_MIN}`, mbits >= SHARE_MIN * link.mbits),
   ];
   const echoMax = roundTripMs + ECHO_EXTRA_MS_MAX;
   return [
     [titleOf(link), 'plain TCP', `${milliseconds(roundTripMs)}, ${rate(plain)}`],
-    // At the rate of the LAN, output is bound by the executor's core, and no reader follows it.
-    ['', 'output of a command', ...(link === LINKS.lan ? [rate(output)] : filled(output))],
+    ['', 'output of a command', ...filled(output)],
     ['', 'a forwarded port', ...filled(forwarded)],
     [
       '',

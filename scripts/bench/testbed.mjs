@@ -2,8 +2,9 @@
 // them.
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
+import { setTimeout as delay } from 'node:timers/promises';
 import { loadSources } from '../load-sources.mjs';
-import { CLI_PATH, LoopbackMesh } from '../loopback-mesh.mjs';
+import { CLI_PATH, LoopbackMesh, signal } from '../loopback-mesh.mjs';
 import { helper, linkKind } from './network.mjs';
 import { check, ENVIRONMENT, Programs, until } from './programs.mjs';
 import { startSsh } from './ssh.mjs';
@@ -11,6 +12,31 @@ import { startSsh } from './ssh.mjs';
 export const meshwork = (...words) => [process.execPath, CLI_PATH, ...words];
 export const runThere = (...words) => meshwork('run', '--on', 'there', '--', ...words);
 export const probe = (...words) => [process.execPath, helper('probe.mjs'), ...words.map(String)];
+
+const CALM_PERCENT = 15;
+/** Asking for the status loads the node's one core, and shows in its load for this long. */
+const SETTLE_MS = 2200;
+
+/** Waits until no node reports the load of earlier work any more. */
+export const untilCalm = (mesh) =>
+  until('calm nodes', async () => {
+    await delay(SETTLE_MS);
+    const { nodes } = await mesh.status('here');
+    return nodes.every(({ cpu_percent: percent }) => percent < CALM_PERCENT);
+  });
+
+/** Runs `use` while so many endless loops, which are no jobs, keep the host's core busy. */
+export async function whileBusy(host, count, use) {
+  const loops = Array.from({ length: count }, () =>
+    host.start(['sh', '-c', 'while :; do :; done']),
+  );
+  try {
+    return await use();
+  } finally {
+    for (const { pid } of loops) signal(-pid, 'SIGKILL');
+    await Promise.all(loops.map(({ ended }) => ended));
+  }
+}
 
 /** For each testbed that is in use, a function that removes it and returns what went wrong. */
 const removals = new Set();

@@ -32,7 +32,7 @@ function bench(words: string, env: Record<string, string> = {}) {
 }
 
 it.runIf(canRun).each([
-  { words: '--only nothing', env: {}, message: 'there is no part nothing: give headline, streams' },
+  { words: '--only nothing', env: {}, message: 'there is no part nothing: give agents, idle-mesh' },
   {
     words: '--only builds',
     env: { PATH: '/nowhere' },
