@@ -30,7 +30,8 @@ export interface ProtocolRange {
  * - 7: an executor tells the exit codes of the checks in a line. A cluster tells how many CPUs
  *   suit one job, and withdraws a job that has not begun.
  * - 8: an executor tells which containers an attempt has left, and lists their ports. A tree
- *   tells whether it has changed. An install step says whether it is the project's own.
+ *   tells whether it has changed. An install step says whether it is the project's own. pnpm's
+ *   record of an install travels.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 8 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -178,7 +179,7 @@ export const LATER_FIELDS: LaterFields = {
     'port.ask': ['jobs.containers'],
     'query.answer': ['answer.steered.reads_stdin'],
     'ws.open': ['prepare.is_configured'],
-    'ws.tree': ['only_containers', 'prepare.is_configured'],
+    'ws.tree': ['only_containers', 'pnpm_folders', 'prepare.is_configured'],
     'ws.filled': ['prepare.is_configured'],
   },
 };

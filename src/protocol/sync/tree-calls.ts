@@ -258,6 +258,8 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
   }),
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
+  /** Since version 8. Writes pnpm's record of an install, or reads it if there is no `text`. */
+  z.object({ op: z.literal('pnpm'), path: filePathSchema, text: z.string().optional() }),
   /**
    * Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the
    * tree.
@@ -385,6 +387,7 @@ export const TREE_ANSWERS = {
   writtenFiles: longList(z.tuple([filePathSchema, entrySchema])),
   clear: z.null(),
   uv: z.null(),
+  pnpm: z.string(),
   rename: shortList(z.boolean()),
   place: shortList(z.union([z.boolean(), z.string().max(32)])),
   finish: z.null(),

@@ -2,9 +2,10 @@
 // sent as up to date. uv records times that no copy can have: the ctime of `pyproject.toml`, and
 // when `src` was made. If they differ, `uv run` builds the package again, which needs a registry.
 // pnpm records the project's real path. If that differs, pnpm installs anew before each script.
+// In a second record it names its store, so each side's copy of that keeps the store of its side.
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
-import { type FileAt, timeOf } from '../rules/round/path-states.ts';
+import { type FileAt, fileOf, timeOf } from '../rules/round/path-states.ts';
 import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { UvRecord } from '../../protocol/sync/tree-calls.ts';
@@ -124,6 +125,34 @@ export async function writeUvRecords(
 
     await replaceRecord(endpoint, path, bytes, ofPnpm?.timeUs ?? Date.now() * 1000);
   }
+}
+
+/** The entry of the store, in YAML or in the JSON that newer versions of pnpm write. */
+const STORE_ENTRY = /(?<=storeDir"?: ).*[^,\n]/;
+
+export async function readPnpmRecord(endpoint: FolderEndpoint, path: string): Promise<string> {
+  const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
+  const [content] = await endpoint.read([{ path, offset: 0, size }]);
+  return Buffer.from(content ?? []).toString('latin1');
+}
+
+/**
+ * Writes the other side's record with the store of the record that it replaces.
+ * @param firstStore serves if there is no such record. Without it nothing is written then, since
+ *   pnpm does better without a record than with a foreign one
+ */
+export async function writePnpmRecord(
+  endpoint: FolderEndpoint,
+  { path, text }: { readonly path: string; readonly text: string },
+  firstStore: string | undefined,
+  timeUs: number,
+): Promise<void> {
+  const [ownStore] = STORE_ENTRY.exec(await readPnpmRecord(endpoint, path)) ?? [];
+  const store = ownStore ?? (firstStore === undefined ? null : JSON.stringify(firstStore));
+  if (store === null || !STORE_ENTRY.test(text)) return;
+
+  const fitted = text.replace(STORE_ENTRY, () => store);
+  await replaceRecord(endpoint, path, Buffer.from(fitted, 'latin1'), timeUs);
 }
 
 async function beginsWith(endpoint: FolderEndpoint, path: string, bytes: Buffer): Promise<boolean> {

@@ -2,10 +2,12 @@
 // needs, and this file gives it its turn and its means.
 import { jobEnvironment } from '../../commands/index.ts';
 import type { Runner } from '../../processes/index.ts';
-import { shownPath } from '../../protocol/sync/tree-path.ts';
-import type { PrepareStep, TreeRequest } from '../../protocol/sync/tree-session.ts';
-import { err, KeyedQueue, ok, type Variables } from '../../util/index.ts';
+import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
+import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
+import { bytesOfText, err, KeyedQueue, ok, type Variables } from '../../util/index.ts';
+import { lstatOrNull } from '../files/byte-files.ts';
 import { environmentAfter } from '../rules/install-variables.ts';
+import { PNPM_RECORD } from '../rules/sent-dependencies.ts';
 import { InstallReader } from './install-reader.ts';
 import { NoteKeeper } from './note-keeper.ts';
 import { Preparation, type Prepared } from './preparation.ts';
@@ -54,7 +56,8 @@ export class DependencyInstaller {
    */
   async prepare(request: PrepareRequest): Prepared<Ready> {
     const { prepare, builds = [] } = request.wish;
-    if (prepare.length + builds.length === 0) return ok({ notices: [], ms: 0 });
+    const workCount = prepare.length + builds.length + foldersWithUnfitRecord(request).length;
+    if (workCount === 0) return ok({ notices: [], ms: 0 });
     this.#stepsAt.set(request.place, prepare);
 
     const runner = this.#options.runner();
@@ -89,6 +92,7 @@ export class DependencyInstaller {
 
     const done = await preparation.runSteps(wish.prepare, wish.builds ?? []);
     if (!done.ok) return done;
+    for (const folder of foldersWithUnfitRecord(request)) await preparation.fitPnpmRecord(folder);
 
     return ok({
       ...done.value,
@@ -99,14 +103,24 @@ export class DependencyInstaller {
   }
 }
 
+/** A round dates pnpm's record to 1970 when it has come from the origin. */
+function foldersWithUnfitRecord({ wish, openedTree }: PrepareRequest): string[] {
+  const root = bytesOfText(openedTree.tree);
+  const isUnfit = (folder: string): boolean =>
+    lstatOrNull(`${root}/${childPath(folder, PNPM_RECORD)}`)?.mtimeMs === 0;
+  return wish.pnpm_folders?.filter(isUnfit) ?? [];
+}
+
 /** Says which path of the install steps leads out of the project; null if none does. */
 export function stepPathProblem({
   prepare,
   builds = [],
-}: Pick<TreeRequest, 'prepare' | 'builds'>): string | null {
+  pnpm_folders: pnpmFolders = [],
+}: Pick<PrepareRequest['wish'], 'prepare' | 'builds' | 'pnpm_folders'>): string | null {
   const paths = [
     ...prepare.flatMap(({ folder, inputs, makes }) => [folder, ...inputs, ...makes]),
     ...builds,
+    ...pnpmFolders,
   ];
   const wrong = paths.find(
     (path) => path.startsWith('/') || path.includes('\0') || path.split('/').includes('..'),

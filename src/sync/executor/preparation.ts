@@ -17,6 +17,7 @@ import {
 import { lstatOrNull } from '../files/byte-files.ts';
 import { recipeOf, recipesFor } from '../rules/dependency-recipes.ts';
 import { differencesOf, fixUpCommand, isIdentical } from '../rules/package-differences.ts';
+import { PNPM_RECORD } from '../rules/sent-dependencies.ts';
 import type { SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import type { NoteKeeper } from './note-keeper.ts';
@@ -122,6 +123,24 @@ export class Preparation {
 
     for (const path of builds) notices.push(...(await this.#copyBuild(path, cutOff?.key)));
     return ok({ notices, noticesOnPackages });
+  }
+
+  /**
+   * Puts the tree's store into pnpm's record. Only pnpm can tell it, and only where commands run. If
+   * it can't, no command of pnpm works there, and the next job asks again.
+   */
+  async fitPnpmRecord(folder: string): Promise<void> {
+    const step = { folder, run: 'pnpm store path', tool: 'pnpm', inputs: [], makes: [] };
+    const managedTools = this.#node.probe.managers?.chosenFor(this.#command.wish.job) ?? [];
+    if ((await this.#whyNodeCannotRun(step, managedTools)) !== null) return;
+
+    const line = [
+      `store=$(${step.run})`,
+      `text=$(sed "s|\\(storeDir\\"*: \\).*[^,]|\\1\\"$store\\"|" ${PNPM_RECORD})`,
+      `printf '%s\\n' "$text" > ${PNPM_RECORD}`,
+    ];
+    await this.#jobs.run(step, line.join(' && '));
+    await this.#noteEndWithoutResult();
   }
 
   /**

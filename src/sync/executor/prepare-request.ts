@@ -33,6 +33,7 @@ export interface PrepareRequest {
     readonly prepare: readonly PrepareStep[];
     /** The command runs even if a step fails, since containers bring their own dependencies. */
     readonly only_containers?: boolean | undefined;
+    readonly pnpm_folders?: readonly string[] | undefined;
   };
   /** The project's files must be in place there. */
   readonly openedTree: Pick<OpenedTree, 'id' | 'tree'>;

@@ -1,13 +1,12 @@
 // Asks poetry where it keeps a project's virtual environment. That is mostly in its cache folder,
 // and depends on its settings, on `poetry env use` and on an environment that is active.
-import { execFile } from 'node:child_process';
 import { posix } from 'node:path';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import type { InstallRequest, OutsideEnvironment } from '../thread/executor-interface.ts';
+import { askForPath } from './ask-for-path.ts';
 import { fingerprintOf } from './package-source.ts';
 
-const ANSWER_MS_MAX = 30_000;
 /** The variables by which poetry is found, and by which it chooses an environment. */
 const CHOOSING = /^(?:POETRY_|CONDA_|XDG_|PYENV_|(?:VIRTUAL_ENV|HOME|PATH)$)/;
 
@@ -31,20 +30,14 @@ export async function findPoetryEnvironment({
   };
   if (earlier !== undefined && earlier.stamp === stampOf(earlier.path)) return earlier;
 
-  const path = await askForPath(posix.join(root, textOfBytes(step.folder)), env);
-  return path === null ? undefined : { path, stamp: stampOf(path) };
-}
-
-/**
- * poetry fails if there is no environment. Any other failure has the same effect: no package is
- * known here, so the install of each node counts as different.
- */
-function askForPath(cwd: string, env: InstallRequest['env']): Promise<string | null> {
-  const options = { cwd, env, timeout: ANSWER_MS_MAX, encoding: 'latin1' } as const;
-  return new Promise((resolve) => {
-    execFile('poetry', ['env', 'info', '--path', '--no-interaction'], options, (error, stdout) => {
-      const path = stdout.trimEnd().split('\n').at(-1) ?? '';
-      resolve(error === null && posix.isAbsolute(path) ? path : null);
-    });
-  });
+  // poetry fails if there is no environment. Any other failure has the same effect: no package is
+  // known here, so the install of each node counts as different.
+  const question = ['env', 'info', '--path', '--no-interaction'];
+  const path = await askForPath(
+    'poetry',
+    question,
+    posix.join(root, textOfBytes(step.folder)),
+    env,
+  );
+  return path === undefined ? undefined : { path, stamp: stampOf(path) };
 }

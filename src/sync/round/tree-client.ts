@@ -351,6 +351,11 @@ export class TreeClient implements Endpoint {
       await this.#call({ op: 'uv', records: records.slice(0, PATHS_PER_CALL_MAX) });
   }
 
+  /** Writes pnpm's record of an install, or reads it if there is no `text`. */
+  async pnpmRecord(path: string, text?: string): Promise<string> {
+    return (await this.#call({ op: 'pnpm', path, text })).value;
+  }
+
   /**
    * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just
    * before. So it is waited for only if a job's start could overtake it. Newer nodes prevent that

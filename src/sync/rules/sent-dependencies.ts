@@ -195,9 +195,9 @@ export const editableFolderOf = (directUrl: string): string | undefined =>
  */
 export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 
-/**
- * Records of uv and pnpm that must not travel. pnpm's names its store, and a foreign one makes
- * `install` fail.
- */
+/** Tools such as nx need this record. It names pnpm's store, and a foreign one makes `add` fail. */
+export const PNPM_RECORD = 'node_modules/.modules.yaml';
+
+/** Records of uv and pnpm that can't travel as they are. `install-records.ts` fits them. */
 export const isMachineSpecific = (path: string): boolean =>
-  isUvRecord(path) || path.endsWith('node_modules/.modules.yaml');
+  isUvRecord(path) || path.endsWith(PNPM_RECORD);

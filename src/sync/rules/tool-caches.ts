@@ -43,11 +43,14 @@ export const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
 export const PNPM_STORE = '.pnpm-store';
 
 /**
- * An ignored cache of this kind is not sent unless an option names it. Vite has a product in
- * `dist/.vite`.
+ * Caches that are known only with their folder: Vite has a product in `dist/.vite`. nx's daemon writes
+ * its index all the time, and nx trusts only the cached results that this index names.
  */
+const SELF_CHECKING_PATH = /(?:node_modules\/\.vite|\.nx\/(?:cache|workspace-data))$/;
+
+/** An ignored cache of this kind is not sent unless an option names it. */
 export const isSelfChecking = (path: string): boolean =>
-  path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || path.endsWith('node_modules/.vite');
+  path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || SELF_CHECKING_PATH.test(path);
 
 /**
  * Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs

@@ -169,6 +169,8 @@ export interface TreeTerms {
    * installed here, unless they are `prepared`. Absent: none are. This field is stored, too.
    */
   readonly installed?: readonly string[] | undefined;
+  /** pnpm's store on this machine, as bytes. It is asked for only if no install here names it. */
+  readonly pnpmStore?: string | undefined;
   /** The job is the second copy of another one. Its files replace whatever the first one leaves. */
   readonly isSecondCopy: boolean;
   /**

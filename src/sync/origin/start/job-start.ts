@@ -30,6 +30,7 @@ import {
 } from '../../thread/origin-interface.ts';
 import { reportRemoved } from '../removed-work-trees.ts';
 import type { Comparison } from '../installs/installs.ts';
+import { withPnpmStore } from '../installs/pnpm-store.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
 import type { JobProject } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
@@ -288,7 +289,8 @@ export class JobStart {
     this.#adoptPlan(scanned, plan.value);
 
     if (this.#installSteps.length > 0) await this.#prepareComparison(scanned);
-    const { fault } = await this.#runOwnRound(scanned, plan.value.terms, confirmGuess);
+    const terms = await withPnpmStore(plan.value.terms, scanned, this.job.environment);
+    const { fault } = await this.#runOwnRound(scanned, terms, confirmGuess);
 
     // On a guess, the round's first call may arrive before `ws.tree`, which uses another socket.
     // `#sendByRound` then repeats the round.

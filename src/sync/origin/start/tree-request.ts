@@ -3,6 +3,7 @@ import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
+import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
   PREPARE_STEPS_MAX,
   type PrepareStep,
@@ -89,7 +90,8 @@ export function treeMessageOf(
   scanned: JobProject,
   pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeMessageOf<'ws.tree'> {
-  const { compiles, home, installed } = scanned.survey;
+  const { compiles, home, installed, lockfiles } = scanned.survey;
+  const ofPnpm = lockfiles.map(bytesOfText).filter((file) => nameOf(file) === 'pnpm-lock.yaml');
   const interpreters = new Set(installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
   const noInstallSteps: PrepareStep[] = [];
   return {
@@ -100,6 +102,7 @@ export function treeMessageOf(
     compiles,
     ...scanned.view,
     ...(scanned.containers?.runsNothingElse === true && { only_containers: true }),
+    pnpm_folders: ofPnpm.map(folderOf).slice(0, PREPARE_STEPS_MAX),
     programs: [...interpreters].slice(0, PREPARE_STEPS_MAX),
   };
 }

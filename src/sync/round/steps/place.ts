@@ -29,6 +29,7 @@ import {
   type SendResult,
   type Unplaced,
 } from '../placing/place-there.ts';
+import { copyPnpmRecords } from '../placing/pnpm-records.ts';
 import { type Placed, relinkHere, relinkThere } from '../placing/relink.ts';
 import { clearRemovedThere } from '../placing/removed-folders.ts';
 import { renameFiles } from '../comparing/renaming.ts';
@@ -66,6 +67,7 @@ export async function placeFiles(
   const toWithdraw = newlyExcluded(round, beforeRenames);
   const resultThere = await placeThere(round, afterRenames, { ...decided, plan }, toWithdraw);
 
+  await copyPnpmRecords(round, beforeRenames, plan, resultThere.sent);
   if (round.request.starting.length > 0) {
     refuseIfMissing(beforeRenames, resultThere, round.request.nodeName);
     await sendInstallRecords(round.request, round.tree, beforeRenames.scans.here);
