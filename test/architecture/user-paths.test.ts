@@ -38,7 +38,7 @@ const LENT: Record<string, string> = {
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file
     jobs/containers/followed-containers`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
-    'sync/files/* sync/executor/preparation',
+    'sync/files/* sync/executor/preparation sync/executor/dependency-installer',
 };
 
 const { metafile } = buildSync({

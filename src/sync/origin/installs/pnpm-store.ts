@@ -1,7 +1,6 @@
 import { join } from 'node:path';
-import { childPath } from '../../../protocol/sync/tree-path.ts';
-import { bytesOfText, textOfBytes, type Variables } from '../../../util/index.ts';
-import { lstatOrNull } from '../../files/byte-files.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
+import { textOfBytes, type Variables } from '../../../util/index.ts';
 import { askForPath } from '../../packages/ask-for-path.ts';
 import { foldersAbove } from '../../rules/round/path-states.ts';
 import { PNPM_RECORD } from '../../rules/sent-dependencies.ts';
@@ -17,14 +16,14 @@ export async function withPnpmStore(
   { calls, project: { root } }: JobProject,
   env: Variables,
 ): Promise<TreeTerms> {
-  const hasRecord = (folder: string): boolean =>
-    lstatOrNull(`${bytesOfText(root)}/${childPath(folder, PNPM_RECORD)}`) !== null;
-  const first = calls.find(
-    ({ program, folder }) =>
-      program === 'pnpm' && ![folder, ...foldersAbove(folder), ''].some(hasRecord),
-  );
-  if (first === undefined || terms.installed?.includes('node_modules') !== true) return terms;
+  const call = calls.find(({ program }) => program === 'pnpm');
+  if (call === undefined || terms.installed?.includes('node_modules') !== true) return terms;
 
-  const cwd = join(root, textOfBytes(first.folder));
-  return { ...terms, pnpmStore: await askForPath('pnpm', ['store', 'path'], cwd, env) };
+  const folder = textOfBytes(call.folder);
+  for (const above of [folder, ...foldersAbove(folder), ''])
+    if (await userFiles.exists(join(root, above, PNPM_RECORD))) return terms;
+  return {
+    ...terms,
+    pnpmStore: await askForPath('pnpm', ['store', 'path'], join(root, folder), env),
+  };
 }
