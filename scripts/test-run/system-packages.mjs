@@ -13,7 +13,7 @@ const PACKAGES = {
   terminals: ['zsh', 'fish', 'busybox', 'tmux', 'vim-tiny'],
   disks: ['exfat-fuse', 'exfatprogs', 'bindfs'],
   compilers: ['gcc', 'g++', 'libc6-dev', 'clang', 'clang-19', 'clang-tools-19', 'distcc', 'ccache'],
-  builds: ['make', 'cmake', 'ninja-build', 'meson', 'maven'],
+  builds: ['make', 'cmake', 'ninja-build', 'meson', 'maven', 'composer'],
   arm64: ['gcc-aarch64-linux-gnu', 'libc6-dev-arm64-cross', 'qemu-user'],
   python: [
     'python3-venv',

@@ -1,3 +1,6 @@
+import { execFileSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
   PATIENT_LIMIT_S,
@@ -140,6 +143,31 @@ describe('a signal to the CLI', () => {
     running.child.kill('SIGKILL');
     await running.done;
     await gone(what);
+  });
+
+  it('changes that were cancelled on their way home are not called missing once they have come', async () => {
+    const cwd = mesh.folder('on-the-way-home');
+    const gate = join(cwd, '.git/gate');
+    execFileSync('sh', ['-ec', 'git init -q; git config include.path gate'], { cwd });
+    const listed = (): Promise<string> => mesh.node('origin').must(['jobs', '--json']);
+    const commit =
+      'echo 1 > result; git add result; git -c user.name=a -c user.email=a@b commit -m a';
+    const running = startJob(`echo up; read -r word; ${commit}`, [], { cwd, input: 'pipe' });
+    await until('it runs', () => running.stdoutSoFar().toString() === 'up\n');
+
+    // git here has to take the commit, and waits while one of its settings files is a pipe.
+    execFileSync('mkfifo', [gate]);
+    running.child.stdin?.end('go\n');
+    await until('its files are awaited', async () => (await listed()).includes('brings changes'));
+    const { jobs } = JSON.parse(await listed());
+    await mesh.node('origin').ask((api) => api.call('cancel', { job: jobs[0].job_id }));
+    execFileSync('sh', ['-ec', `exec 3<>${gate}; rm ${gate}`]);
+    await running.done;
+    expect(await listed()).toContain('meshwork apply');
+
+    await startJob('true', [], { cwd }).done;
+    expect(existsSync(join(cwd, 'result'))).toBe(true);
+    expect(await listed()).not.toContain('meshwork apply');
   });
 
   it('a run with --json prints the run object although a signal ends it', async () => {

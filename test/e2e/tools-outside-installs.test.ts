@@ -1,6 +1,7 @@
 /**
- * poetry and Yarn keep what they install in the user's home, so a node makes its own. Each node has
- * a home of its own, at another depth, and all packages lie in the project.
+ * poetry and Yarn keep what they install in the user's home, so a node makes its own, as it does for
+ * a project with its own line. Each node has a home of its own, at another depth, and all packages
+ * lie in the project.
  */
 import { mkdtempSync, readFileSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -167,6 +168,43 @@ poetry run python -m venv --without-pip '${ACTIVE}'`;
   });
 });
 
+describe("the project's own `[prepare] run`", { timeout: INSTALLS_MS_MAX }, () => {
+  async function runIn(name: string, prepare: string, files: Record<string, string>, line: string) {
+    const root = mesh.folder(name);
+    writeWheel(join(root, 'wheels'), scratch, 'dep', '1.0');
+    writeTree(root, { '.meshwork.toml': `[prepare]\nrun = "${prepare}"\n`, ...files });
+    await here(root, `git init -q; ${prepare}`);
+    const words = ['run', '--json', '--on', 'peer', '--', line];
+    const options = { cwd: root, env: HERE, timeoutMs: INSTALLS_MS_MAX };
+    return JSON.parse((await mesh.node('origin').run(words, options)).stdout.toString());
+  }
+
+  it.skipIf(toolFolder('composer') === null)('fills the vendor-dir of composer.json', async () => {
+    const files = {
+      '.gitignore': 'lib\n',
+      'composer.json': JSON.stringify({
+        config: { 'vendor-dir': 'lib/vendor' },
+        repositories: [{ 'packagist.org': false }],
+      }),
+    };
+    const line = 'composer dump-autoload -n >&2 && ls -d lib/vendor/autoload.php vendor';
+    expect(await runIn('composer', 'composer install -nq', files, line)).toMatchObject({
+      stdout: 'lib/vendor/autoload.php\n',
+      notices: expect.arrayContaining([expect.stringContaining('prepared there')]),
+    });
+  });
+
+  it('fills two virtual environments', async () => {
+    const environments = ['a/.venv', 'b/.venv'];
+    const prepare = environments
+      .map((folder) => `python3 -m venv ${folder} && ${folder}/bin/pip install -q wheels/*.whl`)
+      .join(' && ');
+    const line = environments.map((folder) => `${folder}/bin/python -c 'import dep'`).join(' && ');
+    const files = { '.gitignore': '.venv\n', 'a/requirements.txt': '', 'b/requirements.txt': '' };
+    expect(await runIn('two-environments', prepare, files, line)).toMatchObject({ return_code: 0 });
+  });
+});
+
 describe.skipIf(yarn === null)("Yarn's Plug'n'Play", { timeout: INSTALLS_MS_MAX }, () => {
   const dependencyOn = (version: string) => ({
     [`dep${version}/package.json`]: JSON.stringify({ name: 'dep', version: `${version}.0.0` }),
@@ -214,6 +252,19 @@ describe.skipIf(yarn === null)("Yarn's Plug'n'Play", { timeout: INSTALLS_MS_MAX 
 
     const ran = await run(root, 'yarn test');
     expect(ran).toMatchObject({ ...passedThere('1\n'), hasInstalled: false });
+  });
+
+  it("with node_modules in its place, either side can install after the other, without Yarn's state", async () => {
+    const root = await project('linked', 'nodeLinker: node-modules\n');
+    await here(root, 'echo node_modules >> .gitignore');
+    writeTree(root, dependencyOn('2'));
+    const words = ['run', '--on', 'peer', '--', 'yarn install --no-immutable'];
+    await mesh.node('origin').run(words, { cwd: root, env: HERE });
+    expect(await here(root, 'yarn test')).toBe('2\n');
+
+    writeTree(root, dependencyOn('3'));
+    await here(root, INSTALL);
+    expect(await run(root, 'yarn test')).toMatchObject(passedThere('3\n'));
   });
 
   it("a node's own .pnp.cjs does not come home when the project has moved its cache to and fro", async () => {
