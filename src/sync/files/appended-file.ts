@@ -13,56 +13,57 @@ const OUTDATED_MIN = 1024;
 export const isMostlyOutdated = (items: number, currentItems: number): boolean =>
   items > 2 * currentItems + OUTDATED_MIN;
 
-/** Takes in the record at the start of these bytes, and returns its length; null if it is torn. */
-type LoadRecord = (bytes: Buffer) => number | null;
+export type RecordSize = Record<'bytes' | 'items', number>;
+
+/** Takes in the record at the start of these bytes, and returns its size; null if it is torn. */
+type LoadRecord = (bytes: Buffer) => RecordSize | null;
 
 export class AppendedFile {
   readonly #path: string;
-  #isTorn = false;
-
-  constructor(path: string) {
-    this.#path = path;
-  }
-
-  /** Whether the file may end with half a record, so that nothing can be appended to it. */
-  get isTorn(): boolean {
-    return this.#isTorn;
-  }
+  /** The file may end with half a record, so that nothing can be appended to it. */
+  #isTorn: boolean;
+  #items = 0;
 
   /**
    * Reads the file if there is one. A record that a crash has cut off is dropped, with all that
    * follows it.
    */
-  load(loadRecord: LoadRecord): void {
-    let rest = ifThere(() => readFileSync(this.#path)) ?? Buffer.alloc(0);
+  constructor(path: string, loadRecord: LoadRecord) {
+    this.#path = path;
+    let rest = ifThere(() => readFileSync(path)) ?? Buffer.alloc(0);
     while (rest.length > 0) {
-      const recordBytes = loadRecord(rest);
-      if (recordBytes === null) break;
-      rest = rest.subarray(recordBytes);
+      const record = loadRecord(rest);
+      if (record === null) break;
+      this.#items += record.items;
+      rest = rest.subarray(record.bytes);
     }
     this.#isTorn = rest.length > 0;
   }
 
-  makeFolder(): void {
-    mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
-  }
+  /**
+   * Appends the new items, or writes the file anew if it is torn or mostly outdated.
+   * @param recordsOf makes the records of the new items, or of all current ones
+   * @throws the system's error, after which the file counts as torn
+   */
+  write(
+    newItems: number,
+    currentItems: number,
+    recordsOf: (which: 'new' | 'all') => string | Uint8Array,
+  ): void {
+    if (newItems === 0) return;
+    if (this.#items === 0) mkdirSync(dirname(this.#path), { recursive: true, mode: 0o700 });
 
-  /** @throws the system's error, after which the file counts as torn */
-  append(records: string | Uint8Array): void {
+    const mustRewrite = this.#isTorn || isMostlyOutdated(this.#items + newItems, currentItems);
     this.#isTorn = true;
-    appendFileSync(this.#path, records, { mode: 0o600 });
+    if (mustRewrite) replaceFile(this.#path, recordsOf('all'));
+    else appendFileSync(this.#path, recordsOf('new'), { mode: 0o600 });
     this.#isTorn = false;
-  }
-
-  /** @throws the system's error, after which the file counts as torn */
-  rewrite(records: string | Uint8Array): void {
-    this.#isTorn = true;
-    replaceFile(this.#path, records);
-    this.#isTorn = false;
+    this.#items = mustRewrite ? currentItems : this.#items + newItems;
   }
 
   remove(): void {
     rmSync(this.#path, { force: true });
     this.#isTorn = false;
+    this.#items = 0;
   }
 }

@@ -1,6 +1,6 @@
 import { NEWLINE, parseJson } from '../../util/index.ts';
 import { beginFamily, noteChange } from '../rules/related-maps.ts';
-import { AppendedFile, isMostlyOutdated } from './appended-file.ts';
+import { AppendedFile, type RecordSize } from './appended-file.ts';
 
 const PAIRS_PER_LINE_MAX = 4096;
 
@@ -24,25 +24,22 @@ export class StoredMap<V> {
   readonly #format: StoredFormat<V> | null;
   readonly #values = new Map<string, V>();
   #unwritten: Pair<V>[] = [];
-  #pairsInFile = 0;
 
   /** Reads the file if there is one. Values are not checked: only this node writes them. */
   constructor(path: string, format: StoredFormat<V> | null = null) {
-    this.#file = new AppendedFile(path);
     this.#format = format;
-    this.#file.load((bytes) => this.#loadLine(bytes));
+    this.#file = new AppendedFile(path, (bytes) => this.#loadLine(bytes));
     beginFamily(this.#values);
   }
 
-  /** Loads the line at the start of these bytes. Returns its length, or null if it is torn. */
-  #loadLine(bytes: Buffer): number | null {
+  /** Loads the line at the start of these bytes. Returns its size, or null if it is torn. */
+  #loadLine(bytes: Buffer): RecordSize | null {
     const end = bytes.indexOf(NEWLINE);
     const pairs = end === -1 ? null : pairsOf(bytes.toString('utf8', 0, end));
     if (pairs === null) return null;
 
     for (const [key, value] of pairs) this.#change(key, this.#decoded(value));
-    this.#pairsInFile += pairs.length;
-    return end + 1;
+    return { bytes: end + 1, items: pairs.length };
   }
 
   /** The map itself, which later calls of `set` change. */
@@ -71,15 +68,9 @@ export class StoredMap<V> {
    *   call
    */
   flush(): void {
-    if (this.#unwritten.length === 0) return;
-    if (this.#pairsInFile === 0) this.#file.makeFolder();
-
-    const pairs = this.#pairsInFile + this.#unwritten.length;
-    const mustRewrite = this.#file.isTorn || isMostlyOutdated(pairs, this.#values.size);
-    if (mustRewrite) this.#file.rewrite(linesOf(this.#encoded([...this.#values])));
-    else this.#file.append(linesOf(this.#encoded(this.#unwritten)));
-
-    this.#pairsInFile = mustRewrite ? this.#values.size : pairs;
+    this.#file.write(this.#unwritten.length, this.#values.size, (which) =>
+      linesOf(this.#encoded(which === 'all' ? [...this.#values] : this.#unwritten)),
+    );
     this.#unwritten = [];
   }
 
@@ -89,7 +80,6 @@ export class StoredMap<V> {
     beginFamily(this.#values);
     this.revision += 1;
     this.#unwritten = [];
-    this.#pairsInFile = 0;
   }
 
   #decoded(stored: unknown): V | null {

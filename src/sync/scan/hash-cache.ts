@@ -1,4 +1,4 @@
-import { AppendedFile, isMostlyOutdated } from '../files/appended-file.ts';
+import { AppendedFile, isMostlyOutdated, type RecordSize } from '../files/appended-file.ts';
 import type { Stamp } from './disk-facts.ts';
 
 const ROWS_PER_BLOCK_MAX = 1024;
@@ -33,16 +33,14 @@ export class HashCache {
   /** The path and the hash of each row. */
   #texts: string[] = [];
   readonly #unwrittenRows = new Set<number>();
-  #rowsInFile = 0;
 
   /** Reads the file if there is one. */
   constructor(path: string) {
-    this.#file = new AppendedFile(path);
-    this.#file.load((bytes) => this.#loadBlock(bytes));
+    this.#file = new AppendedFile(path, (bytes) => this.#loadBlock(bytes));
   }
 
-  /** Loads the block at the start of these bytes. Returns its length, or null if it is torn. */
-  #loadBlock(bytes: Buffer): number | null {
+  /** Loads the block at the start of these bytes. Returns its size, or null if it is torn. */
+  #loadBlock(bytes: Buffer): RecordSize | null {
     if (bytes.length <= HEADER_BYTES) return null;
     const rows = bytes.readUInt32LE(ROW_COUNT_AT);
     const textAt = HEADER_BYTES + rows * ROW_BYTES;
@@ -58,8 +56,7 @@ export class HashCache {
       const hash = texts[TEXTS_PER_ROW * row + 1] ?? '';
       this.#store(path, hash, numbers, row * NUMBERS_PER_ROW);
     }
-    this.#rowsInFile += rows;
-    return end;
+    return { bytes: end, items: rows };
   }
 
   /**
@@ -69,7 +66,8 @@ export class HashCache {
   #store(path: string, hash: string, numbers: ArrayLike<number>, from: number): number {
     let row = this.#rowByPath.get(path);
     if (row === undefined) {
-      row = this.#rowCount;
+      // The rows of forgotten paths are still in memory.
+      row = this.#texts.length / TEXTS_PER_ROW;
       this.#rowByPath.set(path, row);
       this.#texts.push(path);
     }
@@ -122,24 +120,11 @@ export class HashCache {
    * @throws the system's error, such as for a full disk. The rows are then written by the next call
    */
   flush(): void {
-    if (this.#unwrittenRows.size === 0) return;
-    if (this.#rowsInFile === 0) this.#file.makeFolder();
-
-    const rows = this.#rowsInFile + this.#unwrittenRows.size;
-    const mustRewrite = this.#file.isTorn || isMostlyOutdated(rows, this.#rowByPath.size);
-    if (mustRewrite) {
-      this.#dropForgotten();
-      this.#file.rewrite(this.#unwrittenBlocks());
-    } else {
-      this.#file.append(this.#unwrittenBlocks());
-    }
-    this.#rowsInFile = mustRewrite ? this.#rowCount : rows;
+    this.#file.write(this.#unwrittenRows.size, this.#rowByPath.size, (which) => {
+      if (which === 'all') this.#dropForgotten();
+      return this.#unwrittenBlocks();
+    });
     this.#unwrittenRows.clear();
-  }
-
-  /** The rows in memory, also those of forgotten paths. */
-  get #rowCount(): number {
-    return this.#texts.length / TEXTS_PER_ROW;
   }
 
   /** Afterwards all rows count as unwritten. */
