@@ -9,7 +9,6 @@ import {
   entryOf,
   keyOf,
   NO_NOTE,
-  NOTE,
   type NoteEntry,
   parseNote,
   type PrepareNote,
@@ -26,7 +25,7 @@ export class NoteKeeper {
   /** A damaged note counts as an empty one, so that all steps run again. */
   static async read(files: NoteFiles, openedTree: NotedTree, log: Logger): Promise<NoteKeeper> {
     const { id, tree } = openedTree;
-    const note = parseNote(await files.readNote(id, NOTE));
+    const note = parseNote(await files.readNote(id));
     if (note === null)
       log.warn('a note of what was prepared is damaged: it is prepared again', { tree });
     return new NoteKeeper(files, openedTree, note ?? NO_NOTE);
@@ -78,6 +77,6 @@ export class NoteKeeper {
 
   #write(note: PrepareNote): Promise<void> {
     this.#note = note;
-    return this.#files.writeNote(this.#openedTree.id, NOTE, JSON.stringify(note));
+    return this.#files.writeNote(this.#openedTree.id, JSON.stringify(note));
   }
 }

@@ -25,7 +25,6 @@ import type { DependencyInstallerOptions, WaitingCommand } from './prepare-reque
 import {
   entryOf,
   keyOf,
-  NOTE,
   type NoteEntry,
   packagesHash,
   parseNote,
@@ -372,7 +371,7 @@ export class Preparation {
    * are copied from.
    */
   async #idleSiblings(): Promise<readonly SiblingTree[]> {
-    const siblings = await this.#node.files.siblings(this.#command.openedTree.id, NOTE);
+    const siblings = await this.#node.files.siblings(this.#command.openedTree.id);
     return siblings.filter(({ isInUse }) => !isInUse);
   }
 

@@ -11,6 +11,7 @@ import {
   sharedRuns,
   sumOf,
 } from '../../util/index.ts';
+import { NOTE } from '../executor/prepare-stamps.ts';
 import type {
   CopiesBeside,
   FinishedInstall,
@@ -273,27 +274,21 @@ export class ExecutorOperations {
    */
   readonly readInstall = readInstall;
 
-  /**
-   * Reads a small text stored beside the tree, such as the stamp of an install; null if there is
-   * none.
-   */
-  async readNote(id: string, name: string): Promise<string | null> {
-    return this.treeOf(id).readNote(name);
+  /** Reads the tree's note of its install steps; null if there is none. */
+  async readNote(id: string): Promise<string | null> {
+    return this.treeOf(id).readNote(NOTE);
   }
 
-  async writeNote(id: string, name: string, text: string): Promise<void> {
-    this.treeOf(id).writeNote(name, text);
+  async writeNote(id: string, text: string): Promise<void> {
+    this.treeOf(id).writeNote(NOTE, text);
   }
 
-  /**
-   * Finds the trees of the repository's other work trees, the last used first, each with its note
-   * of that name.
-   */
-  async siblings(id: string, noteName: string): Promise<readonly SiblingTree[]> {
+  /** Finds the trees of the repository's other work trees, the last used first. */
+  async siblings(id: string): Promise<readonly SiblingTree[]> {
     const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({
       tree: other.root,
-      note: other.readNote(noteName),
+      note: other.readNote(NOTE),
       isInUse: other.leases.size > 0,
     }));
   }

@@ -144,7 +144,7 @@ function run(steps: readonly PrepareStep[] = [STEP], asked: Asked = {}) {
       beforeInstall: () => Promise.resolve(null),
       afterInstall: () => Promise.resolve(null),
       readNote: () => Promise.resolve(note),
-      writeNote: (_, __, text) => {
+      writeNote: (_, text) => {
         note = text;
         return Promise.resolve();
       },

@@ -110,7 +110,7 @@ describe('the sync thread', () => {
       message: expect.stringContaining(text),
     });
     await expect(open).rejects.toMatchObject({ code: 'internal' });
-    expect(await thread.files.readNote('here', 'a')).toBe('x');
+    expect(await thread.files.readNote('here')).toBe('x');
   });
 
   /**
