@@ -269,7 +269,7 @@ function checkReply(
     );
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
 
-  const statements = verifySet(reply.data.statements);
+  const statements = verifySet(reply.data.statements).genuine;
   const trust = evaluateTrust(statements, token.mesh, Date.now());
   const own = trust.members.get(self.nodeId);
   if (own === undefined || !trust.members.has(token.inviter)) {

@@ -1,6 +1,6 @@
 import type { LoadedIdentity } from './identity/identity.ts';
 import { saveRoster } from './identity/roster-file.ts';
-import { signGrant, verifyItems } from './identity/signatures.ts';
+import { signGrant, verifySet } from './identity/signatures.ts';
 import {
   type Logger,
   type MeshId,
@@ -52,7 +52,7 @@ export class TrustService {
   constructor(options: TrustServiceOptions) {
     this.#options = options;
     const { self, meshId, statements } = options;
-    const machine = new TrustMachine(self, meshId, statements, Date.now(), verifyItems);
+    const machine = new TrustMachine(self, meshId, statements, Date.now(), verifySet);
     const { post, remove } = options.loop.add<TrustInput, TrustEffect>(
       {
         step: (input, nowMs) => machine.step(input, { nowMs, wallMs: Date.now() }),

@@ -42,7 +42,7 @@ export function loadRoster(path: string): Roster | null {
   const roster = read.value;
   if (roster === null) return null;
 
-  const statements = verifySet(roster.statements);
+  const statements = verifySet(roster.statements).genuine;
   const invalidCount = roster.statements.length - statements.length;
   if (invalidCount > 0)
     throw corrupt(path, `holds ${invalidCount} statements that are not signed as they say`);

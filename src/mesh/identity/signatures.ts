@@ -13,7 +13,7 @@ import {
   signedText,
 } from '../../protocol/mesh/trust.ts';
 import type { VerifiedStatement } from '../rules/trust/authority.ts';
-import type { VerifyItem } from '../rules/trust/trust-machine.ts';
+import type { KeyOf, Verified } from '../rules/trust/trust-machine.ts';
 import type { TrustedNode } from '../rules/trust/trust-set.ts';
 
 /** This node's key. The private half never leaves identity.ts. */
@@ -111,15 +111,10 @@ export function createGenesis(identity: Identity, name: string, nowWallMs: numbe
 }
 
 /**
- * Returns the genuine statements: those signed with a key whose hash is the signer's id. A grant
- * must also contain the key of the node that it names. Each check takes about 0.15 ms of processor
- * time.
+ * A statement is genuine if it is signed with a key whose hash is the signer's id. A grant must
+ * also contain the key of the node that it names. Each check takes about 0.15 ms of processor time.
  */
-export function verifyItems(items: readonly VerifyItem[]): VerifiedStatement[] {
-  return items.filter(isGenuine).map(({ statement }) => ({ statement, hash: hashOf(statement) }));
-}
-
-function isGenuine({ statement, signerSpki }: VerifyItem): boolean {
+function isGenuine(statement: Statement, signerSpki: string): boolean {
   const spki = Buffer.from(signerSpki, 'base64');
   if (nodeIdOf(spki) !== statement.by) return false;
   if (statement.kind === 'grant' && !keyMatchesNode(statement)) return false;
@@ -130,18 +125,22 @@ const keyMatchesNode = (grant: Grant): boolean =>
   nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
 /**
- * Checks a complete set of statements, in which grants name the keys of all signers.
- * @returns the genuine ones
+ * Checks statements. A signer's key comes from `keyOf`, or from a grant among them; a statement of
+ * a signer without one is left out.
  */
-export function verifySet(statements: readonly Statement[]): VerifiedStatement[] {
+export function verifySet(statements: readonly Statement[], keyOf?: KeyOf): Verified {
   const keys = new Map<string, string>();
   for (const statement of statements) {
     if (statement.kind === 'grant' && keyMatchesNode(statement))
       keys.set(statement.node, statement.spki);
   }
-  const items = statements.flatMap((statement) => {
-    const signerSpki = keys.get(statement.by);
-    return signerSpki === undefined ? [] : [{ statement, signerSpki }];
-  });
-  return verifyItems(items);
+  const genuine: VerifiedStatement[] = [];
+  let forged = 0;
+  for (const statement of statements) {
+    const signerSpki = keyOf?.(statement.by) ?? keys.get(statement.by);
+    if (signerSpki === undefined) continue;
+    if (isGenuine(statement, signerSpki)) genuine.push({ statement, hash: hashOf(statement) });
+    else forged += 1;
+  }
+  return { genuine, forged };
 }

@@ -42,18 +42,15 @@ export const DIGEST_BURST_MAX = 4;
 export const DIGEST_INTERVAL_MS = 1000;
 const PEERS_MAX = 1024;
 
-/** A statement whose signature the caller has to check with the key of its signer. */
-export interface VerifyItem {
-  readonly statement: Statement;
-  /**
-   * base64. A sender can claim any key, so the caller must also check that its hash equals
-   * `statement.by`.
-   */
-  readonly signerSpki: string;
+/** The stored key of a node, in base64. */
+export type KeyOf = (node: NodeId) => string | undefined;
+
+export interface Verified {
+  readonly genuine: readonly VerifiedStatement[];
+  readonly forged: number;
 }
 
-/** Returns those of the statements that are genuine. */
-type Verify = (items: readonly VerifyItem[]) => readonly VerifiedStatement[];
+type Verify = (statements: readonly Statement[], keyOf: KeyOf) => Verified;
 
 export type TrustInput =
   | { readonly kind: 'link_up'; readonly peer: NodeId }
@@ -220,25 +217,12 @@ export class TrustMachine {
         !this.#store.hasSignature(statement.sig) &&
         !this.#store.isSuperseded(statement, clock.wallMs),
     );
-    const items = this.#withKeysOfSigners(unknown);
-    const genuine = this.#verify(items);
+    const { genuine, forged } = this.#verify(unknown, (node) => this.#store.keyOf(node));
     const effects = this.#accept(genuine, from, clock);
-    const forged = items.length - genuine.length;
+
     if (forged > 0)
       effects.push(misbehaved(from, `sent ${forged} statements with a wrong signature`));
     return effects;
-  }
-
-  /** A signer's key is stored, or comes in an earlier grant. Without one, nothing is checked. */
-  #withKeysOfSigners(statements: readonly Statement[]): VerifyItem[] {
-    const claimedKeys = new Map<NodeId, string>();
-    const items: VerifyItem[] = [];
-    for (const statement of statements) {
-      if (statement.kind === 'grant') claimedKeys.set(statement.node, statement.spki);
-      const signerSpki = this.#store.keyOf(statement.by) ?? claimedKeys.get(statement.by);
-      if (signerSpki !== undefined) items.push({ statement, signerSpki });
-    }
-    return items;
   }
 
   /**

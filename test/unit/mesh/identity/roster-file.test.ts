@@ -17,7 +17,6 @@ import {
   type Identity,
   signGrant,
   signRevoke,
-  verifyItems,
   verifySet,
 } from '../../../../src/mesh/identity/signatures.ts';
 import { MeshError } from '../../../../src/util/errors.ts';
@@ -62,7 +61,7 @@ describe('signed statements', () => {
     const received = [grant, genesis].map(({ statement }) =>
       statementSchema.parse(JSON.parse(JSON.stringify(statement))),
     );
-    const trust = evaluateTrust(verifySet(received), meshId, 0);
+    const trust = evaluateTrust(verifySet(received).genuine, meshId, 0);
     expect([...trust.members.values()].map(({ name, roles }) => ({ name, roles }))).toEqual([
       { name: 'desk', roles: ['submit', 'run', 'admin'] },
       { name: 'laptop', roles: ['submit', 'run'] },
@@ -78,7 +77,7 @@ describe('signed statements', () => {
       by: guest.nodeId,
       at: 3,
     });
-    expect(verifySet([genesis.statement, grant.statement, left.statement])).toHaveLength(3);
+    expect(verifySet([genesis.statement, grant.statement, left.statement]).genuine).toHaveLength(3);
     const changes: Statement[] = [
       { ...grant.statement, roles: ['submit', 'run', 'admin'] },
       { ...grant.statement, node: founder.nodeId, spki: base64(founder.spki) },
@@ -93,12 +92,15 @@ describe('signed statements', () => {
       { ...left.statement, kept: [] },
     ];
     for (const changed of changes) {
-      const items = [founder, guest].map(({ spki }) => ({
-        statement: changed,
-        signerSpki: base64(spki),
-      }));
-      expect(verifyItems(items)).toEqual([]);
+      for (const { spki } of [founder, guest])
+        expect(verifySet([changed], () => base64(spki))).toEqual({ genuine: [], forged: 1 });
     }
+  });
+
+  it('a statement whose signer has no known key is neither genuine nor forged', () => {
+    const { genesis, grant } = pairOfNodes();
+    expect(verifySet([grant.statement])).toEqual({ genuine: [], forged: 0 });
+    expect(verifySet([grant.statement], () => genesis.statement.spki).genuine).toEqual([grant]);
   });
 });
 

@@ -16,7 +16,7 @@ const ADMIN = { roles: ['submit', 'run', 'admin'] as const };
 const forTerm = (node: NodeId): VerifiedStatement<Grant> =>
   makeGrant(mesh, FOUNDER, node, { at: 0, expires: TERM_MS, name: 'laptop' });
 const machineOf = (self: NodeId, ...entries: VerifiedStatement[]): TrustMachine =>
-  new TrustMachine(self, mesh, [genesis, ...entries], 0, () => []);
+  new TrustMachine(self, mesh, [genesis, ...entries], 0, () => ({ genuine: [], forged: 0 }));
 const signed = ({ by, node, roles, at, expires, name }: UnsignedGrant): VerifiedStatement<Grant> =>
   makeGrant(mesh, by, node, {
     roles,

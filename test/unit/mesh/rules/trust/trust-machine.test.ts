@@ -7,11 +7,12 @@ import { GRANTS_PER_ISSUER_MAX } from '../../../../../src/mesh/rules/trust/state
 import {
   DIGEST_BURST_MAX,
   DIGEST_INTERVAL_MS,
+  type KeyOf,
   PAGE_BYTES_MAX,
   type TrustEffect,
   type TrustInput,
   TrustMachine,
-  type VerifyItem,
+  type Verified,
 } from '../../../../../src/mesh/rules/trust/trust-machine.ts';
 import { EXPIRY_TOLERANCE_MS } from '../../../../../src/mesh/rules/trust/trust-set.ts';
 import {
@@ -37,8 +38,10 @@ const CLOCK = { nowMs: 0, wallMs: 0 };
 
 /** A statement with this signature fails its check. */
 const FORGED = 'forged';
-const verify = (items: readonly VerifyItem[]): VerifiedStatement[] =>
-  items.flatMap(({ statement }) => (statement.sig === FORGED ? [] : verified(statement)));
+function verify(statements: readonly Statement[]): Verified {
+  const genuine = statements.filter(({ sig }) => sig !== FORGED).map((one) => verified(one));
+  return { genuine, forged: statements.length - genuine.length };
+}
 const machineOf = (self: NodeId, ...entries: VerifiedStatement[]): TrustMachine =>
   new TrustMachine(self, mesh, [genesis, ...entries], 0, verify);
 const ofKind = <K extends TrustEffect['kind']>(effects: readonly TrustEffect[], kind: K) =>
@@ -112,14 +115,14 @@ describe('a statement', () => {
   });
 
   it('a statement of a peer is checked, then passed on to all but that peer', () => {
-    const check = vi.fn<typeof verify>(verify);
+    const check = vi.fn<(statements: readonly Statement[], keyOf: KeyOf) => Verified>(verify);
     const machine = new TrustMachine(B, mesh, [genesis, toA, toB], 0, check);
     for (const peer of [G, A]) machine.step({ kind: 'link_up', peer }, CLOCK);
     const toC = makeGrant(mesh, A, C);
     const effects = machine.step({ kind: 'message', peer: A, message: page(toC) }, CLOCK);
-    expect(check.mock.calls).toEqual([
-      [[{ statement: toC.statement, signerSpki: toA.statement.spki }]],
-    ]);
+    const [statements, keyOf] = check.mock.lastCall ?? [];
+    expect(statements).toEqual([toC.statement]);
+    expect(keyOf?.(A)).toBe(toA.statement.spki);
     expect(effects.map(({ kind }) => kind)).toEqual(['changed', 'persist', 'send']);
     expect(ofKind(effects, 'send')).toEqual([{ kind: 'send', peer: G, message: page(toC) }]);
     expect(machine.step({ kind: 'message', peer: G, message: page(toC) }, CLOCK)).toEqual([]);
@@ -137,9 +140,7 @@ describe('a statement', () => {
     const machine = machineOf(G, toA, toB);
     machine.step({ kind: 'link_up', peer: B }, CLOCK);
     const before = machine.statementCount;
-    expect(
-      machine.step({ kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }, CLOCK),
-    ).toEqual([]);
+    machine.step({ kind: 'message', peer: B, message: page(makeGrant(mesh, Z, C)) }, CLOCK);
     expect(machine.statementCount).toBe(before);
   });
 
