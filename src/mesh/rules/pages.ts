@@ -22,4 +22,4 @@ export function pagesOf<T>(items: readonly T[], countMax: number, bytesMax: numb
 }
 
 /** What an item adds to a list in JSON, with its comma. */
-export const bytesInList = (item: unknown): number => bytesOfText(JSON.stringify(item)).length + 1;
+const bytesInList = (item: unknown): number => bytesOfText(JSON.stringify(item)).length + 1;

@@ -24,7 +24,7 @@ import {
   trustSetOf,
 } from './trust-set.ts';
 import { StatementStore } from './statement-store.ts';
-import { bytesInList, pagesOf } from '../pages.ts';
+import { pagesOf } from '../pages.ts';
 
 export const PAGE_BYTES_MAX = 256 * KIB;
 /**
@@ -170,8 +170,10 @@ export class TrustMachine {
     const needed = relevant.filter(({ hash }) => chain.has(hash));
     const others = relevant.filter(({ hash }) => !chain.has(hash));
 
-    const chosen = fillOnePage([...needed, ...others]);
-    return relevant.filter(({ hash }) => chosen.has(hash)).map(({ statement }) => statement);
+    const offered = [...needed, ...others].map(({ statement }) => statement);
+    const [firstPage] = pagesOf(offered, PAGE_STATEMENTS_MAX, STATEMENTS_BYTES_MAX);
+    const chosen = new Set(firstPage);
+    return relevant.map(({ statement }) => statement).filter((one) => chosen.has(one));
   }
 
   #linkUp(peer: NodeId, clock: TrustClock): TrustEffect[] {
@@ -291,20 +293,6 @@ export class TrustMachine {
       message: { t: 'trust.statements', mesh, statements },
     }));
   }
-}
-
-/** The hashes of the statements that fit into one page, if the earlier ones are taken first. */
-function fillOnePage(entries: readonly VerifiedStatement[]): Set<StatementHash> {
-  const chosen = new Set<StatementHash>();
-  let bytesLeft = STATEMENTS_BYTES_MAX;
-  for (const { statement, hash } of entries) {
-    if (chosen.size >= PAGE_STATEMENTS_MAX) break;
-    const bytes = bytesInList(statement);
-    if (bytes > bytesLeft) continue;
-    bytesLeft -= bytes;
-    chosen.add(hash);
-  }
-  return chosen;
 }
 
 const misbehaved = (peer: NodeId, what: string): TrustEffect => ({
