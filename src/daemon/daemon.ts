@@ -16,7 +16,7 @@ import { resolveExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
-import { isNewCopy, loadOrCreateIdentity, openAuditLog } from '../mesh/index.ts';
+import { ChainedLog, isNewCopy, loadOrCreateIdentity } from '../mesh/index.ts';
 import {
   type LeaseId,
   type Logger,
@@ -153,7 +153,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   for (const folder of [home.jobs, home.workspaces])
     mkdirSync(folder, { recursive: true, mode: 0o700 });
   const { bytes_max: bytesMax, segments: segmentsMax } = config.audit;
-  const audit = openAuditLog(home.auditLog, { bytesMax, segmentsMax }, log);
+  const audit = new ChainedLog(home.auditLog, { bytesMax, segmentsMax }, log);
   for (const warning of warnings) log.warn(warning);
   // A bug ends this daemon. Jobs belong to the runner, so they go on.
   process.on('uncaughtExceptionMonitor', (error) =>

@@ -14,13 +14,7 @@
 // Begin with `mesh.ts`, which joins all of this. docs/reference/protocol.md and docs/security.md
 // have the formats and the reasons.
 
-export {
-  AuditedRefusals,
-  type AuditEntry,
-  type AuditLog,
-  type ChainedLog,
-  openAuditLog,
-} from './audit/audit-log.ts';
+export { AuditedRefusals, type AuditEntry, type AuditLog, ChainedLog } from './audit/audit-log.ts';
 export { Discovery } from './discovery/discovery.ts';
 export { type LoadedIdentity, loadOrCreateIdentity } from './identity/identity.ts';
 export { isNewCopy } from './identity/lineage.ts';

@@ -138,7 +138,7 @@ export class JoinAndLeave {
       );
     }
 
-    const { token, expiresInMs } = this.#inviter.invite(ttlMs, admin, termMs);
+    const token = this.#inviter.invite(ttlMs, admin, termMs);
     this.#options.audit.append({
       event: 'trust',
       by: this.id,
@@ -149,7 +149,7 @@ export class JoinAndLeave {
     const notices = admin
       ? ['the newcomer will be able to invite and revoke']
       : this.#onlyAdminNotices();
-    return { token, expires_in_s: Math.round(expiresInMs / MS_PER_SECOND), ...term, notices };
+    return { token, expires_in_s: Math.round(ttlMs / MS_PER_SECOND), ...term, notices };
   }
 
   #onlyAdminNotices(): string[] {

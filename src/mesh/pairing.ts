@@ -47,11 +47,7 @@ export class Inviter {
    * Makes a token for a grant of `termMs`, or for ever.
    * @throws MeshError `not_permitted`, `limit`, `bad_argument`
    */
-  invite(
-    ttlMs: number,
-    admin: boolean,
-    termMs?: number,
-  ): { readonly token: string; readonly expiresInMs: number } {
+  invite(ttlMs: number, admin: boolean, termMs?: number): string {
     const mesh = this.#mesh();
     const inviter = this.#identity.nodeId;
     requireAdmin(mesh, inviter, 'invite');
@@ -61,14 +57,13 @@ export class Inviter {
     const created = this.#invites.create({ id, secret, roles, ttlMs, termMs }, nowMs());
     if (!created.ok) throw new MeshError(created.error.code, created.error.message);
 
-    const token = encodeToken({
+    return encodeToken({
       mesh: mesh.id,
       inviter,
       invite: id,
       secret,
       addresses: mesh.addresses,
     });
-    return { token, expiresInMs: created.value.expiresInMs };
   }
 
   /** Answers a joiner. Its key is proven by TLS; everything else it says is checked here. */

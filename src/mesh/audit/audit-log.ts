@@ -57,17 +57,9 @@ export interface AuditEntry {
 export type AuditLog = Pick<ChainedLog, 'append' | 'close'>;
 
 /**
- * Opens the audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are
- * `<path>.1` … `.N`.
- */
-export function openAuditLog(path: string, rotation: Rotation, log: Logger): ChainedLog {
-  requireFile(path);
-  return new ChainedLog(path, rotation, log);
-}
-
-/**
- * Appends hash-chained lines to the audit log. A full disk must not stop the node, so entries that
- * can't be written are counted, and the next line that is written reports them.
+ * The audit log: chained JSON lines (audit-chain.ts) in segments, of which full ones are
+ * `<path>.1` … `.N`. A full disk must not stop the node, so entries that can't be written are
+ * counted, and the next line that is written reports them.
  */
 export class ChainedLog {
   /**
@@ -86,6 +78,7 @@ export class ChainedLog {
   #cause = '';
 
   constructor(path: string, rotation: Rotation, log: Logger) {
+    requireFile(path);
     this.#path = path;
     this.#log = log;
     this.#file = new RotatingFile(path, rotation);

@@ -73,7 +73,7 @@ interface Invite extends NewInvite {
 export class InviteTable {
   readonly #invites = new Map<InviteId, Invite>();
 
-  create(invite: NewInvite, nowMs: number): Result<{ expiresInMs: number }, InviteRefusal> {
+  create(invite: NewInvite, nowMs: number): Result<null, InviteRefusal> {
     const { id, ttlMs } = invite;
     if (!(ttlMs >= INVITE_TTL_MS_MIN && ttlMs <= INVITE_TTL_MS_MAX)) {
       const range = `${formatDuration(INVITE_TTL_MS_MIN)} to ${formatDuration(INVITE_TTL_MS_MAX)}`;
@@ -90,7 +90,7 @@ export class InviteTable {
     const state = { kind: 'open', triesLeft: INVITE_TRIES_MAX } as const;
     this.#invites.set(id, { ...invite, expiresAtMs: nowMs + ttlMs, state });
     this.#forgetOldestClosed(nowMs);
-    return ok({ expiresInMs: ttlMs });
+    return ok(null);
   }
 
   #forgetOldestClosed(nowMs: number): void {

@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { checkAudit, hashOf, NO_HASH } from '../../../../src/mesh/audit/audit-chain.ts';
-import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
+import { ChainedLog } from '../../../../src/mesh/audit/audit-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -21,7 +21,7 @@ const SMALL = { bytesMax: 1000, segmentsMax: 8 };
 
 function written(lines: number, options = LARGE): string {
   const path = join(folder(), 'audit.log');
-  const audit = openAuditLog(path, options, silentLogger);
+  const audit = new ChainedLog(path, options, silentLogger);
   for (let i = 1; i <= lines; i++)
     audit.append({ event: 'start', job: `job ${i}`, command: 'make é' });
   audit.close();
@@ -131,7 +131,7 @@ describe('checking the audit log', () => {
   /** A log of the first release, to which this one has added a line. */
   function continued() {
     const path = writtenByFirstRelease(5);
-    const audit = openAuditLog(path, LARGE, silentLogger);
+    const audit = new ChainedLog(path, LARGE, silentLogger);
     audit.append({ event: 'end' });
     audit.close();
     return { path, audit };
@@ -206,7 +206,7 @@ describe('checking the audit log', () => {
         cut: ['audit.log, line 5'],
         endsCut: true,
       });
-      const audit = openAuditLog(path, LARGE, silentLogger);
+      const audit = new ChainedLog(path, LARGE, silentLogger);
       audit.append({ event: 'end' });
       audit.close();
       expect(audit.notice).toBeNull();
@@ -224,7 +224,7 @@ describe('checking the audit log', () => {
     edit(path, (lines) => lines.toSpliced(2, 1));
     const errors: string[] = [];
     const log = { ...silentLogger, error: (message: string) => void errors.push(message) };
-    const audit = openAuditLog(path, LARGE, log);
+    const audit = new ChainedLog(path, LARGE, log);
     audit.close();
     expect(audit.notice).toContain('audit.log, line 3');
     expect(errors).toEqual(['the audit log is not whole']);
@@ -232,7 +232,7 @@ describe('checking the audit log', () => {
 
   test('a lowered number of segments leaves no gap', () => {
     const path = written(40, SMALL);
-    const audit = openAuditLog(path, { ...SMALL, segmentsMax: 2 }, silentLogger);
+    const audit = new ChainedLog(path, { ...SMALL, segmentsMax: 2 }, silentLogger);
     for (let i = 0; i < 10; i++) audit.append({ event: 'end', job: `job ${i}` });
     audit.close();
     expect(readdirSync(dirname(path)).sort()).toEqual(['audit.log', 'audit.log.1', 'audit.log.2']);
@@ -261,7 +261,7 @@ describe('checking the audit log', () => {
 
   test('checking the audit log does not take a command that looks like the entry of a gap for one', () => {
     const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, LARGE, silentLogger);
+    const audit = new ChainedLog(path, LARGE, silentLogger);
     audit.append({
       event: 'start',
       command: '{"at":"now","event":"gap","entries":1,"since":"then"',
@@ -283,7 +283,7 @@ describe('checking the audit log', () => {
       ) as string,
     }) as Error;
     expect(() => checkAudit(path)).toThrow(refusal);
-    expect(() => openAuditLog(path, LARGE, silentLogger)).toThrow(refusal);
+    expect(() => new ChainedLog(path, LARGE, silentLogger)).toThrow(refusal);
   });
 
   test('checking the audit log says that there is no log', () => {

@@ -4,11 +4,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
-import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
+import { ChainedLog } from '../../../../src/mesh/audit/audit-log.ts';
 
 test('only a command that is cut in the audit log gets the hash of its whole text', () => {
   const folder = mkdtempSync(join(tmpdir(), 'mw-audit-'));
-  const audit = openAuditLog(
+  const audit = new ChainedLog(
     join(folder, 'audit.log'),
     { bytesMax: 100_000, segmentsMax: 1 },
     silentLogger,

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { checkAudit } from '../../../../src/mesh/audit/audit-chain.ts';
-import { openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
+import { ChainedLog } from '../../../../src/mesh/audit/audit-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
 const disk = vi.hoisted(() => ({ full: false }));
@@ -27,7 +27,7 @@ test('a full disk costs the audit log whole lines, never half ones, and the chai
   const path = join(folder(), 'audit.log');
   const errors: string[] = [];
   const log = { ...silentLogger, error: (message: string) => void errors.push(message) };
-  const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, log);
+  const audit = new ChainedLog(path, { bytesMax: 100_000, segmentsMax: 1 }, log);
   audit.append({ event: 'start', job: 'before' });
   disk.full = true;
   audit.append({ event: 'start', job: 'lost' });
@@ -54,7 +54,7 @@ test('a full disk costs the audit log whole lines, never half ones, and the chai
 /** A log that has lost one entry. The disk is still full. */
 function withLostEntry() {
   const path = join(folder(), 'audit.log');
-  const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
+  const audit = new ChainedLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
   onTestFinished(() => void (disk.full = false));
   expect(audit.lossNotice()).toBeNull();
   disk.full = true;

@@ -11,7 +11,7 @@ import {
 import { dirname, join } from 'node:path';
 import { describe, expect, test, vi } from 'vitest';
 import { type Logger, silentLogger } from '../../../../src/util/log.ts';
-import { type AuditLog, openAuditLog } from '../../../../src/mesh/audit/audit-log.ts';
+import { type AuditLog, ChainedLog } from '../../../../src/mesh/audit/audit-log.ts';
 import { openDaemonLog } from '../../../../src/daemon/daemon-log.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 
@@ -47,7 +47,7 @@ function brokenAt(lines: readonly string[]): number {
 describe('the audit log', () => {
   function written(count: number, rotation = SMALL): string {
     const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, rotation, silentLogger);
+    const audit = new ChainedLog(path, rotation, silentLogger);
     write(audit, count);
     audit.close();
     return path;
@@ -60,7 +60,7 @@ describe('the audit log', () => {
 
   test('the audit log chains its lines across restarts and segments', () => {
     const path = written(2, { bytesMax: 100_000, segmentsMax: 3 });
-    const second = openAuditLog(path, SMALL, silentLogger);
+    const second = new ChainedLog(path, SMALL, silentLogger);
     write(second, 10, 2);
     second.close();
 
@@ -95,7 +95,7 @@ describe('the audit log', () => {
   test('a start right after a turn-over continues the chain of the segment before', () => {
     const path = written(100);
     rmSync(path);
-    const again = openAuditLog(path, SMALL, silentLogger);
+    const again = new ChainedLog(path, SMALL, silentLogger);
     write(again, 1);
     again.close();
     expect(brokenAt(linesOf(path))).toBe(-1);
@@ -108,7 +108,7 @@ describe('the audit log', () => {
     ['swapped', (lines: string[]) => lines.with(3, lines[4] ?? '').with(4, lines[3] ?? ''), 3],
   ])('the audit log shows that a line was %s', (_what, tamper, at) => {
     const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
+    const audit = new ChainedLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
     write(audit, 8);
     audit.close();
     expect(brokenAt(tamper(linesOf(path)))).toBe(at);
@@ -116,11 +116,11 @@ describe('the audit log', () => {
 
   test('the audit log goes on behind half a line that a crash left', () => {
     const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, SMALL, silentLogger);
+    const audit = new ChainedLog(path, SMALL, silentLogger);
     write(audit, 2);
     audit.close();
     appendFileSync(path, '{"at":"20');
-    const again = openAuditLog(path, SMALL, silentLogger);
+    const again = new ChainedLog(path, SMALL, silentLogger);
     write(again, 1, 2);
     again.close();
     const lines = linesOf(path);
@@ -133,7 +133,7 @@ describe('the audit log', () => {
   test('an audit log that cannot turn over for a while costs one error, and not its chain', () => {
     const path = join(folder(), 'audit.log');
     const { log, errors } = errorsOf();
-    const audit = openAuditLog(path, SMALL, log);
+    const audit = new ChainedLog(path, SMALL, log);
     write(audit, 4);
     // A folder in the way of the oldest segment: it cannot be removed, as on a broken disk.
     mkdirSync(join(`${path}.3`, 'x'), { recursive: true });
@@ -149,7 +149,7 @@ describe('the audit log', () => {
 
   test('the audit log keeps only the beginning and the end of a long command', () => {
     const path = join(folder(), 'audit.log');
-    const audit = openAuditLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
+    const audit = new ChainedLog(path, { bytesMax: 100_000, segmentsMax: 1 }, silentLogger);
     audit.append({ event: 'start', command: `first ${'x'.repeat(100_000)} last` });
     audit.close();
     expect(statSync(path).size).toBeLessThan(10_000);
