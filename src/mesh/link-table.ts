@@ -51,7 +51,7 @@ export interface LinkTableOptions {
     signal: AbortSignal,
   ) => Promise<Result<PeerLink, DialFailure>>;
   readonly onUp: (peer: Peer) => void;
-  readonly onDown: (peer: Peer, reason: string, hasPeerViolated: boolean) => void;
+  readonly onDown: (peer: Peer, reason: string) => void;
   readonly onControl: (peer: Peer, json: string) => void;
   /** Called when the address of the peer's last link refuses connections. */
   readonly onRefused: (peer: NodeId) => void;
@@ -84,14 +84,13 @@ interface StaticPeer {
   readonly owner: NodeId | null;
 }
 
-const violationText = (violation: string): string => `protocol violation: ${violation}`;
+/** Why a link is closed whose peer has broken the protocol. Every release begins it alike. */
+export const violationText = (violation: string): string => `protocol violation: ${violation}`;
 
 interface Entry {
   readonly peer: Peer;
   readonly link: PeerLink;
   heardAtMs: number;
-  /** The peer has broken the protocol, and this node closes the link for that. */
-  hasPeerViolated?: true;
 }
 
 /**
@@ -250,14 +249,6 @@ export class LinkTable {
     if (entry !== undefined) this.#drop(entry, reason);
   }
 
-  /** Closes the link of a peer that has broken the protocol. */
-  closeForViolation(id: NodeId, violation: string): void {
-    const entry = this.#links.get(id);
-    if (entry === undefined) return;
-    entry.hasPeerViolated = true;
-    this.#drop(entry, violationText(violation));
-  }
-
   closeAll(reason: string): void {
     for (const entry of this.#links.values()) this.#drop(entry, reason);
   }
@@ -290,9 +281,7 @@ export class LinkTable {
       onBulk: (frame) => {
         entry.heardAtMs = nowMs();
         const violation = peer.mux.receive(frame);
-        if (violation === null) return;
-        entry.hasPeerViolated = true;
-        link.close(violationText(violation));
+        if (violation !== null) link.close(violationText(violation));
       },
       onClose: (reason) => this.#drop(entry, reason),
     });
@@ -307,7 +296,7 @@ export class LinkTable {
     link.close(reason);
     peer.mux.close();
     this.#options.log.info('link down', { peer: peer.id, reason });
-    this.#options.onDown(peer, reason, entry.hasPeerViolated === true);
+    this.#options.onDown(peer, reason);
 
     this.#schedule.unlinked(peer.id, nowMs());
     this.#setDialTimer();

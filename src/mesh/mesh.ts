@@ -36,7 +36,7 @@ import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
 import { LinkObstacles, type Mismatch } from './link-obstacles.ts';
-import { LinkTable, type Peer } from './link-table.ts';
+import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
 import { advertisedAddresses } from './own-addresses.ts';
@@ -81,7 +81,7 @@ export interface MeshOptions {
   readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
   readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
-  /** Whether a node of protocol 1 has closed a link because it could not read a message. */
+  /** Whether a link of protocol 1 was closed because one of its ends could not read a message. */
   readonly isRefusalOfMessage: (closeReason: string) => boolean;
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
@@ -209,7 +209,7 @@ export class Mesh {
         return this.doubles.screenDialled(dialled, address);
       },
       onUp: (peer) => this.#linkUp(peer),
-      onDown: (peer, reason, hasPeerViolated) => this.#linkDown(peer, reason, hasPeerViolated),
+      onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => this.#dialRefused(peer),
@@ -469,9 +469,9 @@ export class Mesh {
     this.#options.onChanged();
   }
 
-  #linkDown(peer: Peer, reason: string, hasPeerViolated: boolean): void {
+  #linkDown(peer: Peer, reason: string): void {
     // Builds from before the first release also name protocol 1, but send other messages.
-    if (peer.protocol === 1 && (hasPeerViolated || this.#options.isRefusalOfMessage(reason))) {
+    if (peer.protocol === 1 && this.#options.isRefusalOfMessage(reason)) {
       this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
     }
     if (reason === 'restart') this.obstacles.noteRestart(peer.id);
@@ -488,7 +488,7 @@ export class Mesh {
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });
-      return this.links.closeForViolation(peer.id, parsed.error);
+      return this.links.close(peer.id, violationText(parsed.error));
     }
 
     const { family, message } = parsed.value;
