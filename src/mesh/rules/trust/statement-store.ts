@@ -128,8 +128,8 @@ export class StatementStore {
   offer(candidates: readonly VerifiedStatement[]): OfferResult {
     const fresh = candidates.filter(({ hash }) => !this.#entries.has(hash));
     if (fresh.length === 0) return { stored: [], irrelevant: 0, refused: 0 };
-    const tentative = this.#evaluate([...this.all, ...fresh]);
-    const relevantHashes = new Set(tentative.relevant.map(({ hash }) => hash));
+    const { relevant } = this.#evaluate([...this.all, ...fresh]);
+    const relevantHashes = new Set(relevant.map(({ hash }) => hash));
 
     const stored: VerifiedStatement[] = [];
     let refused = 0;
@@ -142,9 +142,7 @@ export class StatementStore {
       else refused += 1;
     }
 
-    // If all candidates were stored, the rulings that were computed for them are still right.
-    const areAllStored = irrelevant + refused === 0;
-    if (stored.length > 0) this.#evaluation = areAllStored ? tentative : this.#evaluate(this.all);
+    if (stored.length > 0) this.#evaluation = this.#evaluate(this.all);
     return { stored, irrelevant, refused };
   }
 
