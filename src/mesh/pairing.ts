@@ -186,7 +186,6 @@ interface JoinRequest {
 
 interface Granted {
   readonly statements: readonly VerifiedStatement[];
-  readonly roles: readonly Role[];
   /** Where the other members are. */
   readonly peers: readonly Address[];
 }
@@ -279,5 +278,5 @@ function checkReply(
     const text = `the inviting node grants more than this node asked for (${unasked.join(', ')}): nothing was changed`;
     throw new MeshError('refused', `${text}. ${remedy}`);
   }
-  return { statements, roles: own.roles, peers: reply.data.peers };
+  return { statements, peers: reply.data.peers };
 }

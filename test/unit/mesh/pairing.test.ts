@@ -37,12 +37,10 @@ function joined({ submitOnly, granted: roles }: { submitOnly: boolean; granted: 
 }
 
 it('a joining node takes the roles that it has asked for', async () => {
-  expect(await joined({ submitOnly: false, granted: ['submit', 'run'] })).toMatchObject({
-    roles: ['submit', 'run'],
-  });
-  expect(await joined({ submitOnly: true, granted: ['submit'] })).toMatchObject({
-    roles: ['submit'],
-  });
+  for (const roles of [['submit', 'run'], ['submit']] satisfies Role[][]) {
+    const { statements } = await joined({ submitOnly: roles.length === 1, granted: roles });
+    expect(statements.at(-1)?.statement).toMatchObject({ roles });
+  }
 });
 
 it('a joining node refuses a grant of more than was asked for', async () => {

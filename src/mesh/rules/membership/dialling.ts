@@ -34,13 +34,10 @@ export class DialSchedule {
     this.#random = random;
   }
 
-  /**
-   * Adds a node to dial, or replaces its addresses.
-   * @returns false if it is new and the schedule is full
-   */
-  want(key: string, addresses: readonly DialAddress[], nowMs: number): boolean {
+  /** Adds a node to dial unless the schedule is full, or replaces its addresses. */
+  want(key: string, addresses: readonly DialAddress[], nowMs: number): void {
     const target = this.#targets.get(key);
-    if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return false;
+    if (target === undefined && this.#targets.size >= DIAL_TARGETS_MAX) return;
 
     // The failures belong to the old addresses, so new ones are tried at once.
     const hasNewAddresses =
@@ -48,7 +45,6 @@ export class DialSchedule {
     if (target === undefined || hasNewAddresses)
       this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
     else target.addresses = addresses;
-    return true;
   }
 
   unwant(key: string): void {

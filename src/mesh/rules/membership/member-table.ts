@@ -258,12 +258,11 @@ export class MemberTable {
 
   #memberOf(id: NodeId, view: MemberView): Member {
     const { facts, addresses, incarnation, version } = view.signed.record;
-    const { state, sinceMs } = view.status;
+
     const { load = null, loadAtMs = null, heardMs = view.learnedMs } = this.#contacts.get(id) ?? {};
     return {
       id,
-      state,
-      sinceMs,
+      state: view.status.state,
       facts,
       addresses,
       incarnation,

@@ -112,5 +112,4 @@ export interface Member {
   readonly heardAtMs: number;
   readonly incarnation: number;
   readonly version: number;
-  readonly sinceMs: number;
 }

@@ -100,7 +100,6 @@ export class Membership {
   #seq = 0;
   #load: { readonly load: Load; readonly atMs: number } | null = null;
   #sentLoad: Load | null = null;
-  #announcedAtMs = 0;
 
   constructor(options: MembershipOptions) {
     this.#options = options;
@@ -214,10 +213,7 @@ export class Membership {
     const signed = this.#self.announced;
     if (signed === null || signed === before) return;
 
-    if (before === null) {
-      this.#announcedAtMs = this.#nowMs;
-      this.#heartbeatAtMs = this.#nowMs;
-    }
+    if (before === null) this.#heartbeatAtMs = this.#nowMs;
     this.#emit({ kind: 'broadcast', msg: { t: 'member.records', items: [selfItem(signed)] } });
 
     const was = before === null ? null : stateOf(before);
@@ -447,7 +443,6 @@ export class Membership {
       load,
       loadAtMs,
       heardAtMs: this.#nowMs,
-      sinceMs: this.#announcedAtMs,
     };
   }
 

@@ -145,8 +145,10 @@ test('the dial that has been due the longest goes first', () => {
 test('a full schedule takes new addresses, but no new target', () => {
   const dials = schedule();
   for (let i = 0; i < DIAL_TARGETS_MAX; i++) dials.want(`m${i}`, at(1), 0);
-  expect(dials.want('one more', at(1), 0)).toBe(false);
-  expect(dials.want('m0', at(2), 0)).toBe(true);
+  dials.want('one more', at(1), 0);
+  expect(dials.has('one more')).toBe(false);
+  dials.want('m0', at(2), 0);
+  expect(dials.takeDue(0)).toContainEqual({ key: 'm0', addresses: at(2) });
 });
 
 /** For how many milliseconds the existing link has carried nothing. */

@@ -286,7 +286,10 @@ describe('what others say', () => {
   test('a member leaves by its own record, at the time that others give', () => {
     const rig = toldOfLeaving();
     expect(rig.state(B)).toBe('left');
-    expect(rig.core.member(B)?.sinceMs).toBe(rig.nowMs - 5000);
+    rig.take();
+    rig.from(C, { t: 'member.digest', reply: true, entries: [] });
+    const [digest] = rig.sent('member.digest', C);
+    expect(digest?.entries).toContainEqual(expect.objectContaining({ id: B, age_ms: 5000 }));
   });
 
   test('a member that has left comes back only with a higher incarnation', () => {
