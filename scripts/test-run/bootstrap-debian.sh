@@ -2,6 +2,9 @@
 # Puts the /usr and /etc of a small Debian 13 into a folder, from the mirror that this machine's apt uses.
 # usage: bootstrap-debian.sh FOLDER PACKAGE...
 set -eu
+umask 022
+# Under sudo, the PATH may be that of an ordinary account.
+PATH=$PATH:/usr/sbin
 folder=$1
 shift
 
