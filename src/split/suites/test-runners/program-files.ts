@@ -36,3 +36,36 @@ export const placeInPart = (files: ProgramFiles): string =>
       ([name, text]) => `printf %s ${quoteWord(text)} >"$mw/${name}" &&`,
     ),
   );
+
+export interface PlacedProgram extends PlacedFiles {
+  readonly path: string;
+}
+
+/** A program for Node.js, which finds its orders in `orders.json` beside it. */
+export class Program<Orders extends object = object> {
+  readonly #name: string;
+  readonly #files: ProgramFiles;
+
+  constructor(name: string, text: string, libraries: ProgramFiles = {}) {
+    this.#name = name;
+    this.#files = { [name]: text, ...libraries };
+  }
+
+  /** To be put in double quotes. */
+  get pathInPart(): string {
+    return `$mw/${this.#name}`;
+  }
+
+  placeHere(here: ThisMachine, orders: Orders): PlacedProgram {
+    const placed = placeHere(here, this.#filesWith(orders));
+    return { ...placed, path: placed.pathOf(this.#name) };
+  }
+
+  placeInPart(orders: Orders): string {
+    return placeInPart(this.#filesWith(orders));
+  }
+
+  #filesWith(orders: Orders): ProgramFiles {
+    return { ...this.#files, 'orders.json': JSON.stringify(orders) };
+  }
+}

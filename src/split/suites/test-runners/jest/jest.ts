@@ -18,7 +18,7 @@ import {
   type WholeRun,
 } from '../../test-runner.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
-import { type PlacedFiles, placeHere, placeInPart, type ProgramFiles } from '../program-files.ts';
+import { type PlacedFiles, Program } from '../program-files.ts';
 import RECORDING from './recording.program.cjs' with { type: 'text' };
 import { readJestReport } from './report.ts';
 import START from './start.program.cjs' with { type: 'text' };
@@ -50,6 +50,10 @@ interface Orders {
   readonly task: 'list' | 'record' | 'replay' | 'observe';
   readonly [detail: string]: unknown;
 }
+
+const STARTER = new Program<Orders>('start.program.cjs', START, {
+  'recording.program.cjs': RECORDING,
+});
 
 /** A task of start.program.cjs on this machine. */
 interface Task extends PlacedFiles {
@@ -163,9 +167,9 @@ function whyWhole({
 function partLine(call: TestRunnerCall, orders: Orders): string {
   const { node, script } = installedScriptOf(call);
   return line(
-    placeInPart(filesOf(orders)),
+    STARTER.placeInPart(orders),
     shellWords(node),
-    '"$mw/start.program.cjs" "$mw/orders.json"',
+    `"${STARTER.pathInPart}"`,
     shellWords([script, ...call.args]),
   );
 }
@@ -189,15 +193,8 @@ async function replay(
   return exitCode;
 }
 
-const filesOf = (orders: Orders): ProgramFiles => ({
-  'start.program.cjs': START,
-  'recording.program.cjs': RECORDING,
-  'orders.json': JSON.stringify(orders),
-});
-
 function prepareTask(call: TestRunnerCall, here: ThisMachine, orders: Orders): Task {
-  const placed = placeHere(here, filesOf(orders));
+  const placed = STARTER.placeHere(here, orders);
   const { node, script } = installedScriptOf(call);
-  const start = [placed.pathOf('start.program.cjs'), placed.pathOf('orders.json')];
-  return { ...placed, program: [...node, ...start, script] };
+  return { ...placed, program: [...node, placed.path, script] };
 }

@@ -1,12 +1,12 @@
-// Starts jest with the arguments that the user gave it: node start.program.cjs ORDERS JEST
+// Starts jest with the arguments that the user gave it: node start.program.cjs JEST
 // ARGUMENT... jest resolves its settings as always, and this program then changes the few that its
 // task needs. The tasks are to list the test files, to run some and record their results, to replay
 // recordings through jest's own reporters, and to observe a whole run. What it finds goes into the
-// folder `out` beside the file ORDERS.
+// folder `out` beside it.
 'use strict';
 const { appendFileSync, existsSync, readFileSync, writeFileSync } = require('node:fs');
 const Module = require('node:module');
-const { dirname, join, relative, resolve } = require('node:path');
+const { join, relative, resolve } = require('node:path');
 const { Recorder, replayRunnerOf } = require('./recording.program.cjs');
 
 /** These options choose tests or reports, so a line that runs one test leaves them out. */
@@ -35,9 +35,9 @@ const NOT_FOR_ONE_TEST = new Set([
 ]);
 
 // jest and the project's settings get to see the command line as it was typed.
-const [, ordersFile] = process.argv.splice(1, 2);
-const orders = JSON.parse(readFileSync(ordersFile, 'utf8'));
-const outFile = (name) => join(dirname(ordersFile), 'out', name);
+process.argv.splice(1, 1);
+const orders = JSON.parse(readFileSync(join(__dirname, 'orders.json'), 'utf8'));
+const outFile = (name) => join(__dirname, 'out', name);
 const callFolder = process.cwd();
 /**
  * jest loads reporters, runners and sequencers by their paths. These are the paths of this

@@ -19,17 +19,11 @@ import {
 } from '../../test-runner.ts';
 import { countsOf } from '../../verdict.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
-import {
-  askPreload,
-  namesAbsolutePath,
-  type Preload,
-  PRELOAD_IN_PART,
-  preloadHere,
-  preloadInPart,
-  reportedCase,
-} from '../preload.ts';
+import { askPreload, namesAbsolutePath, reportedCase } from '../preload.ts';
+import { type PlacedProgram, Program } from '../program-files.ts';
 import PROGRAM from './mocha.program.cjs' with { type: 'text' };
 
+const PRELOAD = new Program('preload.cjs', PROGRAM);
 /** Mocha's exit code is its number of failures, up to this. */
 const EXIT_CODE_MAX = 255;
 /** With these, mocha runs no test, or waits for a person. */
@@ -104,7 +98,7 @@ function wordsToRunAlone(
   return [...typedProgramOf(call), '--grep', pattern.replaceAll('\n', String.raw`\n`), ...args];
 }
 
-const wordsWith = ({ path }: Preload, { program, args }: TestRunnerCall): string[] => [
+const wordsWith = ({ path }: PlacedProgram, { program, args }: TestRunnerCall): string[] => [
   ...program,
   `--require=${path}`,
   ...args,
@@ -112,14 +106,14 @@ const wordsWith = ({ path }: Preload, { program, args }: TestRunnerCall): string
 
 async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = performance.now();
-  const preload = preloadHere(here, PROGRAM, { mode: 'list' });
+  const preload = PRELOAD.placeHere(here, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
   checkCanSplit(listing);
 
   const junit = junitFileOf(listing);
   const isSilent = junit !== undefined;
   const program = shellWords(portableProgramOf(call));
-  const command = line(program, `--require=${PRELOAD_IN_PART}`, shellWords(call.args));
+  const command = line(program, `--require="${PRELOAD.pathInPart}"`, shellWords(call.args));
 
   const merge: Merge['run'] = async (parts, partsExitCode) => {
     const counts = countsOf(countedCasesOf(parts, listing));
@@ -136,7 +130,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
     needsOwnPath: namesAbsolutePath([...call.program.slice(1, -1), ...call.args]),
     hookAfterAll: listing.hookAfterAll ?? undefined,
     junit,
-    partLine: (files) => line(preloadInPart(PROGRAM, { mode: 'part', files, isSilent }), command),
+    partLine: (files) => line(PRELOAD.placeInPart({ mode: 'part', files, isSilent }), command),
     read: ({ report }) => readPart(report(), listing),
     merge: { name: 'mocha', run: merge },
   };
@@ -195,11 +189,11 @@ function totalOf({ passed, skipped, failed }: ReturnType<typeof countsOf>, tookM
 }
 
 async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeRun> {
-  const preload = preloadHere(here, PROGRAM, { mode: 'observe' });
+  const preload = PRELOAD.placeHere(here, { mode: 'observe' });
   const exitCode = await here.show(wordsWith(preload, call));
 
-  const text = preload.report();
-  if (text === null) return { exitCode, report: null };
+  const text = preload.result('report');
+  if (!text) return { exitCode, report: null };
   const { ran, cases } = reportSchema.parse(JSON.parse(text));
   return { exitCode, report: { ran: new Map(ran), cases } };
 }

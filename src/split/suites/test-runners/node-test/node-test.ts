@@ -16,17 +16,11 @@ import {
   type ThisMachine,
   type WholeRun,
 } from '../../test-runner.ts';
-import {
-  askPreload,
-  namesAbsolutePath,
-  type Preload,
-  PRELOAD_IN_PART,
-  preloadHere,
-  preloadInPart,
-  reportedCase,
-} from '../preload.ts';
+import { askPreload, namesAbsolutePath, reportedCase } from '../preload.ts';
+import { type PlacedProgram, Program } from '../program-files.ts';
 import PROGRAM from './node-test.program.cjs' with { type: 'text' };
 
+const PRELOAD = new Program('preload.cjs', PROGRAM);
 /** With these, the test runner waits for a person. */
 const INTERACTIVE = /^--(?:watch|inspect(?:-brk|-wait)?)(?:=|$)/;
 /**
@@ -74,7 +68,7 @@ function wordsToRunAlone({ program }: TestRunnerCall, { unit, selector = [] }: T
 }
 
 function wordsWith(
-  { path }: Preload,
+  { path }: PlacedProgram,
   { program: [node = '', ...options], args }: TestRunnerCall,
 ): string[] {
   return [node, '--expose-internals', `--require=${path}`, ...options, ...args];
@@ -82,7 +76,7 @@ function wordsWith(
 
 async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> {
   const beganMs = Date.now();
-  const preload = preloadHere(here, PROGRAM, { mode: 'list' });
+  const preload = PRELOAD.placeHere(here, { mode: 'list' });
   const listing = listingSchema.parse(await askPreload(here, preload, wordsWith(preload, call)));
   if (listing.unsplittable !== null)
     throw new CannotSplit(`${listing.unsplittable} can't hold for parts`);
@@ -90,7 +84,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   const [node = '', ...options] = call.program;
   const command = line(
     shellWords([node]),
-    `--expose-internals --require=${PRELOAD_IN_PART}`,
+    `--expose-internals --require="${PRELOAD.pathInPart}"`,
     shellWords(options),
   );
   const teardown = listing.hasGlobalSetup ? 'the module of --test-global-setup' : undefined;
@@ -103,7 +97,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
     needsOwnPath: namesAbsolutePath(options),
     partLine: (files, _, workers) =>
       line(
-        preloadInPart(PROGRAM, { mode: 'record', files }),
+        PRELOAD.placeInPart({ mode: 'record', files }),
         command,
         workers === undefined ? '' : `--test-concurrency=${workers}`,
       ),
@@ -136,8 +130,8 @@ async function replay(
 }
 
 async function runHere(call: TestRunnerCall, here: ThisMachine, orders: object): Promise<WholeRun> {
-  const preload = preloadHere(here, PROGRAM, orders);
+  const preload = PRELOAD.placeHere(here, orders);
   const exitCode = await here.show(wordsWith(preload, call));
-  const report = preload.report();
-  return { exitCode, report: report === null ? null : readReport(report) };
+  const report = preload.result('report');
+  return { exitCode, report: report ? readReport(report) : null };
 }

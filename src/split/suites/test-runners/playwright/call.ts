@@ -1,8 +1,7 @@
 // What the steps of a split call of Playwright Test share: its settings and meshwork's reporter.
 import { z } from 'zod';
-import type { ThisMachine } from '../../test-runner.ts';
-import { placeHere, type PlacedFiles, type ProgramFiles } from '../program-files.ts';
-import REPORTER from './reporter.program.cjs' with { type: 'text' };
+import { Program } from '../program-files.ts';
+import TEXT from './reporter.program.cjs' with { type: 'text' };
 
 export const settingsSchema = z.object({
   version: z.string(),
@@ -24,14 +23,4 @@ export type Settings = z.infer<typeof settingsSchema>;
 
 type Task = 'list' | 'run here' | 'run elsewhere' | 'merge' | 'observe';
 
-export const REPORTER_FILE = 'reporter.program.cjs';
-
-export const reporterFiles = (task: Task): ProgramFiles => ({
-  [REPORTER_FILE]: REPORTER,
-  'task.json': JSON.stringify({ task }),
-});
-
-export function placeReporter(here: ThisMachine, task: Task): PlacedFiles & { path: string } {
-  const placed = placeHere(here, reporterFiles(task));
-  return { ...placed, path: placed.pathOf(REPORTER_FILE) };
-}
+export const REPORTER = new Program<{ task: Task }>('reporter.program.cjs', TEXT);

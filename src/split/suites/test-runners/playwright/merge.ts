@@ -18,7 +18,7 @@ import {
   type ThisMachine,
 } from '../../test-runner.ts';
 import { blobForMerge } from './blob.ts';
-import { placeReporter, type Settings } from './call.ts';
+import { REPORTER, type Settings } from './call.ts';
 import { parseReport, type PlaywrightReport, type ReportedTest } from './report.ts';
 
 export interface MergeInputs {
@@ -138,7 +138,7 @@ async function unpackOutput(
  * follows the user's.
  */
 async function replay({ call, here, settings, outputDir }: MergeInputs): Promise<string> {
-  const reporter = placeReporter(here, 'merge');
+  const reporter = REPORTER.placeHere(here, { task: 'merge' });
   const config = settings.configFile === null ? [] : [`--config=${settings.configFile}`];
   const mergeWith = (names: string | undefined): Promise<number> => {
     const chosen = names === undefined ? [] : [`--reporter=${names}`];

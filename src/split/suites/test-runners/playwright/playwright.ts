@@ -17,13 +17,7 @@ import {
 } from '../../test-runner.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
 import { placeInPart } from '../program-files.ts';
-import {
-  placeReporter,
-  REPORTER_FILE,
-  reporterFiles,
-  type Settings,
-  settingsSchema,
-} from './call.ts';
+import { REPORTER, type Settings, settingsSchema } from './call.ts';
 import FREE_PORTS from './free-ports.program.cjs' with { type: 'text' };
 import {
   parseReport,
@@ -63,7 +57,7 @@ async function runWhole(
   { program, args, env }: TestRunnerCall,
   here: ThisMachine,
 ): Promise<WholeRun> {
-  const reporter = placeReporter(here, 'observe');
+  const reporter = REPORTER.placeHere(here, { task: 'observe' });
   const PW_TEST_REPORTER = env['PW_TEST_REPORTER'] ?? reporter.path;
   const exitCode = await here.show([...program, ...args], { env: { PW_TEST_REPORTER } });
 
@@ -139,7 +133,7 @@ async function list(
   call: TestRunnerCall,
   here: ThisMachine,
 ): Promise<{ settings: Settings; listing: PlaywrightReport }> {
-  const reporter = placeReporter(here, 'list');
+  const reporter = REPORTER.placeHere(here, { task: 'list' });
   const { own, rest } = divideArguments(call.args);
   // A listing ignores `test.only`, which in a run keeps the tests of all other files from running.
   const listOptions = ['--list', '--forbid-only', `--reporter=${reporter.path}`];
@@ -211,10 +205,11 @@ function runLine(
   const testList = ids.map((id) => relative(rootDir, resolvePath(call.cwd, id))).join('\n');
 
   return line(
-    placeInPart({ ...reporterFiles(task), tests: testList }),
+    REPORTER.placeInPart({ task }),
+    placeInPart({ tests: testList }),
     'PLAYWRIGHT_BLOB_OUTPUT_FILE="$mw/out/blob.zip"',
     shellWords([...node, script, ...own]),
-    `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,$mw/${REPORTER_FILE}"`,
+    `--test-list="$mw/tests" --output="$mw/output" --reporter="blob,${REPORTER.pathInPart}"`,
     task === 'run here' ? '' : '--update-snapshots=none',
     workers === undefined ? '' : `--workers=${workers}`,
     `${shellWords(rest)}; mw_code=$?;`,

@@ -1,12 +1,12 @@
 // A reporter for Playwright Test that prints nothing. It writes the settings, tests and results of
-// a listing, a part, a merge or a whole run into the folder `out` beside it. `task.json` beside it
+// a listing, a part, a merge or a whole run into the folder `out` beside it. `orders.json` beside it
 // says what else it is to do.
 'use strict';
 const { writeFileSync } = require('node:fs');
 const { join, relative } = require('node:path');
 const { pathToFileURL } = require('node:url');
 
-const { task } = require('./task.json');
+const { task } = require('./orders.json');
 /** Playwright begins each error with the call that has failed. */
 const NO_BROWSER = /^(?:Error: )?browserType\.launch\w*: (.*)/;
 

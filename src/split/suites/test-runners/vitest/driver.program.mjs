@@ -1,14 +1,14 @@
 // Starts vitest's own command line, and steps in at `Vitest.start`, when vitest has parsed its
-// arguments and resolved its settings. It is called as `node driver.mjs ORDER ARGUMENT...`. ORDER
-// is a JSON file (see `Order` in driver.ts), and results are left in the folder `out` beside it.
+// arguments and resolved its settings. It is called as `node driver.mjs ARGUMENT...`.
+// `orders.json` (see `Order` in driver.ts) and the folder `out` for results lie beside it.
 import { createHash } from 'node:crypto';
 import { existsSync, readdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 
-const [orderFile, ...args] = process.argv.slice(2);
-const order = JSON.parse(readFileSync(orderFile, 'utf8'));
-const scratch = dirname(orderFile);
+const [driver, ...args] = process.argv.slice(1);
+const scratch = dirname(driver);
+const order = JSON.parse(readFileSync(join(scratch, 'orders.json'), 'utf8'));
 const script = resolve(order.script);
 const dist = join(dirname(realpathSync(script)), 'dist');
 // A config file may look at these, and vitest's parser keeps this very array.

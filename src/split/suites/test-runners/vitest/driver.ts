@@ -3,8 +3,8 @@
 import { line, shellWords } from '../../../shell-lines.ts';
 import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import { installedScriptOf } from '../installed-script.ts';
-import { type PlacedFiles, placeHere, placeInPart, type ProgramFiles } from '../program-files.ts';
-import DRIVER from './driver.program.mjs' with { type: 'text' };
+import { type PlacedFiles, Program } from '../program-files.ts';
+import TEXT from './driver.program.mjs' with { type: 'text' };
 
 export type Order =
   /** Leaves `listing`, and runs no test. */
@@ -27,16 +27,12 @@ interface LocalDriver extends PlacedFiles {
   readonly argv: readonly string[];
 }
 
-const filesOf = (script: string, order: Order): ProgramFiles => ({
-  'driver.mjs': DRIVER,
-  'order.json': JSON.stringify({ ...order, script }),
-});
+const DRIVER = new Program<Order & { readonly script: string }>('driver.mjs', TEXT);
 
 export function localDriver(call: TestRunnerCall, here: ThisMachine, order: Order): LocalDriver {
   const { node, script } = installedScriptOf(call);
-  const placed = placeHere(here, filesOf(script, order));
-  const start = [placed.pathOf('driver.mjs'), placed.pathOf('order.json')];
-  return { ...placed, argv: [...node, ...start, ...call.args] };
+  const placed = DRIVER.placeHere(here, { ...order, script });
+  return { ...placed, argv: [...node, placed.path, ...call.args] };
 }
 
 export function partLineOf(
@@ -46,9 +42,9 @@ export function partLineOf(
 ): string {
   const { node, script } = installedScriptOf(call);
   return line(
-    placeInPart(filesOf(script, { step: 'part', units, workers })),
+    DRIVER.placeInPart({ step: 'part', units, workers, script }),
     shellWords(node),
-    '"$mw/driver.mjs" "$mw/order.json"',
+    `"${DRIVER.pathInPart}"`,
     shellWords(call.args),
   );
 }
