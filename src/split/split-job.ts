@@ -6,7 +6,6 @@ import { randomBytes } from 'node:crypto';
 import { REQUIRES_NOTHING } from '../client/job-spec.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiClient, Command, ExplainReport, Home, JobSpec } from '../client/types.ts';
-import { hasRequirements } from '../commands/rules/placement-request.ts';
 import { partTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import { isInheritedVariable } from '../protocol/jobs/inherited-variables.ts';
 import { KIB, makeJobId } from '../util/index.ts';
@@ -131,8 +130,14 @@ async function whyNotFromHere(
     : 'the options rule out this machine, and the command names no runner that meshwork knows';
 }
 
-export const hasDemands = ({ target, requires }: JobSpec): boolean =>
-  target.kind === 'node' || hasRequirements(requires);
+export function hasDemands({ target, requires }: JobSpec): boolean {
+  const { os, arch, capabilities, cpus, memory_bytes: memory } = requires;
+  return (
+    target.kind === 'node' ||
+    capabilities.length > 0 ||
+    [os, arch, cpus, memory].some((one) => one !== null)
+  );
+}
 
 /**
  * Whether the user's options exclude this node. Without any, routing may pass it over only because
