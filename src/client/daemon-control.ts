@@ -123,11 +123,7 @@ interface ReadyDaemon {
  * Connects to this home's daemon, or starts one.
  * @throws MeshError with the daemon's own code if it cannot start
  */
-export async function ensureDaemon(
-  home: Home,
-
-  options: LaunchOptions,
-): Promise<ReadyDaemon> {
+export async function ensureDaemon(home: Home, options: LaunchOptions): Promise<ReadyDaemon> {
   const connect = (): Promise<ApiClient | null> =>
     connectDaemon(home.controlSocket).catch(nullOn('daemon_not_running'));
   const running = await connect();

@@ -118,7 +118,6 @@ export class Mesh {
   readonly #addressSaver: AddressSaver;
   #port: number;
   #discoveryState: DiscoveryState = { kind: 'off' };
-
   #facts: Facts | null = null;
   /** The addresses that the members were last told, as one text. */
   #announcedAddresses = '';
@@ -544,7 +543,6 @@ export class Mesh {
       }
       case 'broadcast':
         return this.#sendMemberMessage(this.links.peers, effect.msg);
-
       case 'persist_incarnation':
         return this.#persistIncarnation(effect.incarnation);
       case 'changed': {

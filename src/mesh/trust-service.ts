@@ -83,7 +83,6 @@ export class TrustService {
     switch (effect.kind) {
       case 'send':
         return this.#options.send(effect.peer, effect.message);
-
       case 'persist':
         return this.#save(effect.statements);
       case 'changed':

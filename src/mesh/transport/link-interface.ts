@@ -2,7 +2,7 @@
 // pairing.
 import type { MeshId, NodeId } from '../../util/index.ts';
 import type { Daemon } from '../../protocol/mesh/doubles.ts';
-import { type HelloFault, type Homes } from '../../protocol/mesh/hello.ts';
+import type { HelloFault, Homes } from '../../protocol/mesh/hello.ts';
 import type { Route } from '../../protocol/mesh/link-causes.ts';
 import type { DialAddress } from '../../protocol/mesh/membership.ts';
 import type { ProtocolRange } from '../../protocol/version.ts';

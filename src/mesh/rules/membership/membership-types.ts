@@ -71,7 +71,6 @@ export type ChangeCause =
 export type MembershipEffect =
   | { readonly kind: 'send'; readonly to: NodeId; readonly msg: MemberMessage }
   | { readonly kind: 'broadcast'; readonly msg: MemberMessage }
-
   /** Store durably, then answer `persisted`. */
   | { readonly kind: 'persist_incarnation'; readonly incarnation: number }
   /**

@@ -166,7 +166,6 @@ export class Membership {
         return this.#loadSampled(input.load);
       case 'trust_changed':
         return this.#trustChanged(input.trusted);
-
       case 'persisted':
         return this.#self.persisted(input.incarnation);
       case 'persist_failed':

@@ -6,7 +6,7 @@ import {
   INCARNATION_MAX,
   RECORD_BYTES_MAX,
 } from '../../../protocol/mesh/membership.ts';
-import { type MembershipEffect, type MembershipOptions } from './membership-types.ts';
+import type { MembershipEffect, MembershipOptions } from './membership-types.ts';
 import { recordText, recordFits, type SignedRecord } from './record.ts';
 
 /**

@@ -58,13 +58,11 @@ export type TrustInput =
   | { readonly kind: 'message'; readonly peer: NodeId; readonly message: TrustMessage }
   | { readonly kind: 'add'; readonly entry: VerifiedStatement }
   | { readonly kind: 'sync'; readonly peer: NodeId }
-
   /** The caller must send this regularly, so that expired grants stop counting. */
   | { readonly kind: 'tick' };
 
 export type TrustEffect =
   | { readonly kind: 'send'; readonly peer: NodeId; readonly message: TrustMessage }
-
   /**
    * Replace the roster file before the next effect. Go on even if that fails: a revocation must
    * spread although a disk is full.
@@ -136,12 +134,10 @@ export class TrustMachine {
         return [];
       case 'message':
         return this.#onMessage(input.peer, input.message, clock);
-
       case 'add':
         return this.#accept([input.entry], null, clock);
       case 'sync':
         return this.#peers.has(input.peer) ? [this.#digest(input.peer, { exchange: true })] : [];
-
       case 'tick':
         return this.#reevaluate(clock);
       default:

@@ -140,9 +140,7 @@ function forgetUnportableBuilds(syncState: SyncState, { there, unportable }: Rou
   }
 }
 
-/**
- * Finds the paths that may take part in a round. It reads no file, and changes nothing.
- */
+/** Finds the paths that may take part in a round. It reads no file, and changes nothing. */
 export function scopeOfScans(
   request: RoundRequest,
   syncState: SyncState,
