@@ -89,6 +89,15 @@ describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
     expect(await there(root, 'pnpm remove -w two three')).toMatchObject({ return_code: 0 });
   });
 
+  it.runIf(name === 'pnpm' && pnpm !== null)(
+    'a package can be added there although git ignores the lockfile',
+    async () => {
+      const root = workspace('ignored-lockfile');
+      here(root, 'echo pnpm-lock.yaml >> .gitignore');
+      expect(await there(root, 'pnpm add -w ./two.tgz')).toMatchObject({ return_code: 0 });
+    },
+  );
+
   it.runIf(pnpm !== null)('a first install there comes home with a record for here', async () => {
     const root = workspace('installed-there');
     here(root, 'rm -r node_modules');

@@ -257,7 +257,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     is_private: z.boolean(),
     /** The command runs only container tools, and so runs even if an install fails. */
     only_containers: z.boolean().optional(),
-    /** The folders with a lockfile of pnpm, in which the round may put its record of an install. */
+    /** The folders in which the round may put pnpm's record of an install. */
     pnpm_folders: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
     /**
      * The submitter's home. A project below it is also shown at the matching path below the

@@ -92,6 +92,8 @@ export function treeMessageOf(
 ): TreeMessageOf<'ws.tree'> {
   const { compiles, home, installed, lockfiles } = scanned.survey;
   const ofPnpm = lockfiles.map(bytesOfText).filter((file) => nameOf(file) === 'pnpm-lock.yaml');
+  // The survey lists no lockfile that git ignores.
+  const installs = new Set([...ofPnpm, ...installed.map(({ folder }) => folder)].map(folderOf));
   const interpreters = new Set(installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
   const noInstallSteps: PrepareStep[] = [];
   return {
@@ -102,7 +104,7 @@ export function treeMessageOf(
     compiles,
     ...scanned.view,
     ...(scanned.containers?.runsNothingElse === true && { only_containers: true }),
-    pnpm_folders: ofPnpm.map(folderOf).slice(0, PREPARE_STEPS_MAX),
+    pnpm_folders: [...installs].slice(0, PREPARE_STEPS_MAX),
     programs: [...interpreters].slice(0, PREPARE_STEPS_MAX),
   };
 }
