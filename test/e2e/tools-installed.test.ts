@@ -113,6 +113,14 @@ it('a build on a node with another C library stays there, and a notice names tha
   expect(notices.join()).toContain('out stays on musl, which has musl 1.2 instead of glibc 2.36');
 });
 
+it('a build of text files passes on such a node, beside a build folder that only the node has', async () => {
+  const scripts = { build: 'echo bundled > bundle.js' };
+  const files = { '.gitignore': 'out\n', program: ELF, 'package.json': json({ scripts }) };
+  const root = project('mixed', files);
+  await run(root, 'mkdir out; cp program out', 'musl');
+  expect(await run(root, 'npm run build', 'musl')).toMatchObject({ success: true });
+});
+
 describe('node_modules', () => {
   const changedOnBothSides = sharedRun(async () => {
     const root = installed('npm', 'npm install', {

@@ -42,11 +42,13 @@ export function buildsOfNamedNode({ states, scans, jobs }: Situation): {
   const here = newestUnportable(states, 'here');
   const there = newestUnportable(states, 'there');
   const startUs = firstStartMs(jobs) * 1000;
+  const areFetched = build.doesBuildRunHere === true;
+  // A folder that only the node has leaves no old program here, so it need not fail other builds.
+  const timeHere = (folder: string): number => here.get(folder) ?? (areFetched ? 0 : startUs);
   const news = pathsWhere(
     there,
-    (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, here.get(folder) ?? 0),
+    (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, timeHere(folder)),
   );
-  const areFetched = build.doesBuildRunHere === true;
   if (news.length > 0 || states.changed.size > 0) return { folders: news, areFetched };
   // One of several may be outdated, and must not replace a newer one.
   return { folders: [...there.keys()], areFetched: areFetched && there.size === 1 };
