@@ -98,6 +98,12 @@ describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
     },
   );
 
+  it.runIf(pnpm !== null)('a node on which pnpm tells no store keeps no record', async () => {
+    const root = workspace('no-store');
+    writeTree(root, { 'pnpm-workspace.yaml': 'packages: [' });
+    expect(await there(root, `test ! -e ${RECORD}`)).toMatchObject({ return_code: 0 });
+  });
+
   it.runIf(pnpm !== null)('a first install there comes home with a record for here', async () => {
     const root = workspace('installed-there');
     here(root, 'rm -r node_modules');

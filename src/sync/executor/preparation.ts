@@ -126,19 +126,19 @@ export class Preparation {
 
   /**
    * Puts the tree's store into pnpm's record. Only pnpm can tell it, and only where commands run. If
-   * it can't, no command of pnpm works there, and the next job asks again.
+   * it can't, the record goes, since pnpm does better without one than with a foreign one.
    */
   async fitPnpmRecord(folder: string): Promise<void> {
     const step = { folder, run: 'pnpm store path', tool: 'pnpm', inputs: [], makes: [] };
     const managedTools = this.#node.probe.managers?.chosenFor(this.#command.wish.job) ?? [];
-    if ((await this.#whyNodeCannotRun(step, managedTools)) !== null) return;
+    const canAsk = (await this.#whyNodeCannotRun(step, managedTools)) === null;
 
-    const line = [
-      `store=$(${step.run})`,
+    const fit = [
+      canAsk ? `store=$(${step.run})` : 'false',
       `text=$(sed "s|\\(storeDir\\"*: \\).*[^,]|\\1\\"$store\\"|" ${PNPM_RECORD})`,
       `printf '%s\\n' "$text" > ${PNPM_RECORD}`,
     ];
-    await this.#jobs.run(step, line.join(' && '));
+    await this.#jobs.run(step, `${fit.join(' && ')} || rm ${PNPM_RECORD}`);
     await this.#noteEndWithoutResult();
   }
 
