@@ -29,6 +29,10 @@ const PROGRAM = {
   'main.cc': programThatSays('old'),
   Makefile: 'out/program: main.cc\n\t@mkdir -p out; c++ main.cc -o $@\n',
 };
+const CONFIGURED = {
+  ...PROGRAM,
+  Makefile: `${PROGRAM.Makefile}\t@echo $(CURDIR) $(WORD) >out/config.status\n`,
+};
 
 describe.runIf(canRun)('Debian 12 and Debian 13', () => {
   let mesh: TestMesh;
@@ -99,14 +103,43 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
     });
   });
 
-  describe.each([
-    ['has glibc 2.41 instead of glibc 2.36', 'thirteen'],
-    ['has the project at another path', 'viewless'],
-  ])('from Debian 12, `make` on a node that %s', (difference, node) => {
+  describe('`make` on a node without views', () => {
+    const buildThere = 'meshwork run --on viewless -- make -s && out/program';
+
+    it('brings its program home', async () => {
+      const root = project('to-viewless', PROGRAM);
+      await type('twelve', root, 'make');
+      writeTree(root, { 'main.cc': programThatSays('new') });
+      expect(await type('twelve', root, buildThere)).toEqual({
+        code: 0,
+        stdout: 'new',
+        stderr: '',
+      });
+    });
+
+    it('ends with 125 if a build tool has recorded the path', async () => {
+      const root = project('configured-viewless', CONFIGURED);
+      expect(await type('twelve', root, buildThere)).toMatchObject({
+        code: 125,
+        stderr: expect.stringMatching(/has the project at another path.*--out/),
+      });
+    });
+  });
+
+  it('a notice says once that a fetched build has replaced the configuration here', async () => {
+    const root = project('configured', CONFIGURED);
+    const buildThere = (word: string) =>
+      type('thirteen', root, `touch main.cc; meshwork run --on twelve -- make -s WORD=${word}`);
+    await type('thirteen', root, 'make WORD=here');
+    expect((await buildThere('first')).stderr).toMatch(/out\/config.status.*meshwork undo/);
+    expect((await buildThere('second')).stderr).toBe('');
+  });
+
+  describe('from Debian 12, `make` on Debian 13', () => {
     const builtInTurns = sharedRun(async () => {
-      const root = project(`to-${node}`, PROGRAM);
+      const root = project('to-newer', PROGRAM);
       const buildThere = (options = '') =>
-        type('twelve', root, `meshwork run --on ${node} ${options} -- make -s && out/program`);
+        type('twelve', root, `meshwork run --on thirteen ${options} -- make -s && out/program`);
       await type('twelve', root, 'make');
       writeTree(root, { 'main.cc': programThatSays('new') });
       const first = await buildThere();
@@ -118,7 +151,7 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
     const REFUSED = {
       code: 125,
       stdout: '',
-      stderr: expect.stringMatching(`${difference}.*--out.*--no-return`),
+      stderr: expect.stringMatching(/has glibc 2.41 instead of glibc 2.36.*--out.*--no-return/),
     };
 
     it('ends with 125, so that the old program does not run', async () => {

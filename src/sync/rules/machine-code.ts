@@ -62,6 +62,10 @@ export const isUnportableContent = (head: string): boolean =>
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
+/** Cargo's state is no configuration: it holds no choice of the user, and binds no program to a path. */
+export const isBuildConfiguration = (path: string): boolean =>
+  isBuildState(path) && !path.endsWith('.rustc_info.json');
+
 const COMPILED_SOURCE =
   /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 

@@ -57,8 +57,7 @@ export function planStart(
   const runsHere = projects.runsProgramsOf(job.node);
   const fit = {
     ...(runsHere === false && { hasUnfitLibraries: true }),
-    // A build from another path may have recorded that path.
-    ...(scanned.isNamedBuild && { doesBuildRunHere: runsHere && grant.is_own_path }),
+    ...(scanned.isNamedBuild && { doesBuildRunHere: runsHere }),
   };
   return ok({ terms: { ...terms, ...fit }, neededSteps, installSteps, notices });
 }

@@ -1,6 +1,7 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
-import { isBuildState } from '../../rules/machine-code.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { isBuildConfiguration, isBuildState } from '../../rules/machine-code.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
@@ -32,7 +33,10 @@ export function noteLostProducts(
  * The build folders of a passed build on a named node that rounds don't carry: those in which it has
  * worked, and those that are newer there. If it had nothing to do, any folder may be its own.
  */
-export function buildsOfNamedNode({ states, scans, jobs }: Situation): {
+export function buildsOfNamedNode(
+  { isOwnPath }: Round['request'],
+  { states, scans, jobs }: Situation,
+): {
   readonly folders: readonly string[];
   readonly areFetched?: boolean;
 } {
@@ -42,7 +46,11 @@ export function buildsOfNamedNode({ states, scans, jobs }: Situation): {
   const here = newestUnportable(states, 'here');
   const there = newestUnportable(states, 'there');
   const startUs = firstStartMs(jobs) * 1000;
-  const areFetched = build.doesBuildRunHere === true;
+  // A build that was configured at another path finds its libraries and data only there.
+  const isConfigured = (_: unknown, path: string): boolean =>
+    isBuildConfiguration(path) && isWithin(path, states.unportable);
+  const isBoundToPath = isOwnPath !== true && pathsWhere(states.there, isConfigured).length > 0;
+  const areFetched = build.doesBuildRunHere === true && !isBoundToPath;
   // A folder that only the node has leaves no old program here, so it need not fail other builds.
   const timeHere = (folder: string): number => here.get(folder) ?? (areFetched ? 0 : startUs);
   const news = pathsWhere(
@@ -56,7 +64,7 @@ export function buildsOfNamedNode({ states, scans, jobs }: Situation): {
 
 /** Placement can't know that a project's first build will hold machine code, as a bundle may. */
 export function noteUnfitBuilds(
-  { report }: Pick<Round, 'report'>,
+  { report, request }: Pick<Round, 'report' | 'request'>,
   situation: Situation,
   left: readonly LeftFiles[],
 ): void {
@@ -66,7 +74,7 @@ export function noteUnfitBuilds(
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
-  const { folders, areFetched } = buildsOfNamedNode(situation);
+  const { folders, areFetched } = buildsOfNamedNode(request, situation);
   if (!areFetched) for (const path of folders) report.lostProducts.add(path);
 }
 

@@ -7,6 +7,7 @@ import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { literalGlob, textOfBytes } from '../../../util/index.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
+import { isBuildConfiguration } from '../../rules/machine-code.ts';
 import { OLDEST_US } from '../../rules/round/file-times.ts';
 import { heldChanges } from '../../rules/round/held-changes.ts';
 import {
@@ -25,7 +26,7 @@ import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { buildsOfNamedNode } from '../notices/missed-products.ts';
-import { pluralize, type Report } from '../notices/report.ts';
+import { pluralize, quotedCommand, type Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, firstStartMs, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -63,7 +64,7 @@ export async function bringOutputs(round: Round, roundSituation: Situation): Pro
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
-  const { folders, areFetched } = buildsOfNamedNode(roundSituation);
+  const { folders, areFetched } = buildsOfNamedNode(round.request, roundSituation);
   const builds = new Set(areFetched ? folders : []);
   if (globs.isEmpty && builds.size === 0) return NO_OUTPUTS;
 
@@ -85,6 +86,16 @@ export async function bringOutputs(round: Round, roundSituation: Situation): Pro
     isOnOtherBranch: false,
   };
   const unplaced = await placeOutputs(round, situation);
+
+  const wasConfiguredHere = (path: string): boolean =>
+    isBuildConfiguration(path) && timeOf(situation.states.here.get(path)) > OLDEST_US;
+  round.report.notifyIfAny(
+    [...situation.states.changed].filter(
+      (path) => isWithin(path, builds) && wasConfiguredHere(path),
+    ),
+    (names) =>
+      `the build of ${round.request.nodeName} has replaced yours, with the settings in ${names}: ${quotedCommand('undo')} brings it back`,
+  );
 
   const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
   return {
