@@ -26,7 +26,6 @@ const BEGINS_WITH_VERB =
   /^(?:has|is|was|runs|takes|lacks|lets|gives|needs|speaks|said|does|did|could|cannot|can't) /;
 /** The texts of these codes follow the node's name if they begin with a verb, and else don't. */
 const CODES_OF_BOTH_GRAMMARS: readonly Reason['code'][] = ['files', 'cwd_missing', 'sync', 'other'];
-const VIOLATION = 'protocol violation';
 
 export const recordWithKinds = (record: JobRecord): JobRecord =>
   withRemedies(withErrorKind(record));
@@ -121,10 +120,6 @@ function reasonWithKinds(reason: Reason): Reason {
   if (!CODES_OF_BOTH_GRAMMARS.includes(code)) return reason;
   return { ...reason, grammar: BEGINS_WITH_VERB.test(text) ? 'predicate' : 'clause' };
 }
-
-/** Whether a node of protocol 1 has closed a link because it could not read a message. */
-export const isRefusalOfMessage = (closeReason: string): boolean =>
-  closeReason.startsWith(VIOLATION);
 
 export function treeMessageWithKinds(message: TreeMessage, protocol: number): TreeMessage {
   if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'ws.ready') return message;

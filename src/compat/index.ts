@@ -16,7 +16,6 @@ import type { MirrorFiles } from './executors/thread/mirror-operations.ts';
 import type { OldOriginFiles } from './origins/thread/old-trees.ts';
 
 export {
-  isRefusalOfMessage,
   jobMessageWithKinds,
   queryMessageWithKinds,
   recordWithKinds,

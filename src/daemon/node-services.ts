@@ -68,7 +68,6 @@ import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
 import { SyncThread } from '../sync/index.ts';
 import {
   type CompatFiles,
-  isRefusalOfMessage,
   jobMessageWithKinds,
   queryMessageWithKinds,
   recordWithKinds,
@@ -458,7 +457,6 @@ function meshOptions(services: NodeServices, seed: MeshSeed): MeshOptions {
     onWorkspace: (from, message, protocol) =>
       projects.receive(from, treeMessageWithKinds(message, protocol)),
     onPort: (from, message) => ports.receive(from, message),
-    isRefusalOfMessage,
     onPeerUp: (peer) => {
       for (const service of [originJobs, jobs.questions, projects, ports.tunnels])
         service.linkUp(peer);

@@ -1,6 +1,5 @@
 import { ID_CHARS_SHOWN, type NodeId } from '../util/index.ts';
 import { nowMs } from '../platform/machine-loop.ts';
-import type { Peer } from './link-table.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 
 const REFUSED_HELLOS_MAX = 8;
@@ -18,24 +17,13 @@ const HELLO_FAULT_TEXTS = {
 
 type HelloFaultKind = keyof typeof HELLO_FAULT_TEXTS;
 
-/** Why this node and a member have no common version of the protocol. */
-export interface Mismatch {
-  /** The reason, as a phrase to follow the member's name in a message. */
-  readonly text: string;
-  /**
-   * The run of the peer's daemon (`Peer.instance`) that had the mismatch. If null, the next link
-   * clears it.
-   */
-  readonly instance: number | null;
-}
-
 /**
  * Remembers the members whose machines answer, and that have no link nevertheless: their daemon is
  * down or restarts, it has no protocol in common with this node, or its hello was refused here.
  */
 export class LinkObstacles {
   readonly #refusedHellos = new Map<NodeId, HelloFaultKind>();
-  readonly #mismatches = new Map<NodeId, Mismatch>();
+  readonly #mismatches = new Map<NodeId, string>();
   readonly #refusedSinceMs = new Map<NodeId, number>();
 
   /**
@@ -53,7 +41,7 @@ export class LinkObstacles {
 
   /** Text to follow the member's name: why it and this node have no common protocol; else null. */
   mismatchOf(id: NodeId): string | null {
-    return this.#mismatches.get(id)?.text ?? null;
+    return this.#mismatches.get(id) ?? null;
   }
 
   /** Text to follow the member's name: why this node has refused its hello; else null. */
@@ -64,7 +52,7 @@ export class LinkObstacles {
 
   notices(nameOf: (id: NodeId) => string): string[] {
     const ofMismatches = [...this.#mismatches].map(
-      ([id, { text }]) => `the node ${nameOf(id)} ${text}`,
+      ([id, text]) => `the node ${nameOf(id)} ${text}`,
     );
     const ofHellos = [...this.#refusedHellos].map(
       ([id, kind]) =>
@@ -77,8 +65,8 @@ export class LinkObstacles {
     if (this.#refusedHellos.size < REFUSED_HELLOS_MAX) this.#refusedHellos.set(id, kind);
   }
 
-  noteMismatch(id: NodeId, mismatch: Mismatch): void {
-    this.#mismatches.set(id, mismatch);
+  noteMismatch(id: NodeId, text: string): void {
+    this.#mismatches.set(id, text);
   }
 
   noteRefusedConnection(id: NodeId): void {
@@ -89,11 +77,10 @@ export class LinkObstacles {
     this.#refusedSinceMs.set(id, nowMs() + RESTART_MS_MAX);
   }
 
-  linkUp({ id, instance }: Peer): void {
+  linkUp(id: NodeId): void {
     this.#refusedHellos.delete(id);
     this.#refusedSinceMs.delete(id);
-    // If the same run of the peer broke the last link by a mismatch, it will break this one, too.
-    if (this.#mismatches.get(id)?.instance !== instance) this.#mismatches.delete(id);
+    this.#mismatches.delete(id);
   }
 
   keepOnlyMembers({ members }: TrustSet): void {

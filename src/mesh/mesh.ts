@@ -31,11 +31,11 @@ import type { MemberMessage } from '../protocol/mesh/membership.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
-import { mismatchText, UNRELEASED_TEXT } from '../protocol/version.ts';
+import { mismatchText } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
-import { LinkObstacles, type Mismatch } from './link-obstacles.ts';
+import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
@@ -81,8 +81,6 @@ export interface MeshOptions {
   readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
   readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
-  /** Whether a link of protocol 1 was closed because one of its ends could not read a message. */
-  readonly isRefusalOfMessage: (closeReason: string) => boolean;
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
   /** A member, its load or a link changed, so jobs that wait may find a node now. */
@@ -209,7 +207,7 @@ export class Mesh {
       },
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
-      onMismatch: (peer, text) => this.#noteMismatch(peer, { text, instance: null }),
+      onMismatch: (peer, text) => this.#noteMismatch(peer, text),
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => this.#dialRefused(peer),
       onDialled: (target, address, failure) => {
@@ -431,8 +429,7 @@ export class Mesh {
   }
 
   #helloRefused({ peer, fault }: PeerRefusal): void {
-    if (fault.code === 'protocol_mismatch')
-      this.#noteMismatch(peer, { text: mismatchText(fault.theirs), instance: null });
+    if (fault.code === 'protocol_mismatch') this.#noteMismatch(peer, mismatchText(fault.theirs));
     else this.obstacles.noteRefusedHello(peer, fault.code);
   }
 
@@ -441,15 +438,15 @@ export class Mesh {
     this.#membershipLoop.post({ kind: 'dial_refused', peer });
   }
 
-  #noteMismatch(peer: NodeId, mismatch: Mismatch): void {
-    if (!this.trust.members.has(peer) || this.obstacles.mismatchOf(peer) === mismatch.text) return;
-    this.obstacles.noteMismatch(peer, mismatch);
-    this.#options.log.warn('no common protocol', { peer, what: mismatch.text });
+  #noteMismatch(peer: NodeId, text: string): void {
+    if (!this.trust.members.has(peer) || this.obstacles.mismatchOf(peer) === text) return;
+    this.obstacles.noteMismatch(peer, text);
+    this.#options.log.warn('no common protocol', { peer, what: text });
     this.#options.onChanged();
   }
 
   #linkUp(peer: Peer): void {
-    this.obstacles.linkUp(peer);
+    this.obstacles.linkUp(peer.id);
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
     this.diagnostics.linkUp(peer.id);
@@ -469,10 +466,6 @@ export class Mesh {
   }
 
   #linkDown(peer: Peer, reason: string): void {
-    // Builds from before the first release also name protocol 1, but send other messages.
-    if (peer.protocol === 1 && this.#options.isRefusalOfMessage(reason)) {
-      this.#noteMismatch(peer.id, { text: UNRELEASED_TEXT, instance: peer.instance });
-    }
     if (reason === 'restart') this.obstacles.noteRestart(peer.id);
 
     this.roster.post({ kind: 'link_down', peer: peer.id });

@@ -80,12 +80,6 @@ const updateAdvice = (
   `install the newest meshwork ${place}, then run \`${command('restart')}\`; jobs run on`;
 
 /**
- * For nodes that claim version 1 but refuse its messages, because they were built before the first
- * release.
- */
-export const UNRELEASED_TEXT = `does not understand the messages of the protocol that it says it speaks; it is the older one: ${updateAdvice('there')}`;
-
-/**
  * Fields that messages got after the first release, by protocol version and message. A dot leads
  * into a field or list. Nodes of earlier versions don't get them, so each must be optional, and
  * code that relies on one must check the link's version.

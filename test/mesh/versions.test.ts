@@ -2,7 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, type Ran, run, TestMesh } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, RELEASED, UNRELEASED } from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, RELEASED } from '../fixtures/other-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
 const DIRECTIONS = [
@@ -227,45 +227,5 @@ describe.runIf(HAS_RELEASE)('a node of the released version that is updated in p
 
   it('a node of the released version stays in its mesh when it is updated in place', async () => {
     expect((await updated()).laterOutput).toBe('after\n');
-  });
-});
-
-describe.runIf(hasCommit(UNRELEASED))('a build that speaks no version that this one knows', () => {
-  const unreleased = buildAt(UNRELEASED);
-  let mesh: TestMesh;
-
-  beforeAll(async () => {
-    mesh = await TestMesh.start(['fresh', 'stray'], {
-      builds: { stray: unreleased.cli },
-      pair: false,
-    });
-  });
-  afterAll(async () => {
-    await mesh.stop();
-    unreleased.remove();
-  });
-
-  const joined = sharedRun(async () => {
-    const fresh = mesh.node('fresh');
-    await mesh.node('stray').must(['join', await fresh.token()]);
-    await fresh.sees('the other node', ({ nodes }) =>
-      nodes.some(({ name, reachable }) => name === 'stray' && reachable),
-    );
-    return {
-      ran: textsOf(await fresh.run(['--json', 'run', '--on', 'stray', '--', 'true'])),
-      notices: (await fresh.status()).notices,
-    };
-  });
-
-  it('`run` refuses a node whose build speaks no version that this one knows', async () => {
-    const { ran } = await joined();
-    expect(ran.code).toBe(125);
-    expect(JSON.parse(ran.stdout)).toMatchObject({ error: { code: 'protocol_mismatch' } });
-  });
-
-  it('`status` says what to do about a build that speaks no version that this one knows', async () => {
-    expect((await joined()).notices.join()).toMatch(
-      /stray .*it is the older one: install the newest meshwork there/,
-    );
   });
 });
