@@ -37,7 +37,7 @@ type Identity = NonNullable<JobContext['identity']>;
 const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
 const INCLUDE_KEY = /^include(?:if\..*)?\.path$/s;
 const INCLUDES_MAX = 100;
-const ANSWERS_MAX = 256;
+const SHARED_FILES_MAX = 256;
 const GIT_MS_MAX = 10_000;
 /** Identity files that no job has used for this long are removed. */
 const UNUSED_MS_MAX = 30 * DAY_MS;
@@ -99,12 +99,9 @@ function identityIn(settings: readonly GitSetting[]): Identity | undefined {
 const isConditional = (settings: readonly GitSetting[]): boolean =>
   settings.some(({ key }) => key.startsWith('includeif.'));
 
-const answersOfGit = new RecentMap<string, Promise<Identity | undefined>>(ANSWERS_MAX);
-
 /**
  * The caller's git name and email from the system and global settings, not the repository's. Only
- * git can evaluate an `includeIf`, so if the files have one, git is asked once for each directory
- * and state of the files.
+ * git can evaluate an `includeIf`, so if the files have one, git is asked.
  */
 export async function identityOf(
   env: Variables,
@@ -115,39 +112,15 @@ export async function identityOf(
   const settings = await readGitSettings(files, env['HOME'] ?? '', reader);
   const ofAnyFile = identityIn(settings);
   if (ofAnyFile === undefined || !isConditional(settings)) return ofAnyFile;
-
-  const key = await hashOfConditions(settings, cwd, reader);
-  const answer = answersOfGit.get(key) ?? askGit(env, cwd, () => answersOfGit.delete(key));
-  answersOfGit.set(key, answer);
-  return answer;
+  return askGit(env, cwd);
 }
 
-/** An `includeIf` may depend on the directory, the branch and the remotes of a repository. */
-async function hashOfConditions(
-  settings: readonly GitSetting[],
-  cwd: string,
-  reader: SmallFileReader,
-): Promise<string> {
-  const files = withParents(cwd).flatMap((folder) => [
-    `${folder}/.git/HEAD`,
-    `${folder}/.git/config`,
-  ]);
-  const texts = await Promise.all(files.map(async (file) => reader.text(file)));
-  return hash('sha256', JSON.stringify([cwd, settings, texts]), 'hex');
-}
-
-/** @param forget is called if git has not answered in time, so that it is asked again */
-async function askGit(
-  env: Variables,
-  cwd: string,
-  forget: () => void,
-): Promise<Identity | undefined> {
+async function askGit(env: Variables, cwd: string): Promise<Identity | undefined> {
   const settings: GitSetting[] = [];
   for (const scope of ['--system', '--global']) {
     const args = ['-C', cwd, 'config', '--list', '-z', '--includes', scope];
     const end = await runProgram({ file: 'git', args, env, timeoutMs: GIT_MS_MAX, isUrgent: true });
     if (end.kind === 'exited') settings.push(...parseGitConfigList(end.stdout.toString('latin1')));
-    else if (end.kind === 'timeout') forget();
   }
   return identityIn(settings);
 }
@@ -183,7 +156,7 @@ export class IdentityFiles {
   readonly #isForOtherAccount: boolean;
   readonly #jobsWithOwnFile = new Set<JobId>();
   /** When each shared file was written last, in wall-clock ms. */
-  readonly #writtenMs = new RecentMap<string, number>(ANSWERS_MAX);
+  readonly #writtenMs = new RecentMap<string, number>(SHARED_FILES_MAX);
   #sweptMs = 0;
 
   constructor(folder: string, isForOtherAccount: boolean) {
