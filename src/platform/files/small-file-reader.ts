@@ -1,3 +1,4 @@
+import type { Stats } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { isSettled } from './disk-clock.ts';
 import { MIB, RecentMap } from '../../util/index.ts';
@@ -6,8 +7,6 @@ import { realPathOrNull, userFiles } from './user-files.ts';
 
 /** At most this much of a file is read. Real manifests and settings have a few kilobytes. */
 const FILE_BYTES_MAX = MIB;
-const KEPT_CHARS_MAX = 64 * 1024;
-const FILES_KEPT_MAX = 512;
 const FOLDERS_KEPT_MAX = 1024;
 
 /**
@@ -16,9 +15,6 @@ const FOLDERS_KEPT_MAX = 1024;
  */
 const absentCache = new RecentMap<string, { readonly stamp: string; readonly names: Set<string> }>(
   FOLDERS_KEPT_MAX,
-);
-const textCache = new RecentMap<string, { readonly stamp: string; readonly text: string }>(
-  FILES_KEPT_MAX,
 );
 
 /**
@@ -57,26 +53,19 @@ export class SmallFileReader {
 
   async #read(path: string, bytesMax: number): Promise<string | null> {
     const found = await this.#stat(path);
-    if (found?.isFile !== true || found.size > bytesMax) return null;
-    const cached = textCache.get(path);
-    if (cached?.stamp === found.stamp) return cached.text;
+    if (found?.isFile() !== true || found.size > bytesMax) return null;
     const file = await whenThere(userFiles.readStart(path, FILE_BYTES_MAX), UNREADABLE);
-    if (file === null) return null;
-
-    const text = withPlainLineEnds(file.bytes.toString());
-    if (text.length <= KEPT_CHARS_MAX && found.isSettled)
-      textCache.set(path, { stamp: found.stamp, text });
-    return text;
+    return file === null ? null : withPlainLineEnds(file.bytes.toString());
   }
 
-  async #stat(path: string): ReturnType<typeof stampedStatOf> {
+  async #stat(path: string): Promise<Stats | null> {
     const folder = dirname(path);
     const name = basename(path);
     const pendingAbsent = this.#absentByFolder.get(folder) ?? absentNamesIn(folder);
     this.#absentByFolder.set(folder, pendingAbsent);
     const absent = await pendingAbsent;
     if (absent === null || absent.has(name)) return null;
-    const found = await stampedStatOf(path);
+    const found = await statOf(path);
     // A dangling symlink is not cached as absent, since its target may appear without a change to
     // this folder.
     if (found === null && (await whenThere(userFiles.lstat(path), UNREADABLE)) === null)
@@ -97,23 +86,16 @@ export async function realPathOf(path: string): Promise<string> {
 
 /** The names that a folder is known to lack; null if there is no such folder. */
 async function absentNamesIn(folder: string): Promise<Set<string> | null> {
-  const found = await stampedStatOf(folder);
+  const startedMs = Date.now();
+  const found = await statOf(folder);
   if (found === null) return null;
+
+  const stamp = `${found.ino} ${found.size} ${found.mtimeMs} ${found.ctimeMs}`;
   const cached = absentCache.get(folder);
-  const names = cached?.stamp === found.stamp ? cached.names : new Set<string>();
-  if (found.isSettled) absentCache.set(folder, { stamp: found.stamp, names });
+  const names = cached?.stamp === stamp ? cached.names : new Set<string>();
+  if (isSettled(found, startedMs)) absentCache.set(folder, { stamp, names });
   return names;
 }
 
-async function stampedStatOf(path: string) {
-  const startedMs = Date.now();
-  const stats = path.includes('\0') ? null : await whenThere(userFiles.stat(path), UNREADABLE);
-  if (stats === null) return null;
-  const stamp = `${stats.ino} ${stats.size} ${stats.mtimeMs} ${stats.ctimeMs}`;
-  return {
-    stamp,
-    size: stats.size,
-    isFile: stats.isFile(),
-    isSettled: isSettled(stats, startedMs),
-  };
-}
+const statOf = async (path: string): Promise<Stats | null> =>
+  path.includes('\0') ? null : whenThere(userFiles.stat(path), UNREADABLE);
