@@ -14,6 +14,7 @@ import {
 import path from 'node:path';
 import { type Logger, messageOf, systemCodeOf, tryOrWarn } from '../util/index.ts';
 import { ifThere, NO_ACCESS, textIn } from '../platform/files/if-there.ts';
+import { cgroupMounts, V2_CONTROLLER } from '../platform/machine/cgroup.ts';
 import { system } from '../platform/system/this-system.ts';
 import { ControlGroup, enterGroup, foldersIn, PROCESS_LIST_FILE } from './control-group.ts';
 
@@ -213,14 +214,11 @@ export function groupFolder(mountinfo: string, cgroupText: string): string | nul
   const groupPath = /^0::(.*)$/m.exec(cgroupText)?.[1];
   // The path begins with `/..` if the group lies outside of this cgroup namespace.
   if (groupPath === undefined || groupPath.split('/').includes('..')) return null;
-  for (const line of mountinfo.split('\n')) {
-    const [mountFields = '', fileSystem = ''] = line.split(' - ');
-    const [, , , mountedPart = '', mountPoint = ''] = mountFields.split(' ').map(unescaped);
-    if (!fileSystem.startsWith('cgroup2 ') || mountPoint === '') continue;
+  for (const { point, root } of cgroupMounts(mountinfo, V2_CONTROLLER)) {
     // In a container that shares the host's cgroup namespace, only a part of the tree is mounted.
-    const prefix = mountedPart === '/' ? '' : mountedPart;
+    const prefix = root === '/' ? '' : root;
     if (groupPath === prefix || groupPath.startsWith(`${prefix}/`))
-      return path.join(mountPoint, groupPath.slice(prefix.length));
+      return path.join(point, groupPath.slice(prefix.length));
   }
   return null;
 }
@@ -246,9 +244,3 @@ export function cgroupsProblem(): string | null {
  * no job.
  */
 export const outsideJobs = (folder: string): string | null => OF_A_JOB.exec(folder)?.[1] ?? null;
-
-/** mountinfo writes spaces and other awkward characters of a path as octal numbers. */
-const unescaped = (field: string): string =>
-  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
-    String.fromCodePoint(Number.parseInt(octal, 8)),
-  );

@@ -22,7 +22,7 @@ export interface CgroupLimits {
 /** cgroup v1 shows "no limit" as the largest page-aligned 63-bit number. */
 const V1_UNLIMITED_BYTES = 2 ** 62;
 /** In /proc/self/cgroup, the line of v2 names no controller. */
-const V2_CONTROLLER = '';
+export const V2_CONTROLLER = '';
 
 /**
  * Reads the lowest limits of this process's cgroup (v1, v2) and its ancestors.
@@ -78,12 +78,12 @@ function memoryLimit(dir: string, limitFile: string, usageFile: string, cacheFie
  * mount point.
  */
 function groupDirectories(root: string, controller: string): string[] {
-  const mount = mountOf(readText(root, 'proc/self/mountinfo'), controller);
+  const [mount] = cgroupMounts(readText(root, 'proc/self/mountinfo'), controller);
   // Each line reads `id:controllers:path`.
   const lines = [...readText(root, 'proc/self/cgroup').matchAll(/^\d+:([^:\n]*):(.*)$/gm)];
   const [, , ownGroup] =
     lines.find(([, controllers = '']) => controllers.split(',').includes(controller)) ?? [];
-  if (mount === null || ownGroup === undefined) return [];
+  if (mount === undefined || ownGroup === undefined) return [];
   const below = relative(mount.root, ownGroup);
   // In a container without its own cgroup namespace, the path lies outside of the mount. Then the
   // mounted group counts.
@@ -92,23 +92,31 @@ function groupDirectories(root: string, controller: string): string[] {
   );
 }
 
-/** Lines of mountinfo, proc(5): id parent dev root point options… - type source options. */
-function mountOf(
+/**
+ * The mounts of a controller, each with the group that is its `root`. Lines of mountinfo, proc(5):
+ * id parent dev root point options… - type source options.
+ */
+export function cgroupMounts(
   mountinfo: string,
   controller: string,
-): { readonly point: string; readonly root: string } | null {
-  for (const line of mountinfo.split('\n')) {
+): { readonly point: string; readonly root: string }[] {
+  return mountinfo.split('\n').flatMap((line) => {
     const [mount = '', superBlock = ''] = line.split(' - ');
     const [type, , options = ''] = superBlock.split(' ');
-    const [, , , root, point] = mount.split(' ');
+    const [, , , root, point] = mount.split(' ').map(unescaped);
     const hasController =
       controller === V2_CONTROLLER
         ? type === 'cgroup2'
         : type === 'cgroup' && options.split(',').includes(controller);
-    if (hasController && root !== undefined && point !== undefined) return { point, root };
-  }
-  return null;
+    return hasController && root !== undefined && point !== undefined ? { point, root } : [];
+  });
 }
+
+/** mountinfo writes spaces and other awkward characters of a path as octal numbers. */
+const unescaped = (field: string): string =>
+  field.replaceAll(/\\([0-7]{3})/g, (_, octal: string) =>
+    String.fromCodePoint(Number.parseInt(octal, 8)),
+  );
 
 const numberIn = (text = ''): number | null => (/^\d+$/.test(text) ? Number(text) : null);
 const fieldOf = (text: string, name: string): number | null =>
