@@ -33,7 +33,7 @@ interface Addresses {
   readonly sockets: readonly NamedSocket[];
 }
 
-/** Caches what an environment or a list of files names. The jobs of a batch share both. */
+/** Caches what a list of files names. The jobs of a batch share that list. */
 const addressCache = new WeakMap<object, Addresses>();
 /** Larger files hold data, not addresses that a command connects to. */
 const FILE_BYTES_MAX = 64 * KIB;
@@ -139,15 +139,6 @@ async function readAddresses(
   };
 }
 
-function addressesInVariables(variables: ClientEnvironment): Addresses {
-  const found = addressCache.get(variables) ?? {
-    ports: localPortsNamedBy(variables),
-    sockets: socketsNamedBy(variables),
-  };
-  addressCache.set(variables, found);
-  return found;
-}
-
 /**
  * Unlike a port, a socket counts even if nothing listens on it: an address without a host does not
  * say where the socket lies, and the node's server would answer in place of a missing one.
@@ -157,7 +148,7 @@ async function stayForSocket(
   inFiles: readonly Addresses[],
 ): Promise<ReasonToStay | null> {
   const named = [
-    ...addressesInVariables(variables).sockets,
+    ...socketsNamedBy(variables),
     ...calls.flatMap((call) => [
       ...socketsNamedBy(call.variables, variables),
       ...socketsInWords(call.name, call.words, { ...variables, ...call.variables }),
@@ -201,7 +192,7 @@ async function mayUse(
 
 /** The ports that the submitter's variables name, as far as the command may use them. */
 async function inheritedPorts(outgoing: OutgoingJob, access: ServerAccess): Promise<NamedPort[]> {
-  const named = addressesInVariables(outgoing.variables).ports;
+  const named = localPortsNamedBy(outgoing.variables);
   const isUsed = await Promise.all(named.map(({ by }) => mayUse(by, outgoing, access)));
   return named.filter((_, at) => isUsed[at]);
 }

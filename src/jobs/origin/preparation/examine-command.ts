@@ -184,11 +184,10 @@ export async function examineCommand(
 const hasSeveralWorkers = (classified: Classification, lists: ClassLists): boolean =>
   workingCommandsOf(classified, lists).filter((one) => one.class !== 'light').length > 1;
 
-function variablesOf({ spec, environment }: SubmittedCommand): ClientEnvironment {
-  // Caches know an environment by its identity, so it is copied only if it changes.
-  if (environment !== null && Object.keys(spec.env).length === 0) return environment;
-  return { ...environment, ...spec.env };
-}
+const variablesOf = ({ spec, environment }: SubmittedCommand): ClientEnvironment => ({
+  ...environment,
+  ...spec.env,
+});
 
 async function hasSlotsAndTools(
   submitted: SubmittedCommand,
