@@ -20,10 +20,10 @@ import {
   KIB,
   type NodeId,
   ok,
-  RecentMap,
   type Result,
   sumOf,
   textOfBytes,
+  addCount,
 } from '../../util/index.ts';
 import { gitDirsOf } from '../git/git-folders.ts';
 import { pinsProject } from '../rules/newest-products.ts';
@@ -46,17 +46,12 @@ import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origi
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 import { hashAgreedAhead } from '../endpoint/list-sections.ts';
-import { pathSearch, pathSums } from '../rules/related-maps.ts';
-import { bytesOfSources } from '../scan/summaries.ts';
 
 /**
  * Dependencies are many small files. Creating one on a node takes about as long as sending this
  * many bytes.
  */
 const FILE_COST_BYTES = 4 * KIB;
-
-/** Projects with the same folders of dependencies share one search. */
-const COST_SEARCHES_MAX = 16;
 
 /** What a node has of the project. */
 interface TreeState extends Pick<SendCosts, 'pauseReason'> {
@@ -201,34 +196,8 @@ interface Missing {
   readonly products: readonly string[];
 }
 
-/** Dependencies are counted apart from other products, since a node may install them itself. */
-type MissingApart = Missing & Pick<SendCosts, 'installedBytes'>;
-
 const bytesAt = (entries: Entries, paths: readonly string[]): number =>
   sumOf(paths, (path) => sizeOf(entries.get(path)));
-
-/** Makes the search for what a list costs in a project with these folders of dependencies. */
-function costSearch(folders: readonly string[]): (missing: Entries) => MissingApart {
-  const dependencies = new Set(folders);
-  const productsIn = pathSearch<Entry>(
-    (entry) => isProductEntry(entry) && !dependencies.has(ignoredRootOfEntry(entry) ?? ''),
-  );
-  const bytesIn = pathSums<Entry, string | null>(
-    ignoredRootOfEntry,
-    (entry) => sizeOf(entry) + FILE_COST_BYTES,
-  );
-  return (missing) => {
-    const bytes = bytesIn(missing);
-    return {
-      sourceBytes: bytesOfSources(missing),
-      products: productsIn(missing),
-      installedBytes: new Map(folders.map((folder) => [folder, bytes.get(folder) ?? 0])),
-    };
-  };
-}
-
-/** A search remembers its results, so it is kept. The key is made of the folders. */
-const costSearches = new RecentMap<string, ReturnType<typeof costSearch>>(COST_SEARCHES_MAX);
 
 function missingIn(agreed: Entries, entries: Entries): Entries {
   if (agreed.size === 0) return entries;
@@ -247,9 +216,17 @@ function costsOfTree(
   { agreed, pauseReason }: TreeState,
   budget: Budget | null,
 ): SendCosts {
-  const folders = summary.installed.map(({ folder }) => folder);
-  const costOf = costSearches.getOrCreate(folders.join('\0'), () => costSearch(folders));
-  const { sourceBytes, products, installedBytes } = costOf(missingIn(agreed, scan.entries));
+  let sourceBytes = 0;
+  const products: string[] = [];
+  // Dependencies are counted apart from other products, since a node may install them itself.
+  const installedBytes = new Map(summary.installed.map(({ folder }) => [folder, 0]));
+  missingIn(agreed, scan.entries).forEach((entry, path) => {
+    const root = ignoredRootOfEntry(entry);
+    if (root === null) sourceBytes += sizeOf(entry);
+    else if (installedBytes.has(root))
+      addCount(installedBytes, root, sizeOf(entry) + FILE_COST_BYTES);
+    else products.push(path);
+  });
 
   const isPortable = (path: string): boolean => !isInBuild(scan, summary, path);
   const costWith = (sentProducts: readonly string[]): SendCost =>

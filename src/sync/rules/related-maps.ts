@@ -188,42 +188,6 @@ export function pathSearch<Value>(
   };
 }
 
-/**
- * Makes sums over groups of values, which like `pathSearch` read only one map of a family whole.
- * They are not for maps that change in place.
- */
-export function pathSums<Value, Group>(
-  groupOf: (value: Value) => Group,
-  amountOf: (value: Value) => number,
-): (map: PathMap<Value>) => ReadonlyMap<Group, number> {
-  const lastByFamily = new WeakMap<
-    Family,
-    { version: Version; map: PathMap<Value>; sums: ReadonlyMap<Group, number> }
-  >();
-
-  return (map) => {
-    const version = versionOf(map);
-    const last = version && lastByFamily.get(version.family);
-    const sums = new Map(last?.sums);
-    const add = (value: Value | undefined, sign: 1 | -1): void => {
-      if (value === undefined) return;
-      const group = groupOf(value);
-      sums.set(group, (sums.get(group) ?? 0) + sign * amountOf(value));
-    };
-
-    if (version === undefined || last === undefined) {
-      map.forEach((value) => add(value, 1));
-    } else {
-      for (const path of pathsBetween(last.version, version)) {
-        add(last.map.get(path), -1);
-        add(map.get(path), 1);
-      }
-    }
-    if (version !== undefined) lastByFamily.set(version.family, { version, map, sums });
-    return sums;
-  };
-}
-
 interface Comparison {
   readonly ofOne: Version;
   readonly ofOther: Version;

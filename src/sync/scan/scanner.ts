@@ -99,6 +99,7 @@ export class Scanner<Rules, Finished extends Scan> {
   readonly #memory: WalkMemory;
   /** The disk is probed again only when another folder has taken the root's place. */
   readonly #foldsNames = memoizeLast((_identity: string) => probeIgnoresCase(this.#root));
+  readonly #refusalOfSize = memoizeLast(refusalOfSize);
   readonly #syncedRepositories = memoizeLast(syncedRepositories);
   readonly #scopeFinder = memoizeLast((classifier: PathClassifier, scopes: WalkResult['scopes']) =>
     classifier.makeScopeFinder(scopes),
@@ -319,7 +320,7 @@ export class Scanner<Rules, Finished extends Scan> {
 
   #assembleScan(walked: WalkResult, scanRules: ScanRules, identity: string): Scanned<Finished> {
     const { entries, excluded, scopes } = walked;
-    const refusal = refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
+    const refusal = this.#refusalOfSize(entries, scanRules.filesMax, scanRules.bytesMax);
     if (refusal !== null) return err(refusal);
 
     const { classifier } = scanRules;

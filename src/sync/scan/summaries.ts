@@ -24,7 +24,7 @@ import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository, Scope } from './scope.ts';
 import type { WalkResult } from './walk-memory.ts';
 import { pathsWhere, sizeOf } from '../rules/round/path-states.ts';
-import { pathSearch, pathSums } from '../rules/related-maps.ts';
+import { pathSearch } from '../rules/related-maps.ts';
 
 const NOTICES_MAX = 16;
 const OUTWARD_MAX = 16;
@@ -64,21 +64,20 @@ export function clonesAmong(
 
 const isSourceFile = (entry: Entry): boolean => !isProductEntry(entry) && entry.kind !== 'folder';
 
-const countsBySource = pathSums(isSourceFile, () => 1);
-const bytesBySource = pathSums(isSourceFile, sizeOf);
-
-const countSources = (entries: Entries): number => countsBySource(entries).get(true) ?? 0;
-export const bytesOfSources = (entries: Entries): number => bytesBySource(entries).get(true) ?? 0;
-
 export function refusalOfSize(
   entries: Entries,
   filesMax: number,
   bytesMax: number,
 ): ScanRefusal | null {
-  const hasTooMany = countSources(entries) > filesMax;
-  const isWithinLimits =
-    !hasTooMany && (bytesMax === Infinity || bytesOfSources(entries) <= bytesMax);
-  if (isWithinLimits) return null;
+  let count = 0;
+  let bytes = 0;
+  entries.forEach((entry) => {
+    if (!isSourceFile(entry)) return;
+    count += 1;
+    bytes += sizeOf(entry);
+  });
+  const hasTooMany = count > filesMax;
+  if (!hasTooMany && bytes <= bytesMax) return null;
 
   const paths = pathsWhere(entries, isSourceFile);
   const files = paths.map((path) => ({ path, weight: hasTooMany ? 1 : sizeOf(entries.get(path)) }));

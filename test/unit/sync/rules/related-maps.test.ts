@@ -6,7 +6,6 @@ import {
   differenceSearch,
   noteChange,
   pathSearch,
-  pathSums,
   withChanges,
 } from '../../../../src/sync/rules/related-maps.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
@@ -48,24 +47,6 @@ it('a search finds what a test of every path finds, in old and new maps of any h
       );
       expect(findDifferences(changing, map).toSorted().join()).toBe(
         paths.filter((path) => map.get(path) !== changing.get(path)).join(),
-      );
-    }
-  });
-  fc.assert(property, { numRuns: fewer(30) });
-});
-
-it('`pathSums` gives the sum of a group of values, in old and new maps of any history', () => {
-  const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
-    const isOdd = (number: number): boolean => number % 2 === 1;
-    const sumsOf = pathSums(isOdd, (number) => number);
-    const maps: ReadonlyMap<string, number>[] = [new Map()];
-    const mapAt = (index: number) => maps[index % maps.length] ?? new Map<string, number>();
-
-    for (const one of steps) {
-      maps.push(withChanges(mapAt(one.from), one.changes));
-      const map = mapAt(one.searched);
-      expect(sumsOf(map).get(true) ?? 0).toBe(
-        [...map.values()].filter(isOdd).reduce((sum, number) => sum + number, 0),
       );
     }
   });
