@@ -13,7 +13,7 @@ const LIKELY_NODES_MAX = 2;
 const FIRST_PROTOCOL_WITH_EARLY_SCANS = 5;
 
 export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
-  readonly registry: Pick<ProjectRegistry, 'all' | 'nodesWithTree'>;
+  readonly registry: Pick<ProjectRegistry, 'all'>;
 }
 
 /**
@@ -31,18 +31,6 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
       ? namedAmong(withTree, target.node, options)
       : withTree.slice(-LIKELY_NODES_MAX);
   for (const node of likely) requestScanThere(node, innermost.key, options);
-}
-
-/** A named node without a tree has nothing to scan, but the request starts its sync thread. */
-export function wakeNamedNodeWithoutTree(
-  { target }: JobSpec,
-  project: Project,
-  options: EarlyScanOptions,
-): void {
-  if (target.kind !== 'node') return;
-  const [node] = namedAmong([...options.mesh().trust.members.keys()], target.node, options);
-  if (node !== undefined && !options.registry.nodesWithTree(project).includes(node))
-    requestScanThere(node, project.key, options);
 }
 
 /** Asks a node to scan its tree of the project. No answer comes, and an older node is not asked. */

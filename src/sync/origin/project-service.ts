@@ -34,7 +34,7 @@ import type { Project, ScanRefusal, ScanRequest } from '../thread/executor-inter
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import { requestEarlyScans, wakeNamedNodeWithoutTree } from './early-scans.ts';
+import { requestEarlyScans } from './early-scans.ts';
 import {
   installFingerprint,
   installNotice,
@@ -128,7 +128,6 @@ export class ProjectService {
     if (tellsNodesAhead) requestEarlyScans(spec, this.#options);
     const project = await this.#findProject(spec.cwd, sync);
     if (project === null) return null;
-    if (tellsNodesAhead) wakeNamedNodeWithoutTree(spec, project, this.#options);
 
     if (!(await needsScan(rootsOf(project)))) {
       const productsAt = this.#options.registry.productsAt(project);
