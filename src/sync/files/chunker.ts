@@ -17,10 +17,6 @@ const MASK_AFTER = highBits(AVERAGE_BITS - 2);
 /** Stored and sent chunks depend on this table, so it must not change. */
 const GEAR = gearTable(0x6d_77_63_31);
 
-/** Adds a byte to `gear`, the rolling hash of the last 32 bytes. */
-const rolled = (gear: number, byte: number): number => ((gear << 1) + (GEAR[byte] as number)) | 0;
-const mayEnd = (gear: number): boolean => (gear & MASK_AFTER) === 0;
-
 /**
  * Finds the end of a file's next chunk by its content, so that an insertion changes only the chunks
  * around it. The method is FastCDC (Xia et al., USENIX ATC 2016).
@@ -31,21 +27,10 @@ export function chunkEnd(bytes: Uint8Array): number {
   if (end <= CHUNK_BYTES_MIN) return end;
 
   const middle = Math.min(end, CHUNK_BYTES_AVERAGE);
-  const words = new DataView(bytes.buffer, bytes.byteOffset);
+  // This is a rolling hash of the last 32 bytes.
   let gear = 0;
   for (let at = CHUNK_BYTES_MIN; at < end; at++) {
-    // Four bytes at a time take less than half as long. They are passed over while none of them can
-    // end the chunk.
-    for (; at + 4 < end; at += 4) {
-      const word = words.getInt32(at, true);
-      const first = rolled(gear, word & 0xff);
-      const second = rolled(first, (word >> 8) & 0xff);
-      const third = rolled(second, (word >> 16) & 0xff);
-      const fourth = rolled(third, word >>> 24);
-      if (mayEnd(first) || mayEnd(second) || mayEnd(third) || mayEnd(fourth)) break;
-      gear = fourth;
-    }
-    gear = rolled(gear, bytes[at] as number);
+    gear = ((gear << 1) + (GEAR[bytes[at] as number] as number)) | 0;
     if ((gear & (at < middle ? MASK_BEFORE : MASK_AFTER)) === 0) return at + 1;
   }
   return end;
@@ -59,8 +44,8 @@ export class Chunker {
   readonly #chunks: Chunk[] = [];
   readonly #buffer = Buffer.allocUnsafeSlow(2 * CHUNK_BYTES_MAX);
   /**
-   * The chunk after each hash in the earlier version. Testing this guess takes a third of the time
-   * of `chunkEnd`.
+   * The chunk after each hash in the earlier version. Testing this guess is far faster than
+   * `chunkEnd`.
    */
   readonly #following = new Map<string, Chunk>();
   readonly #onChunk: OnChunk | undefined;
