@@ -57,10 +57,6 @@ import {
 import { countWritten } from './written-files.ts';
 
 /**
- * Checking the time slice costs as much as a system call, so it is done once for this many files.
- */
-const FILES_PER_SLICE_CHECK = 32;
-/**
  * The prefix of staged files that are named after their content. The next round resumes them after
  * an interruption.
  */
@@ -498,7 +494,7 @@ export class FolderEndpoint implements Endpoint {
 
       this.receipts.mark(result === true ? 'placed' : 'unplaced');
 
-      if (results.length % FILES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
+      if (slice.isOver()) await slice.pause();
     }
     return results;
   }

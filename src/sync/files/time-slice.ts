@@ -12,7 +12,6 @@ export function runAtOnce<T>(steps: Generator<void, T>): T {
 export class TimeSlice {
   #sinceMs = performance.now();
 
-  /** Reading the clock costs as much as an `lstat`, so call this only every few files. */
   isOver(): boolean {
     return performance.now() - this.#sinceMs > SLICE_MS;
   }

@@ -51,8 +51,6 @@ const OVERSHOOT_FACTOR = 4;
  * each change.
  */
 const RECHECK_AFTER_CHANGE_MS = 5000;
-/** Checking the time slice costs as much as an `lstat`, so it is done once for this many names. */
-const NAMES_PER_SLICE_CHECK = 64;
 const MISSING_CODES: ReadonlySet<string> = new Set(['ENOENT', 'ENOTDIR', 'ELOOP']);
 /** Whether a folder of such a name holds dependencies depends on the files beside it. */
 const KNOWN_BY_LOCK_FILE = new Set(
@@ -138,7 +136,6 @@ export class Walk {
   refusal: ScanRefusal | null = null;
   readonly #memory: WalkMemory;
   readonly #options: WalkOptions;
-  #checkedNames = 0;
   #checkedSources = 0;
 
   constructor(memory: WalkMemory, options: WalkOptions) {
@@ -381,8 +378,7 @@ export class Walk {
       const mayHaveChanged =
         !trustsWatcher || !isClassifiedIn(item, scope) || suspects.has(item.path);
       if (mayHaveChanged) {
-        this.#checkedNames += 1;
-        if (this.#checkedNames % NAMES_PER_SLICE_CHECK === 0 && slice.isOver()) await slice.pause();
+        if (slice.isOver()) await slice.pause();
         const folderStat = this.#visitUnlessFolder(item, parent);
         if (folderStat !== null) await this.#visitFolder(item, folderStat, parent);
       }
