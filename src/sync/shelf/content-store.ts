@@ -1,15 +1,6 @@
-import {
-  constants,
-  mkdirSync,
-  openSync,
-  readdirSync,
-  renameSync,
-  rmSync,
-  statSync,
-  writevSync,
-} from 'node:fs';
+import { constants, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { addCount, MIB, sumOf, totalOf } from '../../util/index.ts';
+import { addCount, MIB, totalOf } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -202,7 +193,7 @@ export class ContentStore {
     const offset = this.#packBytes.get(this.#newestPack) ?? 0;
     const packFile = this.#pathOf(this.#newestPack);
     closing(openSync(packFile, constants.O_WRONLY | constants.O_CREAT, 0o600), (fd) => {
-      writeAll(fd, [...contents.values()], offset);
+      writeWhole(fd, Buffer.concat([...contents.values()]), offset);
       this.#unsynced.add(packFile);
     });
 
@@ -304,11 +295,4 @@ export class ContentStore {
   #pathOf(pack: number): string {
     return join(this.#folder, `pack-${pack}`);
   }
-}
-
-function writeAll(fd: number, contents: readonly Uint8Array[], offset: number): void {
-  const bytes = sumOf(contents, ({ length }) => length);
-  const written = writevSync(fd, contents, offset);
-  // A second write throws the error that cut the first one short.
-  if (written < bytes) writeWhole(fd, Buffer.concat(contents).subarray(written), offset + written);
 }

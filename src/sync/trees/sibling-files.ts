@@ -76,7 +76,6 @@ export class SiblingFiles {
   /**
    * Gives the offered files of a call the contents that siblings have. The others stay without
    * content, so that placing them fails.
-   * @returns a body that is valid until the next call
    */
   async fillIn(offers: readonly Placing[], endpoint: FolderEndpoint): Promise<PlacingsWithBody> {
     const small = this.#readSmallFiles(offers);
@@ -114,12 +113,7 @@ export class SiblingFiles {
       });
     }
 
-    // What one sibling has given lies in the order of the placings already.
-    const isInOrder = this.#siblings.length === 1;
-    return {
-      placings,
-      body: isInOrder ? this.#buffer.subarray(0, usedBytes) : Buffer.concat(contents),
-    };
+    return { placings, body: Buffer.concat(contents) };
   }
 
   /** @returns the name of a staged file with the entry's content; null if no sibling has that */
