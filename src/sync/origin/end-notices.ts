@@ -3,7 +3,7 @@ import { cliCommand, type JobId, namesOf } from '../../util/index.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import { otherPlaceText } from '../thread/origin-interface.ts';
 import { fromOwnFolder } from './joined-folders.ts';
-import { sendCommand, skipCommand } from './secret-decisions.ts';
+import { secretsCommand } from './secret-decisions.ts';
 import type { TreeJob } from './tree-jobs.ts';
 
 const WITHHELD_NAMES_MAX = 4;
@@ -50,7 +50,7 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
-  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun}, \`${skipCommand(shown)}\` ends this notice`;
+  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${secretsCommand('send', shown)}\` sends ${pronoun}, \`${secretsCommand('skip', shown)}\` ends this notice`;
   return [hasFailed ? `the command failed, and ${secrets}` : secrets];
 }
 

@@ -15,7 +15,7 @@ import type { SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import type { ProductsAt } from './project-registry.ts';
-import { sendCommand, skipCommand } from './secret-decisions.ts';
+import { secretsCommand } from './secret-decisions.ts';
 import { whyUnsynced } from './unsynced-paths.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -162,7 +162,7 @@ function whySecretsOrLinksKeepHere({ survey, project }: JobProject): ReasonToSta
   const { undecided: secrets, outward, dependencies } = survey;
   if (secrets.length > 0) {
     const files = secrets.map((path) => fromOwnFolder(project, path));
-    const step = `in the project, run \`${sendCommand(files)}\` or \`${skipCommand(files)}\``;
+    const step = `in the project, run \`${secretsCommand('send', files)}\` or \`${secretsCommand('skip', files)}\``;
     return { kind: 'secret file', text: undecidedText(files), step };
   }
   return outward.length > 0
@@ -219,6 +219,6 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
   const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
-  const choice = `\`${sendCommand(shown)}\` sends ${pronoun} along, \`${skipCommand(shown)}\` leaves ${pronoun} out`;
+  const choice = `\`${secretsCommand('send', shown)}\` sends ${pronoun} along, \`${secretsCommand('skip', shown)}\` leaves ${pronoun} out`;
   return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choice})`;
 }

@@ -105,18 +105,10 @@ export class SecretDecisions {
 }
 
 /**
- * The command line that allows sending these secrets, for the user to copy.
+ * The command line that sends these secrets, or leaves them out for good, for the user to copy.
  * @param names relative to the root
  */
-export const sendCommand = (names: readonly string[]): string => secretsCommand('send', names);
-
-/**
- * The command line that leaves these secrets out for good.
- * @param names relative to the root
- */
-export const skipCommand = (names: readonly string[]): string => secretsCommand('skip', names);
-
-function secretsCommand(decision: 'send' | 'skip', names: readonly string[]): string {
+export function secretsCommand(decision: SecretDecision, names: readonly string[]): string {
   // A name may begin with a dash, which would look like an option.
   const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
   return cliCommand(`secrets ${decision} ${words.join(' ')}`);

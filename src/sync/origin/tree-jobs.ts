@@ -39,10 +39,6 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly isFollower?: boolean;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
-  /**
-   * The `outputs` that the job itself named. The others come from the settings, and not every job
-   * makes those.
-   */
   readonly asked: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];

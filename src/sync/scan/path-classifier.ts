@@ -37,6 +37,7 @@ import {
   SOURCE_FOLDER,
   type Treatment,
 } from './treatment.ts';
+import { isRemadeByTool } from '../rules/round/left-there.ts';
 
 type ClassifierRules = Omit<TreeRules, 'repositories' | 'tracked'>;
 
@@ -203,7 +204,7 @@ export class PathClassifier {
     const isOutput = mayBeOutput(excluded) && !this.#outputs.isEmpty && this.#outputs.matches(path);
     // An output, and what a tool makes again, is a product even if git does not ignore it.
     if (isOutput) return treated(null, gitIgnoredRoot ?? path);
-    if (isRemadeByTools(excluded)) return treated(excluded, gitIgnoredRoot ?? path);
+    if (isRemadeByTool(excluded)) return treated(excluded, gitIgnoredRoot ?? path);
     return treated(excluded, gitIgnoredRoot);
   }
 
@@ -231,7 +232,7 @@ export class PathClassifier {
     const excluded =
       reasonOfExclude ??
       (isWanted ? null : this.#whyFolderIsExcluded(scope, path, matches, isDependency));
-    const countsAsIgnored = isListedDependency || isRemadeByTools(excluded);
+    const countsAsIgnored = isListedDependency || isRemadeByTool(excluded);
     const gitIgnoredRoot = matches.gitIgnoredRoot ?? (countsAsIgnored ? path : null);
 
     const listsDependencies = isListedDependency || scope.listsDependencies;
@@ -469,10 +470,8 @@ const isSetApart = (
 ): boolean =>
   gitIgnoredRoot !== null || (scope.repository === null && (isLeftOut || reasonOfExclude !== null));
 
-const isRemadeByTools = (excluded: ExclusionReason | null): boolean =>
-  excluded === 'dependency' || excluded === 'cache';
 const mayBeOutput = (excluded: ExclusionReason | null): boolean =>
-  isRemadeByTools(excluded) || excluded === 'ignore_file';
+  isRemadeByTool(excluded) || excluded === 'ignore_file';
 
 /**
  * Whether the patterns exclude a path. In dependencies they must name that folder: `dist/` would

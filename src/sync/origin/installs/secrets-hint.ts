@@ -10,7 +10,7 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import type { Project } from '../../thread/executor-interface.ts';
 import type { Survey } from '../../thread/origin-interface.ts';
-import { sendCommand } from '../secret-decisions.ts';
+import { secretsCommand } from '../secret-decisions.ts';
 
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
@@ -97,5 +97,5 @@ function notSentText(names: readonly string[], own: Variables): string {
   const shown = names.slice(0, SHOWN_MAX);
   const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
   const envHint = Object.hasOwn(own, first) ? `, \`--env ${first}\` with one command` : '';
-  return `; ${namesOf(shown, names.length)} ${verb} not sent: \`${sendCommand(shown)}\` sends ${pronoun} with this project${envHint}`;
+  return `; ${namesOf(shown, names.length)} ${verb} not sent: \`${secretsCommand('send', shown)}\` sends ${pronoun} with this project${envHint}`;
 }

@@ -20,14 +20,13 @@ export function describeHeldChanges(
   const areHeld = `${changesAre} held back and not applied here`;
   const remedy = `${apply} applies ${pluralize(paths, 'it', 'them')}`;
   const whyInterrupted = request.jobs[0]?.whyInterrupted ?? 'how it ended is not known';
+  const heldSince = (reason: string): string =>
+    `what it changed on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
+    `since ${reason}: ${apply} applies it here`;
 
   const notices: Record<HoldReason, string> = {
-    'cut off':
-      `what it changed on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
-      `since ${whyInterrupted}: ${apply} applies it here`,
-    'failed try':
-      `what it changed on ${node} (${namesOfPaths(paths, CUT_OFF_NAMES_MAX)}) is held, ` +
-      `since it was to run here again: ${apply} applies it here`,
+    'cut off': heldSince(whyInterrupted),
+    'failed try': heldSince('it was to run here again'),
     'no job':
       `the project's tree on ${node} was changed while no command ran in it for this folder ` +
       `(${names}); it is like here again, and ${apply} brings those changes here`,

@@ -2,7 +2,6 @@
 // goes into the same set, so that the opposite command can bring it back.
 import { closeSync } from 'node:fs';
 import { ifThere, NO_ACCESS } from '../../../platform/files/if-there.ts';
-import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import {
   type FileAt,
   filesOf,
@@ -28,6 +27,7 @@ import {
   type Unshelving,
   withNewTimes,
 } from './unshelve-plan.ts';
+import type { Unplaced } from '../placing/place-there.ts';
 
 const DAMAGED_COPY =
   'its copy on the shelf is damaged, or is the difference to a file that has changed';
@@ -38,9 +38,6 @@ interface StagedContents {
   /** The paths whose content the shelf could not give. */
   readonly damaged: readonly string[];
 }
-
-/** The paths that could not be written: with the system's code, or false if they had changed. */
-type Unplaced = ReadonlyMap<string, Exclude<PlacingResult, true>>;
 
 /** Applies or undoes these files of a set. Those that can't be changed stay, and are reported. */
 export async function unshelveFiles(

@@ -71,9 +71,7 @@ export class ProjectStore {
 
   syncState(node: string, tree: string): SyncState {
     const name = `${node}.${tree}`;
-    const syncState = this.#cachedOrRead(name);
-    this.#syncStates.set(name, syncState);
-    return syncState;
+    return this.#syncStates.getOrCreate(name, () => this.#cachedOrRead(name));
   }
 
   /** Whether somebody has removed the store's folder. What is in memory is then outdated. */

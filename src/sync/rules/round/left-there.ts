@@ -25,7 +25,7 @@ import {
 /** The reasons of exclusion by which each machine has its own version of a path. */
 type Remade = 'cache' | 'dependency';
 
-export const isRemadeByTool = (why: ExclusionReason): why is Remade =>
+export const isRemadeByTool = (why: ExclusionReason | null): why is Remade =>
   why === 'cache' || why === 'dependency';
 
 export type WhyLeft =
