@@ -51,6 +51,16 @@ export function ifThere<T>(read: () => T, codes = ABSENT): T | null {
   }
 }
 
+/** Runs a system call, and returns the code of its error if it fails. */
+export function orErrorCode<T extends object | void>(call: () => T): T | string {
+  try {
+    return call();
+  } catch (error) {
+    if (systemCodeOf(error) === '') throw error;
+    return systemCodeOf(error);
+  }
+}
+
 export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T | null> {
   try {
     return await read;

@@ -4,10 +4,10 @@
 // What NFS promises: "Data and metadata coherence" in nfs(5).
 import { type BigIntStats, linkSync, lstatSync, readdirSync, realpathSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { ifThere, UNREADABLE, orErrorCode } from '../../platform/files/if-there.ts';
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
-import { bytesOfText, HOUR_MS, systemCodeOf } from '../../util/index.ts';
+import { bytesOfText, HOUR_MS } from '../../util/index.ts';
 import { bufferOf, nativePath } from './byte-files.ts';
 import { freshStat } from './fresh-stat.ts';
 import { TimeSlice } from './time-slice.ts';
@@ -131,11 +131,7 @@ function statOf(path: string | Buffer, writer: Writer): BigIntStats {
  * so for a name that is to be made. Nothing is made, since a folder can't get a second name.
  */
 function lookUpAnew(path: string | Buffer): void {
-  try {
-    linkSync('/', path);
-  } catch (error) {
-    if (systemCodeOf(error) === '') throw error;
-  }
+  orErrorCode(() => linkSync('/', path));
 }
 
 /** The ctime as `TZ=UTC0 stat -c %z` prints it, with "gone" in place of the zone if the path is. */

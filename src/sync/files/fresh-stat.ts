@@ -8,10 +8,9 @@ import {
   statfsSync,
   type Stats,
 } from 'node:fs';
-import { systemCodeOf } from '../../util/index.ts';
-import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
+import { ifThere, UNREADABLE, orErrorCode } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
-import { openRegular } from './file-content.ts';
+import { openRegular, READ_FLAGS } from './file-content.ts';
 import { closing, readAt } from '../../platform/files/descriptors.ts';
 
 const IF_THERE = { throwIfNoEntry: false } as const;
@@ -62,13 +61,7 @@ export function freshStat(where: string | Buffer): Stats | undefined {
  * spelling.
  */
 function isGone(where: string | Buffer): boolean {
-  try {
-    closeSync(openSync(where, constants.O_RDONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
-    return false;
-  } catch (error) {
-    if (systemCodeOf(error) === '') throw error;
-    return systemCodeOf(error) === 'ENOENT';
-  }
+  return orErrorCode(() => closeSync(openSync(where, READ_FLAGS))) === 'ENOENT';
 }
 
 /**

@@ -33,6 +33,7 @@ import {
   setStamp,
   type WalkMemory,
 } from './walk-memory.ts';
+import { orErrorCode } from '../../platform/files/if-there.ts';
 
 /** An ignored folder with more files is left out as a whole. */
 export const IGNORED_FILES_MAX = 200_000;
@@ -560,19 +561,6 @@ function hidesSources(path: string, scope: Scope, { call, code, treatment }: Fai
   if (code === 'ENAMETOOLONG') return false;
   if (call === 'readdir') return tracksBelow(scope, path);
   return treatment.excluded === null && treatment.ignoredRoot === null;
-}
-
-/**
- * Runs a system call.
- * @returns the code of its error if it fails
- */
-function orErrorCode<T extends object>(call: () => T): T | string {
-  try {
-    return call();
-  } catch (error) {
-    if (systemCodeOf(error) === '') throw error;
-    return systemCodeOf(error);
-  }
 }
 
 /** Whether the treatment of a link with this name depends on what it leads to. */
