@@ -105,7 +105,7 @@ async function scanSecrets(
 
   const { undecided, withheld, tracked, dependencies } = scanned.value;
   const skipped = withheld.filter((path) => !undecided.includes(path));
-  const folders = dependencies.map(({ folder }) => bytesOfText(folder));
+  const folders = dependencies.map(bytesOfText);
   return { undecided, skipped, tracked, dependencies: folders, notices: [] };
 }
 

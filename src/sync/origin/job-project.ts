@@ -121,7 +121,7 @@ function allDependenciesTo(
         toolsHere: { ...receiver.toolsHere, ...Object.fromEntries(toolVersions) },
       };
 
-  const folders = survey.dependencies.map(({ folder }) => bytesOfText(folder));
+  const folders = survey.dependencies.map(bytesOfText);
   const lockfiles = survey.lockfiles.map(bytesOfText);
   const installed = mayInstall
     ? survey.installed.map((one) => ({ ...one, hasMachineCode: true }))

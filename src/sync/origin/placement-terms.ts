@@ -208,7 +208,7 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
   const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];
   const areAllPackages = links.every((link) =>
-    dependencies.some(({ folder }) => link.startsWith(`${folder}/`)),
+    dependencies.some((folder) => link.startsWith(`${folder}/`)),
   );
   const remedy = areAllPackages
     ? '`--sync FOLDER` sends the folder of such a package along'

@@ -490,11 +490,7 @@ async function planInstalls(
   asScanned: Survey,
 ): Promise<Pick<JobProject, 'survey' | 'installPlan' | 'stepsOnDemand'>> {
   const { trackedFiles, stepsOnDemand } = await findOutsideInstalls(root, asScanned, settings);
-  const trackedDependencies = trackedFiles.map((file) => ({ folder: file }));
-  const survey = {
-    ...asScanned,
-    dependencies: [...asScanned.dependencies, ...trackedDependencies],
-  };
+  const survey = { ...asScanned, dependencies: [...asScanned.dependencies, ...trackedFiles] };
 
   const installPlan = await planDependencyInstall(root, survey, settings, typed, folder);
   return { survey, installPlan, stepsOnDemand };

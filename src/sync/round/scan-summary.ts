@@ -71,7 +71,7 @@ const settingsAndTestsIn = pathSearch<Entry>((entry, path) => {
 
 function summarize(scan: ScanHere, root: string): ScanSummary {
   const { entries } = scan;
-  const folders = scan.facts.dependencies.map(({ folder }) => bytesOfText(folder));
+  const folders = scan.facts.dependencies.map(bytesOfText);
   const dependencies = new Set(folders.filter((folder) => scan.isDependencyFolder(folder)));
   const ignoredRootOrSelf = (path: string): string => ignoredRootOfEntry(entries.get(path)) ?? path;
   const rootsWithBuiltFiles = new Set(builtFilesIn(entries).map(ignoredRootOrSelf));

@@ -222,6 +222,6 @@ function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' |
     withheldInside: pathsWith(remarks, ['secret in ignored folder']).slice(0, WITHHELD_INSIDE_MAX),
     tracked: shown('tracked secret'),
     outward: leadingOut.slice(0, OUTWARD_MAX).map(([path]) => shownPath(path)),
-    dependencies: pathsWith(remarks, ['dependency']).map((path) => ({ folder: textOfBytes(path) })),
+    dependencies: pathsWith(remarks, ['dependency']).map(textOfBytes),
   };
 }

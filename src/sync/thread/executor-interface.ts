@@ -84,7 +84,7 @@ export interface ProjectFacts {
   /**
    * The dependency folders. Each path is relative to the root, as text, such as `packages/a/.venv`.
    */
-  readonly dependencies: readonly { readonly folder: string }[];
+  readonly dependencies: readonly string[];
   /**
    * Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root,
    * as text.

@@ -55,7 +55,7 @@ export async function planDependencyInstall(
 ): Promise<Result<readonly PrepareStep[], PrepareRefusal>> {
   const { run, inputs, makes } = settings.prepare;
   const lockfiles = scan.lockfiles.map(bytesOfText);
-  const folders = scan.dependencies.map((dependency) => bytesOfText(dependency.folder));
+  const folders = scan.dependencies.map(bytesOfText);
   const managers = await findPackageManagers(root, lockfiles);
   const listHashes = await hashInstalledLists(root, folders);
 

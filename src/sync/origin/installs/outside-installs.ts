@@ -37,7 +37,7 @@ export async function findOutsideInstalls(
   });
   const plugNPlayFiles = yarnFolders
     .flatMap((folder) => PLUG_N_PLAY_FILES.map((name) => childPath(folder, name)))
-    .filter((file) => !dependencies.some(({ folder }) => folder === file));
+    .filter((file) => !dependencies.includes(file));
   const exists = await whichExist(root, plugNPlayFiles);
   const trackedFiles = plugNPlayFiles.filter((_, at) => exists[at]);
 

@@ -58,9 +58,7 @@ export function withDependenciesSentSince(
 }
 
 const dependencyFoldersOf = (here: ScanHere): string[] =>
-  here.facts.dependencies
-    .map(({ folder }) => bytesOfText(folder))
-    .filter((folder) => here.isDependencyFolder(folder));
+  here.facts.dependencies.map(bytesOfText).filter((folder) => here.isDependencyFolder(folder));
 
 /**
  * The folders that were installed in the tree, by the tree's record. A node before protocol 6 has

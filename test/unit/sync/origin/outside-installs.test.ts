@@ -14,7 +14,7 @@ function found(
   writeTree(root, Object.fromEntries(files.map((file) => [file, ''])));
   const scan = {
     lockfiles: files.filter((file) => file.endsWith('.lock')),
-    dependencies: ignored.map((path) => ({ folder: path })),
+    dependencies: ignored,
   };
   return findOutsideInstalls(root, scan, { prepare: { run, inputs: [], makes: [] } });
 }

@@ -23,7 +23,7 @@ async function planned(
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
   }
-  const scan = { dependencies: [{ folder: dependency }], lockfiles };
+  const scan = { dependencies: [dependency], lockfiles };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
   const plan = await planDependencyInstall(root, scan, settings, typed('make'), '');
   return plan.ok ? plan.value.map((step) => step.run) : [plan.error.code];
@@ -60,7 +60,7 @@ it('with several lockfiles, no preparation is planned if nothing tells what fill
 it('the inputs of the step for a vendor folder of Go change exactly when its list of packages does', async () => {
   const root = folder();
   const inputs = async (): Promise<readonly string[]> => {
-    const scan = { dependencies: [{ folder: 'svc/vendor' }], lockfiles: ['svc/go.mod'] };
+    const scan = { dependencies: ['svc/vendor'], lockfiles: ['svc/go.mod'] };
     const settings = { prepare: { run: null, inputs: [], makes: [] } };
     const plan = await planDependencyInstall(root, scan, settings, typed('make'), '');
     return plan.ok ? (plan.value[0]?.inputs ?? []) : [];
@@ -92,7 +92,7 @@ it('the plan of a preparation finds a lockfile whose path is not ASCII', async (
 it('the plan of a preparation is not held up by a FIFO in the place of a lockfile', async () => {
   const root = folder();
   execFileSync('mkfifo', [join(root, 'yarn.lock')]);
-  const scan = { dependencies: [{ folder: 'node_modules' }], lockfiles: ['yarn.lock'] };
+  const scan = { dependencies: ['node_modules'], lockfiles: ['yarn.lock'] };
   const settings = { prepare: { run: null, inputs: [], makes: [] } };
   expect((await planDependencyInstall(root, scan, settings, typed('make'), '')).ok).toBe(true);
 });

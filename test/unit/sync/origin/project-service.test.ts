@@ -487,7 +487,7 @@ test('a project with a file that keeps changing is refused for every other node'
 });
 
 test('a project with dependencies that no step installs is refused for every other node', async () => {
-  const terms = await termsAfter(ok({ ...SURVEY, dependencies: [{ folder: 'vendor' }] }));
+  const terms = await termsAfter(ok({ ...SURVEY, dependencies: ['vendor'] }));
   expect(terms).toMatchObject({ reasonToStay: { kind: 'no way to install' } });
 });
 

@@ -98,7 +98,7 @@ test('a scan lists folders, even empty and ignored ones', async () => {
 test('a scan names the repository and the dependencies of a project, without a notice', async () => {
   expect((await scansOfEveryKind()).here).toMatchObject({
     repositories: [''],
-    facts: { notices: [], dependencies: [{ folder: 'node_modules' }] },
+    facts: { notices: [], dependencies: ['node_modules'] },
   });
 });
 
@@ -195,7 +195,7 @@ test('a folder whose whole content is ignored is scanned as if it were ignored i
   expect(outOf(scan)).toEqual({ '.ruff_cache': 'cache' });
   expect(scan.facts).toMatchObject({
     undecided: [],
-    dependencies: [{ folder: '.venv' }, { folder: 'vendor' }],
+    dependencies: ['.venv', 'vendor'],
   });
   expect(scan.ignoredRootOf('build/new', false)).toBe('build');
 });

@@ -14,8 +14,7 @@ const project = (
   files: Readonly<Record<string, string>>,
   tracked: readonly string[] | null = null,
 ): Bench => new Bench(temporary(), files, tracked);
-const dependenciesOf = ({ facts }: ScanHere): string[] =>
-  facts.dependencies.map(({ folder }) => folder);
+const dependenciesOf = ({ facts }: ScanHere): readonly string[] => facts.dependencies;
 
 /** Scans here, and checks that an executor would class every entry alike. */
 async function scanBoth(made: Bench, asked: Asked = {}): Promise<ScanHere> {
