@@ -67,10 +67,7 @@ export interface ScanHere extends Scan {
   readonly facts: ProjectFacts;
   /** The same as `entries`, until a round hides there the dependencies that its tree doesn't get. */
   readonly allEntries: Entries;
-  /**
-   * What a node needs to scan its tree by the same rules. It is the same object as long as they
-   * don't change.
-   */
+  /** What a node needs to scan its tree by the same rules. */
   readonly treeRules: TreeRules;
   /** The secrets among the entries, which are sent because the user said so. Paths are bytes. */
   readonly secrets: ReadonlySet<string>;

@@ -1,6 +1,5 @@
 // Makes the two scanners. The one here reads the ignore rules from the project, and the one there
 // applies the rules that the origin sent, so that both classify a path alike.
-import { isDeepStrictEqual } from 'node:util';
 import { bytesOfText, err, ok } from '../../util/index.ts';
 import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
@@ -41,7 +40,6 @@ export function scannerHere(
 ): Scanner<ScanRequest, ScanHere> {
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
-  const reuseEqualRules = memoizeLast((rules: TreeRules) => rules, isDeepStrictEqual);
   const cachedFactsOfEntries = memoizeLast(factsOfEntries);
   const cachedSummaryOf = memoizeLast(summaryOf);
   const scanRulesOf = (request: ScanRequest): ScanRules =>
@@ -58,7 +56,7 @@ export function scannerHere(
       ...scan,
       allEntries: scan.entries,
       facts: { ...facts, ...cachedFactsOfEntries(scan.entries, root, scopes) },
-      treeRules: reuseEqualRules(treeRules),
+      treeRules,
       secrets,
       ...pathQueries(scan, classifier, scopeIn),
     });

@@ -313,7 +313,9 @@ test('git is not started again while its settings stay the same', async () => {
   const first = valueOf(await scanner.scan(made.request(), 'thorough'));
   made.write({ 'new.c': '' });
   made.git('add', 'new.c');
-  expect(valueOf(await scanner.scan(made.request(), 'thorough')).treeRules).toBe(first.treeRules);
+  expect(valueOf(await scanner.scan(made.request(), 'thorough')).treeRules).toEqual(
+    first.treeRules,
+  );
   expect(readFileSync(join(made.home, 'starts'), 'utf8')).toBe('\n');
 });
 
