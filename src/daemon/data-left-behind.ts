@@ -12,15 +12,14 @@ import {
 } from '../util/index.ts';
 import type { ExecutorService, MeshJobs, OriginService } from '../jobs/index.ts';
 import { heldChangesTexts, onlyCopiesText } from '../protocol/sync/only-copies.ts';
-import type { LocalProjects } from './local-projects.ts';
 import type { ThisNode } from '../mesh/index.ts';
-import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
+import type { ExecutorFiles, ProjectFiles, ProjectRegistry } from '../sync/index.ts';
 
 export interface DataLeftBehindOptions extends ThisNode {
   readonly originJobs: Pick<OriginService, 'records'>;
   readonly executorJobs: Pick<ExecutorService, 'records'>;
   readonly jobs: Pick<MeshJobs, 'askToForget'>;
-  readonly projects: Pick<LocalProjects, 'sentTo'>;
+  readonly projects: { readonly registry: Pick<ProjectRegistry, 'nodes'> };
   readonly files: Pick<ExecutorFiles, 'list'>;
 }
 
@@ -125,7 +124,7 @@ async function removeFromOthers(
 function nodesUsed({ self, mesh, originJobs, projects }: DataLeftBehindOptions): NodeId[] {
   const { members } = mesh().trust;
   const ranOn = originJobs.records().flatMap(({ executed_on_id: node }) => node ?? []);
-  return [...new Set([...ranOn, ...projects.sentTo])].filter(
+  return [...new Set([...ranOn, ...projects.registry.nodes])].filter(
     (node) => node !== self() && members.has(node),
   );
 }

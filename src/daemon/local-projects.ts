@@ -79,6 +79,7 @@ export interface LocalProjectsOptions extends ThisNode {
 /** Connects the services of this node that sync project files, as an origin and as an executor. */
 export class LocalProjects implements ProjectSync {
   readonly service: ProjectService;
+  readonly registry: ProjectRegistry;
   readonly secrets: SecretDecisions;
   /** Serves this node's trees to their origins. */
   readonly sessions: TreeSessions;
@@ -97,7 +98,6 @@ export class LocalProjects implements ProjectSync {
   readonly #options: LocalProjectsOptions;
   /** By job: restores the times of the files that were dated back for its second try. */
   readonly #timeRestorers = new Map<JobId, () => Promise<void>>();
-  readonly #registry: ProjectRegistry;
   readonly #jobs: TreeJobs;
   readonly #liveRounds: LiveRounds;
   readonly #oldOrigins: OldOrigins;
@@ -107,13 +107,13 @@ export class LocalProjects implements ProjectSync {
   constructor(options: LocalProjectsOptions) {
     const { home, log, login } = options;
     this.#options = options;
-    this.#registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
+    this.registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     this.secrets = new SecretDecisions(home.secrets);
 
     const shared = {
       ...options,
-      registry: this.#registry,
+      registry: this.registry,
       jobs: this.#jobs,
       secrets: this.secrets,
       conflictsFolder: home.conflicts,
@@ -236,7 +236,7 @@ export class LocalProjects implements ProjectSync {
     };
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
     this.#removedCheckTimer = setInterval(
-      () => void reportRemoved(this.#registry, this.#options),
+      () => void reportRemoved(this.registry, this.#options),
       REMOVED_CHECK_MS,
     ).unref();
   }
@@ -285,7 +285,7 @@ export class LocalProjects implements ProjectSync {
   linkUp(peer: NodeId): void {
     void reloadProjectInUse(peer, {
       ...this.#options,
-      registry: this.#registry,
+      registry: this.registry,
       jobs: this.#jobs,
       projects: this.service,
     });
@@ -356,15 +356,6 @@ export class LocalProjects implements ProjectSync {
     }
   }
 
-  nodesWithTreeOf(project: Project): readonly NodeId[] {
-    return this.#registry.nodesWithTree(project);
-  }
-
-  /** Nodes that have, or had, files of this node's projects. */
-  get sentTo(): readonly NodeId[] {
-    return this.#registry.nodes;
-  }
-
   /**
    * Removes an origin's trees, except those that a job uses.
    * @param givesUpOnlyCopies without it, a tree that has an only copy stays, too
@@ -382,14 +373,6 @@ export class LocalProjects implements ProjectSync {
     await this.#tidyIfIdle();
     const remaining = (await files.list()).workspaces.filter((one) => one.origin === origin).length;
     return { remaining, kept };
-  }
-
-  onlyCopiesOf(origin: NodeId): Promise<readonly OnlyCopies[]> {
-    return this.#options.files.onlyCopies(origin);
-  }
-
-  treeRootOf(origin: NodeId, project: string): Promise<string | null> {
-    return this.#options.files.sharedRoot(origin, project);
   }
 
   async #removeGone(

@@ -232,7 +232,14 @@ export function buildServices(
 
   const answering = { originJobs, executorJobs, projects, loadReporter, drain, upgrades };
   const onContainersAsked = (): void => ports.executor.published.outdate();
-  const jobs = new MeshJobs({ ...node, ...answering, runnerHost, attempts, onContainersAsked });
+  const jobs = new MeshJobs({
+    ...node,
+    ...answering,
+    files,
+    runnerHost,
+    attempts,
+    onContainersAsked,
+  });
   const toolSearch = new ToolSearch({ ...node, origin, jobs }, TOOL_RULES);
 
   const services: NodeServices = {

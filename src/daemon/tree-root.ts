@@ -9,7 +9,7 @@ import type { LocalProjects } from './local-projects.ts';
 
 export interface TreeRootOptions {
   readonly files: Pick<ProjectFiles, 'findProject'>;
-  readonly projects: Pick<LocalProjects, 'nodesWithTreeOf'>;
+  readonly projects: Pick<LocalProjects, 'registry'>;
   readonly jobs: Pick<MeshJobs, 'askForTreeRoot'>;
 }
 
@@ -21,7 +21,8 @@ export async function findTreeRoot(
   const rootNamedByUser = null;
   const found = await files.findProject(cwd, rootNamedByUser);
   const project = found.ok ? found.value : null;
-  if (project === null || !projects.nodesWithTreeOf(project).includes(node)) return { roots: null };
+  if (project === null || !projects.registry.nodesWithTree(project).includes(node))
+    return { roots: null };
   const there = await jobs.askForTreeRoot(node, project.key);
   return { roots: there === null ? null : { here: project.root, there } };
 }

@@ -46,7 +46,7 @@ function nodesToCheck(
   const members = nodesWithNames(options);
   const named =
     typedNode === undefined ? members : [nodeNamed(typedNode, members, 'nothing was checked')];
-  const withTree = options.projects.nodesWithTreeOf(project);
+  const withTree = options.projects.registry.nodesWithTree(project);
   return named
     .filter(({ id }) => withTree.includes(id))
     .map(({ id, name }) => ({ node: name, node_id: id }));

@@ -10,13 +10,14 @@ import {
   type FoundContainer,
 } from '../../protocol/jobs/containers.ts';
 import { PORTS_MAX } from '../../protocol/jobs/job-spec.ts';
+import type { ExecutorFiles } from '../../sync/index.ts';
 import { type AttemptKey, err, type NodeId, ok, type Result } from '../../util/index.ts';
 import { tieOf } from '../rules/containers.ts';
 import type { AttemptRecords } from '../rules/executor/attempt-records.ts';
 
 export interface FindingNode extends Pick<ThisNode, 'home' | 'login' | 'user' | 'launcher'> {
   readonly attempts: { readonly records: Pick<AttemptRecords, 'get'> };
-  readonly projects: { treeRootOf(origin: NodeId, project: string): Promise<string | null> };
+  readonly files: Pick<ExecutorFiles, 'sharedRoot'>;
 }
 
 type Tie = (container: Container) => ReturnType<typeof tieOf>;
@@ -50,7 +51,7 @@ export async function findContainers(
 }
 
 async function tieFor(
-  { attempts, projects, home }: FindingNode,
+  { attempts, files, home }: FindingNode,
   origin: NodeId,
   key: AttemptKey,
   { ids, project, start_words: startWords = [] }: ContainerSearch,
@@ -60,7 +61,7 @@ async function tieFor(
   if (ids !== undefined) return ({ id }) => (ids.includes(id) ? 'words' : null);
 
   const real = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
-  const tree = project === undefined ? null : await projects.treeRootOf(origin, project);
+  const tree = project === undefined ? null : await files.sharedRoot(origin, project);
   const places = {
     startedAtMs: attempt.startedAtMs,
     cwd: await real(attempt.cwd),

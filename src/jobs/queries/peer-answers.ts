@@ -15,6 +15,7 @@ import type {
   ReadQuestion,
 } from '../../protocol/jobs/job-query.ts';
 import type { UpgradeStep } from '../../protocol/mesh/upgrade.ts';
+import type { ExecutorFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { findContainers, type FindingNode } from '../containers/container-finder.ts';
 import { OutputSink } from './output-sink.ts';
@@ -50,6 +51,7 @@ export interface JobAnswersOptions extends ThisNode, Pick<FindingNode, 'attempts
   readonly own: LocalJobs;
   readonly localSteering: Pick<LocalSteering, 'answer'>;
   readonly executorJobs: { forget(node: NodeId): Promise<void> };
+  readonly files: Pick<ExecutorFiles, 'onlyCopies' | 'sharedRoot'>;
   readonly projects: {
     /**
      * Removes a member's projects.
@@ -59,8 +61,6 @@ export interface JobAnswersOptions extends ThisNode, Pick<FindingNode, 'attempts
       node: NodeId,
       givesUpOnlyCopies: boolean,
     ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }>;
-    onlyCopiesOf(node: NodeId): Promise<readonly OnlyCopies[]>;
-    treeRootOf(node: NodeId, project: string): Promise<string | null>;
   };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
   readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
@@ -164,13 +164,13 @@ export class PeerAnswers {
       case 'forget':
         return this.#forget(from, question.gives_up === true);
       case 'only_copies': {
-        const trees = await this.#options.projects.onlyCopiesOf(from);
+        const trees = await this.#options.files.onlyCopies(from);
         return { kind: 'only_copies', trees: trees.slice(0, TREES_REPORTED_MAX) };
       }
       case 'tree_root':
         return {
           kind: 'tree_root',
-          root: await this.#options.projects.treeRootOf(from, question.project),
+          root: await this.#options.files.sharedRoot(from, question.project),
         };
       case 'tools':
         await this.#options.probe.lookFor(question.names);

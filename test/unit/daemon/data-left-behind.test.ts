@@ -32,7 +32,7 @@ function dataLeftBehind(options: Partial<DataLeftBehindOptions> = {}) {
     executorJobs: {
       records: () => [jobRecord({ ...ended, mesh: MESH, origin_id: DESK }), ranOn(SELF)],
     },
-    projects: { sentTo: [TOWER] },
+    projects: { registry: { nodes: [TOWER] } },
     files: { list: async () => ({ workspaces: [{ origin: TOWER, bytes: 2048 } as never] }) },
     jobs: {
       askToForget: async (node) => {
@@ -67,7 +67,7 @@ test("`leave --purge` has the others remove this node's data, and names those th
 test('`leave` says nothing where nothing is left', async () => {
   const none = {
     originJobs: { records: () => [] },
-    projects: { sentTo: [] },
+    projects: { registry: { nodes: [] } },
     executorJobs: { records: () => [] },
   };
   const empty = { list: async () => ({ workspaces: [] }) };

@@ -96,8 +96,10 @@ class FakeNode implements OriginJobs, LocalOutput {
       executorJobs: { forget: () => Promise.resolve() },
       projects: {
         forget: () => Promise.resolve({ remaining: this.stillUsed, kept: [] }),
-        onlyCopiesOf: () => Promise.resolve([]),
-        treeRootOf: () => Promise.resolve(null),
+      },
+      files: {
+        onlyCopies: () => Promise.resolve([]),
+        sharedRoot: () => Promise.resolve(null),
       },
       localSteering: { answer: () => Promise.reject(new Error('no test steers a job')) },
       drain: { answer: () => ({ kind: 'drain', changed: true }) },
