@@ -31,7 +31,7 @@ const PROGRAM = {
 };
 const CONFIGURED = {
   ...PROGRAM,
-  Makefile: `${PROGRAM.Makefile}\t@echo $(CURDIR) $(WORD) >out/config.status\n`,
+  Makefile: `${PROGRAM.Makefile}\t@echo $(WORD) >out/config.status\n`,
 };
 
 describe.runIf(canRun)('Debian 12 and Debian 13', () => {
@@ -104,25 +104,23 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
   });
 
   describe('`make` on a node without views', () => {
-    const buildThere = 'meshwork run --on viewless -- make -s && out/program';
+    const buildThere = 'meshwork run --on viewless -- make -s';
 
-    it('brings its program home', async () => {
-      const root = project('to-viewless', PROGRAM);
-      await type('twelve', root, 'make');
-      writeTree(root, { 'main.cc': programThatSays('new') });
-      expect(await type('twelve', root, buildThere)).toEqual({
+    it('passes and keeps its build, if there is none here', async () => {
+      const root = project('only-viewless', PROGRAM);
+      expect(await type('twelve', root, buildThere)).toMatchObject({
         code: 0,
-        stdout: 'new',
-        stderr: '',
+        stderr: expect.stringContaining('out stays on viewless'),
       });
     });
 
-    it('ends with 125 if a build tool has recorded the path', async () => {
-      const root = project('configured-viewless', CONFIGURED);
-      expect(await type('twelve', root, buildThere)).toMatchObject({
-        code: 125,
-        stderr: expect.stringMatching(/has the project at another path.*--out/),
-      });
+    it('ends with 125 if an older program lies here, also when nothing is left to do', async () => {
+      const root = project('to-viewless', PROGRAM);
+      await type('twelve', root, 'make');
+      writeTree(root, { 'main.cc': programThatSays('new') });
+      const refused = { code: 125, stderr: expect.stringMatching(/at another path.*--out/) };
+      expect(await type('twelve', root, buildThere)).toMatchObject(refused);
+      expect(await type('twelve', root, buildThere)).toMatchObject(refused);
     });
   });
 

@@ -62,7 +62,7 @@ export const isUnportableContent = (head: string): boolean =>
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
-/** Cargo's state is no configuration: it holds no choice of the user, and binds no program to a path. */
+/** Cargo's state holds no choice of the user. */
 export const isBuildConfiguration = (path: string): boolean =>
   isBuildState(path) && !path.endsWith('.rustc_info.json');
 

@@ -1,7 +1,6 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
-import { isWithin } from '../../../protocol/sync/tree-path.ts';
-import { isBuildConfiguration, isBuildState } from '../../rules/machine-code.ts';
+import { isBuildState } from '../../rules/machine-code.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
@@ -39,6 +38,7 @@ export function buildsOfNamedNode(
 ): {
   readonly folders: readonly string[];
   readonly areFetched?: boolean;
+  readonly isAtOtherPath?: boolean;
 } {
   const build = jobs.find((job) => job.doesBuildRunHere !== undefined && job.awaitsProducts);
   if (build === undefined) return { folders: [] };
@@ -46,17 +46,17 @@ export function buildsOfNamedNode(
   const here = newestUnportable(states, 'here');
   const there = newestUnportable(states, 'there');
   const startUs = firstStartMs(jobs) * 1000;
-  // A build that was configured at another path finds its libraries and data only there.
-  const isConfigured = (_: unknown, path: string): boolean =>
-    isBuildConfiguration(path) && isWithin(path, states.unportable);
-  const isBoundToPath = isOwnPath !== true && pathsWhere(states.there, isConfigured).length > 0;
-  const areFetched = build.doesBuildRunHere === true && !isBoundToPath;
+  const areFetched = build.doesBuildRunHere === true;
   // A folder that only the node has leaves no old program here, so it need not fail other builds.
   const timeHere = (folder: string): number => here.get(folder) ?? (areFetched ? 0 : startUs);
   const news = pathsWhere(
     there,
     (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, timeHere(folder)),
   );
+  // A build may have recorded its path, so one from another path stays, as it always does. That is
+  // a failure only where an older build lies here.
+  if (areFetched && isOwnPath !== true)
+    return { folders: news.filter((folder) => here.has(folder)), isAtOtherPath: true };
   if (news.length > 0 || states.changed.size > 0) return { folders: news, areFetched };
   // One of several may be outdated, and must not replace a newer one.
   return { folders: [...there.keys()], areFetched: areFetched && there.size === 1 };
@@ -73,9 +73,10 @@ export function noteUnfitBuilds(
   const builds = jobs.filter(({ purpose }) => purpose === 'build');
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
-  for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
-  const { folders, areFetched } = buildsOfNamedNode(request, situation);
+  const { folders, areFetched, isAtOtherPath } = buildsOfNamedNode(request, situation);
   if (!areFetched) for (const path of folders) report.lostProducts.add(path);
+  if (isAtOtherPath) return;
+  for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
 }
 
 /**
