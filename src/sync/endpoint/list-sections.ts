@@ -15,28 +15,6 @@ export interface ListSection {
   readonly entries: readonly ListedEntry[];
 }
 
-/** Sections that were hashed while no command waited for them. Each is used once. */
-const hashedAhead = new WeakMap<Entries, ListSection[]>();
-
-/**
- * The agreed state may change before the sections are offered. That does no harm, since each hash
- * stays with the entries that it was made of.
- */
-export function hashAgreedAhead(agreed: Entries): void {
-  hashedAhead.set(agreed, sectionsOfAgreed(agreed));
-}
-
-/** @param scanned the entries of a tree's scan, which never change */
-export function hashSectionsInAdvance(scanned: Entries): void {
-  if (!hashedAhead.has(scanned)) hashedAhead.set(scanned, sectionsOf(scanned));
-}
-
-function takeHashedAhead(entries: Entries): ListSection[] | undefined {
-  const sections = hashedAhead.get(entries);
-  hashedAhead.delete(entries);
-  return sections;
-}
-
 /** The files of one folder share a section, since they tend to change together. */
 function sectionsOf(entries: Iterable<ListedEntry>): ListSection[] {
   const sections = Array.from({ length: LIST_SECTIONS }, (): ListedEntry[] => []);
@@ -50,7 +28,7 @@ function sectionsOf(entries: Iterable<ListedEntry>): ListSection[] {
  */
 export function sectionsOfAgreed(agreed: Entries): ListSection[] {
   const wasRead = ([, entry]: ListedEntry): boolean => entry.kind !== 'file' || entry.hash !== null;
-  return takeHashedAhead(agreed) ?? sectionsOf([...agreed].filter(wasRead));
+  return sectionsOf([...agreed].filter(wasRead));
 }
 
 /**
@@ -61,7 +39,7 @@ export function withoutKnownSections(
   knownHashes: readonly string[] | undefined,
 ): { readonly entries: ListedEntry[]; readonly sameSections?: number[] } {
   if (knownHashes === undefined) return { entries: [...entries] };
-  const sections = takeHashedAhead(entries) ?? sectionsOf(entries);
+  const sections = sectionsOf(entries);
   const isKnown = (index: number): boolean => sections[index]?.hash === knownHashes[index];
   return {
     entries: sections.flatMap((section, index) => (isKnown(index) ? [] : section.entries)),

@@ -67,11 +67,5 @@ async function scanHere(
 
   const scan = projects.scanRequest(found.value, await settingsOf(found.value));
   // The survey's result is not needed: its scan leaves the project in the sync thread's memory.
-  await files.survey({
-    scan,
-    isBusy: false,
-    budget: null,
-    nodesWithTree: [node],
-    isAheadOfCommand: true,
-  });
+  await files.survey({ scan, isBusy: false, budget: null, nodesWithTree: [node] });
 }

@@ -45,7 +45,6 @@ import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
-import { hashAgreedAhead } from '../endpoint/list-sections.ts';
 
 /**
  * Dependencies are many small files. Creating one on a node takes about as long as sending this
@@ -83,15 +82,7 @@ export async function survey(
   store.repositories = scanned.value.repositories;
   // Beside other jobs, a round may be changing the project right now.
   if (!otherJobsRun) store.scanner.noteEarlyScan();
-  if (request.isAheadOfCommand)
-    for (const node of request.nodesWithTree) prepareFirstRound(store, node);
   return ok(surveyOfScan(store, request, scanned.value));
-}
-
-/** Without a cached list of the tree, the next round needs the hashes of the agreed state. */
-function prepareFirstRound(store: ProjectStore, node: NodeId): void {
-  const { list, agreed } = store.syncState(node, SHARED_TREE);
-  if (list === null) hashAgreedAhead(agreed.all);
 }
 
 function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHere): Survey {

@@ -20,8 +20,6 @@ export interface SurveyRequest {
   readonly nodesWithTree: readonly NodeId[];
   readonly wantsStamp?: true;
   readonly wantsAllLockfiles?: true;
-  /** No command waits, so there is time to prepare the first round with each of those nodes. */
-  readonly isAheadOfCommand?: true;
 }
 
 /** What would have to be sent to a node. */

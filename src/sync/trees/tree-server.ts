@@ -56,7 +56,7 @@ import { TreeDependencies } from './tree-dependencies.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import { countRound, type Tree } from './tree.ts';
-import { withoutKnownSections, hashSectionsInAdvance } from '../endpoint/list-sections.ts';
+import { withoutKnownSections } from '../endpoint/list-sections.ts';
 
 /** What a file or folder costs against the quota beside its content. */
 const ENTRY_BYTES = KIB;
@@ -287,10 +287,7 @@ export class TreeServer {
     // A failure is dropped here: the origin's own request for a scan follows, and its answer
     // reports why.
     const scanned = await this.scanner.scan(rulesOf(request), 'watched');
-    if (!scanned.ok) return;
-
-    this.scanner.noteEarlyScan();
-    if (this.#sentList === null) hashSectionsInAdvance(scanned.value.entries);
+    if (scanned.ok) this.scanner.noteEarlyScan();
   }
 
   async #isUnchangedSince(version: string): Promise<boolean> {

@@ -9,11 +9,7 @@ import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { type ScanCall, TreeClient } from '../../../../src/sync/round/tree-client.ts';
 import type { CallTree, RoundRequest } from '../../../../src/sync/thread/origin-interface.ts';
 import { type Entries, type FileEntry } from '../../../../src/protocol/sync/file-entry.ts';
-import {
-  withoutKnownSections,
-  hashAgreedAhead,
-  hashSectionsInAdvance,
-} from '../../../../src/sync/endpoint/list-sections.ts';
+import { withoutKnownSections } from '../../../../src/sync/endpoint/list-sections.ts';
 
 const REWRITTEN = hashOf(Buffer.from('BBBB'));
 const LOOK: TreeAnswer<'look'> = {
@@ -126,13 +122,4 @@ it('after a restart, the origin learns of a file that was deleted in the tree', 
 it('after a restart, a tree lists a file that was agreed without being read', async () => {
   const unread = new Map([['a', fileEntry({ hash: null })]]);
   expect(await scanAfterRestart(unread, unread)).toBe(1);
-});
-
-it('after a restart, sections that were hashed ahead give the true list although the agreed state has changed since', async () => {
-  const agreed = new Map(AGREED);
-  const inTree = new Map(AGREED).set('new', fileEntry({}));
-  hashAgreedAhead(agreed);
-  hashSectionsInAdvance(inTree);
-  for (const path of agreed.keys()) agreed.set(path, fileEntry({ size: 12_345 }));
-  expect(await scanAfterRestart(inTree, agreed)).toBeLessThan(SECTION_ENTRIES_BOUND);
 });
