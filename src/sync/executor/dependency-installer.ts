@@ -8,7 +8,6 @@ import { bytesOfText, err, KeyedQueue, ok, type Variables } from '../../util/ind
 import { lstatOrNull } from '../files/byte-files.ts';
 import { environmentAfter } from '../rules/install-variables.ts';
 import { PNPM_RECORD } from '../rules/sent-dependencies.ts';
-import { InstallReader } from './install-reader.ts';
 import { NoteKeeper } from './note-keeper.ts';
 import { Preparation, type Prepared } from './preparation.ts';
 import type { DependencyInstallerOptions, PrepareRequest } from './prepare-request.ts';
@@ -41,13 +40,11 @@ export class DependencyInstaller {
    * dependencies.
    */
   readonly #queue = new KeyedQueue();
-  readonly #reader: InstallReader;
   /** Each attempt has a place of its own, so an entry ends with its attempt. */
   readonly #stepsAt = new WeakMap<PrepareRequest['place'], readonly PrepareStep[]>();
 
   constructor(options: DependencyInstallerOptions) {
     this.#options = options;
-    this.#reader = new InstallReader(options.files);
   }
 
   /**
@@ -82,7 +79,7 @@ export class DependencyInstaller {
     const command = { ...request, env };
 
     const note = await NoteKeeper.read(options.files, openedTree, options.log);
-    const packages = new TreePackages(this.#reader, {
+    const packages = new TreePackages(options.files, {
       root: openedTree.tree,
       shownRoot: place.root,
       env,

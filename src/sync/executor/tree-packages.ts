@@ -3,19 +3,19 @@ import type { InstalledPackage, PrepareStep } from '../../protocol/sync/tree-ses
 import { err, ok, type Result } from '../../util/index.ts';
 import { differencesOf, differencesText, isIdentical } from '../rules/package-differences.ts';
 import type { InstallRequest, TreeRefusal } from '../thread/executor-interface.ts';
-import type { InstallReader } from './install-reader.ts';
+import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { labelOf, shortList } from './prepare-texts.ts';
 
 type InstallPlace = Pick<InstallRequest, 'root' | 'shownRoot' | 'env'>;
 
 export class TreePackages {
-  readonly #reader: InstallReader;
+  readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #place: InstallPlace;
   /** Only for steps whose result is compared with the origin's (`step.here`). */
   readonly #lastRead = new Map<PrepareStep, readonly InstalledPackage[]>();
 
-  constructor(reader: InstallReader, place: InstallPlace) {
-    this.#reader = reader;
+  constructor(files: Pick<ExecutorFiles, 'readInstall'>, place: InstallPlace) {
+    this.#files = files;
     this.#place = place;
   }
 
@@ -27,7 +27,11 @@ export class TreePackages {
     const { here, ...plain } = step;
     if (here === undefined) return [];
 
-    const { packages } = await this.#reader.read({ ...this.#place, isTree: true, step: plain });
+    const { packages } = await this.#files.readInstall({
+      ...this.#place,
+      isTree: true,
+      step: plain,
+    });
     this.#lastRead.set(step, packages);
     return packages;
   }

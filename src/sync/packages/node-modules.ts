@@ -8,7 +8,7 @@ import { holdsPath, KIB, MIB, parseJson } from '../../util/index.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
-import type { PackageCache, ScannedPackage } from '../thread/executor-interface.ts';
+import type { ScannedPackage } from '../thread/executor-interface.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
 import {
   type FolderEntry,
@@ -78,9 +78,9 @@ export class NodeModules {
   readonly #slice: TimeSlice;
   #checkedFiles = 0;
 
-  constructor(context: PackageContext, before: PackageCache, slice: TimeSlice) {
+  constructor(context: PackageContext, before: NodeModules | undefined, slice: TimeSlice) {
     this.#context = context;
-    this.#lastScan = new Map(before);
+    this.#lastScan = before?.memory ?? new Map();
     this.#slice = slice;
   }
 

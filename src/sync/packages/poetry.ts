@@ -3,23 +3,29 @@
 import { posix } from 'node:path';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
-import type { InstallRequest, OutsideEnvironment } from '../thread/executor-interface.ts';
+import type { InstallRequest } from '../thread/executor-interface.ts';
 import { askForPath } from './ask-for-path.ts';
 import { fingerprintOf } from './package-source.ts';
 
 /** The variables by which poetry is found, and by which it chooses an environment. */
 const CHOOSING = /^(?:POETRY_|CONDA_|XDG_|PYENV_|(?:VIRTUAL_ENV|HOME|PATH)$)/;
 
+/** A virtual environment that poetry keeps outside of the project. */
+export interface PoetryEnvironment {
+  /** An absolute path, as bytes. */
+  readonly path: string;
+  /** A hash of what decides which environment poetry uses. */
+  readonly stamp: string;
+}
+
 /**
  * Finds the environment of a step's folder; undefined if poetry names none. poetry takes about a
  * second to answer, so the earlier answer serves while nothing has changed that it depends on.
  */
-export async function findPoetryEnvironment({
-  root,
-  step,
-  env,
-  outside: earlier,
-}: InstallRequest): Promise<OutsideEnvironment | undefined> {
+export async function findPoetryEnvironment(
+  { root, step, env }: InstallRequest,
+  earlier: PoetryEnvironment | undefined,
+): Promise<PoetryEnvironment | undefined> {
   const variables = Object.entries(env).filter(([name]) => CHOOSING.test(name));
   const inputs = step.inputs.map((input) => `${bytesOfText(root)}/${input}`);
   const stampOf = (path: string): string => {

@@ -209,16 +209,6 @@ export interface InstallRequest {
   readonly step: PrepareStep;
   /** The environment in which the package manager runs on this side. */
   readonly env: Readonly<Record<string, string>>;
-  /** What the last reading of this install has found. */
-  readonly outside?: OutsideEnvironment | undefined;
-}
-
-/** A virtual environment that a package manager keeps outside of the project. */
-export interface OutsideEnvironment {
-  /** An absolute path, as bytes. */
-  readonly path: string;
-  /** A hash of what decides which environment the package manager uses. */
-  readonly stamp: string;
 }
 
 export interface ScannedPackage {
@@ -232,12 +222,6 @@ export interface ScannedPackage {
   readonly optionalDependencies: readonly string[];
 }
 
-/**
- * The packages that the last read of an install found, by their paths. The next read uses them as a
- * cache.
- */
-export type PackageCache = readonly (readonly [string, ScannedPackage])[];
-
 export interface ScannedInstall {
   readonly packages: InstalledPackage[];
   /** The step's line, with the options that make it install the same elsewhere. */
@@ -248,6 +232,4 @@ export interface ScannedInstall {
    */
   readonly print: string;
   readonly changed: string;
-  readonly memory: PackageCache;
-  readonly outside?: OutsideEnvironment | undefined;
 }

@@ -268,10 +268,7 @@ export class ExecutorOperations {
     return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.afterInstall(install));
   }
 
-  /**
-   * Lists what lies in the folders that a step makes.
-   * @param before the `memory` of the last answer for that step
-   */
+  /** Lists what lies in the folders that a step makes. */
   readonly readInstall = readInstall;
 
   /** Reads the tree's note of its install steps; null if there is none. */

@@ -48,7 +48,7 @@ function read(files: Files, { step = NPM, npm = '10.0.0', isTree = false } = {})
     'bin/npm': '->../npm/bin/npm-cli.js',
   });
   const env = { PATH: join(tools, 'bin'), HOME: tools };
-  return readInstall({ root: rootWith(files), shownRoot: '/project', isTree, step, env }, []);
+  return readInstall({ root: rootWith(files), shownRoot: '/project', isTree, step, env });
 }
 
 const differences = async (here: Files, there: Files, step = NPM): Promise<string> =>
@@ -153,10 +153,10 @@ describe('node_modules', () => {
   it('node_modules are read again where a file was rewritten in place', async () => {
     const root = rootWith(pkg('a', {}, { 'deep/i.js': '1' }));
     const request = { root, shownRoot: root, isTree: false, step: NPM, env: {} };
-    const first = await readInstall(request, []);
-    expect(await readInstall(request, first.memory)).toEqual(first);
+    const first = await readInstall(request);
+    expect(await readInstall(request)).toEqual(first);
     writeTree(root, { 'node_modules/a/deep/i.js': '22' });
-    expect((await readInstall(request, first.memory)).print).not.toBe(first.print);
+    expect((await readInstall(request)).print).not.toBe(first.print);
   });
 
   it('node_modules are not read through a link that leads out of a tree', async () => {

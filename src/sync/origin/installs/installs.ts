@@ -4,7 +4,6 @@
 import { MIB, type NodeId, RecentMap, type Variables } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
-import { InstallReader } from '../../executor/install-reader.ts';
 import type { Project, ScannedInstall } from '../../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../../thread/executor-operations.ts';
 import type { JobProject } from '../job-project.ts';
@@ -50,11 +49,11 @@ type InstallHere = ScannedInstall & { readonly step: PrepareStep };
 const NOTHING_TO_NOTE = { noteDifference: () => undefined, noteAccepted: () => undefined };
 
 export class Installs {
-  readonly #reader: InstallReader;
+  readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
 
   constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
-    this.#reader = new InstallReader(files);
+    this.#files = files;
   }
 
   /**
@@ -125,7 +124,7 @@ export class Installs {
 
   #read({ root }: Project, steps: readonly PrepareStep[], env: Variables): Promise<InstallHere[]> {
     const read = (step: PrepareStep) =>
-      this.#reader.read({ root, shownRoot: root, step, env, isTree: false });
+      this.#files.readInstall({ root, shownRoot: root, step, env, isTree: false });
     return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
   }
 }
