@@ -16,8 +16,6 @@ import { hashOf, openRegular } from '../files/file-content.ts';
 import { writeWithHoles } from '../files/sparse-files.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { PackSource } from '../repository/git-endpoint.ts';
-import { isSameStamp } from '../scan/disk-facts.ts';
-import { HashCache } from '../scan/hash-cache.ts';
 import type { TreeQuota } from './tree-quota.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 import type { Tree } from './tree.ts';
@@ -27,17 +25,6 @@ const SMALL_BYTES_MAX = MIB;
 
 /** The paths and sizes of some of the files that the origin is about to offer. */
 type Sample = TreeCallOf<'siblings'>['sample'];
-
-interface Sibling {
-  readonly root: string;
-  /** What rounds had read or written in that tree when it was chosen. */
-  readonly hashes: HashCache;
-}
-
-interface Original extends OpenFile {
-  /** Null if the file has to be hashed to know its content. */
-  readonly knownHash: string | null;
-}
 
 interface PlacingsWithBody {
   readonly placings: readonly Placing[];
@@ -56,20 +43,18 @@ export function offeredFileOf({ seen, entry, content }: Placing): FileEntry | un
 export class SiblingFiles {
   /** How many files of the sample a sibling seems to have. */
   readonly matches: number;
-  readonly #siblings: readonly Sibling[];
+  readonly #roots: string[] = [];
   /** Holds the body of one call at a time. */
   readonly #buffer = Buffer.allocUnsafeSlow(BODY_BYTES_MAX);
 
   /** Chooses the trees that have a file of the sample which none before them has. */
   constructor(trees: readonly Tree[], sample: Sample) {
-    const siblings: Sibling[] = [];
     let lacking = sample;
-    for (const { root, hashFile } of trees) {
+    for (const { root } of trees) {
       const lackingBefore = lacking.length;
       lacking = lackingIn(root, lacking);
-      if (lacking.length < lackingBefore) siblings.push({ root, hashes: new HashCache(hashFile) });
+      if (lacking.length < lackingBefore) this.#roots.push(root);
     }
-    this.#siblings = siblings;
     this.matches = sample.length - lacking.length;
   }
 
@@ -95,14 +80,14 @@ export class SiblingFiles {
     const contents = offers.map((): Uint8Array => NO_BYTES);
     let usedBytes = 0;
 
-    for (const sibling of this.#siblings) {
-      withFilesIn(sibling.root, (open) => {
+    for (const root of this.#roots) {
+      withFilesIn(root, (open) => {
         for (const [at, placing] of placings.entries()) {
           const entry = offeredFileOf(placing);
           const roomBytes = Math.min(SMALL_BYTES_MAX, this.#buffer.length - usedBytes);
           if (entry === undefined || entry.size > roomBytes) continue;
 
-          const file = originalOf(sibling, placing.path, open(placing.path));
+          const file = open(placing.path);
           const into = this.#buffer.subarray(usedBytes);
           const bytes = file && closing(file, () => readIfWanted(file, entry, into));
           if (bytes === null) continue;
@@ -118,9 +103,8 @@ export class SiblingFiles {
 
   /** @returns the name of a staged file with the entry's content; null if no sibling has that */
   async #stage(path: string, entry: FileEntry, endpoint: FolderEndpoint): Promise<string | null> {
-    for (const sibling of this.#siblings) {
-      const opened = withFilesIn(sibling.root, (open) => open(path));
-      const file = originalOf(sibling, path, opened);
+    for (const root of this.#roots) {
+      const file = withFilesIn(root, (open) => open(path));
       const name = file && (await closingAsync(file, () => stageIfWanted(file, entry, endpoint)));
       if (name !== null) return name;
     }
@@ -155,50 +139,36 @@ function lackingIn(root: string, sample: Sample): Sample {
   );
 }
 
-/** A cached hash holds as it does for the sibling's own scans: while the stamp is the same. */
-function originalOf({ hashes }: Sibling, path: string, file: OpenFile | null): Original | null {
-  if (file === null) return null;
-  const cached = hashes.get(path);
-  const knownHash = cached !== null && isSameStamp(cached, file.stat) ? cached.hash : null;
-  return { fd: file.fd, stat: file.stat, diskPath: file.diskPath, knownHash };
-}
-
-const mayBeWanted = ({ stat, knownHash }: Original, { size, hash }: FileEntry): boolean =>
-  stat.size === size && (knownHash === null || knownHash === hash);
-
-function readIfWanted(file: Original, entry: FileEntry, into: Buffer): Uint8Array | null {
-  if (!mayBeWanted(file, entry)) return null;
+function readIfWanted(file: OpenFile, entry: FileEntry, into: Buffer): Uint8Array | null {
+  if (file.stat.size !== entry.size) return null;
   const bytes = readAt(file.fd, 0, entry.size, into);
-  const isWanted = file.knownHash === null ? hashOf(bytes) === entry.hash : isUnchanged(file);
-  return isWanted && bytes.length === entry.size ? bytes : null;
+  return hashOf(bytes) === entry.hash ? bytes : null;
 }
 
 /** A file that is staged here and never placed is removed at the end of the round. */
 async function stageIfWanted(
-  file: Original,
+  file: OpenFile,
   entry: FileEntry,
   endpoint: FolderEndpoint,
 ): Promise<string | null> {
-  if (!mayBeWanted(file, entry)) return null;
+  if (file.stat.size !== entry.size) return null;
   const name = endpoint.newStagedName();
-  const hasher = file.knownHash === null ? createHash('sha256') : null;
+  const hasher = createHash('sha256');
   await copyAndHash(file, endpoint.stagedPath(name), hasher);
-
-  const isWanted = hasher === null ? isUnchanged(file) : hasher.digest('hex') === entry.hash;
-  return isWanted ? name : null;
+  return hasher.digest('hex') === entry.hash ? name : null;
 }
 
 /** @param hashedBytes the hasher gets only this many first bytes */
 function copyAndHash(
   file: OpenFile,
   to: string,
-  hasher: Hash | null,
+  hasher: Hash,
   hashedBytes = file.stat.size,
 ): Promise<void> {
   return closingAsync(openSync(to, 'w', 0o600), (copy) =>
     readInSlices(file, (bytes, offset) => {
       writeWithHoles(copy, bytes, offset);
-      if (offset < hashedBytes) hasher?.update(bytes.subarray(0, hashedBytes - offset));
+      if (offset < hashedBytes) hasher.update(bytes.subarray(0, hashedBytes - offset));
     }),
   );
 }
