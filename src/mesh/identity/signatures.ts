@@ -125,8 +125,8 @@ const keyMatchesNode = (grant: Grant): boolean =>
   nodeIdOf(Buffer.from(grant.spki, 'base64')) === grant.node;
 
 /**
- * Checks statements. A signer's key comes from `keyOf`, or from a grant among them; a statement of
- * a signer without one is left out.
+ * Checks the signatures of statements, with keys from `keyOf` or from a grant among them. A
+ * statement is left out if its signer's key is unknown.
  */
 export function verifySet(statements: readonly Statement[], keyOf?: KeyOf): Verified {
   const keys = new Map<string, string>();

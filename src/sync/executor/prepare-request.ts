@@ -47,6 +47,6 @@ export interface PrepareRequest {
 
 /** The command that waits for its dependencies. */
 export interface WaitingCommand extends PrepareRequest {
-  /** The environment of its steps. */
+  /** The variables with which the command's install steps run. */
   readonly env: Variables;
 }

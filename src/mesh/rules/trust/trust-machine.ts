@@ -42,7 +42,7 @@ export const DIGEST_BURST_MAX = 4;
 export const DIGEST_INTERVAL_MS = 1000;
 const PEERS_MAX = 1024;
 
-/** The stored key of a node, in base64. */
+/** Looks up the public key that is stored for a node, in base64. */
 export type KeyOf = (node: NodeId) => string | undefined;
 
 export interface Verified {
