@@ -2,6 +2,7 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { diskClockMovedOn } from '../../fixtures/disk-clock.ts';
 import { BUILD, type JobOptions } from '../../fixtures/played-project.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
@@ -187,6 +188,8 @@ describe('products beyond the limit for ignored files', () => {
   async function buildLargeBundleAfter(lineHere: string): Promise<string> {
     const root = temporaryFolder();
     sh(root, `git init -q .; echo dist > .gitignore; ${lineHere}`);
+    // A node can't rule out that a build has rewritten a file that it got in the tick of its making.
+    await diskClockMovedOn(root);
     const options = { ignored: { bytesMax: 1000, filesMax: 10 }, isBuild: true };
     const build = 'mkdir -p dist; head -c 5000 /dev/zero > dist/a.js';
     await new RoundTrips(temporaryFolder()).run(root, build, options);
