@@ -1,7 +1,7 @@
 // Two public projects, built on one node, by `run --split` on two, and by distcc with its own
 // daemon.
 import { hash } from 'node:crypto';
-import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { LINKS } from './network.mjs';
 import { check, inTurns, until } from './programs.mjs';
@@ -23,13 +23,7 @@ const PROJECTS = [
     targets: { aheadOfOne: 0.65, aheadOfDistcc: 1.05 },
     rounds: 1,
     options: ['-Dgtest_build_samples=ON'],
-    async fetch() {
-      check(
-        existsSync(GOOGLETEST),
-        `${GOOGLETEST} is missing. On Debian: apt-get install googletest`,
-      );
-      return GOOGLETEST;
-    },
+    fetch: () => GOOGLETEST,
   },
   {
     name: 'opus',
@@ -136,7 +130,7 @@ async function measure(bed, scale) {
 }
 
 export const builds = {
-  needs: ['gcc', 'g++', 'cmake', 'ninja', 'npm', 'distcc', 'distccd'],
+  needs: ['gcc', 'g++', 'cmake', 'ninja', 'npm', 'distcc', 'distccd', GOOGLETEST],
   table: {
     title: 'A spread build',
     about:

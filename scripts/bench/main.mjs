@@ -10,7 +10,9 @@
 // a command did not do its work. The other parts are measured all the same. Its files take up to
 // 6 GiB. They lie on a disk, as projects do: below /var/tmp, unless TMPDIR names another folder.
 import { spawnSync } from 'node:child_process';
+import { existsSync } from 'node:fs';
 import { cpus, loadavg, release, tmpdir, totalmem } from 'node:os';
+import { basename, isAbsolute } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { leaveCleanly } from '../loopback-mesh.mjs';
@@ -36,7 +38,8 @@ import { takingTurns } from './turns.mjs';
 import { usualProject } from './usual-project.mjs';
 
 /**
- * Each part names its table and the programs that it needs. `measure(options)` returns its rows.
+ * Each part names its table, and the programs and folders that it needs. `measure(options)` returns
+ * its rows.
  *
  * These run first, and alone: they depend on the machine's load, or read the PSS, and other daemons
  * would change both.
@@ -111,10 +114,11 @@ function checkMachine(names) {
     ...linkKind().needs,
     ...names.flatMap((name) => PARTS[name].needs),
   ];
-  const isThere = (name) =>
+  const isProgram = (name) =>
     spawnSync('/bin/sh', ['-c', `command -v ${name}`], { env: { PATH: SEARCH_PATH } }).status === 0;
+  const isThere = (name) => (isAbsolute(name) ? existsSync(name) : isProgram(name));
   const missing = [...new Set(needed)].filter((name) => !isThere(name));
-  const packages = [...new Set(missing.map((name) => PACKAGES[name] ?? name))];
+  const packages = [...new Set(missing.map((name) => PACKAGES[name] ?? basename(name)))];
   if (missing.length > 0)
     fail(`${missing.join(', ')} not found. On Debian: apt-get install ${packages.join(' ')}`);
 }
