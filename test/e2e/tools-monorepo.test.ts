@@ -41,8 +41,8 @@ describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
       stdio: 'pipe',
     });
 
-  async function there(cwd: string, line: string): Promise<RunObject> {
-    const words = ['run', '--json', '--on', 'peer', '--', line];
+  async function there(cwd: string, line: string, ...flags: string[]): Promise<RunObject> {
+    const words = ['run', '--json', '--on', 'peer', ...flags, '--', line];
     const { stdout } = await mesh.node('origin').run(words, { cwd, env: envHere() });
     return JSON.parse(stdout.toString()) as RunObject;
   }
@@ -101,7 +101,12 @@ describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
   it.runIf(pnpm !== null)('a node on which pnpm tells no store keeps no record', async () => {
     const root = workspace('no-store');
     writeTree(root, { 'pnpm-workspace.yaml': 'packages: [' });
-    expect(await there(root, `test ! -e ${RECORD}`)).toMatchObject({ return_code: 0 });
+    // Rounds that run during the command must not bring the record back either.
+    const awaitRounds = 'touch begun; until [ -e answered ]; do sleep 0.1; done';
+    const ended = there(root, `${awaitRounds}; test ! -e ${RECORD}`, '--live');
+    await expect.poll(() => existsSync(join(root, 'begun'))).toBe(true);
+    writeTree(root, { answered: '' });
+    expect(await ended).toMatchObject({ return_code: 0 });
   });
 
   it.runIf(pnpm !== null)('a first install there comes home with a record for here', async () => {

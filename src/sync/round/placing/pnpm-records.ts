@@ -14,7 +14,7 @@ const INSTALLED_LIST = '.pnpm/lock.yaml';
 
 /** @param sent the paths at which the round has changed the tree */
 export async function copyPnpmRecords(
-  { request: { kind, pnpmStore }, store, syncState, tree }: Round,
+  { request: { kind, pnpmStore, starting }, store, syncState, tree }: Round,
   { scans: { here, there }, states }: Situation,
   plan: Plan,
   sent: readonly string[],
@@ -31,7 +31,9 @@ export async function copyPnpmRecords(
 
     const hasComeHome = plan.has(list) && plan.get(list) !== states.here.get(list);
     const isHere = here.excluded.has(path);
-    if (isHere && (sent.includes(list) || !there.excluded.has(path))) {
+    // A record that the node has removed must not come back while a command runs.
+    const isWantedThere = starting.length > 0 && !there.excluded.has(path);
+    if (isHere && (sent.includes(list) || isWantedThere)) {
       await tree.pnpmRecord(path, await readPnpmRecord(store.endpoint, path));
     } else if (kind === 'full' && (isHere ? hasComeHome : pnpmStore !== undefined)) {
       const record = { path, text: await tree.pnpmRecord(path) };
