@@ -84,7 +84,7 @@ interface StaticPeer {
   readonly owner: NodeId | null;
 }
 
-/** Why a link is closed whose peer has broken the protocol. Every release begins it alike. */
+/** Why a link is closed whose peer has broken the protocol. */
 export const violationText = (violation: string): string => `protocol violation: ${violation}`;
 
 interface Entry {
