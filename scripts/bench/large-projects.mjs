@@ -121,7 +121,7 @@ export const unchanged = partOf(async (bed, scale) => {
   const prepare = (round) => (round < turns.warmUps ? undefined : pause(PAUSE_MS * scale));
   const times = await besideRsync(bed, turns, { rootOf: () => root, prepare, proof: 'true', line });
   return [
-    `\`true\` in an unchanged project of ${files} files with ${commits.toLocaleString('en')} commits, after 130 s`,
+    `\`true\` in an unchanged project of ${files} files with ${commits} commits, after 130 s`,
     'rsync',
     ...comparison(...times),
   ];
