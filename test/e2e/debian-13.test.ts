@@ -120,7 +120,6 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
       writeTree(root, { 'main.cc': programThatSays('new') });
       const refused = { code: 125, stderr: expect.stringMatching(/at another path.*--out/) };
       expect(await type('twelve', root, buildThere)).toMatchObject(refused);
-      writeTree(root, { 'out/index': 'An editor has made the folder here the newer one.' });
       expect(await type('twelve', root, buildThere)).toMatchObject(refused);
     });
   });

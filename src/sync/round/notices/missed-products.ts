@@ -53,14 +53,13 @@ export function buildsOfNamedNode(
     there,
     (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, timeHere(folder)),
   );
-  const hasWorked = news.length > 0 || states.changed.size > 0;
-  const folders = hasWorked ? news : [...there.keys()];
   // A build may have recorded its path, so one from another path stays, as it always does. That is
-  // a failure only where a build lies here, which may be older.
+  // a failure only where an older build lies here.
   if (areFetched && isOwnPath !== true)
-    return { folders: folders.filter((folder) => here.has(folder)), isAtOtherPath: true };
+    return { folders: news.filter((folder) => here.has(folder)), isAtOtherPath: true };
+  if (news.length > 0 || states.changed.size > 0) return { folders: news, areFetched };
   // One of several may be outdated, and must not replace a newer one.
-  return { folders, areFetched: areFetched && (hasWorked || there.size === 1) };
+  return { folders: [...there.keys()], areFetched: areFetched && there.size === 1 };
 }
 
 /** Placement can't know that a project's first build will hold machine code, as a bundle may. */
