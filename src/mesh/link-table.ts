@@ -84,7 +84,7 @@ interface StaticPeer {
   readonly owner: NodeId | null;
 }
 
-/** Why a link is closed whose peer has broken the protocol. */
+/** Words the reason for closing the link to a peer that has broken the protocol. */
 export const violationText = (violation: string): string => `protocol violation: ${violation}`;
 
 interface Entry {

@@ -188,7 +188,8 @@ describe('products beyond the limit for ignored files', () => {
   async function buildLargeBundleAfter(lineHere: string): Promise<string> {
     const root = temporaryFolder();
     sh(root, `git init -q .; echo dist > .gitignore; ${lineHere}`);
-    // A node can't rule out that a build has rewritten a file that it got in the tick of its making.
+    // A node does not trust the hash of a file that was written just before it was sent, and would
+    // take that file for rebuilt.
     await diskClockMovedOn(root);
     const options = { ignored: { bytesMax: 1000, filesMax: 10 }, isBuild: true };
     const build = 'mkdir -p dist; head -c 5000 /dev/zero > dist/a.js';

@@ -31,7 +31,8 @@ export async function copyPnpmRecords(
 
     const hasComeHome = plan.has(list) && plan.get(list) !== states.here.get(list);
     const isHere = here.excluded.has(path);
-    // A record that the node has removed must not come back while a command runs.
+    // A node removes pnpm's record if it can't tell its store. So a missing record is sent only
+    // before a command starts, when the node checks it again.
     const isWantedThere = starting.length > 0 && !there.excluded.has(path);
     if (isHere && (sent.includes(list) || isWantedThere)) {
       await tree.pnpmRecord(path, await readPnpmRecord(store.endpoint, path));
