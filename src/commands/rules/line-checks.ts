@@ -7,6 +7,7 @@ import { defaultClassLists } from './classes/class-lists.ts';
 import { workingCommandsOf } from './classes/invocation-class.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers } from './shell/inner-commands.ts';
+import { keepsShellPlain, startsProgram } from './shell/plain-shell.ts';
 import { parseShellLine, readWord } from './shell/shell-line.ts';
 
 /** With more, `withCodesNoted` could make a line too long for one argument. */
@@ -22,7 +23,7 @@ export interface LineChecks {
   readonly command: Command;
   /**
    * `shown`: the line fails if a check does. `noted`: only `withCodesNoted` tells their codes.
-   * `lost`: not even that does, as in a function or within `bash -c`.
+   * `lost`: not even that does, as within `bash -c`, or in a line that must run as it is.
    */
   readonly codes: 'shown' | 'noted' | 'lost';
   readonly count: number;
@@ -50,47 +51,71 @@ const AT_TOP: Surroundings = { isHidden: false, mustStayBare: false, isInLoop: f
 
 /** @param command is known to consist of checks, builds and light commands */
 export function lineChecksOf(command: Command): LineChecks {
-  const checks = checksIn(lineOf(command));
+  const typed = lineOf(command);
+  const checks = checksIn(typed);
   const count = checks.length;
   const limitMs = count === 0 ? Infinity : sumOf(checks, limitMsOf);
   const whole = { command, count, limitMs };
 
   if (checks.some(hidesCodeWithin)) return { ...whole, codes: 'lost' };
   if (!checks.some(({ isHidden }) => isHidden)) return { ...whole, codes: 'shown' };
-  if (count > CHECKS_MAX || checks.some((one) => one.mustStayBare))
-    return { ...whole, codes: 'lost' };
+  if (!mayBeRewritten(typed, checks)) return { ...whole, codes: 'lost' };
 
   const end = Math.max(...checks.map(({ node }) => (node.args.at(-1) ?? node.name ?? node).end));
-  const upToLastCheck = lineOf(command).slice(0, end);
+  const upToLastCheck = typed.slice(0, end);
   const line = upToLastCheck.replace(/^[\s({]+/, '');
   return { ...whole, command: { kind: 'line', line }, codes: 'noted' };
 }
 
+/** The trap at the start of each end of a pipe overwrites these. */
+const EARLIER_CODES = /\$\{?(?:\?|PIPESTATUS)/;
+
+function mayBeRewritten(line: string, checks: readonly Check[]): boolean {
+  const script = parseShellLine(line);
+  if (script === null || checks.length > CHECKS_MAX || !keepsShellPlain(line, script)) return false;
+
+  const readsCodes = ({ pos, end }: SyntaxNode): boolean =>
+    EARLIER_CODES.test(line.slice(pos, end));
+  return checks.every(
+    ({ node, mustStayBare, pipes }) =>
+      startsProgram(node) && !mustStayBare && !pipes.flat().some(readsCodes),
+  );
+}
+
 /** The redirection keeps the call out of what `set -x` prints, and silences a failed write. */
 const silently = (call: string): string => `{ ${call}; } 2>/dev/null`;
-const NOTE = silently('mw_note $?');
+/** A note ends with the code before it. `&&` keeps that from counting as a second failure. */
+const noting = (note: string): string => `mw_note ${note} && :`;
 const WRITER_ENDS = 'w';
 const READER_ENDS = 'r';
 
 /**
- * The line with each check in braces, which append its exit code to the file and then end with that
- * code. So `$?`, PIPESTATUS, pipefail and `set -e` see what they would have seen. The check stands
- * before `&&`, since `set -e` would otherwise end the shell before the code is written.
+ * The line with a note after each check, which appends its exit code to the file and then ends with
+ * that code. So `$?`, PIPESTATUS and pipefail see what they would have seen.
+ *
+ * A check never comes to stand before `&&` or `||`: it may be a function from the environment, and
+ * bash would ignore `set -e` within that. So `set -e` can end the shell before the note is written.
  *
  * Both ends of a check's pipe note their exits, too. The reader's subshell holds the pipe open until
- * it has done so, and therefore no write can fail before that note.
+ * it has done so, and therefore no write can fail before that note. A check that is itself the
+ * writer has its code noted at that exit, which `set -e` does not prevent.
  */
 export function withCodesNoted(typed: string, file: string): string {
   if (lineChecksOf({ kind: 'line', line: typed }).codes !== 'noted') return typed;
 
   const checks = checksIn(typed);
   const pipes = new Map(checks.flatMap((check) => check.pipes));
+  const inBraces = checks.map(({ node }) => node).filter((node) => !pipes.has(node));
+  const notesOfWriter = (writer: SyntaxNode): string =>
+    checks.some(({ node }) => node === writer)
+      ? `${noting('$?')}; ${noting(WRITER_ENDS)}`
+      : noting(WRITER_ENDS);
   // Of two texts for one place, the later one comes to stand first.
   const insertions = [
-    ...checks.map(({ node }) => ({ at: node.pos, text: '{ ' })),
-    ...[...pipes.keys()].flatMap((writer) => notingExit(writer, WRITER_ENDS)),
-    ...[...pipes.values()].flatMap((reader) => notingExit(reader, READER_ENDS)),
-    ...checks.map(({ node }) => ({ at: node.end, text: ` && ${NOTE} || ${NOTE}; }` })),
+    ...inBraces.map(({ pos }) => ({ at: pos, text: '{ ' })),
+    ...[...pipes.keys()].flatMap((writer) => notingExit(writer, notesOfWriter(writer))),
+    ...[...pipes.values()].flatMap((reader) => notingExit(reader, noting(READER_ENDS))),
+    ...inBraces.map(({ end }) => ({ at: end, text: `; ${silently(noting('$?'))}; }` })),
   ];
   let line = typed;
   for (const { at, text } of insertions.toSorted((one, other) => other.at - one.at))
@@ -101,8 +126,8 @@ export function withCodesNoted(typed: string, file: string): string {
 }
 
 /** The first blank keeps the shell from reading `((`. */
-function notingExit({ pos, end }: SyntaxNode, note: string) {
-  const trap = silently(`trap '${silently(`mw_note ${note}`)}' EXIT`);
+function notingExit({ pos, end }: SyntaxNode, notes: string) {
+  const trap = silently(`trap '${silently(notes)}' EXIT`);
   return [
     { at: pos, text: ` ( ${trap}; ` },
     { at: end, text: ' )' },
@@ -187,7 +212,7 @@ function allowsNoBraces(node: SyntaxNode): boolean {
   if (node.type === 'Statement') return node.background === true;
   // Within nested backquotes, positions are not those of the line.
   if (node.type === 'Script') return node.source !== undefined;
-  return ['Function', 'Coproc', 'HereDoc'].includes(node.type);
+  return ['Coproc', 'HereDoc'].includes(node.type);
 }
 
 const innerCommandsOf = ({ name, args, hereDoc }: Invocation) =>

@@ -40,7 +40,7 @@ export function classByOperands(name: string, args: readonly CommandArg[]): Clas
 }
 
 /** The script that activates a virtualenv only sets variables. Any other may do anything. */
-function classOfSourced([file]: readonly CommandArg[]): ClassWithReason | null {
+export function classOfSourced([file]: readonly CommandArg[]): ClassWithReason | null {
   if (file?.text.endsWith('/bin/activate') !== true) return null;
   return { class: 'light', reason: 'activating a virtualenv is light' };
 }

@@ -73,13 +73,15 @@ export function outcomeOfChecks(
   if (outcome.kind !== 'exited') return outcome;
 
   const isHidden = checks !== undefined && checks.codes !== 'shown';
-  const codes = isHidden ? noted : [outcome.code];
+  const isUntold = isHidden && noted.length < checks.count;
+  // `set -e` ends the line with the code of a check, before that code is noted.
+  const codes = isHidden && !isUntold ? noted : [...noted, outcome.code];
   if (codes.includes(TIMEOUT_CODE)) return { kind: 'timeout', code: TIMEOUT_CODE, signal: null };
 
   const failure = codes.find((code) => code !== 0 && code !== SIGPIPE_CODE);
   if (failure !== undefined && !isReaderGone) return { kind: 'exited', code: failure };
   if (codes.some((code) => code !== 0)) return { kind: 'signaled', signal: 'SIGPIPE' };
-  return isHidden && codes.length < checks.count ? UNTOLD : { kind: 'exited', code: 0 };
+  return isUntold ? UNTOLD : { kind: 'exited', code: 0 };
 }
 
 /** What is known of a first try that has ended. */

@@ -51,9 +51,21 @@ it.each([
   'make a & make b & wait',
   'run() { make "$1"; }; run test | tail',
   'make test <<END | tail\nyes\nEND',
+  'source scripts/fresh.sh; echo done',
+  'source functions.sh && make test | tail',
+  'eval make test | tail',
+  '$RUNNER test | tail',
 ])('%j can tell no code, and runs as it is', (line) => {
   expect(checksOf(line).codes).toBe('lost');
   expect(withCodesNoted(line, '/codes')).toBe(line);
+});
+
+it.each([
+  'source .venv/bin/activate && pytest | tail',
+  'set -euo pipefail; export CI=1; "$HOME"/bin/check | tail',
+  'command -v make && make test | tail; echo "${PIPESTATUS[0]}"',
+])('%j tells its code, since it keeps the shell plain', (line) => {
+  expect(checksOf(line).codes).toBe('noted');
 });
 
 it('an argv whose shell hides a code can tell none', () => {
@@ -112,8 +124,8 @@ const IN_ANY_SHELL = [
   { line: 'make spill | { read -r first; echo "$first"; }', codes: '141' },
   { line: 'make 2 | head', codes: '2' },
   { line: 'for goal in spill 2 spill 0; do make $goal | head; done', codes: '141 2 141 0' },
-  { line: 'set -eu; (make 5; echo never) | cat', codes: '5' },
-  { line: 'set -e; make 0; make 5; echo never', codes: '0 5' },
+  { line: 'set -eu; (make 5; echo never) | cat', codes: '' },
+  { line: 'set -e; make 0; make 5; echo never', codes: '0' },
   { line: 'set -e; ! make 6; make 5 | cat; echo on', codes: '6 5' },
   { line: 'out=$(make 7 2>&1); echo "$? $out"', codes: '7' },
   { line: 'for code in 0 8; do make $code\ndone', codes: '0 8' },

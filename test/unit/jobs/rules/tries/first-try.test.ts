@@ -123,6 +123,11 @@ it.each<EndedLine & { end: string; needs: boolean }>([
   expect(needsSecondTry({ ...FAILED, outcome: outcomeOf(row) })).toBe(row.needs);
 });
 
+it('a line that `set -e` has ended before the note fails with the code of its check', () => {
+  const row = { line: 'set -e; make a; make b; echo', code: 2, noted: [0], count: 2 };
+  expect(outcomeOf(row)).toEqual(exited(2));
+});
+
 it.each([
   { there: [2], here: [0], verdict: 'wrong failure' },
   { there: [2], here: [2], verdict: 'fails here too' },
