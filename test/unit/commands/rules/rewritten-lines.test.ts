@@ -3,7 +3,7 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { withCodesNoted } from '../../../../src/commands/rules/line-checks.ts';
 import { lacks } from '../../../fixtures/needs.ts';
@@ -59,17 +59,47 @@ function expectSameOutcome(line: string): void {
 
 /** These leave the rewrite possible, so most generated lines consist of them alone. */
 const PLAIN = [
-  ...['make 0', 'make 2', 'A=1 make 3', 'make 4 >log 2>&1', 'make $?', 'make "${N:=5}"'],
-  ...['exported', 'started', 'lint', 'source venv/bin/activate', 'pytest <<<"$?"'],
-  ...['set -e', 'set -euo pipefail', 'set -o pipefail', 'set +e', 'export A=2', 'false', 'exit 6'],
-  ...['echo "code $?"', 'echo "codes ${PIPESTATUS[*]}"', 'echo "${N-} ${word-} $#"'],
+  'make 0',
+  'make 2',
+  'A=1 make 3',
+  'make 4 >log 2>&1',
+  'make $?',
+  'make "${N:=5}"',
+  'exported',
+  'started',
+  'lint',
+  'source venv/bin/activate',
+  'pytest <<<"$?"',
+  'set -e',
+  'set -euo pipefail',
+  'set -o pipefail',
+  'set +e',
+  'export A=2',
+  'false',
+  'exit 6',
+  'echo "code $?"',
+  'echo "codes ${PIPESTATUS[*]}"',
+  'echo "${N-} ${word-} $#"',
 ];
 const TRICKY = [
-  ...['source fresh.sh', '. ./functions.sh', 'source options.sh', 'command source fresh.sh'],
-  ...['fresh', 'eval "false; echo past"', 'S=source; $S fresh.sh', 'shopt -s lastpipe'],
-  ...['make() { false; echo past; }', 'echo "last $_"', 'make 2 "${PIPESTATUS[*]}"'],
-  ...['trap \'echo "ended $?"\' EXIT', 'set -E; trap \'echo "failed $?"\' ERR', 'set -v'],
-  ...['{ pytest <<END\ntext $?\nEND\n}', 'exec make 7', 'command make 8', 'declare -F'],
+  'source fresh.sh',
+  '. ./functions.sh',
+  'source options.sh',
+  'command source fresh.sh',
+  'fresh',
+  'eval "false; echo past"',
+  'S=source; $S fresh.sh',
+  'shopt -s lastpipe',
+  'make() { false; echo past; }',
+  'echo "last $_"',
+  'make 2 "${PIPESTATUS[*]}"',
+  'trap \'echo "ended $?"\' EXIT',
+  'set -E; trap \'echo "failed $?"\' ERR',
+  'set -v',
+  '{ pytest <<END\ntext $?\nEND\n}',
+  'exec make 7',
+  'command make 8',
+  'declare -F',
 ];
 const READERS = [
   'cat',
