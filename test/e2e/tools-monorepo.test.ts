@@ -1,9 +1,12 @@
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -16,6 +19,21 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
 const RECORD = 'node_modules/.modules.yaml';
 const json = (value: object): string => JSON.stringify(value);
 const nx = toolFolder('nx');
+
+/** A registry on loopback that never answers, and counts who calls. */
+async function silentRegistry(): Promise<{ variables: string[]; calls: () => number }> {
+  let calls = 0;
+  const server = createServer((socket) => {
+    calls++;
+    socket.unref().on('error', () => socket.destroy());
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => void server.close());
+
+  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const names = ['npm_config_registry', 'pnpm_config_registry', 'COREPACK_NPM_REGISTRY'];
+  return { variables: names.map((name) => `${name}=${url}`), calls: () => calls };
+}
 
 describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
   const pnpm = toolFolder(name);
@@ -108,6 +126,49 @@ describe.each(['pnpm', 'pnpm-12'])('a workspace of %s', (name) => {
     writeTree(root, { answered: '' });
     expect(await ended).toMatchObject({ return_code: 0 });
   });
+
+  /** The record that a command finds there, if no machine has the pnpm that the project pins. */
+  async function withMissingPin(folder: string, ...variables: string[]) {
+    const root = workspace(folder);
+    const record = readFileSync(join(root, RECORD), 'utf8');
+    writeTree(root, {
+      'pnpm-workspace.yaml': 'packages: [lib]\n',
+      'package.json': json({ name: 'app', packageManager: 'pnpm@9.15.0' }),
+      [RECORD]: record.replace(/(storeDir.*)\/v\d+/, '$1/v3'),
+    });
+    const registry = await silentRegistry();
+    const flags = [...registry.variables, ...variables].flatMap((entry) => ['--env', entry]);
+    const { stdout } = await there(root, `cat ${RECORD}`, ...flags);
+    return { store: /storeDir"?: "?([^"\n]*)/.exec(stdout)?.[1], calls: registry.calls() };
+  }
+
+  it.runIf(pnpm !== null)('a pinned pnpm gets its store there without a download', async () => {
+    const store = mesh.folder('store-there');
+    const settings = [`npm_config_store_dir=${store}`, `pnpm_config_store_dir=${store}`];
+    expect(await withMissingPin('pinned', ...settings)).toEqual({ store: `${store}/v3`, calls: 0 });
+  });
+
+  it.runIf(name === 'pnpm' && pnpm !== null && !lacks('corepack'))(
+    'nx gets a record there without a download, although corepack lacks pnpm',
+    async () => {
+      const home = mesh.folder('corepack');
+      here(home, 'corepack enable --install-directory . pnpm');
+      const variables = [`PATH=${home}:${PATH}`, `COREPACK_HOME=${home}`];
+      const shown = await withMissingPin('pinned-for-corepack', ...variables);
+      expect(shown).toEqual({ store: 'unknown/v3', calls: 0 });
+    },
+  );
+
+  it.runIf(name === 'pnpm' && pnpm !== null)(
+    'a node whose pnpm never answers runs the command without a record',
+    async () => {
+      const bin = mesh.folder('silent-pnpm');
+      here(bin, `printf '#!/bin/sh\\nsleep 600\\n' > pnpm; chmod +x pnpm`);
+      const flags = ['--env', `PATH=${bin}:${PATH}`];
+      const ended = await there(workspace('silent'), `test ! -e ${RECORD}`, ...flags);
+      expect(ended).toMatchObject({ return_code: 0 });
+    },
+  );
 
   it.runIf(pnpm !== null)('a first install there comes home with a record for here', async () => {
     const root = workspace('installed-there');

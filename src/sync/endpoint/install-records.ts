@@ -129,6 +129,9 @@ export async function writeUvRecords(
 
 /** The entry of the store, in YAML or in the JSON that newer versions of pnpm write. */
 const STORE_ENTRY = /(?<=storeDir"?: ).*[^,\n]/;
+/** The last folder of a store is the version of its format. */
+const STORE_VERSION = /\/v\d+(?=["']?$)/;
+const UNKNOWN_STORE = '"unknown/v0"';
 
 export async function readPnpmRecord(endpoint: FolderEndpoint, path: string): Promise<string> {
   const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
@@ -137,7 +140,7 @@ export async function readPnpmRecord(endpoint: FolderEndpoint, path: string): Pr
 }
 
 /**
- * Writes the other side's record with the store of the record that it replaces.
+ * Writes the tree's record at the origin, with the store of the record that it replaces.
  * @param firstStore serves if there is no such record. Without it nothing is written then, since
  *   pnpm does better without a record than with a foreign one
  */
@@ -145,14 +148,31 @@ export async function writePnpmRecord(
   endpoint: FolderEndpoint,
   { path, text }: { readonly path: string; readonly text: string },
   firstStore: string | undefined,
-  timeUs: number,
 ): Promise<void> {
   const [ownStore] = STORE_ENTRY.exec(await readPnpmRecord(endpoint, path)) ?? [];
   const store = ownStore ?? (firstStore === undefined ? null : JSON.stringify(firstStore));
   if (store === null || !STORE_ENTRY.test(text)) return;
 
   const fitted = text.replace(STORE_ENTRY, () => store);
-  await replaceRecord(endpoint, path, Buffer.from(fitted, 'latin1'), timeUs);
+  await replaceRecord(endpoint, path, Buffer.from(fitted, 'latin1'), Date.now() * 1000);
+}
+
+/**
+ * Writes the origin's record in a tree, with the tree's store in the origin's version. The date of
+ * 1970 tells the next job's preparation to ask pnpm for that store.
+ */
+export async function writeUnfitPnpmRecord(
+  endpoint: FolderEndpoint,
+  { path, text }: { readonly path: string; readonly text: string },
+): Promise<void> {
+  const [originsStore] = STORE_ENTRY.exec(text) ?? [];
+  if (originsStore === undefined) return;
+
+  const [ownStore = UNKNOWN_STORE] = STORE_ENTRY.exec(await readPnpmRecord(endpoint, path)) ?? [];
+  const [version] = STORE_VERSION.exec(originsStore) ?? [];
+  const store = ownStore.replace(STORE_VERSION, (ownVersion) => version ?? ownVersion);
+  const unfit = text.replace(STORE_ENTRY, () => store);
+  await replaceRecord(endpoint, path, Buffer.from(unfit, 'latin1'), 0);
 }
 
 async function beginsWith(endpoint: FolderEndpoint, path: string, bytes: Buffer): Promise<boolean> {

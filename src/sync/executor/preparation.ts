@@ -7,6 +7,7 @@ import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import {
   bytesOfText,
   err,
+  fillScript,
   formatDuration,
   isProvidedBy,
   type JobId,
@@ -17,9 +18,10 @@ import {
 import { lstatOrNull } from '../files/byte-files.ts';
 import { recipeOf, recipesFor } from '../rules/dependency-recipes.ts';
 import { differencesOf, fixUpCommand, isIdentical } from '../rules/package-differences.ts';
-import { PNPM_RECORD } from '../rules/sent-dependencies.ts';
+import { PNPM_ANSWER_S_MAX, PNPM_OFFLINE, PNPM_RECORD } from '../rules/sent-dependencies.ts';
 import type { SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
+import FIT_PNPM_RECORD from './fit-pnpm-record.sh' with { type: 'text' };
 import type { NoteKeeper } from './note-keeper.ts';
 import type { DependencyInstallerOptions, WaitingCommand } from './prepare-request.ts';
 import {
@@ -133,12 +135,10 @@ export class Preparation {
     const managedTools = this.#node.probe.managers?.chosenFor(this.#command.wish.job) ?? [];
     const canAsk = (await this.#whyNodeCannotRun(step, managedTools)) === null;
 
-    const fit = [
-      canAsk ? `store=$(${step.run})` : 'false',
-      `text=$(sed "s|\\(storeDir\\"*: \\).*[^,]|\\1\\"$store\\"|" ${PNPM_RECORD})`,
-      `printf '%s\\n' "$text" > ${PNPM_RECORD}`,
-    ];
-    await this.#jobs.run(step, `${fit.join(' && ')} || rm ${PNPM_RECORD}`);
+    const fit = fillScript(FIT_PNPM_RECORD, { record: PNPM_RECORD });
+    const terms = { variables: PNPM_OFFLINE, limitS: PNPM_ANSWER_S_MAX };
+    const isFitted = canAsk && (await this.#jobs.run(step, fit, terms)).ok;
+    if (!isFitted) await this.#jobs.run(step, `rm -f ${PNPM_RECORD}`);
     await this.#noteEndWithoutResult();
   }
 

@@ -48,7 +48,7 @@ export type StepRun = Pick<
 /**
  * Runs an install step such as `npm ci` as a job, so that the next daemon can end its processes if
  * this one is killed.
- * @param run the step; its `timeoutMaxS` is the node's `exec.timeout_max_s`
+ * @param run the step; its `timeoutMaxS` is a limit of its own, or the node's `exec.timeout_max_s`
  * @param onProgress gets the last line of the output, made printable, a few times a second
  * @returns the result, and in `failure` how the step failed and what it printed; that is null after
  *   a success

@@ -19,6 +19,12 @@ interface RunningNode extends Omit<DependencyInstallerOptions, 'runner'> {
   readonly running: Set<string>;
 }
 
+/** For a line that is to run otherwise than an install. */
+interface LineTerms {
+  readonly variables?: Readonly<Record<string, string>>;
+  readonly limitS?: number;
+}
+
 export class StepJobs {
   /** Whether any line has been started. */
   hasRun = false;
@@ -36,7 +42,11 @@ export class StepJobs {
    * Notes the step as begun, and runs a shell line for it. The caller notes its end.
    * @returns how long it took in ms, or how it failed
    */
-  async run(step: PrepareStep, line: string): Promise<Result<number, string>> {
+  async run(
+    step: PrepareStep,
+    line: string,
+    terms: LineTerms = {},
+  ): Promise<Result<number, string>> {
     const { audit, login, runner, running, log } = this.#node;
     const { signal, onProgress, by, place } = this.#command;
     const job = makeJobId(Date.now(), randomBytes(16));
@@ -47,7 +57,7 @@ export class StepJobs {
     // This report also restarts the origin's timeout, so that each silent step gets the whole time.
     onProgress(`running ${escapeControls(labelOf(step))}`);
 
-    const run = { job, ...this.#launchOf(step, line, cwd) };
+    const run = { job, ...this.#launchOf(step, line, cwd, terms) };
     this.hasRun = true;
     running.add(job);
     const { result, failure } = await runPreparation(runner, run, signal, onProgress).finally(() =>
@@ -62,17 +72,22 @@ export class StepJobs {
   }
 
   /** @param shownCwd the step's folder, as the line sees it */
-  #launchOf(step: PrepareStep, line: string, shownCwd: string): Omit<StepRun, 'job'> {
+  #launchOf(
+    step: PrepareStep,
+    line: string,
+    shownCwd: string,
+    { variables, limitS }: LineTerms,
+  ): Omit<StepRun, 'job'> {
     const { user, exec } = this.#node;
     const { openedTree, place, env, wish } = this.#command;
     return {
       command: place.enter({ kind: 'line', line }, shownCwd),
       cwd: join(openedTree.tree, textOfBytes(step.folder)),
-      env: { ...environmentOfInstall(step, place.root, env), PWD: shownCwd },
+      env: { ...environmentOfInstall(step, place.root, env), ...variables, PWD: shownCwd },
       links: place.links,
       user,
       umask: wish.umask,
-      timeoutMaxS: exec.timeout_max_s,
+      timeoutMaxS: limitS ?? exec.timeout_max_s,
     };
   }
 }

@@ -39,11 +39,7 @@ export async function findPoetryEnvironment(
   // poetry fails if there is no environment. Any other failure has the same effect: no package is
   // known here, so the install of each node counts as different.
   const question = ['env', 'info', '--path', '--no-interaction'];
-  const path = await askForPath(
-    'poetry',
-    question,
-    posix.join(root, textOfBytes(step.folder)),
-    env,
-  );
+  const cwd = posix.join(root, textOfBytes(step.folder));
+  const path = await askForPath('poetry', question, { cwd, env });
   return path === undefined ? undefined : { path, stamp: stampOf(path) };
 }

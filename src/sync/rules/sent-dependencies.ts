@@ -198,6 +198,17 @@ export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 /** Tools such as nx need this record. It names pnpm's store, and a foreign one makes `add` fail. */
 export const PNPM_RECORD = 'node_modules/.modules.yaml';
 
+/** With these variables, neither pnpm nor what starts it downloads a version that a project pins. */
+export const PNPM_OFFLINE: Readonly<Record<string, string>> = {
+  npm_config_offline: 'true',
+  pnpm_config_offline: 'true',
+  COREPACK_ENABLE_NETWORK: '0',
+  MISE_OFFLINE: '1',
+};
+
+/** How long pnpm may take to tell its store. It needs about a second, and a command waits for it. */
+export const PNPM_ANSWER_S_MAX = 8;
+
 /** Records of uv and pnpm that can't travel as they are. `install-records.ts` fits them. */
 export const isMachineSpecific = (path: string): boolean =>
   isUvRecord(path) || path.endsWith(PNPM_RECORD);

@@ -30,7 +30,11 @@ import {
 import { readDiskStates } from '../check/disk-states.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
 import { FolderEndpoint } from '../endpoint/folder-endpoint.ts';
-import { readPnpmRecord, writePnpmRecord, writeUvRecords } from '../endpoint/install-records.ts';
+import {
+  readPnpmRecord,
+  writeUnfitPnpmRecord,
+  writeUvRecords,
+} from '../endpoint/install-records.ts';
 import { TreeList } from '../endpoint/tree-list.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { ChangeList } from '../files/change-list.ts';
@@ -229,8 +233,7 @@ export class TreeServer {
       case 'pnpm': {
         const { path, text } = call;
         if (text === undefined) return withoutBody(await readPnpmRecord(endpoint, path));
-        // The date of 1970 tells the next job's preparation to ask pnpm for this tree's store.
-        await writePnpmRecord(endpoint, { path, text }, 'unknown', 0);
+        await writeUnfitPnpmRecord(endpoint, { path, text });
         return withoutBody('');
       }
       case 'finish':

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import { textOfBytes, type Variables } from '../../../util/index.ts';
+import { MS_PER_SECOND, textOfBytes, type Variables } from '../../../util/index.ts';
 import { askForPath } from '../../packages/ask-for-path.ts';
 import { foldersAbove } from '../../rules/round/path-states.ts';
-import { PNPM_RECORD } from '../../rules/sent-dependencies.ts';
+import { PNPM_ANSWER_S_MAX, PNPM_OFFLINE, PNPM_RECORD } from '../../rules/sent-dependencies.ts';
 import type { TreeTerms } from '../../thread/origin-interface.ts';
 import type { JobProject } from '../job-project.ts';
 
@@ -22,8 +22,11 @@ export async function withPnpmStore(
   const folder = textOfBytes(call.folder);
   for (const above of [folder, ...foldersAbove(folder), ''])
     if (await userFiles.exists(join(root, above, PNPM_RECORD))) return terms;
-  return {
-    ...terms,
-    pnpmStore: await askForPath('pnpm', ['store', 'path'], join(root, folder), env),
-  };
+
+  const pnpmStore = await askForPath('pnpm', ['store', 'path'], {
+    cwd: join(root, folder),
+    env: { ...env, ...PNPM_OFFLINE },
+    limitMs: PNPM_ANSWER_S_MAX * MS_PER_SECOND,
+  });
+  return { ...terms, pnpmStore };
 }

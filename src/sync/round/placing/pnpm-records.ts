@@ -38,7 +38,7 @@ export async function copyPnpmRecords(
       await tree.pnpmRecord(path, await readPnpmRecord(store.endpoint, path));
     } else if (kind === 'full' && (isHere ? hasComeHome : pnpmStore !== undefined)) {
       const record = { path, text: await tree.pnpmRecord(path) };
-      await writePnpmRecord(store.endpoint, record, pnpmStore, Date.now() * 1000);
+      await writePnpmRecord(store.endpoint, record, pnpmStore);
     }
   }
 }
