@@ -23,7 +23,7 @@ const PACKAGES = {
     'python3-coverage',
   ],
   browsers: ['chromium', 'firefox-esr'],
-  others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync', 'patch'],
+  others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync', 'patch', 'ripgrep'],
 };
 
 /** A package asks this program whether it may start its service: see invoke-rc.d(8). */

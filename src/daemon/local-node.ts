@@ -233,11 +233,7 @@ export class LocalNode {
       },
 
       cancel: (params, signal) => jobs.cancel(params, signal),
-      steer: async (params, signal) => {
-        const steered = await jobs.steering.steer(params, signal);
-        if (steered.reads_stdin === true) originJobs.onReadsKeys(params.job);
-        return steered;
-      },
+      steer: (params, signal) => jobs.steering.steer(params, signal),
       signal: ({ job, signal }) => ({ noted: originJobs.setStopSignal(job, signal) }),
       resize: ({ job, size }) => ({ resized: originJobs.resize(job, size) }),
 

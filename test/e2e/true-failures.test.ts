@@ -1,6 +1,6 @@
 /**
  * A failure is always read, and only a failure is called one: pytest under time limits, behind pipes
- * and in its debugger. `desk` is busy, so each suite runs on `tower` first.
+ * and in its debugger. `desk` is busy, so each suite that may leave runs on `tower` first.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
@@ -11,7 +11,6 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
-import { until } from '../fixtures/until.ts';
 
 const LIMIT_S = 16;
 
@@ -55,9 +54,8 @@ def test_it():
   const env = { MESHWORK_HOME: desk.home };
   const ran = join(notes, 'ran');
   return {
-    notes,
+    cwd,
     ran: (): string[] => (existsSync(ran) ? readFileSync(ran, 'utf8').trim().split('\n') : []),
-    signal: (name: string): void => writeFileSync(join(notes, name), ''),
     call: async (command: string, more: object = {}) =>
       (await agent.call('cluster_bash', { command, cwd, ...more })).document,
     async behindShims(line: string): Promise<string> {
@@ -137,33 +135,38 @@ describe.skipIf(lacks('pytest'))('behind a pipe', () => {
   });
 });
 
-describe.skipIf(lacks('pytest') || process.platform !== 'linux')('piped at a terminal', () => {
-  it('a debugger gets the keyboard, and what was typed is not repeated in a second try', async () => {
-    const made = suite('breakpoint()');
-    const terminal = made.atTerminal('pytest 2>&1 | tee log');
+describe('piped at a terminal', () => {
+  /** `rg` without a path searches its stdin if that is a pipe, and else the folder. */
+  function linted(files: Record<string, string> = {}) {
+    const made = suite('pass');
+    const recipe = 'lint:\n\t@rg "a [n]eedle"\n\t@echo "job: $${MESHWORK_JOB_ID:+yes}."\n';
+    writeTree(made.cwd, { Makefile: recipe, 'hay.txt': 'a needle\n', ...files });
+    return made;
+  }
+
+  it.skipIf(lacks('make', 'rg'))('`rg` without a path searches the folder', async () => {
+    const terminal = linted().atTerminal('make lint 2>&1 | tail');
+    expect(await terminal.shows('ended with 0')).toContain('hay.txt:a needle\r\njob: .');
+  });
+
+  it.skipIf(lacks('make', 'rg'))('a command with a lock is a job whose `rg` ends', async () => {
+    const made = linted({ '.meshwork.toml': '[locks]\nlinter = ["make lint"]\n' });
+    const terminal = made.atTerminal('make lint 2>&1 | tail');
+    expect(await terminal.shows('ended with 0')).toContain('hay.txt:a needle\r\njob: yes.');
+  });
+
+  it.skipIf(lacks('pytest'))('a debugger gets the keyboard', async () => {
+    const terminal = suite('breakpoint()').atTerminal('pytest 2>&1 | tee log');
     await terminal.shows('(Pdb)');
     terminal.type('p node.upper()\n');
-    await terminal.shows('TOWER');
+    await terminal.shows('DESK');
     terminal.type('q\n');
     await terminal.shows('ended with 0');
+  });
+
+  it.skipIf(lacks('pytest'))('a suite that is given no input leaves', async () => {
+    const made = suite('pass');
+    await made.atTerminal('pytest </dev/null 2>&1 | tail').shows('ended with 0');
     expect(made.ran()).toEqual(['tower']);
-  });
-
-  it('the end of a suite leaves the terminal in the mode that a pager has set', async () => {
-    const made = suite("wait_for('go')");
-    const untilItRuns = 'until [ -s ran ]; do sleep 0.05; done';
-    const pager = `cd '${made.notes}'; ${untilItRuns}; stty -icanon </dev/tty; touch go; cat`;
-    const terminal = made.atTerminal(`pytest | (${pager}); stty -a`);
-    expect(await terminal.shows('ended with 0')).toMatch(/ -icanon [^<]/);
-  });
-
-  it('a suite that does not read leaves to the shell what is typed ahead', async () => {
-    const made = suite("wait_for('go')", "assert node == 'desk'");
-    const terminal = made.atTerminal('pytest 2>&1 | tee log');
-    await until('the suite runs', () => made.ran().length > 0);
-    terminal.type('echo "typed" "ahead"\n');
-    made.signal('go');
-    await terminal.shows('typed ahead');
-    expect(made.ran()).toEqual(['tower', 'desk']);
   });
 });

@@ -1,7 +1,6 @@
 // Finds out when a job's command wants keys.
 import { MeshError, TokenBucket } from '../../util/index.ts';
 import { pause, waitUpTo } from '../../platform/pause.ts';
-import type { Steered } from '../../client/types.ts';
 import type { Steer } from './steering.ts';
 
 const POLL_MS = 100;
@@ -30,14 +29,14 @@ const PERMANENT_CODES: readonly string[] = ['protocol_mismatch', 'not_permitted'
  */
 export class ReadDetector {
   readonly #steer: Steer;
-  readonly #onRead: (isCertain: boolean) => void;
+  readonly #onRead: () => void;
   readonly #checksAtPrompts = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
   readonly #checksByPolling = new TokenBucket(POLLS_PER_S, POLL_BURST, performance.now());
   readonly #abort = new AbortController();
   #outputAtMs = -Infinity;
   #isStarted = false;
 
-  constructor(steer: Steer, onRead: (isCertain: boolean) => void) {
+  constructor(steer: Steer, onRead: () => void) {
     this.#steer = steer;
     this.#onRead = onRead;
   }
@@ -69,15 +68,12 @@ export class ReadDetector {
   }
 
   async #checkReading(): Promise<void> {
-    const answer: Partial<Steered> = await this.#steer({ act: 'look', asks_reading: true }).catch(
+    const isReading = await this.#steer({ act: 'look', asks_reading: true }).then(
+      (steered) => steered.is_reading ?? true,
       // If the node can never answer, assume that the command reads. Otherwise it has ended, or a
       // retry may succeed.
-      (error: unknown) => ({
-        is_reading: !(error instanceof MeshError) || PERMANENT_CODES.includes(error.code),
-      }),
+      (error: unknown) => !(error instanceof MeshError) || PERMANENT_CODES.includes(error.code),
     );
-    if (answer.is_reading === false || this.#abort.signal.aborted) return;
-    this.stop();
-    this.#onRead(answer.reads_stdin === true);
+    if (isReading && !this.#abort.signal.aborted) this.#onRead();
   }
 }

@@ -6,11 +6,13 @@ import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
 import { LONG_WORK_S } from '../../protocol/limits.ts';
 import { deadline, pause } from '../../platform/pause.ts';
 import { busyShareOf } from '../../client/busy-share.ts';
+import { allLocks } from '../../client/job-spec.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import type { JobCall, JobOptions } from '../job-options.ts';
 import { printError } from '../output/print.ts';
 import { runInPlace } from './run-in-place.ts';
+import { getsTerminal, isUserTyped } from './terminal.ts';
 import { jobSpecOf } from '../job-spec.ts';
 
 /**
@@ -52,7 +54,9 @@ export async function whyInPlace({ connect, words, options }: JobCall): Promise<
 
   try {
     const stays = await askInTime(connect, (api) => needsNoSlot(api, spec));
-    return stays ? '' : null;
+    if (stays) return '';
+    if (!wouldLoseKeyboard(options)) return null;
+    return (await withApi(connect, (api) => canDoWithoutJob(api, spec))) ? '' : null;
   } catch (error) {
     if (!(error instanceof MeshError)) throw error;
     return messageOf(error);
@@ -83,6 +87,27 @@ async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
   // A daemon that is older than this program has no such request.
   const classified = await api.call('classify', { spec }).catch(nullOn('protocol_mismatch'));
   return classified?.stays === true;
+}
+
+/**
+ * Whether a person has typed the command with only its output redirected. A job has either a
+ * terminal for all its streams, or none. An empty stdin would end a debugger, and `rg` without a
+ * path would search a pipe in place of the folder.
+ */
+function wouldLoseKeyboard(options: JobOptions): boolean {
+  const isJson = false;
+  return options.n !== true && isatty(0) && isUserTyped() && !getsTerminal(options, isJson);
+}
+
+/** Whether the command takes no lock, and this machine is among those that routing would consider. */
+async function canDoWithoutJob(api: ApiClient, spec: JobSpec): Promise<boolean> {
+  if ((await allLocks(api, spec)) !== undefined) return false;
+
+  const [report, status] = await Promise.all([
+    api.call('explain', { spec }).catch(nullIfRefused),
+    api.call('status', {}),
+  ]);
+  return report?.candidates.some(({ id }) => id === status.local_node) === true;
 }
 
 /** Codes with which a daemon refuses a job before anything runs. */

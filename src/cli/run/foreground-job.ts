@@ -1,6 +1,5 @@
 // Runs the job of `run` or `shell` to its end, and reports that end: to people, or as JSON.
-import { PassThrough, type Readable } from 'node:stream';
-import { isatty } from 'node:tty';
+import type { Readable } from 'node:stream';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
@@ -36,7 +35,7 @@ import { jobSpecOf } from '../job-spec.ts';
  */
 export async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, options } = call;
-  const input = terminal === null ? inputWithPipes(options) : { stdin: terminal.keys, terminal };
+  const input = { stdin: terminal === null ? pipedStdin(options) : terminal.keys, terminal };
   const plain = foregroundSpecOf(call, input);
   // Two pipes would not keep the order of the lines.
   const asked = terminal === null && hasOneOutput() ? { ...plain, merge: true } : plain;
@@ -113,8 +112,7 @@ async function fallbackIfRefused(
   const unusedInput = handle.unusedInput();
   if (unusedInput === null) return null;
 
-  const hasPipedStdin =
-    input.stdin !== null && input.terminal === null && input.keyboard === undefined;
+  const hasPipedStdin = input.stdin !== null && input.terminal === null;
   return { refusal, stdinRead: hasPipedStdin ? unusedInput : null };
 }
 
@@ -200,15 +198,6 @@ function foregroundSpecOf({ words, options }: JobCall, { stdin, terminal }: JobI
     // `--auto` stands in for a plain command, so the processes that it leaves go on.
     ...(options.auto === true && { keeps_leftovers: true }),
   };
-}
-
-/** `--auto` stands in for a plain command, which keeps the keyboard if only its output is piped. */
-function inputWithPipes(options: JobOptions): JobInput {
-  const keepsKeyboard = options.auto === true && options.n !== true && isatty(0) && isUserTyped();
-  if (!keepsKeyboard) return { stdin: pipedStdin(options), terminal: null };
-
-  const keyboard = new PassThrough();
-  return { stdin: keyboard, terminal: null, keyboard };
 }
 
 /**

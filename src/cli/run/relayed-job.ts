@@ -1,5 +1,5 @@
 // Joins a job in the foreground to this process: its streams, its terminal and its signals.
-import type { Readable, Writable } from 'node:stream';
+import type { Readable } from 'node:stream';
 import type {
   ApiClient,
   JobEvent,
@@ -8,7 +8,6 @@ import type {
   RunObject,
   StopSignal,
 } from '../../client/types.ts';
-import { ReadDetector } from '../attach/read-detector.ts';
 import { exitCodeAfterSignal, exitCodeOf, onSignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output/print.ts';
@@ -25,8 +24,6 @@ export interface JobInput {
   readonly stdin: Readable | null;
   /** Null if the command gets pipes. */
   readonly terminal: JobTerminal | null;
-  /** Leads to `stdin`, if a command with pipes is to get what is typed here once it reads. */
-  readonly keyboard?: Writable;
 }
 
 /** Submits a job whose output and notices are printed as they come. */
@@ -39,11 +36,10 @@ export class RelayedJob {
   readonly #closedOutputs = new Set<OutputName>();
   readonly #stopSignal: () => StopSignal | null;
   readonly #endControl: () => void;
-  readonly #readDetector: ReadDetector | undefined;
   #isReplaced = false;
 
   constructor(api: ApiClient, spec: JobSpec, input: JobInput, options: JobOptions) {
-    const { stdin, terminal, keyboard } = input;
+    const { stdin, terminal } = input;
     this.input = input;
     this.#options = options;
 
@@ -59,13 +55,6 @@ export class RelayedJob {
       this.#isReplaced || terminal?.handleSignal(signal) === true;
     this.#stopSignal = onSignal(cancel, options.nohup, isHandledElsewhere);
     this.#endControl = controlJob(this.handle, terminal, options);
-    // In doubt the command's input ends, since the keys may be meant for a pager or for the shell.
-    this.#readDetector =
-      keyboard &&
-      new ReadDetector(
-        (steering) => this.handle.steer(steering),
-        (isCertain) => void (isCertain ? process.stdin.pipe(keyboard) : keyboard.end()),
-      );
   }
 
   /** Whether this process has ended the job: after a signal or keys, or for lack of a reader. */
@@ -77,8 +66,6 @@ export class RelayedJob {
   /** Gives terminal and screen back, for what is printed next. It may be called more than once. */
   release(): void {
     this.#endControl();
-    this.#readDetector?.stop();
-    if (this.input.keyboard !== undefined) process.stdin.unpipe(this.input.keyboard);
     this.#waitLine.clear();
   }
 
@@ -104,7 +91,6 @@ export class RelayedJob {
 
   #showEvent(event: JobEvent): void {
     this.input.terminal?.onEvent(event);
-    if (event.kind === 'state' && event.state === 'running') this.#readDetector?.start();
 
     if (event.kind === 'state' && event.notice !== undefined) showNotice(event.notice);
     else if (isTerse(this.#options)) this.#waitLine.onEventBriefly(event);

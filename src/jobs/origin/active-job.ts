@@ -126,8 +126,6 @@ export interface ActiveJob {
   firstTry: FirstTry | null;
   /** What a first try has left of the time limit for the second; absent without a limit. */
   leftMs?: number;
-  /** Its input is typed by a person, even if it has no terminal. */
-  readsKeys?: boolean;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
   readonly stepTimes: StepTimes | null;
 }

@@ -67,17 +67,17 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   streams?.keepStdin();
   if (shared.track.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node)) return;
 
-  const timer = setTimeout(() => letStdoutFlow(active), STDOUT_WAIT_MS_MAX).unref();
-  active.firstTry = { holdsStdout: true, timer };
+  const endWait = (): void => {
+    firstTry.holdsStdout = false;
+    active.streams?.releaseStdout();
+  };
+  const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
+  const firstTry = { holdsStdout: true, timer };
+  active.firstTry = firstTry;
 
   if (spec.terminal !== null) return;
   streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
   streams?.keepEndings(ENDING_BYTES_MAX);
-}
-
-export function letStdoutFlow({ firstTry, streams }: ActiveJob): void {
-  if (firstTry !== null) firstTry.holdsStdout = false;
-  streams?.releaseStdout();
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
@@ -134,8 +134,7 @@ export function isDueForSecondTry(
 function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
   const { spec, streams } = active;
   const isInputKept = streams?.hasStdin === true && streams.canRestart;
-  if (spec.terminal === null && active.readsKeys !== true)
-    return hadPipedInput(active) && !isInputKept;
+  if (spec.terminal === null) return hadPipedInput(active) && !isInputKept;
   // This daemon has not seen the keys that went through `attach`, or through an earlier daemon.
   return streams === null || streams.hasReceivedInput || isTakenOver(active, place);
 }

@@ -42,7 +42,6 @@ import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
-import { letStdoutFlow } from './job-tries.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -321,14 +320,6 @@ export class OriginService {
     const active = this.#jobs.get(job);
     if (active !== undefined) active.stopSignal = signal;
     return active !== undefined;
-  }
-
-  /** The job's command waits for the keyboard, so its prompt must not be held back. */
-  onReadsKeys(job: string): void {
-    const active = isJobId(job) ? this.#jobs.get(job) : undefined;
-    if (active === undefined) return;
-    active.readsKeys = true;
-    letStdoutFlow(active);
   }
 
   // Records of jobs, including ended ones that are still kept.

@@ -58,7 +58,7 @@ export const steeredSchema = z.object({
   stopped: z.boolean(),
   /** False only if the command certainly wants no keys now. Earlier releases leave it out. */
   is_reading: z.boolean().optional(),
-  /** True only if the command was seen to wait for input. */
+  /** True only if the command was seen to wait for input. Only an origin of 1.4.0 reads it. */
   reads_stdin: z.boolean().optional(),
   /** It is too late to withdraw the command, which goes on. */
   has_begun: z.boolean().optional(),
