@@ -30,6 +30,8 @@ export interface ClassContext extends Pick<WalkContext, 'scripts' | 'scriptsAt' 
   readonly isAttended?: boolean;
   /** The command's calls with those of its makefiles and shell scripts, if these were read. */
   readonly calls?: readonly SeenCall[];
+  /** `Containers.isSure`, if the branches were looked at. */
+  readonly isContainerToolSure?: boolean;
 }
 
 export interface Classification extends LineNeeds {
@@ -39,6 +41,7 @@ export interface Classification extends LineNeeds {
   readonly reason: string;
   /** All that the command runs, as far as its words and package scripts tell. */
   readonly invocations: readonly Invocation[];
+  readonly course: Walk['course'];
   readonly typed: TypedCommands;
   /** The line runs a known server or watcher, whatever class the settings give that. */
   readonly servesOrWatches: boolean;
@@ -77,6 +80,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
     reason: asShortLine(lineClass === 'bound' ? (containers?.alsoBound ?? reason) : reason),
     ...needsOf(walk),
     invocations: walk.invocations,
+    course: walk.course,
     typed: typedOf(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
     purpose: hasPurpose ? purposeOfAll(working) : 'other',
@@ -89,9 +93,11 @@ export function classify(command: Command, context: ClassContext): Classificatio
 
 const TOO_MANY_COMMANDS = 'it runs more commands, or deeper ones, than are looked at';
 
-function containersOfLine(walk: Walk, { calls, lists }: ClassContext): Containers | null {
+function containersOfLine(walk: Walk, context: ClassContext): Containers | null {
+  const { calls, lists, isContainerToolSure: isSure = false } = context;
   const found = containersOf(calls ?? walk.invocations.map((one) => ({ invocation: one })), lists);
-  return found !== null && walk.hasHitLimit ? { ...found, alsoBound: TOO_MANY_COMMANDS } : found;
+  if (found === null) return null;
+  return { ...found, isSure, ...(walk.hasHitLimit && { alsoBound: TOO_MANY_COMMANDS }) };
 }
 
 function mayWalkBeHeavy(walk: Walk, lineClass: CommandClass, lists: ClassLists): boolean {

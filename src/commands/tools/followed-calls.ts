@@ -22,16 +22,18 @@ import {
 } from './tool-calls.ts';
 
 const CALLS_MAX = 512;
-const FILES_FOLLOWED_MAX = 16;
+export const FILES_FOLLOWED_MAX = 16;
 /** Larger scripts are generated ones, such as `configure`, and take long to parse. */
 const SCRIPT_CHARS_MAX = 32 * 1024;
 const WALKS_KEPT_MAX = 64;
 
 /** A makefile or a shell script that a call runs. */
-interface Source {
+export interface Source {
   /** Tells this use of the file from all others. */
   readonly key: string;
   readonly text: string;
+  /** For a makefile: the same, with each included file in the place of its `include`. */
+  readonly textInOrder?: string;
   /** Null for a shell script. */
   readonly goals: readonly string[] | null;
   /** Where its lines run, if that is not the folder of the call. */
@@ -95,7 +97,7 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
 });
 
 /** Null if the call runs no makefile and no shell script. */
-function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+export function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
   if (call.program === 'make') return makefileOf(call, reader);
   return call.program === 'just' ? justfileOf(call, reader) : scriptOf(call, reader);
 }
@@ -133,12 +135,14 @@ async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
   const own = candidates.find((text) => text !== null) ?? '';
   const includedNames = [...own.matchAll(INCLUDE)].map(([, name = '']) => name);
   const included = await read(includedNames.slice(0, FILES_FOLLOWED_MAX));
+  const textOf = (name: string): string => included[includedNames.indexOf(name)] ?? '';
 
   const assignments = operands.filter((operand) => operand.includes('='));
   const goals = [...new Set([...(tasksOf(call.invocation) ?? []), ...assignments])];
   return {
     key: `${folder} ${named} ${goals.join(' ')}`,
     text: [own, ...included].join('\n'),
+    textInOrder: own.replace(INCLUDE, (_, name: string) => `${textOf(name)}\n#`),
     goals,
   };
 }

@@ -9,6 +9,7 @@ import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { OriginStreams } from './origin-streams.ts';
+import type { MissingEngines } from './missing-engines.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
@@ -115,6 +116,8 @@ export interface ActiveJob {
   silentPorts?: readonly NamedPort[] | undefined;
   /** Explains the present attempt's troubles with ports; absent if no attempt is under way. */
   portAdvice?: { readonly takenPorts: TakenPorts; readonly lateServers: LateServers } | undefined;
+  /** Absent unless an attempt runs here, and another node has an engine that this one lacks. */
+  missingEngines?: MissingEngines | undefined;
   /** The notices that the job's result will have, whichever attempt ends it. */
   resultNotices: readonly string[];
   /** The latest notices for those who follow the unfinished job. They are not in its result. */

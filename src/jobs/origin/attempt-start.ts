@@ -26,6 +26,7 @@ import { containerSearchOf } from './container-ends.ts';
 import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
+import { missingEnginesOf } from './missing-engines.ts';
 import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
@@ -79,6 +80,11 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
     context: contextForNode(shared, place.node, stage.context),
   };
   stage.attemptNotices = [...fileNotices(shared, linked), ...nodeNotices(linked, inheritance)];
+  if (place.node === shared.self())
+    active.missingEngines = missingEnginesOf(
+      shared.origin.candidates(),
+      active.prepared?.containers?.tools,
+    );
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(shared, linked);
@@ -140,13 +146,14 @@ function nodeNotices(
   );
 }
 
-/** Has the output searched for the names of withheld variables, and for ports that are taken. */
+/** Has the output searched for the names of withheld variables, taken ports and missing engines. */
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
   if (active.streams === null) return;
 
   active.streams.onOutput = (bytes) => {
     sentEnvironment?.onOutput?.(bytes);
     active.portAdvice?.takenPorts.read(bytes);
+    active.missingEngines?.read(bytes);
   };
 }
 

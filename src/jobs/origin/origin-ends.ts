@@ -337,7 +337,8 @@ function possibleCausesOfFailure(active: ActiveJob): string[] {
   const withheldVariables =
     scheduledStageOf(active)?.sentEnvironment?.notices({ hasFailed: true }) ?? [];
   const takenPorts = active.portAdvice?.takenPorts.notices() ?? [];
-  return [...withheldVariables, ...takenPorts];
+  const missingEngines = active.missingEngines?.notices() ?? [];
+  return [...withheldVariables, ...takenPorts, ...missingEngines];
 }
 
 /** Searches the project for the names of withheld variables, and rewrites the notices on them. */

@@ -31,6 +31,8 @@ export interface SeenCall {
 export interface Containers {
   /** The names by which the command calls these tools on the PATH, without guesses. */
   readonly tools: readonly string[];
+  /** No branch of its tasks and scripts does without such a tool. */
+  readonly isSure: boolean;
   readonly makesImages: boolean;
   /** The words of the calls that may start a container which is no service of compose. */
   readonly startWords: readonly string[];
@@ -45,7 +47,10 @@ export interface Containers {
 }
 
 /** Null if none of the calls is of a container tool. */
-export function containersOf(calls: readonly SeenCall[], lists: ClassLists): Containers | null {
+export function containersOf(
+  calls: readonly SeenCall[],
+  lists: ClassLists,
+): Omit<Containers, 'isSure'> | null {
   if (!calls.some(isContainerCall)) return null;
   const used = calls
     .filter((call) => isContainerCall(call) && call.isGuess !== true)

@@ -17,6 +17,8 @@ function lineOfMakefile(line: string): string {
   const isInRecipe = /^\s+\S/.test(line);
   if (isInRecipe) return `\t${withVariablesOfMake(line.trim())}`;
 
+  if (line.startsWith('[script')) return '.ONESHELL:';
+
   const [, variable, , value] = VARIABLE.exec(line) ?? [];
   if (variable !== undefined) return `${variable} := ${value}`;
 

@@ -3,15 +3,15 @@
 import { append, type Variables } from '../../../util/index.ts';
 
 const EXPANSIONS_MAX = 4;
-const LINE_CHARS_MAX = 4096;
+export const LINE_CHARS_MAX = 4096;
 /**
  * How many characters variables may expand to: per shell line, and in all rule heads. Further ones
  * stay unknown.
  */
 const ADDED_CHARS_MAX = { line: 1024, rules: 256 * 1024 };
-const VARIABLE = /\$[({]([\w.-]+)[)}]/g;
-const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
-const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
+export const VARIABLE = /\$[({]([\w.-]+)[)}]/g;
+export const ASSIGNMENT = /^(?:(?:export|override)\s+)*([\w.-]+)\s*([:?+]*)=\s*(.*)$/;
+export const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
 /** A variable such as `$(shell which gcc)` is taken to hold the first program that it looks for. */
 const PROGRAM_SEARCH = /^\$\(shell (?:command -v|which) ([\w.-]+)/;
 /** One that chooses between the two spellings of compose is taken to hold the newer one. */
@@ -49,6 +49,18 @@ interface Expansion {
   readonly ofEnvironment: readonly string[];
 }
 
+/** What a variable is taken to hold after `=`. */
+export const assignedText = (value: string): string =>
+  (COMPOSE_CHOICE.exec(value) ?? PROGRAM_SEARCH.exec(value))?.[1] ??
+  value.replace(/\s+#.*|\s+$/, '');
+
+/** The body of `define` is mostly a canned recipe, so it loses the prefixes of its lines. */
+export const definedText = (body: string): string =>
+  body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' ');
+
+/** `$(call name,…)` counts as the variable `name`. */
+export const withoutCalls = (text: string): string => text.replace(CALL, '$$($1)');
+
 /** Expands the variables of a makefile, with those of the environment as a fallback. */
 export class MakeVariables {
   readonly values = new Map(Object.entries(BUILT_IN));
@@ -69,9 +81,10 @@ export class MakeVariables {
 
     // In `CC := ccache $(CC)`, `$(CC)` means the earlier value, and must not expand to itself.
     const earlier = this.values.get(name) ?? `$(${OF_ENVIRONMENT}${name})`;
-    const withoutComment = value.replace(/\s+#.*|\s+$/, '');
-    const text = withoutComment.replace(`$(${name})`, () => earlier);
-    this.values.set(name, (COMPOSE_CHOICE.exec(value) ?? PROGRAM_SEARCH.exec(value))?.[1] ?? text);
+    this.values.set(
+      name,
+      assignedText(value).replace(`$(${name})`, () => earlier),
+    );
   }
 
   /** @param budget is reduced by the characters that are filled in, so several calls may share one */
@@ -87,8 +100,7 @@ export class MakeVariables {
       return value;
     };
 
-    // `$(call name,…)` counts as the variable `name`.
-    let text = line.replace(CALL, '$$($1)');
+    let text = withoutCalls(line);
     for (let pass = 0; pass < EXPANSIONS_MAX && text.includes('$'); pass++)
       text = text.replace(VARIABLE, fill);
     return { text, ofEnvironment };
@@ -127,9 +139,8 @@ class MakefileReader implements Makefile {
     this.variables = new MakeVariables(env);
   }
 
-  /** The body of `define` is mostly a canned recipe, so it loses the prefixes of its lines. */
   readDefinition(name: string, body: string): void {
-    this.variables.values.set(name, body.replaceAll(/\\\r?\n|\r|^[ \t@+-]+/gm, ' '));
+    this.variables.values.set(name, definedText(body));
   }
 
   readLine(line: string): void {

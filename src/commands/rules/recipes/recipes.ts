@@ -136,7 +136,7 @@ function kindsOf(goals: readonly string[], rules: RulesByTarget): Map<string, Go
 }
 
 /** `%` alone does not count: such a rule mostly hands any goal to another tool. */
-function fitsPattern(pattern: string, goal: string): boolean {
+export function fitsPattern(pattern: string, goal: string): boolean {
   const [start = '', end] = pattern.split('%');
   return end !== undefined && pattern !== '%' && goal.startsWith(start) && goal.endsWith(end);
 }
@@ -241,7 +241,7 @@ const COMPUTED_NAMES =
   /(?<!\$)\$\((?:\w+:|(?:wildcard|(?:pat)?subst|add(?:pre|suf)fix|(?:not)?dir|basename|filter(?:-out)?) )/g;
 
 /** Turns a line of a recipe into the line that make hands to the shell. */
-const forShell = (line: string): string =>
+export const forShell = (line: string): string =>
   line
     .replace(/^[\s@+-]+/, '')
     .replaceAll(COMPUTED_NAMES, () => '$(: ')

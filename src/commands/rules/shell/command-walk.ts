@@ -126,10 +126,22 @@ type PlaceOfWord =
   /** It is an item of a loop, or the operand of a test. */
   | 'value';
 
+/** A node of a syntax tree as it was walked, with the functions and scripts that it calls. */
+export interface Step {
+  /** Null for the whole command. */
+  readonly node: SyntaxNode | null;
+  /** Nothing follows it in the text of its line. */
+  readonly endsLine: boolean;
+  readonly calls: Invocation[];
+  readonly steps: Step[];
+}
+
 export interface Walk {
   /** The syntax tree of the line; null for an argv and for a line that was not parsed. */
   readonly tree: ParsedScript | null;
   readonly invocations: readonly Invocation[];
+  /** Shows where in the line's branches each invocation stands. */
+  readonly course: Step;
   readonly otherWords: readonly OtherWord[];
   /** A shell would refuse the line. The lists hold what could be found in it. */
   readonly hasSyntaxError: boolean;
@@ -193,9 +205,11 @@ const SETS_FOR_COMMAND = new Set(['env', 'cross-env', 'sudo']);
 class Walker implements Walk {
   tree: ParsedScript | null = null;
   readonly invocations: Invocation[] = [];
+  readonly course: Step = { node: null, endsLine: true, calls: [], steps: [] };
   readonly otherWords: OtherWord[] = [];
   hasSyntaxError = false;
   hasHitLimit = false;
+  private step = this.course;
   private treeLevel = 0;
   private functionCallsLeft = FUNCTION_CALLS_MAX;
   private scriptsLeft = SCRIPTS_MAX;
@@ -221,10 +235,15 @@ class Walker implements Walk {
    * command around them.
    */
   private followNode(node: SyntaxNode, scope: Scope): void {
+    const outer = this.step;
+    this.step = { node, endsLine: node.end >= scope.source.trimEnd().length, calls: [], steps: [] };
+    outer.steps.push(this.step);
+
     this.treeLevel += 1;
     if (this.treeLevel > TREE_LEVELS_MAX) this.hasHitLimit = true;
     else this.followByType(node, scope);
     this.treeLevel -= 1;
+    this.step = outer;
   }
 
   private followByType(node: SyntaxNode, scope: Scope): void {
@@ -421,7 +440,7 @@ class Walker implements Walk {
     hereDoc: string | null = null,
   ): void {
     const isSearchedFor = argv[0]?.text.includes('/') !== true && !scope.isPathUnknown;
-    this.invocations.push({
+    const invocation: Invocation = {
       name: nameOfProgram(argv),
       argv,
       args: argv.slice(1),
@@ -436,7 +455,9 @@ class Walker implements Walk {
       pathsFromInput: scope.pathsFromInput,
       hereDoc,
       assigned: scope.assigned,
-    });
+    };
+    this.invocations.push(invocation);
+    this.step.calls.push(invocation);
   }
 
   /** Adds a command whose name is known only when it runs, such as `$X`. */

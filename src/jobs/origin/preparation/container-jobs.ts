@@ -37,7 +37,7 @@ export function mustLeaveOf(
   if (managesFromHome(command, project)) return 'requirement';
   if (routing.mustLeave !== 'containers' || classified.class === 'bound') return routing.mustLeave;
 
-  // A recipe may never reach its container tool, so it runs here if it can't go to an engine.
+  // A recipe may be up to date, so it runs here if it can't go to an engine.
   const inReach = origin.candidates().filter(({ reachable }) => reachable);
   const tools = classified.containers?.tools ?? [];
   const hasEngine = inReach.some(({ facts }) => tools.some((tool) => tool in facts.tools));

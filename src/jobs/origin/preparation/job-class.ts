@@ -4,11 +4,16 @@ import {
   directoryFrom,
   lookupIn,
   readScripts,
+  surelyCallsContainerTool,
   toolsAsCalled,
 } from '../../../commands/index.ts';
-import { type Classification, classify } from '../../../commands/rules/classify.ts';
+import {
+  type ClassContext,
+  type Classification,
+  classify,
+} from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
-import { isContainerCall, type SeenCall } from '../../../commands/rules/classes/containers.ts';
+import { isContainerCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
@@ -57,10 +62,12 @@ export async function classifyInProject(
     return lookupIn(scriptsByFolder.get(folder) ?? {})(name);
   };
   const variables = { ...environment, ...env };
-  const classifyWithKnownScripts = (calls?: readonly SeenCall[]): Classification =>
+  const classifyWithKnownScripts = (
+    found: Pick<ClassContext, 'calls' | 'isContainerToolSure'> = {},
+  ): Classification =>
     classify(command, {
       lists,
-      ...(calls && { calls }),
+      ...found,
       isAttended: terminal !== null && env['CI'] === undefined,
       env: variables,
       scripts: (name) => scriptIn(cwd, name),
@@ -76,10 +83,10 @@ export async function classifyInProject(
   if (classified.class === 'light') return classified;
 
   const calls = await callsOf(classified.invocations, cwd, reader, variables);
-  const hasInnerCalls = calls.length > classified.invocations.length;
-  return hasInnerCalls && calls.some(isContainerCall)
-    ? classifyWithKnownScripts(calls)
-    : classified;
+  if (!calls.some(isContainerCall)) return classified;
+
+  const isContainerToolSure = await surelyCallsContainerTool(classified, cwd, reader, variables);
+  return classifyWithKnownScripts({ calls, isContainerToolSure });
 }
 
 interface ClassSources {
@@ -120,7 +127,9 @@ export async function whyItMustLeave(
 ): Promise<MustLeave | undefined> {
   if (!isAutomatic(spec)) return undefined;
 
-  const containerTools = containers?.alsoBound === null ? containers.tools : [];
+  // A branch without the tool may act on this machine, so it must not run on another one unasked.
+  const containerTools =
+    containers?.alsoBound === null && containers.isSure ? containers.tools : [];
   const wanted = [...requiredTools(spec.requires), ...containerTools];
   const found = await findToolsHere(wanted, spec.cwd, probe, variables);
 
@@ -173,8 +182,9 @@ export async function classOf(
   const isLight =
     when === 'if it cannot run here' || (when === 'if overloaded' && !isOverloaded && !needsSlot);
   const belongsHere = when === 'never' || (isLight && !hasRequirements(spec.requires));
-  // Only a job can hold a lock, or tell of a fault in the project's settings.
-  const needsJob = locks.length > 0 || settingsFault !== null;
+  // Only a job can hold a lock, or tell of a fault in the project's settings or of a missing engine.
+  const needsJob =
+    locks.length > 0 || settingsFault !== null || mayMissEngine(classified, sources.probe);
 
   return {
     class: jobClass,
@@ -185,4 +195,10 @@ export async function classOf(
     ...(classified.invocations.some(isTestRunner) && { names_runner: true }),
     ...(classified.invocations.some(isParallelBuild) && { names_build: true }),
   };
+}
+
+function mayMissEngine({ containers }: Classification, probe: NodeProbe): boolean {
+  if (containers?.alsoBound !== null || containers.isSure) return false;
+  const { tools } = containers;
+  return tools.length > 0 && !tools.some((tool) => tool in probe.facts().tools);
 }

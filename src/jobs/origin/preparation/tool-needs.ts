@@ -63,7 +63,8 @@ function directToolsOf(
   { classified, routing }: ExaminedCommand,
   origin: PreparationContext['origin'],
 ): readonly string[] {
-  if (routing.mustLeave === undefined || classified.containers === null) return classified.tools;
+  if (routing.mustLeave === undefined || classified.containers?.isSure !== true)
+    return classified.tools;
 
   // A script may choose among them, so one that no node has is not required beside others.
   const { tools } = classified.containers;

@@ -1,0 +1,221 @@
+// Tells whether a shell line reaches one of some calls, whichever of its branches it takes. No
+// condition is evaluated. A way that gives up with an error is none, since the line has failed then.
+import type { AndOr, Assignment, Case, Command, If, SyntaxNode } from 'unbash';
+import { wordSet } from '../word-lists.ts';
+import type { Invocation, Step } from './command-walk.ts';
+import { readWord } from './shell-line.ts';
+
+/** The worst that may come of a step. `returns` and `exits` skip what follows, without a failure. */
+type Outcome = 'reaches' | 'goes on' | 'returns' | 'exits';
+
+/** What is looked for. */
+interface Wanted {
+  readonly isCall: (call: Invocation) => boolean;
+  readonly isAssignment?: (assignment: Assignment) => boolean;
+}
+
+/** These ask something, so that `&&` after them is a condition, and not just the next step. */
+const QUESTIONS = wordSet('test [ command which type hash grep pgrep cmp diff true false');
+const HELP = wordSet('-h --help');
+const ERROR_CODE = /^[1-9]\d*$/;
+
+export const surelyReaches = (line: Step, isCall: Wanted['isCall']): boolean =>
+  new Ways({ isCall }).outcomeOf(line) === 'reaches';
+
+/**
+ * The commands that the user has typed, with the package scripts that they run. Each counts as asked
+ * for, whatever stands around it.
+ */
+export function typedStepsOf(step: Step): Step[] {
+  const [call] = step.calls;
+  if (call !== undefined && call.scripts.length > 0) return [];
+  const own = call === undefined ? [] : [{ ...step, node: null }];
+  return [...own, ...step.steps.flatMap(typedStepsOf)];
+}
+
+/**
+ * Whether a call's program is sure. If a variable names it, as in `$RUN pytest`, the walk has taken
+ * the last value, so the line has to set that variable on every way, and only to values that fit.
+ */
+export function hasSureProgram(
+  line: Step,
+  { argv }: Invocation,
+  fits: (program: string) => boolean,
+): boolean {
+  const variable = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.[1];
+  if (variable === undefined) return true;
+
+  const isAssignment = ({ name }: Assignment): boolean => name === variable;
+  const assignments = assignmentsIn(line).filter(isAssignment);
+  if (assignments.length === 0) return true;
+
+  const allFit = assignments.every(
+    ({ value }) => value.type === 'Word' && fits(readWord(value).text.split(' ')[0] ?? ''),
+  );
+  return allFit && new Ways({ isCall: () => false, isAssignment }).outcomeOf(line) === 'reaches';
+}
+
+const assignmentsIn = ({ node, steps }: Step): Assignment[] =>
+  node?.type === 'Assignment' ? [node] : steps.flatMap(assignmentsIn);
+
+class Ways {
+  readonly #wanted: Wanted;
+  /** The functions that are defined so far. A call counts as its definition does. */
+  readonly #functions = new Map<string, { readonly outcome: Outcome; readonly givesUp: boolean }>();
+
+  constructor(wanted: Wanted) {
+    this.#wanted = wanted;
+  }
+
+  outcomeOf(step: Step): Outcome {
+    const { node } = step;
+    switch (node?.type) {
+      case 'If':
+        return this.#ofIf(node, step);
+      case 'Case':
+        return this.#ofCase(node, step);
+      case 'AndOr':
+        return this.#ofList(node, step);
+      case 'For':
+        return node.wordlist?.some((word) => !readWord(word).dynamic) === true
+          ? this.#ofParts(step)
+          : perhaps(this.#ofParts(step));
+      case 'While':
+      case 'Select':
+      case 'ArithmeticFor':
+      case 'ParameterExpansion':
+        return perhaps(this.#ofParts(step));
+      case 'Function': {
+        const outcome = afterFunction(this.#ofParts(step));
+        this.#functions.set(node.name.value, { outcome, givesUp: this.#givesUp(node.body) });
+        return 'goes on';
+      }
+      case 'Script':
+      case 'Subshell':
+        return this.#ofParts(step) === 'reaches' ? 'reaches' : 'goes on';
+      case 'Command':
+        return this.#ofCommand(node, step);
+      case 'Assignment':
+        return this.#wanted.isAssignment?.(node) === true ? 'reaches' : this.#ofParts(step);
+      default:
+        return this.#ofParts(step);
+    }
+  }
+
+  #ofParts({ calls, steps }: Step): Outcome {
+    if (calls.some(this.#wanted.isCall)) return 'reaches';
+    return inOrder(steps.map((step) => this.outcomeOf(step)));
+  }
+
+  /** An absent part, such as a missing `else`, does nothing. */
+  #ofPart({ steps }: Step, part: SyntaxNode | undefined): Outcome {
+    const step = steps.find(({ node }) => node === part);
+    return step === undefined ? 'goes on' : this.outcomeOf(step);
+  }
+
+  /** A call in a condition does not count: in `if docker info`, the line can do without docker. */
+  #ofIf(node: If, step: Step): Outcome {
+    const ofElifs = step.steps.flatMap((one) =>
+      one.node?.type === 'Elif' ? this.#ofPart(one, one.node.then) : [],
+    );
+    return worstOf([this.#ofPart(step, node.then), ...ofElifs, this.#ofPart(step, node.else)]);
+  }
+
+  #ofCase({ items }: Case, step: Step): Outcome {
+    const fallback = items.find(({ pattern }) => pattern.some(({ text }) => text === '*'));
+    const others = items.filter(
+      (item) => item !== fallback && !item.pattern.some(({ value }) => HELP.has(value)),
+    );
+    const ways = fallback && this.#givesUp(fallback.body) ? others : [...others, fallback];
+    return worstOf(ways.map((item) => this.#ofPart(step, item)));
+  }
+
+  /** `a && b || c` has the alternatives `a && b` and `c`. */
+  #ofList({ commands, operators }: AndOr, step: Step): Outcome {
+    const alternatives: SyntaxNode[][] = [];
+    for (const [at, command] of commands.entries()) {
+      if (operators[at - 1] === '&&') alternatives.at(-1)?.push(command);
+      else alternatives.push([command]);
+    }
+    const outcomes = alternatives.flatMap((chain, at) => {
+      if (at > 0 && this.#passesFailureOn(chain.at(-1))) return [];
+      const isLast = at === alternatives.length - 1;
+      // A question that fails leads to the next alternative, if there is one.
+      const question = isLast ? chain.findIndex((command) => this.#isQuestion(command, step)) : -1;
+      const isAfterQuestion = (index: number): boolean => question !== -1 && index > question;
+      const ofChain = chain.map((command) => this.#ofPart(step, command));
+      return inOrder(ofChain.map((one, index) => (isAfterQuestion(index) ? perhaps(one) : one)));
+    });
+    return worstOf(outcomes);
+  }
+
+  /** A file of the project may ask anything, unless its failure is that of the whole line. */
+  #isQuestion(node: SyntaxNode, list: Step): boolean {
+    if (node.type !== 'Command') return true;
+    if (node.name === undefined) return false;
+
+    const { text, dynamic } = readWord(node.name);
+    if (text.includes('/')) return !list.endsLine;
+    return dynamic || QUESTIONS.has(text) || this.#functions.has(text) || hidesErrors(node);
+  }
+
+  #ofCommand(node: Command, step: Step): Outcome {
+    const name = nameOf(node);
+    const ofParts = afterFunction(this.#ofParts(step));
+    const outcome = inOrder([ofParts, this.#functions.get(name)?.outcome ?? 'goes on']);
+    if (hidesErrors(node) && !step.endsLine) return perhaps(outcome);
+    if (outcome !== 'goes on' || this.#givesUp(node)) return outcome;
+
+    if (name === 'return') return 'returns';
+    return name === 'exit' || (name === 'exec' && node.args.length > 0) ? 'exits' : 'goes on';
+  }
+
+  /** Right after `||`, a bare `exit` has the code of the command that has failed. */
+  #passesFailureOn(node: SyntaxNode | undefined): boolean {
+    const isExit = node?.type === 'Command' && nameOf(node) === 'exit';
+    const keepsCode = isExit && (node.args[0]?.text ?? '$?') === '$?';
+    return keepsCode || this.#givesUp(node);
+  }
+
+  /** Whether it ends in `exit 1` or the like. */
+  #givesUp(node: SyntaxNode | undefined): boolean {
+    switch (node?.type) {
+      case 'BraceGroup':
+      case 'Subshell':
+        return this.#givesUp(node.body);
+      case 'CompoundList':
+        return this.#givesUp(node.commands.at(-1)?.command);
+      case 'AndOr':
+        return node.operators.at(-1) === '&&' && this.#givesUp(node.commands.at(-1));
+      case 'Command':
+        if (nameOf(node) === 'exit') return ERROR_CODE.test(node.args[0]?.text ?? '');
+        return this.#functions.get(nameOf(node))?.givesUp === true;
+      default:
+        return false;
+    }
+  }
+}
+
+const nameOf = ({ name }: Command): string => name?.value ?? '';
+
+/** `docker info >/dev/null 2>&1` is expected to fail on some machines. */
+function hidesErrors({ redirects }: Command): boolean {
+  const files = redirects.filter((one) => one.type === 'Redirect');
+  const takesErrors = files.some(
+    ({ descriptor, operator }) =>
+      operator === '&>' || (descriptor?.type === 'FileDescriptor' && descriptor.value === 2),
+  );
+  return takesErrors && files.some(({ target }) => target?.value === '/dev/null');
+}
+
+const inOrder = (outcomes: readonly Outcome[]): Outcome =>
+  outcomes.find((outcome) => outcome !== 'goes on') ?? 'goes on';
+
+const WORST_FIRST: readonly Outcome[] = ['exits', 'returns', 'goes on', 'reaches'];
+
+const worstOf = (outcomes: readonly Outcome[]): Outcome =>
+  WORST_FIRST.find((outcome) => outcomes.includes(outcome)) ?? 'goes on';
+
+const perhaps = (outcome: Outcome): Outcome => worstOf([outcome, 'goes on']);
+
+const afterFunction = (outcome: Outcome): Outcome => (outcome === 'returns' ? 'goes on' : outcome);

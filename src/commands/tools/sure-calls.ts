@@ -1,0 +1,90 @@
+// Finds out whether a command calls a container tool whichever branches its makefiles, justfiles and
+// scripts take. What can't be told counts as not sure.
+import { homedir } from 'node:os';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import type { Variables } from '../../util/index.ts';
+import { CONTAINER_TOOLS, isContainerCall } from '../rules/classes/containers.ts';
+import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
+import { type Invocation, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
+import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
+import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
+import { lookupIn, readScripts } from './project-files.ts';
+import { callOf, type LineStart } from './tool-calls.ts';
+
+const LINES_MAX = 512;
+const CALLS_MAX = 4096;
+
+type Line = Pick<Walk, 'invocations' | 'course'>;
+
+export async function surelyCallsContainerTool(
+  line: Line,
+  cwd: string,
+  reader: SmallFileReader,
+  env: Variables,
+): Promise<boolean> {
+  if (line.invocations.some(isTypedContainerCall)) return true;
+
+  const sure = await new Search(reader, env).sureCallsOf(line, { cwd, inherited: {} });
+  return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
+}
+
+const isTypedContainerCall = (invocation: Invocation): boolean =>
+  invocation.scripts.length === 0 && isContainerCall({ invocation });
+
+class Search {
+  readonly #reader: SmallFileReader;
+  readonly #env: Variables;
+  /** The answers by `Source.key`. A source that is being read is not sure, so a circle ends. */
+  readonly #known = new Map<string, boolean>();
+  #callsLeft = CALLS_MAX;
+
+  constructor(reader: SmallFileReader, env: Variables) {
+    this.#reader = reader;
+    this.#env = env;
+  }
+
+  /** The calls of a line that, once they are reached, surely lead to a container tool. */
+  async sureCallsOf({ invocations, course }: Line, start: LineStart): Promise<Set<Invocation>> {
+    const sure = new Set<Invocation>();
+    for (const invocation of invocations) {
+      if (this.#callsLeft <= 0) break;
+      this.#callsLeft -= 1;
+
+      const isSure = isContainerCall({ invocation })
+        ? hasSureProgram(course, invocation, (program) => CONTAINER_TOOLS.has(program))
+        : await this.#runsSureSource(invocation, start);
+      if (isSure) sure.add(invocation);
+    }
+    return sure;
+  }
+
+  async #runsSureSource(invocation: Invocation, start: LineStart): Promise<boolean> {
+    const call = callOf(invocation, start, this.#env['HOME'] ?? homedir());
+    const source = await sourceOf(call, this.#reader);
+    if (source === null) return false;
+
+    if (!this.#known.has(source.key) && this.#known.size < FILES_FOLLOWED_MAX) {
+      this.#known.set(source.key, false);
+      const inner = { cwd: source.folder ?? call.folder, inherited: call.variables };
+      this.#known.set(source.key, await this.#isSourceSure(source, inner));
+    }
+    return this.#known.get(source.key) === true;
+  }
+
+  async #isSourceSure({ text, textInOrder, goals }: Source, start: LineStart): Promise<boolean> {
+    const env = { ...this.#env, ...start.inherited };
+    const scripts = lookupIn(await readScripts(start.cwd, this.#reader));
+    const isLineSure = async (line: string): Promise<boolean> => {
+      const walk = walkCommand({ kind: 'line', line }, { env, scripts });
+      const sure = await this.sureCallsOf(walk, start);
+      return surelyReaches(walk.course, (call) => sure.has(call));
+    };
+    if (goals === null) return isLineSure(text);
+
+    const plan = planOf(textInOrder ?? text, goals, env);
+    const sureLines = new Set<string>();
+    for (const line of [...new Set(linesOf(plan))].slice(0, LINES_MAX))
+      if (await isLineSure(line)) sureLines.add(line);
+    return surelyRunsOneOf(sureLines, plan);
+  }
+}

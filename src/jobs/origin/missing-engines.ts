@@ -1,0 +1,68 @@
+// A task that calls a container tool in some branches only stays on a machine without that tool. If
+// it fails there, a notice names the node that has it.
+import { CONTAINER_TOOLS } from '../../commands/rules/classes/containers.ts';
+import { cliCommand, escapeControls } from '../../util/index.ts';
+import type { Candidate } from '../rules/scheduling/candidate.ts';
+
+/** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
+const OVERLAP_CHARS = 64;
+
+interface MissingTool {
+  readonly tool: string;
+  /** The name of a node that has it. */
+  readonly node: string;
+  /** Finds output which suggests that the command has missed it. */
+  readonly complaint: RegExp;
+}
+
+/** Most failures have other causes, so the output has to name the tool. */
+export class MissingEngines {
+  readonly #missing: readonly MissingTool[];
+  #lastOutput = '';
+  #missed: MissingTool | undefined;
+
+  constructor(missing: readonly MissingTool[]) {
+    this.#missing = missing;
+  }
+
+  read(bytes: Uint8Array): void {
+    if (this.#missed !== undefined) return;
+    const text = this.#lastOutput + Buffer.from(bytes).toString('latin1');
+    this.#lastOutput = text.slice(-OVERLAP_CHARS);
+    this.#missed = this.#missing.find(({ complaint }) => complaint.test(text));
+  }
+
+  /** The notices for the attempt if it has failed. */
+  notices(): string[] {
+    if (this.#missed === undefined) return [];
+    const { tool, node } = this.#missed;
+    const remedy = `\`${cliCommand(`run --on ${node}`)}\` runs the command there`;
+    return [`this machine has no ${tool}, but ${node} has: ${remedy}`];
+  }
+}
+
+/**
+ * For an attempt on this machine. Undefined if no node has a container tool that this one lacks.
+ * @param seenTools those that the command is seen to call
+ */
+export function missingEnginesOf(
+  nodes: readonly Candidate[],
+  seenTools: readonly string[] = [],
+): MissingEngines | undefined {
+  const members = nodes.filter(({ state }) => state !== 'left');
+  const missing = [...CONTAINER_TOOLS].flatMap((tool) => {
+    const holders = members.filter(({ facts }) => tool in facts.tools);
+    const holder = holders.find(({ reachable }) => reachable) ?? holders[0];
+    if (holder === undefined || holders.some(({ isSelf }) => isSelf)) return [];
+
+    const complaint = complaintAbout(tool, seenTools.includes(tool));
+    return { tool, node: escapeControls(holder.name), complaint };
+  });
+  return missing.length === 0 ? undefined : new MissingEngines(missing);
+}
+
+/** A script that calls the tool may complain in its own words. Otherwise only a shell or make counts. */
+const complaintAbout = (tool: string, isSeenInCommand: boolean): RegExp =>
+  isSeenInCommand
+    ? new RegExp(`\\b${tool}(?![\\w-])`, 'i')
+    : new RegExp(`: ${tool}: (?:(?:command )?not found|No such file)|not found: ${tool}\\b`, 'i');
