@@ -32,8 +32,9 @@ export interface ProtocolRange {
  * - 8: an executor tells which containers an attempt has left, and lists their ports. A tree
  *   tells whether it has changed. An install step says whether it is the project's own. pnpm's
  *   record of an install travels.
+ * - 9: a node's load tells the speed of a core, and when the node wants to be kept free.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 8 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 9 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
@@ -175,6 +176,12 @@ export const LATER_FIELDS: LaterFields = {
     'ws.open': ['prepare.is_configured'],
     'ws.tree': ['only_containers', 'pnpm_folders', 'prepare.is_configured'],
     'ws.filled': ['prepare.is_configured'],
+  },
+  9: {
+    'member.heartbeat': ['load.core_speed', 'load.keep_free'],
+    'job.reserved': ['load.core_speed', 'load.keep_free'],
+    'job.refused': ['load.core_speed', 'load.keep_free'],
+    'job.slot_free': ['load.core_speed', 'load.keep_free'],
   },
 };
 

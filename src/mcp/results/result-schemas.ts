@@ -206,8 +206,9 @@ const nodeShape = z.looseObject({
   cores: count.nullable(),
   slots: count.nullable(),
   ...Object.fromEntries(REPORTED_LOAD_NAMES.map((name) => [name, count.nullable()])),
-  // A daemon of an earlier release does not send this field.
+  // A daemon of an earlier release does not send these fields.
   jobs_slotless: count.nullish(),
+  core_speed: count.nullish(),
   status: z.enum(['healthy', 'overloaded']),
   capabilities: texts.optional(),
   labels: z.record(text, text).optional(),

@@ -55,6 +55,16 @@ export const LOAD_FIELDS = {
   cluster: { kind: 'text', later: true },
   /** The CPUs that one job should ask of the node's cluster at most. Absent if that is unknown. */
   cluster_job_cpus: { kind: 'count', later: true },
+  /**
+   * The speed of one core, about 1000 for an ordinary one. Only ratios matter. Absent until it is
+   * measured, on older nodes, and on those that hand their commands to a cluster.
+   */
+  core_speed: { kind: 'average', reported: true, later: true },
+  /**
+   * The node's `overloaded.keep_free`. Absent on older nodes, which behave as with
+   * `when_overloaded`.
+   */
+  keep_free: { kind: 'text', later: true },
 } as const satisfies Record<string, LoadField>;
 
 type Fields = typeof LOAD_FIELDS;
