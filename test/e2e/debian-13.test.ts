@@ -1,6 +1,6 @@
 /** Debian 12 and Debian 13 in one mesh, with their real libraries, compilers and coreutils. */
 import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
@@ -28,10 +28,6 @@ const PROGRAM = {
   '.gitignore': 'out\n',
   'main.cc': programThatSays('old'),
   Makefile: 'out/program: main.cc\n\t@mkdir -p out; c++ main.cc -o $@\n',
-};
-const CONFIGURED = {
-  ...PROGRAM,
-  Makefile: `${PROGRAM.Makefile}\t@echo $(WORD) >out/config.status\n`,
 };
 
 describe.runIf(canRun)('Debian 12 and Debian 13', () => {
@@ -80,10 +76,8 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
       writeTree(root, { 'main.cc': programThatSays('new') });
       const there = await type('thirteen', root, buildThere);
       const again = await type('thirteen', root, buildThere);
-      writeTree(root, { 'out/program': 'of another build' });
-      const afterOther = await type('thirteen', root, buildThere);
       const here = await type('thirteen', root, 'make && grep -c "GCC: (Debian 14" out/program');
-      return { there, again, afterOther, here };
+      return { there, again, here };
     });
 
     it('brings the edited program home, where it starts', async () => {
@@ -92,10 +86,6 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
 
     it('passes again when nothing is left to do', async () => {
       expect((await builtInTurns()).again).toEqual({ code: 0, stdout: 'new', stderr: '' });
-    });
-
-    it('brings its program when nothing is left to do, and the folder here is newer', async () => {
-      expect((await builtInTurns()).afterOther).toEqual({ code: 0, stdout: 'new', stderr: '' });
     });
 
     it('leaves the next build here a full one', async () => {
@@ -120,17 +110,9 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
       writeTree(root, { 'main.cc': programThatSays('new') });
       const refused = { code: 125, stderr: expect.stringMatching(/at another path.*--out/) };
       expect(await type('twelve', root, buildThere)).toMatchObject(refused);
+      writeTree(root, { 'out/index': 'of an editor' });
       expect(await type('twelve', root, buildThere)).toMatchObject(refused);
     });
-  });
-
-  it('a notice says once that a fetched build has replaced the configuration here', async () => {
-    const root = project('configured', CONFIGURED);
-    const buildThere = (word: string) =>
-      type('thirteen', root, `touch main.cc; meshwork run --on twelve -- make -s WORD=${word}`);
-    await type('thirteen', root, 'make WORD=here');
-    expect((await buildThere('first')).stderr).toMatch(/out\/config.status.*meshwork undo/);
-    expect((await buildThere('second')).stderr).toBe('');
   });
 
   describe('from Debian 12, `make` on Debian 13', () => {
@@ -166,21 +148,6 @@ describe.runIf(canRun)('Debian 12 and Debian 13', () => {
 
     it('brings the program that `--out` names', async () => {
       expect((await builtInTurns()).fetched).toMatchObject({ code: 0, stdout: 'new' });
-    });
-  });
-
-  it('a build with nothing to do replaces none of two newer build folders, and ends with 125', async () => {
-    const Makefile = `${PROGRAM.Makefile}debug: out/program\n\t@cp $< $@\n`;
-    const root = project('two', { ...PROGRAM, '.gitignore': 'out\ndebug\n', Makefile });
-    await type(
-      'thirteen',
-      root,
-      'meshwork run --on twelve -- make debug; make debug; echo mine >debug',
-    );
-    const { code } = await type('thirteen', root, 'meshwork run --on twelve -- make');
-    expect({ code, debug: readFileSync(join(root, 'debug'), 'utf8') }).toEqual({
-      code: 125,
-      debug: 'mine\n',
     });
   });
 

@@ -1,6 +1,7 @@
 // What the origin knows of one job's project, and what follows from that alone.
 import { join, relative, resolve } from 'node:path';
 import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
+import { tasksOf } from '../../commands/rules/classes/tasks.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { isRunToBuild, isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
@@ -48,6 +49,7 @@ export interface JobProject extends Scanned {
   readonly wantsBuildHere: boolean;
   /** The job is run for its build on a node that the user has named, without `--os` or `--out`. */
   readonly isNamedBuild: boolean;
+  readonly goals: readonly string[];
   /** Whether the command waits for these install steps, or runs without them. */
   readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;
   /**
@@ -169,6 +171,18 @@ export function jobPurposeOf(
   if (command.purpose !== 'other') return command.purpose;
   const isHeavy = command.class === 'heavy' || command.invocations.some(isToolchain);
   return isHeavy || isRunToBuild(command) ? 'build' : undefined;
+}
+
+/**
+ * The goals that a line gives its build tools, such as `docs` in `make docs`. If it is not known to
+ * compile, as with a bundler, its scripts and programs stand for one goal.
+ */
+export function goalsOf({
+  purpose,
+  invocations,
+}: Pick<Classification, 'purpose' | 'invocations'>): string[] {
+  if (purpose === 'build') return invocations.flatMap((one) => tasksOf(one) ?? []);
+  return [invocations.flatMap(({ scripts, name }) => ['run', ...scripts, name]).join(' ')];
 }
 
 /** The repository's git folder, if the project is one of its linked work trees. */

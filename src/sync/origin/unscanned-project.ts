@@ -15,7 +15,7 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import { managesPackages } from '../rules/sent-dependencies.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { needsDependencyInstall } from './installs/install-plan.ts';
-import { type JobProject, jobPurposeOf } from './job-project.ts';
+import { goalsOf, type JobProject, jobPurposeOf } from './job-project.ts';
 import { settingsOf } from './joined-folders.ts';
 import type { Scanned } from './scan-queue.ts';
 
@@ -70,6 +70,7 @@ export async function describeUnscanned(
     purpose: jobPurposeOf(classified),
     wantsBuildHere: isForBuild && !asksForPlace,
     isNamedBuild: isForBuild && isLoneNamedJob && spec.requires.os === null,
+    goals: goalsOf(classified),
     sync,
     item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
     budget: budgetOf(sync, config, { isUnlimited: spec.target.kind === 'node' }),

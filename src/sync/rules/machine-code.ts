@@ -62,10 +62,6 @@ export const isUnportableContent = (head: string): boolean =>
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
-/** Cargo's state holds no choice of the user. */
-export const isBuildConfiguration = (path: string): boolean =>
-  isBuildState(path) && !path.endsWith('.rustc_info.json');
-
 const COMPILED_SOURCE =
   /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 

@@ -126,7 +126,9 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly purpose?: JobPurpose | undefined;
   /** A build folder of the job that does not fit here counts as lost. */
   readonly wantsBuildHere?: boolean | undefined;
-  /** As in `TreeTerms`. If true, such a folder is fetched as by `--out`. */
+  /** What a build is asked to make, as in `goalsOf`. */
+  readonly goals?: readonly string[] | undefined;
+  /** As in `TreeTerms`. */
   readonly doesBuildRunHere?: boolean | undefined;
   /** The job is a build that has passed, and its result waits until its products are here. */
   readonly awaitsProducts?: boolean | undefined;
@@ -148,7 +150,7 @@ export interface TreeTerms {
   readonly placeDifference?: string | null;
   /** It is a Linux of this platform whose programs may not start here. */
   readonly hasUnfitLibraries?: boolean;
-  /** Set only for a build on a Linux node that the user has named. It is lost unless this is true. */
+  /** Whether the node's programs start here. Set only for a build on a Linux that the user named. */
   readonly doesBuildRunHere?: boolean | undefined;
   /** The node sees the project at the same path. */
   readonly isOwnPath?: boolean;

@@ -1,7 +1,6 @@
 // Finds all that ended jobs wrote in a tree and that is not here after their round: what the tree's
 // scan lists, what it leaves out, and what the round had to postpone. `pending-notices.ts` tells
 // the user of it.
-import type { Entries, ExclusionReason } from '../../../protocol/sync/file-entry.ts';
 import { filePathProblem } from '../../../protocol/sync/tree-path.ts';
 import { dependenciesJudgedByTree } from '../../rules/remakeable.ts';
 import {
@@ -19,52 +18,13 @@ import { firstStartMs, type Scans, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { Decided } from '../steps/decide.ts';
 import type { Outputs } from '../steps/out-files.ts';
+import { lastScanUpTo, type StartScan } from '../state/start-scans.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { TreeClient } from '../tree-client.ts';
 import type { Report } from './report.ts';
 
-/**
- * How many scans of one tree are kept for jobs that run in it. Further jobs are measured by an
- * earlier scan.
- */
-const START_SCANS_MAX = 16;
-
-/** What a tree held when a job started in it. */
-interface StartScan {
-  /** The time of the round, which is the job's `sinceMs`. */
-  readonly atMs: number;
-  readonly entries: Entries;
-  readonly excluded: ReadonlyMap<string, ExclusionReason>;
-}
-
 /** After a restart, nothing is known of the start. Then too much is named, and never too little. */
 const UNKNOWN_START: StartScan = { atMs: 0, entries: new Map(), excluded: new Map() };
-
-/** The oldest scan comes first. */
-const startScans = new WeakMap<SyncState, readonly StartScan[]>();
-
-const lastScanUpTo = (syncState: SyncState, sinceMs: number): StartScan =>
-  startScans.get(syncState)?.findLast(({ atMs }) => atMs <= sinceMs) ?? UNKNOWN_START;
-
-/**
- * Keeps the scan of a round that starts jobs. When they have ended, a comparison with it shows even
- * those of their files that they gave an old time, and costs no round trip.
- */
-export function keepStartScan(
-  syncState: SyncState,
-  { scans: { there }, jobs }: Situation,
-  atMs: number,
-): void {
-  const oldestNeededMs =
-    jobs.length === 0 ? atMs : lastScanUpTo(syncState, firstStartMs(jobs)).atMs;
-  const earlierScans = startScans.get(syncState) ?? [];
-  // The scan of an earlier pass of this round has the same time, and is replaced.
-  const stillNeeded = earlierScans
-    .filter((scan) => scan.atMs >= oldestNeededMs && scan.atMs !== atMs)
-    .slice(0, START_SCANS_MAX - 1);
-  const { entries, excluded } = there;
-  startScans.set(syncState, [...stillNeeded, { atMs, entries, excluded }]);
-}
 
 /** When the first of some jobs started, by the executor's clock, and what the tree held then. */
 interface JobsStart {
@@ -95,7 +55,7 @@ export async function findLeft(
   const ended = jobs.filter(({ stage }) => stage !== 'running');
   const start = {
     sinceMs: Math.floor(firstStartMs(ended) + scans.skewMs),
-    scan: lastScanUpTo(round.syncState, firstStartMs(ended)),
+    scan: lastScanUpTo(round.syncState, firstStartMs(ended)) ?? UNKNOWN_START,
   };
 
   const listed = writtenListed(situation, start, outputs);

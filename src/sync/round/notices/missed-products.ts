@@ -1,12 +1,11 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
 import { isBuildState } from '../../rules/machine-code.ts';
-import { newestUnportable } from '../../rules/round/carried-products.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
-import { hasSameContent, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
+import { hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
-import { firstStartMs, type Situation } from '../situation.ts';
+import type { Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 
 /**
@@ -28,54 +27,16 @@ export function noteLostProducts(
   }
 }
 
-/**
- * The build folders of a passed build on a named node that rounds don't carry: those in which it has
- * worked, and those that are newer there. If it had nothing to do, any folder may be its own.
- */
-export function buildsOfNamedNode(
-  { isOwnPath }: Round['request'],
-  { states, scans, jobs }: Situation,
-): {
-  readonly folders: readonly string[];
-  readonly areFetched?: boolean;
-  readonly isAtOtherPath?: boolean;
-} {
-  const build = jobs.find((job) => job.doesBuildRunHere !== undefined && job.awaitsProducts);
-  if (build === undefined) return { folders: [] };
-
-  const here = newestUnportable(states, 'here');
-  const there = newestUnportable(states, 'there');
-  const startUs = firstStartMs(jobs) * 1000;
-  const areFetched = build.doesBuildRunHere === true;
-  // A folder that only the node has leaves no old program here, so it need not fail other builds.
-  const timeHere = (folder: string): number => here.get(folder) ?? (areFetched ? 0 : startUs);
-  const news = pathsWhere(
-    there,
-    (timeUs, folder) => timeUs - scans.skewMs * 1000 >= Math.min(startUs, timeHere(folder)),
-  );
-  // A build may have recorded its path, so one from another path stays, as it always does. That is
-  // a failure only where an older build lies here.
-  if (areFetched && isOwnPath !== true)
-    return { folders: news.filter((folder) => here.has(folder)), isAtOtherPath: true };
-  if (news.length > 0 || states.changed.size > 0) return { folders: news, areFetched };
-  // One of several may be outdated, and must not replace a newer one.
-  return { folders: [...there.keys()], areFetched: areFetched && there.size === 1 };
-}
-
 /** Placement can't know that a project's first build will hold machine code, as a bundle may. */
 export function noteUnfitBuilds(
-  { report, request }: Pick<Round, 'report' | 'request'>,
-  situation: Situation,
+  { report }: Pick<Round, 'report'>,
+  { jobs }: Situation,
   left: readonly LeftFiles[],
 ): void {
-  const { jobs } = situation;
   // Nobody knows which of several builds has made a folder, and one may have been sent there for it.
   const builds = jobs.filter(({ purpose }) => purpose === 'build');
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
-  const { folders, areFetched, isAtOtherPath } = buildsOfNamedNode(request, situation);
-  if (!areFetched) for (const path of folders) report.lostProducts.add(path);
-  if (isAtOtherPath) return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
 }
 

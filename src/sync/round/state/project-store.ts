@@ -39,6 +39,8 @@ export class ProjectStore {
   readonly shelf: Shelf;
   /** By path, the files here whose content came from a node. */
   readonly provenance: StoredMap<Provenance>;
+  /** By path, when the files were made that a fetch from a build folder has dated back. */
+  readonly fetchedTimes: StoredMap<number>;
   /** The open intentions about files in the project. */
   readonly intentions: StoredMap<Intention>;
   /** The repositories of the last scan; null before the first one. */
@@ -66,6 +68,7 @@ export class ProjectStore {
     this.chunkLists = new ChunkLists(join(folder, 'chunks'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.provenance = new StoredMap(join(folder, 'made'));
+    this.fetchedTimes = new StoredMap(join(folder, 'fetched'));
     this.intentions = openIntentionLog(join(folder, 'intentions'));
   }
 

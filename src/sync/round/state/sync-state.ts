@@ -69,6 +69,8 @@ export interface SyncFacts {
   readonly prepared?: readonly string[];
   /** The paths that the tree can't read, and that a job was told of. */
   readonly namedUnreadable?: readonly string[];
+  /** The goals of the named builds that have made machine code there which could not come. */
+  readonly goalsOfPrograms?: readonly string[];
   /** `sentSecrets` covers all that is agreed. Release 1.1.0 kept no such record. */
   readonly hasRecordOfSecrets?: true;
   /** `workspaces check` explains differences by these terms. Release 1.0.0 stored none. */

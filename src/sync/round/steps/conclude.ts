@@ -4,7 +4,7 @@ import type { PlacingResult, TreeCallOf } from '../../../protocol/sync/tree-call
 import { textOfBytes } from '../../../util/index.ts';
 import { overBudgetThere } from '../../rules/round/left-there.ts';
 import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
-import { keepStartScan } from '../notices/left-there.ts';
+import { keepStartScan } from '../state/start-scans.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
 import {

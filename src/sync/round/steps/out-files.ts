@@ -7,7 +7,6 @@ import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { literalGlob, textOfBytes } from '../../../util/index.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
-import { isBuildConfiguration } from '../../rules/machine-code.ts';
 import { OLDEST_US } from '../../rules/round/file-times.ts';
 import { heldChanges } from '../../rules/round/held-changes.ts';
 import {
@@ -25,8 +24,7 @@ import {
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
-import { buildsOfNamedNode } from '../notices/missed-products.ts';
-import { pluralize, quotedCommand, type Report } from '../notices/report.ts';
+import { pluralize, type Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import { type Compared, firstStartMs, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -36,6 +34,7 @@ import { whyExpendableByShelf } from '../placing/expendable.ts';
 import { gatherHoldRules } from '../deciding/hold-changes.ts';
 import { writeHere } from '../placing/place-here.ts';
 import { shelve, type ToShelve } from '../shelving/shelve-versions.ts';
+import { decideNamedBuild } from './named-build.ts';
 
 export interface Outputs {
   /** The files that were to come and could not be written here, and why. */
@@ -57,20 +56,21 @@ const NO_OUTPUTS: Outputs = {
 
 /**
  * Brings the files that `--out` names and that the round did not sync: builds that work only there,
- * files over the size budget, left-out files, or dependencies. They replace what is here.
+ * files over the size budget, left-out files, or dependencies. They replace what is here. The
+ * products of a build on a named node come the same way.
  */
 export async function bringOutputs(round: Round, roundSituation: Situation): Promise<Outputs> {
   const { scans, jobs, states } = roundSituation;
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
-  const { folders, areFetched } = buildsOfNamedNode(round.request, roundSituation);
-  const builds = new Set(areFetched ? folders : []);
-  if (globs.isEmpty && builds.size === 0) return NO_OUTPUTS;
+  const build = await decideNamedBuild(round, roundSituation);
+  if (globs.isEmpty && build.settled.length === 0) return NO_OUTPUTS;
 
   const filesThere = pathsWhere(scans.there.entries, ({ kind }) => kind !== 'folder');
   const spared = sparedPaths(roundSituation);
-  const isAsked = (path: string): boolean => globs.matches(path) || isWithin(path, builds);
+  const products = new Set(build.toFetch);
+  const isAsked = (path: string): boolean => globs.matches(path) || products.has(path);
   const matching = filesThere.filter((path) => isAsked(path) && !isWithin(path, spared));
   const unsynced = matching.filter(
     (path) =>
@@ -87,23 +87,30 @@ export async function bringOutputs(round: Round, roundSituation: Situation): Pro
   };
   const unplaced = await placeOutputs(round, situation);
 
-  const wasConfiguredHere = (path: string): boolean =>
-    isBuildConfiguration(path) && timeOf(situation.states.here.get(path)) > OLDEST_US;
-  round.report.notifyIfAny(
-    [...situation.states.changed].filter(
-      (path) => isWithin(path, builds) && wasConfiguredHere(path),
-    ),
-    (names) =>
-      `the build of ${round.request.nodeName} has replaced yours, with the settings in ${names}: ${quotedCommand('undo')} brings it back`,
-  );
+  const isHere = (path: string): boolean => !belowLinks.has(path) && !unplaced.has(path);
+  noteFetchedTimes(round.store, roundSituation, matching.filter(isHere));
 
-  const taken = new Set(matching.filter((path) => !belowLinks.has(path) && !unplaced.has(path)));
+  const taken = new Set([...matching, ...build.settled].filter(isHere));
   return {
     unplaced,
     unmatched: globs.unmatchedBy(filesThere),
     belowLinks,
     isTaken: (path) => taken.has(path),
   };
+}
+
+/** A file from a build folder gets the oldest time, so its real one is kept in a record. */
+function noteFetchedTimes(
+  { fetchedTimes }: ProjectStore,
+  { states, scans }: Situation,
+  fetched: readonly string[],
+): void {
+  for (const path of fetchedTimes.all.keys())
+    if (timeOf(states.here.get(path)) !== OLDEST_US) fetchedTimes.delete(path);
+  for (const { path, entry } of filesOf(states.there, fetched))
+    if (isWithin(path, states.unportable))
+      fetchedTimes.set(path, entry.timeUs - scans.skewMs * 1000);
+  fetchedTimes.flush();
 }
 
 /**

@@ -140,7 +140,7 @@ const looksAlike = (one: Entry, other: Entry | undefined): boolean =>
  * A file that `mv`, `cp -p` or `tar` brought has an old time, but the tree did not have it like
  * that.
  */
-const isWritten = (path: string, entry: Entry, { sinceUs, entries }: JobsStart): boolean =>
+export const isWritten = (path: string, entry: Entry, { sinceUs, entries }: JobsStart): boolean =>
   (entry.kind === 'file' && entry.timeUs >= sinceUs) || !looksAlike(entry, entries.get(path));
 
 /** Joins what has the same path, under its first reason. The largest comes first. */

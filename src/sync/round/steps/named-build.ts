@@ -1,0 +1,112 @@
+// Finds what is to be fetched after a build on a named node, and what can't come and so fails the
+// command. `src/sync/rules/round/named-builds.ts` has the rule.
+import { OLDEST_US } from '../../rules/round/file-times.ts';
+import {
+  type BuildTimes,
+  builtThere,
+  type DueFile,
+  dueFiles,
+  isAskedFor,
+  outdatedPrograms,
+} from '../../rules/round/named-builds.ts';
+import { filesOf, timeOf } from '../../rules/round/path-states.ts';
+import type { RoundJob } from '../../thread/origin-interface.ts';
+import { machineCodeAmong } from '../contents/machine-code-there.ts';
+import { lastScanUpTo } from '../state/start-scans.ts';
+import type { Round } from '../running-round.ts';
+import type { Situation } from '../situation.ts';
+
+const GOALS_KEPT_MAX = 32;
+
+export interface NamedBuild {
+  readonly toFetch: readonly string[];
+  /** The files that need no notice: they are fetched, or nobody misses them here. */
+  readonly settled: readonly string[];
+}
+
+const NOTHING: NamedBuild = { toFetch: [], settled: [] };
+
+export async function decideNamedBuild(round: Round, situation: Situation): Promise<NamedBuild> {
+  const { states, jobs } = situation;
+  const build = jobs.find((job) => job.doesBuildRunHere !== undefined && job.awaitsProducts);
+  if (build === undefined || states.unportable.size === 0) return NOTHING;
+
+  // A program may have the project's path built in.
+  const canProgramsCome = build.doesBuildRunHere === true && round.request.isOwnPath === true;
+  const times = timesOf(round, situation, build);
+  const due = dueFiles(states, times);
+  const toRead = due.filter((file) => (canProgramsCome ? file.mayBeConfiguration : file.isWritten));
+  const machineCode = await machineCodeAmong(round.tree, filesOf(states.there, pathsOf(toRead)));
+  const products = due.filter((file) => !file.mayBeConfiguration || machineCode.has(file.path));
+  if (canProgramsCome) return { toFetch: pathsOf(products), settled: builtThere(states) };
+
+  const written = pathsOf(products.filter((file) => file.isWritten));
+  const earlier = pathsOf(due.filter((file) => !file.isWritten));
+  const idle = await programsOfIdleBuild(round, situation, build, earlier, times);
+  if (machineCode.size + idle.length === 0) return { toFetch: written, settled: written };
+
+  // Half a build is worse than none, so nothing comes.
+  if (machineCode.size > 0) noteGoals(round, build);
+  noteLost(round, situation, build, [...written, ...idle]);
+  return NOTHING;
+}
+
+const pathsOf = (files: readonly DueFile[]): string[] => files.map(({ path }) => path);
+
+function timesOf(
+  { store, syncState }: Round,
+  { states: { here, there }, scans }: Situation,
+  { sinceMs }: RoundJob,
+): BuildTimes {
+  const startScan = lastScanUpTo(syncState, sinceMs);
+  return {
+    start: {
+      sinceUs: (sinceMs + scans.skewMs) * 1000,
+      // After a restart, only the times of files tell what the command wrote.
+      entries: startScan?.entries ?? there,
+    },
+    skewUs: scans.skewMs * 1000,
+    madeHereUs: (path) => {
+      if (!here.has(path)) return -Infinity;
+      const timeUs = timeOf(here.get(path));
+      return timeUs > OLDEST_US ? timeUs : (store.fetchedTimes.get(path) ?? timeUs);
+    },
+  };
+}
+
+/** The programs that the command had no need to make again, and that are outdated here. */
+async function programsOfIdleBuild(
+  { syncState, tree }: Round,
+  { states }: Situation,
+  { goals = [] }: RoundJob,
+  earlierFiles: readonly string[],
+  times: BuildTimes,
+): Promise<string[]> {
+  const hasMadePrograms = syncState.facts.goalsOfPrograms?.includes(goals.join(' ')) === true;
+  const programs = outdatedPrograms(states, earlierFiles, times).filter(
+    (path) => hasMadePrograms || isAskedFor(path, goals, states),
+  );
+  return [...(await machineCodeAmong(tree, filesOf(states.there, programs)))];
+}
+
+function noteGoals({ syncState }: Round, { goals = [] }: RoundJob): void {
+  const known = new Set(syncState.facts.goalsOfPrograms).add(goals.join(' '));
+  syncState.update({ goalsOfPrograms: [...known].slice(-GOALS_KEPT_MAX) });
+}
+
+function noteLost(
+  { report }: Round,
+  { states, jobs }: Situation,
+  build: RoundJob,
+  paths: readonly string[],
+): void {
+  // Nobody knows which of several builds has made a file, and one may have been sent there for it.
+  const isSentAway = (job: RoundJob): boolean =>
+    job.purpose === 'build' && job.doesBuildRunHere === undefined && job.wantsBuildHere !== true;
+  if (jobs.some(isSentAway)) return;
+
+  // A node that only has another path always keeps its build. That fails only over an older one.
+  const lost = build.doesBuildRunHere ? paths.filter((path) => states.here.has(path)) : paths;
+  for (const { path, entry } of filesOf(states.there, lost))
+    report.lostProducts.add(states.unportableRootOf(path, entry) ?? path);
+}
