@@ -32,8 +32,8 @@ export function underCoverageTool(
     needsOwnPath: true,
     // The files of coverage would look like those of parts that depend on each other.
     needsNodeAlone: true,
-    partLine: (ids, isHere, workers) =>
-      line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere, workers)),
+    partLine: (ids, isHere, ...terms) =>
+      line(...(isHere === true ? [] : checks), suite.partLine(ids, isHere, ...terms)),
   };
 }
 

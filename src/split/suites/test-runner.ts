@@ -103,6 +103,8 @@ export interface Report {
    * failed.
    */
   readonly hasStoppedEarly?: boolean;
+  /** The units that the part has not begun, since it was behind its `Schedule`. */
+  readonly handedBack?: readonly string[] | undefined;
   /** What the test runner would have printed on stdout, if it has written its report instead. */
   readonly text?: string;
   /** What has shown, while the part ran, that it may depend on the others. */
@@ -149,6 +151,19 @@ export interface Merge {
   run(parts: readonly EndedPart[], partsExitCode: number): Promise<number>;
 }
 
+/**
+ * Lets a part find out that it is late. It then ends the units that it has begun, and hands the
+ * others back. A test runner that can't do so runs them all.
+ */
+export interface Schedule {
+  /** This long after the part's start, the other nodes should run out of work. */
+  readonly dueMs: number;
+  /** The cost of each unit, in the order of the part's units. */
+  readonly costsMs: readonly number[];
+  /** The part is late if the units that it has not begun by then cost this much. */
+  readonly lateCostMs: number;
+}
+
 /** A call that its test runner has resolved: its units, and how to run some of them. */
 export interface Suite {
   readonly noun: 'file' | 'package' | 'test' | 'program' | 'unit';
@@ -169,7 +184,7 @@ export interface Suite {
    * @param workers how many the test runner is to use, if not as many as it would choose. They are
    *   no more than the suite's own
    */
-  partLine(ids: readonly string[], isHere?: boolean, workers?: number): string;
+  partLine(ids: readonly string[], isHere?: boolean, workers?: number, schedule?: Schedule): string;
   /**
    * @throws CannotSplit if the part has found a reason to run whole, and any other error if it has
    *   left no report that can be read

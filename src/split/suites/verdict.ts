@@ -21,7 +21,8 @@ export const hasFailure = (cases: readonly TestCase[]): boolean =>
   cases.some(({ status }) => status === 'failed');
 
 /**
- * Accepts a report only if it has exactly the units of its part, and agrees with the exit code.
+ * Accepts a report only if it accounts for exactly the units of its part, and agrees with the exit
+ * code.
  * @param report the reason why it can't be read, if so
  * @returns the report, or words that complete "a part …"
  */
@@ -32,7 +33,7 @@ export function judgePart(
 ): Result<Report, string> {
   if (!report.ok) return err(`ended with exit ${exitCode} and without a report (${report.error})`);
 
-  const { ran, cases, hasStoppedEarly } = report.value;
+  const { ran, cases, hasStoppedEarly, handedBack = [] } = report.value;
   const hasFailed = hasFailure(cases);
   if (exitCode !== 0 && !hasFailed)
     return err(`ended with exit ${exitCode}, although none of its tests failed`);
@@ -40,11 +41,13 @@ export function judgePart(
     return err('ended with exit 0, although one of its tests failed');
 
   const given = new Set(ids);
+  // A part that has run nothing would hand its units back for ever.
+  if (ran.size > 0) for (const id of handedBack) given.delete(id);
   const strays = [...ran.keys()].filter((id) => !given.has(id));
   if (strays.length > 0) return err(`ran ${named(strays)}, which it was not given`);
 
   const mayLackUnits = hasFailed && hasStoppedEarly === true;
-  const missing = ids.filter((id) => !ran.has(id));
+  const missing = [...given].filter((id) => !ran.has(id));
   if (missing.length > 0 && !mayLackUnits) return err(`has no result for ${named(missing)}`);
   return ok(report.value);
 }

@@ -121,7 +121,8 @@ describe('a run on two nodes', () => {
       partsMax: 5,
     },
     {
-      claim: 'a node that has become slow unseen costs about as much as no split',
+      claim:
+        'a node that has become slow unseen, and hands nothing back, costs about as much as no split',
       situation: { ...LATER_RUN, speedThere: 0.5 },
       shareMax: 1.05,
       partsMax: 2,

@@ -36,6 +36,11 @@ describe('the report of a part with the units a and b', () => {
       exitCode: 1,
       report: { ...reportOf({ a: 'failed' }), hasStoppedEarly: true },
     },
+    {
+      what: 'it has handed a unit back',
+      exitCode: 0,
+      report: { ...reportOf({ a: 'passed' }), handedBack: ['b'] },
+    },
   ])('the report of a part counts if $what', ({ exitCode, report }) => {
     expect(judgePart(['a', 'b'], exitCode, ok(report))).toEqual(ok(report));
   });

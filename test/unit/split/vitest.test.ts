@@ -8,6 +8,7 @@ import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type {
   ResultFiles,
+  Schedule,
   TestRunnerCall,
   Suite,
   ThisMachine,
@@ -63,12 +64,22 @@ function machineFor({ cwd, env }: TestRunnerCall): ThisMachine & { readonly show
   };
 }
 
-function runPart(suite: Suite, ids: readonly string[], { cwd, env }: TestRunnerCall): ResultFiles {
+function runPart(
+  suite: Suite,
+  ids: readonly string[],
+  { cwd, env }: TestRunnerCall,
+  schedule?: Schedule,
+): ResultFiles & { readonly exitCode: number | null } {
   const mw = temporaryFolder();
   mkdirSync(join(mw, 'out'));
-  spawnSync('sh', ['-c', suite.partLine(ids)], { cwd, env: { ...env, mw }, timeout: RUN_MS_MAX });
+  const line = suite.partLine(ids, false, undefined, schedule);
+  const { status: exitCode } = spawnSync('sh', ['-c', line], {
+    cwd,
+    env: { ...env, mw },
+    timeout: RUN_MS_MAX,
+  });
   const file = (name: string): Buffer => readFileSync(join(mw, 'out', name));
-  return { file, report: () => file('report').toString(), relative: (path) => path };
+  return { exitCode, file, report: () => file('report').toString(), relative: (path) => path };
 }
 
 describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
@@ -118,6 +129,43 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
     it('the adapter for vitest replays only the files that count, under the paths of this machine', async () => {
       const { shown, cwd } = await sharedRun();
       expect(shown).toBe(`saw ${cwd}/a.test.js\n`);
+    });
+  });
+
+  it('a late part of vitest ends the file that runs, and hands back those that it has not begun', async () => {
+    // The first file runs until vitest is cancelling, and then has one more test.
+    const test = `import { appendFileSync, existsSync } from 'node:fs';
+test('waits', () => vi.waitUntil(() => existsSync('late'), ${RUN_MS_MAX}), ${RUN_MS_MAX});
+test('notes', () => appendFileSync('ran', 'once'));`;
+    const setup = `import { writeFileSync } from 'node:fs';
+export default ({ vitest }) => void setInterval(() => vitest.isCancelling && writeFileSync('late', ''), 50).unref();`;
+    const ids = ['a.test.js', 'b.test.js', 'c.test.js'];
+    const call = callIn(
+      {
+        ...Object.fromEntries(ids.map((id) => [id, test])),
+        'setup.js': setup,
+        'vitest.config.js':
+          "export default { test: { globals: true, maxWorkers: 1, globalSetup: 'setup.js' } };",
+      },
+      'run',
+    );
+    const here = machineFor(call);
+    const suite = await vitest.resolve(call, here);
+
+    const part = runPart(suite, ids, call, { dueMs: 0, costsMs: [1, 1, 1], lateCostMs: 2 });
+    const { ran, handedBack = [] } = suite.read(part, ids);
+    await suite.merge?.run([{ files: part, counted: [...ran.keys()], superseded: [] }], 0);
+
+    expect({
+      exitCode: part.exitCode,
+      units: [...ran.keys(), ...handedBack].toSorted(),
+      noted: readFileSync(join(call.cwd, 'ran'), 'utf8'),
+      summary: here.shown.join('').match(/(?:Files|Tests) .*/g),
+    }).toEqual({
+      exitCode: 0,
+      units: ids,
+      noted: 'once',
+      summary: ['Files  1 passed (1)', 'Tests  2 passed (2)'],
     });
   });
 

@@ -1,6 +1,6 @@
 // Runs the units of one suite in parts on its nodes, until each has a result that counts. A unit is
-// pending, in a part, or judged. It is pending again if its node drops out, and then for this node
-// alone if its result is in doubt.
+// pending, in a part, or judged. It is pending again if its node drops out or a late part hands it
+// back, and for this node alone if its result is in doubt.
 import type { BatchApi } from '../../../client/batch/batch-job.ts';
 import { ignoreFailure } from '../../../client/connection.ts';
 import { nullIfRefused } from '../../../client/run-reports.ts';
@@ -13,7 +13,7 @@ import type { Lanes } from '../planning/lanes.ts';
 import { byPriority, idsOf, type Piece, unitsOf } from '../planning/pieces.ts';
 import type { PlannedSuite } from '../planning/planned-suite.ts';
 import type { Part, SuiteNode } from '../planning/suite-nodes.ts';
-import type { Suite } from '../test-runner.ts';
+import type { Report, Schedule, Suite } from '../test-runner.ts';
 import type { CallStreams } from '../this-machine.ts';
 import { hasFailure } from '../verdict.ts';
 import { CountedResults } from './counted-results.ts';
@@ -75,8 +75,8 @@ export class Parts {
   readonly #counted = new CountedResults();
   /** The parts whose results count, as the judge of their files has to know them. */
   readonly #writers: CountedPart[] = [];
-  readonly #runs: RunReport[] = [];
-  readonly #reports: PartReport[] = [];
+  /** By the job of each part that has ended. */
+  readonly #reports = new Map<RunReport, PartReport>();
   readonly #notices = new Set<string>();
   /** By the name of a node, why it has dropped out, and the pieces that it has given back. */
   readonly #dropped = new Map<string, { why: string; pieces: readonly Piece[] }>();
@@ -122,7 +122,8 @@ export class Parts {
         `${name} dropped out, so its ${this.#unitsTextOf(pieces)} ran elsewhere: ${why}`,
       );
     if (end.kind === 'judged') notices.push(...this.#noticesOfVerdict());
-    return { end, notices, counted: this.#counted, runs: this.#runs, reports: this.#reports };
+    const runs = [...this.#reports.keys()];
+    return { end, notices, counted: this.#counted, runs, reports: [...this.#reports.values()] };
   }
 
   #runsWholeAfter({ kind }: PartsEnd): boolean {
@@ -159,7 +160,10 @@ export class Parts {
 
     const unitsText = this.#unitsTextOf(pieces);
     const workers = node.isCluster ? Math.min(node.width, unitsOf(pieces).length) : undefined;
-    const text = shellLineOf(suite, node, pieces, workers);
+    // The output of a whole suite may be shown at once, so no other part must follow it.
+    const isWhole = this.#isWholeSuite(pieces);
+    const schedule = isWhole ? undefined : this.#lanes.scheduleOf(node, pieces, this.#pending);
+    const text = shellLineOf(suite, node, pieces, workers, schedule);
     if (text.length > PART_LINE_CHARS_MAX) {
       const why = `${unitsText} can't run apart, and their names fit into no command`;
       return this.#endEarly({ kind: 'no verdict', why });
@@ -169,7 +173,7 @@ export class Parts {
     this.#pending = this.#pending.filter((piece) => !taken.has(piece));
 
     // Output is shown at once only if no other part has any, and a failure in it would count.
-    const isLive = this.#isWholeSuite(pieces) && !this.#doubts.hasFirstTries(node, pieces);
+    const isLive = isWhole && !this.#doubts.hasFirstTries(node, pieces);
     const started = jobs.start({
       what: `part ${++this.#startedParts}, ${unitsText}`,
       text,
@@ -217,8 +221,7 @@ export class Parts {
 
   async #endPart(node: SuiteNode, part: Part, run: RunReport): Promise<void> {
     node.part = null;
-    this.#runs.push(run);
-    this.#reports.push(partReportOf(node, part, run));
+    this.#reports.set(run, partReportOf(node, part, run));
 
     const isCancelledByUser = run.reason === 'cancelled' && part.reclaimedMs === undefined;
     if (isCancelledByUser) this.#endEarly({ kind: 'cancelled' });
@@ -232,7 +235,18 @@ export class Parts {
 
     const report = readReport(this.#options.suite, node, part, run);
     if (!report.ok) return this.#endEarly({ kind: 'no verdict', why: report.error });
-    return this.#takeResults({ node, part, run, report: report.value });
+
+    const keptPart = this.#takeBack(part, report.value);
+    this.#reports.set(run, partReportOf(node, keptPart, run));
+    return this.#takeResults({ node, part: keptPart, run, report: report.value });
+  }
+
+  /** @returns the part without what it has handed back, which is pending again */
+  #takeBack(part: Part, { handedBack }: Report): Part {
+    const ids = new Set(handedBack);
+    const isHandedBack = ({ units }: Piece): boolean => units.some(({ id }) => ids.has(id));
+    this.#requeue(part.pieces.filter(isHandedBack));
+    return { ...part, pieces: part.pieces.filter((piece) => !isHandedBack(piece)) };
   }
 
   async #takeResults(reported: ReportedPart): Promise<void> {
@@ -287,7 +301,7 @@ export class Parts {
 
   /** Gives a node no more parts, and its units to the others. */
   #dropNode(node: SuiteNode, pieces: readonly Piece[], why: string): void {
-    const triedNames = new Set(this.#reports.map((report) => report.node));
+    const triedNames = new Set([...this.#reports.values()].map((report) => report.node));
     this.#lanes.drop(node, triedNames);
     // Without this node, nothing could check the results that are in doubt.
     if (this.#lanes.active.length === 0 || node.isHere)
@@ -331,9 +345,10 @@ function shellLineOf(
   node: SuiteNode,
   pieces: readonly Piece[],
   workers: number | undefined,
+  schedule: Schedule | undefined,
 ): string {
   const guards = node.lackedBuilds.map(lineAgainstOwnBuild);
-  return [...guards, suite.partLine(idsOf(pieces), node.isHere, workers)].join('\n');
+  return [...guards, suite.partLine(idsOf(pieces), node.isHere, workers, schedule)].join('\n');
 }
 
 /**

@@ -2,6 +2,7 @@
 // turned out to be, and when it will be free.
 import { sumOf, totalOf } from '../../../util/index.ts';
 import type { CallHistory } from '../call-history.ts';
+import type { Schedule } from '../test-runner.ts';
 import { costOf, idsOf, type Piece } from './pieces.ts';
 import { divide, type Lane, nextPart } from './shares.ts';
 import type { Part, SuiteNode } from './suite-nodes.ts';
@@ -24,6 +25,12 @@ const CLUSTER_START_MS = 1000;
 const QUEUED_MS_MAX = 2000;
 /** The same for any other wait, as for a slot, for files or for dependencies. */
 const PREPARING_MS_MAX = 20_000;
+/**
+ * A part that is due hands back what it has not begun, if that is this fraction of its work and
+ * takes as long as this many test runner starts. Less would not pay for the further parts.
+ */
+const LATE_SHARE_MIN = 0.25;
+const LATE_STARTS_MIN = 4;
 
 export class Lanes {
   readonly all: readonly SuiteNode[];
@@ -98,6 +105,28 @@ export class Lanes {
     const isMeasured = this.areCostsKnown && (node.done.length > 0 || node.isSpeedMeasured);
     const startMs = this.startMs + (node.isCluster ? CLUSTER_START_MS : 0);
     return nextPart(pending, this.laneOf(node), others, { startMs, isMeasured });
+  }
+
+  /**
+   * The schedule of a node's next part. There is none if nobody could take over, if the costs are
+   * only guessed, or if units of the part can't run apart.
+   * @param pending with the part's pieces
+   */
+  scheduleOf(
+    node: SuiteNode,
+    pieces: readonly Piece[],
+    pending: readonly Piece[],
+  ): Schedule | undefined {
+    const hasTies = pieces.some(({ units }) => units.length > 1);
+    if (this.#active.length === 1 || !this.areCostsKnown || hasTies) return undefined;
+
+    const speed = this.#speedOf(node);
+    const costMs = costOf(pieces);
+    return {
+      dueMs: Math.max(this.endMs(this.#active, pending), this.startMs + costMs / speed),
+      costsMs: pieces.map((piece) => Math.ceil(piece.costMs)),
+      lateCostMs: Math.max(LATE_SHARE_MIN * costMs, LATE_STARTS_MIN * this.startMs * speed),
+    };
   }
 
   /**

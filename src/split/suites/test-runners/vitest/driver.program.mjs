@@ -39,6 +39,11 @@ const NOT_FOR_ONE_TEST = [
 ];
 /** The method by which vitest 5 records results. Earlier versions do that in `cache.results`. */
 const UPDATE_CACHE = '_update';
+/** A part that is due, but has not begun any file, looks again after this time. */
+const LOOK_AGAIN_MS = 200;
+
+/** Whether this part has dropped the files that waited for a worker. */
+let isHandingBack = false;
 
 /** @returns {string | null} why vitest has to be left alone with this call */
 function obstacleInCall() {
@@ -246,6 +251,7 @@ function observe(vitest) {
       hasTeardown: hasTeardown(vitest),
       optionsForOneTest: process.exitCode ? optionsForOneTest(config) : [],
       files: state.getFiles().map(describeFile),
+      handedBack: isHandingBack ? unitsNotBegun(vitest) : [],
       snapshots,
     });
   };
@@ -268,6 +274,68 @@ function limitWorkers(vitest, workers) {
   }
 }
 
+function unitsNotBegun({ state }) {
+  const begun = new Set(state.getFiles().map(({ filepath }) => unitOf(filepath)));
+  return order.units.filter((unit) => !begun.has(unit));
+}
+
+/**
+ * The pool takes a dropped file for an error, unless the run is being cancelled. But the file must
+ * not be reported as skipped, nor the run as interrupted, as it would be from version 3 on.
+ */
+function seemCancelledToPool(vitest) {
+  vitest.isCancelling = true;
+  vitest.state.cancelFiles = () => {};
+  const testRun = vitest['_testRun'];
+  if (testRun === undefined) return;
+  const end = testRun.end.bind(testRun);
+  testRun.end = (...results) => {
+    vitest.isCancelling = false;
+    return end(...results);
+  };
+}
+
+/**
+ * Vitest's own way to cancel a run would also skip the remaining tests of the files that run. So
+ * only the listener of its pool is called. That one comes first, and unlike those of the workers it
+ * takes no reason.
+ * @returns {() => void} drops the files that wait for a worker
+ */
+function dropperOfWaitingFiles(vitest) {
+  const listeners = [];
+  const onCancel = vitest.onCancel.bind(vitest);
+  vitest.onCancel = (listener) => {
+    listeners.push(listener);
+    return onCancel(listener);
+  };
+  return () => {
+    const [ofPool] = listeners;
+    if (ofPool?.length !== 0) return;
+    isHandingBack = true;
+    seemCancelledToPool(vitest);
+    ofPool();
+  };
+}
+
+/** See `Schedule` in test-runner.ts. */
+function handBackIfLate(vitest, { dueMs, costsMs, lateCostMs }) {
+  const dropWaitingFiles = dropperOfWaitingFiles(vitest);
+  const costs = new Map(order.units.map((unit, at) => [unit, costsMs[at]]));
+  const look = () => {
+    const rest = unitsNotBegun(vitest);
+    if (rest.length === order.units.length) setTimeout(look, LOOK_AGAIN_MS).unref();
+    else if (rest.reduce((sum, unit) => sum + costs.get(unit), 0) >= lateCostMs) dropWaitingFiles();
+  };
+  setTimeout(look, Math.max(0, dueMs - performance.now())).unref();
+}
+
+/**
+ * A file of several projects could be dropped in only some of them. And `bail` cancels a run, too,
+ * which must keep its effects.
+ */
+const canHandBack = ({ projects }, specifications) =>
+  specifications.length === order.units.length && projects.every(({ config }) => !config.bail);
+
 /** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
 function runPart(vitest, start) {
   const blob = vitest.reporters.find(isBlobReporter);
@@ -283,7 +351,11 @@ function runPart(vitest, start) {
   const units = new Set(order.units);
   const isOwn = ({ moduleId }) => units.has(unitOf(moduleId));
   const runFiles = vitest.runFiles.bind(vitest);
-  vitest.runFiles = (specifications, ...more) => runFiles(specifications.filter(isOwn), ...more);
+  vitest.runFiles = (specifications, ...more) => {
+    const own = specifications.filter(isOwn);
+    if (order.schedule && canHandBack(vitest, own)) handBackIfLate(vitest, order.schedule);
+    return runFiles(own, ...more);
+  };
   observe(vitest);
   return start();
 }

@@ -1,7 +1,7 @@
 // Starts driver.program.mjs, which runs vitest's own command line and takes one step of a split
 // call in it.
 import { line, shellWords } from '../../../shell-lines.ts';
-import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
+import type { Schedule, TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import { installedScriptOf } from '../installed-script.ts';
 import { type PlacedFiles, Program } from '../program-files.ts';
 import TEXT from './driver.program.mjs' with { type: 'text' };
@@ -14,6 +14,7 @@ export type Order =
       readonly step: 'part';
       readonly units: readonly string[];
       readonly workers: number | undefined;
+      readonly schedule: Schedule | undefined;
     }
   /**
    * Hands the blob reports in this folder to the user's reporters. Leaves `replayed`: true, or an
@@ -39,10 +40,11 @@ export function partLineOf(
   call: TestRunnerCall,
   units: readonly string[],
   workers?: number,
+  schedule?: Schedule,
 ): string {
   const { node, script } = installedScriptOf(call);
   return line(
-    DRIVER.placeInPart({ step: 'part', units, workers, script }),
+    DRIVER.placeInPart({ step: 'part', units, workers, schedule, script }),
     shellWords(node),
     `"${DRIVER.pathInPart}"`,
     shellWords(call.args),

@@ -39,6 +39,7 @@ const runSchema = z.object({
   hasTeardown: z.boolean(),
   optionsForOneTest: z.array(z.string()),
   files: z.array(fileSchema),
+  handedBack: z.array(z.string()).optional(),
   /** What each file has added to the summary of snapshots. */
   snapshots: z.array(z.looseObject({ filepath: z.string() })),
 });
@@ -73,7 +74,7 @@ export function reportOfWhole(run: ObservedRun): Report {
     ran.set(id, (ran.get(id) ?? 0) + loadMs + suite.ms);
   const cases = run.files.flatMap((file) => casesOf(run, file, file.suite, []));
   const teardown = run.hasTeardown ? 'the teardown of globalSetup' : undefined;
-  return { ran, cases, hasStoppedEarly: run.hasBailed, teardown };
+  return { ran, cases, hasStoppedEarly: run.hasBailed, handedBack: run.handedBack, teardown };
 }
 
 const hasEnded = ({ state }: Task): boolean => state in STATUSES;

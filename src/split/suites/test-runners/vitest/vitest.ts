@@ -67,7 +67,7 @@ export const vitest: TestRunner = {
       settings: listing.settings,
       // Coverage may name any file of the project, also one that lies above `top`.
       needsOwnPath: listing.hasCoverage,
-      partLine: (ids, _, workers) => partLineOf(call, ids, workers),
+      partLine: (ids, _, workers, schedule) => partLineOf(call, ids, workers, schedule),
       read: (files) => reportOfPart(parseRun(files.report())),
       merge: {
         name: listing.hasCoverage ? 'coverage' : 'reporters',
