@@ -36,7 +36,7 @@ const CASES = [
 ];
 
 /** The ways to run a check in `cwd`. Each returns the check's output. */
-const WAYS = {
+export const WAYS = {
   plain: ({ here }, cwd) => here.run(CHECK, { cwd }),
   auto: ({ here }, cwd) => here.run(meshwork('run', '--auto', '--', ...CHECK), { cwd }),
   ssh: (bed, cwd) => bySsh(bed, cwd, CHECK.join(' ')),
@@ -84,7 +84,7 @@ class Agent {
 }
 
 /** Every work tree has been sent once by meshwork and by rsync: first commands have their own table. */
-async function makeAgents(bed, scale) {
+export async function makeAgents(bed, count, scale) {
   const { here, path, programs } = bed;
   const project = path('zod');
   await installZod(programs, project);
@@ -94,7 +94,7 @@ async function makeAgents(bed, scale) {
   const tests = passedIn(await WAYS.plain(bed, project));
 
   const agents = [];
-  for (const at of THINKING_MS.keys()) {
+  for (let at = 0; at < count; at++) {
     const root = path(`agent-${at}`);
     await here.run(git('worktree', 'add', '--quiet', root), { cwd: project, env: GIT_ENVIRONMENT });
     await here.run(['cp', '-R', join(project, 'node_modules'), root]);
@@ -134,7 +134,7 @@ async function measureCase(bed, agents, { loops, thereByHand }, scale) {
 }
 
 async function measure(bed, scale) {
-  const agents = await makeAgents(bed, scale);
+  const agents = await makeAgents(bed, THINKING_MS.length, scale);
   const rows = [];
   for (const oneCase of CASES) {
     for (const agent of agents) agent.checksThere = 0;

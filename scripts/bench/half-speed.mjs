@@ -1,5 +1,5 @@
-// Halves the speed of a node's jobs by stopping them in turns. A busy loop would slow the machine's
-// other core, too.
+// Halves the speed of a host's jobs and programs by stopping them in turns. A busy loop would slow
+// the machine's other core, too.
 import { readdirSync, readFileSync } from 'node:fs';
 import { check } from './programs.mjs';
 
@@ -30,11 +30,11 @@ function runnerOf(home) {
  */
 export function halveSpeed(host) {
   const runner = runnerOf(host.env.MESHWORK_HOME);
-  // Each command is a child of the runner, and leads a process group.
+  // Each command is a child of the runner. It leads a process group, as each program of the host does.
   const commands = () =>
     unlessGone(() => readFileSync(`/proc/${runner}/task/${runner}/children`, 'utf8'));
   const signalAll = (signal) => {
-    for (const pid of commands().split(' ').filter(Boolean))
+    for (const pid of [...commands().split(' ').filter(Boolean), ...host.pids()])
       unlessGone(() => process.kill(-Number(pid), signal));
   };
   let areStopped = false;

@@ -35,6 +35,7 @@ import { split } from './split.mjs';
 import { streams } from './streams.mjs';
 import { abandonTestbeds } from './testbed.mjs';
 import { takingTurns } from './turns.mjs';
+import { unequal } from './unequal.mjs';
 import { usualProject } from './usual-project.mjs';
 
 /**
@@ -44,7 +45,7 @@ import { usualProject } from './usual-project.mjs';
  * These run first, and alone: they depend on the machine's load, or read the PSS, and other daemons
  * would change both.
  */
-const ALONE = { agents, 'idle-mesh': idleMesh, 'usual-project': usualProject, overhead };
+const ALONE = { agents, 'idle-mesh': idleMesh, 'usual-project': usualProject, overhead, unequal };
 /** These spend most of their time in pauses, which they share. The first one has a long pause. */
 const PAUSING = { 'short-command': shortCommand, 'live-job': liveJob, unchanged };
 /** These fill the long pause, one after the other. The longest come first, so it is hardly overrun. */

@@ -84,7 +84,7 @@ export class Programs {
       detached: true,
       timeout: RUN_MS_MAX,
     });
-    const program = { pid: child.pid, stdout: '', stderr: '' };
+    const program = { pid: child.pid, home: env?.MESHWORK_HOME, stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'])
       child[name].setEncoding('utf8').on('data', (text) => (program[name] += text));
     // A program that does not read its input is judged by its exit code.
@@ -122,6 +122,11 @@ export class Programs {
     await until(words.join(' '), () => match() !== null || !this.#running.has(program));
     check(match() !== null, `${words.join(' ')} did not start: ${program.stderr}`);
     return { pid: program.pid, match: match() };
+  }
+
+  /** The programs that run with this MESHWORK_HOME. */
+  pidsAt(home) {
+    return [...this.#running].filter((program) => program.home === home).map(({ pid }) => pid);
   }
 
   /** Ends the latest first, so that a client ends before its server. */

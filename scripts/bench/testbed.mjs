@@ -72,6 +72,7 @@ function hostOf(programs, { address, prefix }, defaults) {
     address,
     prefix,
     env: { ...ENVIRONMENT, ...defaults.env },
+    pids: () => programs.pidsAt(defaults.env.MESHWORK_HOME),
     start: (words, options) => programs.start([...prefix, ...words], optionsOf(options)),
     run: (words, options) => programs.run([...prefix, ...words], optionsOf(options)),
     serve: (words, ready, options) =>
