@@ -108,7 +108,7 @@ function candidateLine(candidate: ExplainCandidate): string {
     slownessRemark(candidate),
     filesRemark(candidate),
     linkRemark(candidate),
-    memoryRemark(candidate),
+    memoryRemark(candidate) ?? candidate.handicap ?? null,
   ];
   const inBrackets = remarks.filter((remark) => remark !== null).map((remark) => `  (${remark})`);
   return `  ${pointer} ${escapeControls(candidate.name)}  ${scoreText(candidate)}${inBrackets.join('')}`;
@@ -125,7 +125,8 @@ function scoreText({ score_s: score, terms }: ExplainCandidate): string {
 
 function slownessRemark({ slowness, slowness_source: source }: ExplainCandidate): string | null {
   const factor = Math.round(slowness * 10) / 10;
-  return source === 'history' && factor !== 1 ? `takes ${factor} × as long as here` : null;
+  if (factor === 1) return null;
+  return `takes ${factor} × as long as here${source === 'history' ? '' : ', by its cores'}`;
 }
 
 function filesRemark({ sync_bytes: bytes }: ExplainCandidate): string | null {

@@ -165,7 +165,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   ownLimits();
   const { user, login, probe: machineProbe } = await examineAccount(config, log);
 
-  const history = new HistoryStore(home.history, () => node.id, log);
+  const history = new HistoryStore(home.history, identity.identity.nodeId, log);
   const hostName = ensureHostName(home);
   const otherAccount = user.own ? null : { uid: user.uid, gid: user.gid };
   const restrictedConfig = await withinWish(config, home, log);

@@ -115,10 +115,14 @@ export class OwnLoad {
   }
 
   load(): Load {
-    const { origin, executor, isDrained, launcher } = this.#options;
+    const { origin, executor, isDrained, launcher, config } = this.#options;
     const measured = this.#measureLoadAndDiskSpace();
     const { isMemoryShort: _, ...machine } = measured.machine;
     const usableMemory = executor.usableMemory(machine.memory_available_bytes);
+    // Nodes that can't start commands or keep their output count as overloaded, so that others get
+    // the jobs.
+    const isImpaired = !executor.runnerAnswers || !measured.hasDiskSpace;
+    const keepFree = config.overloaded.keep_free;
 
     // A node that hands its commands to a cluster adapts this machine's load before it is reported.
     return launcher.load({
@@ -127,19 +131,15 @@ export class OwnLoad {
       jobs_slotless: executor.jobsSlotless,
       jobs_queued: origin.jobsQueued,
       slots_free: executor.slotsFree,
-      overloaded: this.#isOverloaded(measured),
+      overloaded: isImpaired || this.#exceedsLimits(measured),
+      keep_free: isImpaired && keepFree === 'never' ? 'when_overloaded' : keepFree,
       ...(isDrained() ? { draining: true } : {}),
       ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
     });
   }
 
-  #isOverloaded({ machine, hasDiskSpace }: Measured): boolean {
-    const { config, executor } = this.#options;
-    // Nodes that can't start commands or keep their output count as overloaded, so that others get
-    // the jobs.
-    if (!executor.runnerAnswers || !hasDiskSpace) return true;
-
-    const limits = config.overloaded;
+  #exceedsLimits({ machine }: Measured): boolean {
+    const limits = this.#options.config.overloaded;
     const cores = this.#detected?.cores ?? 1;
     return (
       machine.cpu_percent >= limits.cpu_percent ||
@@ -183,7 +183,7 @@ export class OwnLoad {
    * others' jobs.
    */
   #reportState(): void {
-    const { mesh, executor, config } = this.#options;
+    const { mesh, origin, executor, config } = this.#options;
     const wallMs = Date.now();
     const monotonicMs = nowMs();
     // The monotonic clock of some systems stands still during sleep, that of others does not: a gap
@@ -195,6 +195,7 @@ export class OwnLoad {
     if (gapMs > SLEPT_MS) mesh().woke();
 
     this.reportLoad();
+    origin.sampleLoads();
     this.#history.note(this.load(), wallMs);
     this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
 

@@ -204,11 +204,15 @@ export interface ExplainCandidate extends ReportedSpeed {
   readonly score_s: number;
   readonly terms: Readonly<Record<string, number>>;
   /**
-   * How many times longer the command takes there than here, both idle. The source is earlier runs
-   * or the cores.
+   * How many times longer the command takes there than here, both idle. The source is earlier runs,
+   * or only the number and speed of the cores.
    */
   readonly slowness: number;
   readonly slowness_source: 'history' | 'cores';
+  /** The same for one core of each. Absent if the daemon is of 1.4.0 or earlier. */
+  readonly core_slowness?: number;
+  /** What has put it behind the chosen node, other than its score, such as `is overloaded`. */
+  readonly handicap?: string;
   /** Bytes of the project that the node lacks; null if no files are sent. */
   readonly sync_bytes: number | null;
   readonly chosen: boolean;

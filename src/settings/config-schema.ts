@@ -109,6 +109,7 @@ const sections = {
       what: 'one-minute load average per core',
     }),
     memory_percent: decimal({ min: 1, max: 100, fallback: 80, what: 'percent of the memory' }),
+    keep_free: choice(['never', 'when_overloaded', 'always'], 'never'),
   }),
   exec: section({
     mode: choice(['shell', 'commands', 'off'], 'shell'),

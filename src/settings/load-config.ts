@@ -56,8 +56,15 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
   const { values: fromEnv, warnings } = readVariables(env);
   check(fromEnv, variableOf);
 
-  const merged = mergeFlags(merge(fromFile, fromEnv), flags);
+  const merged = mergeFlags(withKeptFree(merge(fromFile, fromEnv)), flags);
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
+}
+
+/** Whoever has set limits of their own expects the node to be spared beyond them, as up to 1.4.0. */
+function withKeptFree(given: Table): Table {
+  const overloaded = tableOf(given['overloaded']);
+  if (Object.keys(overloaded).length === 0) return given;
+  return { ...given, overloaded: { keep_free: 'when_overloaded', ...overloaded } };
 }
 
 /**

@@ -8,6 +8,7 @@ import { onlyChecksBuildsAndTasks } from './classes/checks-and-builds.ts';
 import { type ClassLists, isStricter, matchClass } from './classes/class-lists.ts';
 import { type Containers, containersOf, type SeenCall } from './classes/containers.ts';
 import { classifyInvocation, workingCommandsOf } from './classes/invocation-class.ts';
+import { type CoreUse, coreUseByWords } from './core-use.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
 import { isInSettings, unknownTasksOf } from './classes/tasks.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
@@ -46,6 +47,8 @@ export interface Classification extends LineNeeds {
   /** The line runs a known server or watcher, whatever class the settings give that. */
   readonly servesOrWatches: boolean;
   readonly purpose: Purpose;
+  /** How its words say that it uses cores; null if they don't. */
+  readonly coreUse: CoreUse | null;
   /**
    * Every command in the line is known to be a check or a build, or is light and harmless. So
    * running the line a second time does no damage.
@@ -83,6 +86,9 @@ export function classify(command: Command, context: ClassContext): Classificatio
     course: walk.course,
     typed: typedOf(walk),
     servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
+    coreUse: coreUseByWords(
+      working.flatMap((one) => (one.class === 'light' ? [] : one.invocation)),
+    ),
     purpose: hasPurpose ? purposeOfAll(working) : 'other',
     isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
     isCheckOrBuildButForTasks,

@@ -9,6 +9,7 @@ import {
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import type { NodeId } from '../../util/index.ts';
+import { type CoreUse, coreUseOfClass } from './core-use.ts';
 import type { ReasonToStay } from './reasons-to-stay.ts';
 
 export type JobClass = CommandClass;
@@ -70,6 +71,8 @@ export interface PlacementRequest {
    * states its own need.
    */
   readonly memoryPeakBytes?: number;
+  /** How its words say that it uses cores. Absent if only its class tells. */
+  readonly coreUse?: CoreUse;
   /** Nodes that automatic routing leaves out, because another copy of the job runs there. */
   readonly avoid?: readonly NodeId[];
   /**
@@ -178,13 +181,40 @@ export const NEUTRAL_TERMS: WorkspaceTerms = {
   whyBuildsInVain: () => null,
 };
 
+/** What earlier runs, and the nodes' own measurements, say of a command and of the nodes. */
 export interface JobHistory {
+  /** Its usual seconds here, if this node is idle; null if too little is known. */
   readonly durationS: number | null;
-  /** How many times longer commands take there than here; null if too little is known. */
-  readonly slownessOf: (node: NodeId) => number | null;
+  /** The same for commands that differ only in files or tests, with the nodes of their last runs. */
+  readonly ofKind: {
+    readonly usualS: number;
+    readonly longestS: number;
+    readonly timedOn: readonly NodeId[];
+  } | null;
+  readonly coreUse: CoreUse;
+  /** How many times longer a core there takes than one here, and whether runs have changed that. */
+  readonly coreSlownessOf: (node: NodeId) => {
+    readonly factor: number;
+    readonly isCorrected: boolean;
+  };
+  /** The seconds that a command may lose in order to compare that node with this one. */
+  readonly worthOfTiming: (node: NodeId, runs: 'here' | 'there') => number;
 }
 
-export const NO_HISTORY: JobHistory = { durationS: null, slownessOf: () => null };
+export const guessedCoreUse = ({
+  coreUse,
+  jobClass,
+}: Pick<PlacementRequest, 'coreUse' | 'jobClass'>): CoreUse => coreUse ?? coreUseOfClass(jobClass);
+
+export const noHistoryOf = (
+  request: Pick<PlacementRequest, 'coreUse' | 'jobClass'>,
+): JobHistory => ({
+  durationS: null,
+  ofKind: null,
+  coreUse: guessedCoreUse(request),
+  coreSlownessOf: () => ({ factor: 1, isCorrected: false }),
+  worthOfTiming: () => 0,
+});
 
 export interface ToolRules {
   /** Whether two versions of a tool should behave the same. Neither version is ever ''. */

@@ -38,7 +38,7 @@ type Candidate = ExplainReport['candidates'][number];
 export interface PlacementBasis {
   readonly rules: ToolRules;
   readonly random: Random;
-  readonly historyOf: (submission: Submission) => JobHistory;
+  readonly historyOf: (submission: Submission, nodes: readonly NodeView[]) => JobHistory;
 }
 
 /**
@@ -92,7 +92,7 @@ export class ExplainService {
   async #place(submission: Submission): Promise<Placement | null> {
     const request = submission.placement;
     const { rules, random, historyOf } = this.#basis;
-    const basis = { rules, random, history: historyOf(submission) };
+    const basis = { rules, random, history: historyOf(submission, this.#origin.candidates()) };
     const decide = (refusals: Refusals): Placement =>
       place(request, {
         ...basis,
@@ -255,7 +255,7 @@ function expectedOf({ hereS, source, memoryPeakBytes }: Expectation): ExplainRep
 }
 
 function candidateOf(
-  { id, name, score }: RankedCandidate,
+  { id, name, score, handicap }: RankedCandidate,
   chosen: boolean,
   nodes: readonly NodeView[],
 ): Candidate {
@@ -278,7 +278,9 @@ function candidateOf(
     score_s: finishS,
     terms: { queue_wait: queueWaitS, run: runS, sync: syncS, rtt: rttS },
     slowness,
+    core_slowness: score.coreSlowness,
     slowness_source: slownessSource,
+    ...(handicap !== null && { handicap }),
     sync_bytes: syncBytes,
     ...speedFields(view ?? {}),
     chosen,

@@ -94,6 +94,8 @@ export class Slurm implements Launcher {
       // Slurm lets a command wait for memory, so none is refused for that.
       memory_available_bytes: sumOf(machines, (one) => one.memoryBytes),
       overloaded: own.overloaded || problem !== null || idle === 0,
+      // Nobody knows how long a command would wait in a full cluster.
+      ...(own.keep_free === 'never' && { keep_free: 'when_overloaded' }),
       cluster_job_cpus: jobCpusOf(machines),
       ...(note !== null && { cluster: note.slice(0, LOAD_TEXT_CHARS_MAX) }),
     };

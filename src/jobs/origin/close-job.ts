@@ -41,7 +41,7 @@ export function closeJob(
 
   streams?.finish();
   client?.resolve(answerOf(shared, active, record, result));
-  onRecorded(shared, active, record, placeOfRun?.loadFactor);
+  onRecorded(shared, active, record, placeOfRun ?? undefined);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */
@@ -60,7 +60,9 @@ export function closeItems(
 
     shared.store.note({ e: 'finished', record: item });
     group.client?.onEvent({ kind: 'item', index, run: runObjectOf(item) });
-    onRecorded(shared, itemOf(group, index), item, place.loadFactor);
+    // The samples of the load are of the whole group, and not of this item.
+    const load = place.load && { ...place.load, isAlone: false };
+    onRecorded(shared, itemOf(group, index), item, { ...place, load });
   }
 }
 
@@ -165,11 +167,11 @@ function onRecorded(
   { history, answerWaits }: SharedState,
   { spec, streams }: ActiveJob,
   record: JobRecord,
-  loadFactor: number | undefined,
+  place: AttemptPlace | undefined,
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  if (spec.group === undefined) history.onFinished(record, spec, hadInput, loadFactor);
+  if (spec.group === undefined) history.onFinished(record, spec, hadInput, place);
 
   answerWaits(record.job);
 }

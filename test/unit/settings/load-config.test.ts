@@ -327,3 +327,11 @@ describe('what settings become', () => {
     expect(nearestOf(given, valid)).toBe(nearest);
   });
 });
+
+it.each([
+  { toml: '', keepFree: 'never' },
+  { toml: '[overloaded]\ncpu_percent = 60', keepFree: 'when_overloaded' },
+  { toml: '[overloaded]\ncpu_percent = 60\nkeep_free = "never"', keepFree: 'never' },
+])('with the settings $toml, a node is kept free $keepFree', ({ toml, keepFree }) => {
+  expect(load(toml).config.overloaded.keep_free).toBe(keepFree);
+});

@@ -1,22 +1,26 @@
 // Reads and writes `jobs/history.json`, which has the durations and memory peaks of commands.
 import { z } from 'zod';
 import { readJsonFile, writeJsonFileAsync } from '../../../platform/files/json-file.ts';
+import { CORES_MAX } from '../../../protocol/mesh/facts.ts';
 import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
-import type { Logger, NodeId } from '../../../util/index.ts';
+import { type Logger, median, type NodeId } from '../../../util/index.ts';
 import {
-  COMPARISONS_MAX,
+  CORE_USES_MAX,
+  EMPTY_HISTORY,
   type HistorySnapshot,
   KEYS_MAX,
-  NODES_MAX,
   type Sample,
   SAMPLES_MAX,
 } from '../../rules/history/duration-history.ts';
+import { NODES_MAX, speedByClaim } from '../../rules/history/node-speeds.ts';
 import { type MemorySnapshot, PEAKS_MAX } from '../../rules/history/memory-history.ts';
 
 /** The limits below allow no larger file, so a larger one is not from meshwork. */
 const FILE_BYTES_MAX = 8 * 1024 * 1024;
 const SAMPLE_NODES_MAX = KEYS_MAX;
 const SECONDS_MAX = 1e9;
+const KEPT_DIGITS = 4;
+const rounded = (seconds: number): number => Number(seconds.toPrecision(KEPT_DIGITS));
 const historyKey = z.string().regex(/^[0-9a-f]{16}$/);
 
 /**
@@ -27,9 +31,26 @@ const samplesSchema = z
   .min(2)
   .max(2 * SAMPLES_MAX);
 
+const coreUseSchema = z.strictObject({
+  parallelShare: z.number().min(0).max(1),
+  threadsMax: z.int().min(1).max(CORES_MAX),
+});
+const speedSchema = z.strictObject({
+  slowness: z.number(),
+  variance: z.number().positive(),
+  claimed: z.number(),
+  isUnchecked: z.boolean(),
+  allowanceS: z.number().nonnegative(),
+});
+
+/** Up to 1.4.0, a node counted as known once it had this many comparisons. */
+const COMPARISONS_MIN = 3;
+const COMPARISONS_MAX = 31;
+
 const historyFileSchema = z.strictObject({
   version: z.literal(1),
   ids: z.array(nodeIdSchema).max(SAMPLE_NODES_MAX),
+  /** Up to 1.4.0: the base-2 logarithms of how slow runs were beside those on an ordinary node. */
   nodes: z
     .array(
       z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }),
@@ -44,6 +65,14 @@ const historyFileSchema = z.strictObject({
     .array(z.tuple([historyKey, z.array(z.number().nonnegative()).min(1).max(PEAKS_MAX)]))
     .max(KEYS_MAX)
     .optional(),
+  core_uses: z
+    .array(z.tuple([historyKey, z.array(coreUseSchema).min(1).max(CORE_USES_MAX)]))
+    .max(KEYS_MAX)
+    .optional(),
+  speeds: z
+    .array(z.tuple([nodeIdSchema, speedSchema]))
+    .max(NODES_MAX)
+    .optional(),
 });
 
 interface KeptHistory {
@@ -52,23 +81,42 @@ interface KeptHistory {
 }
 
 /** Returns an empty history if the file is missing or unusable. */
-export function readHistory(path: string, log: Logger): KeptHistory {
+export function readHistory(path: string, self: NodeId, log: Logger): KeptHistory {
   const read = readJsonFile(path, historyFileSchema, FILE_BYTES_MAX);
   if (!read.ok) {
     const error = `it ${read.error.what}`;
     log.warn('the history of durations cannot be used and begins anew', { path, error });
   }
-  if (!read.ok || read.value === null) return { durations: { nodes: [], runs: [] }, memory: [] };
+  if (!read.ok || read.value === null) return { durations: EMPTY_HISTORY, memory: [] };
 
-  const { ids, nodes, runs, memory = [] } = read.value;
+  const { ids, nodes, runs, memory = [], core_uses: coreUses = [], speeds } = read.value;
   const sampledRuns = runs.map(([key, flatSamples]) => ({
     key,
     samples: samplesOf(flatSamples, ids),
   }));
   return {
-    durations: { nodes, runs: sampledRuns.filter(({ samples }) => samples.length > 0) },
+    durations: {
+      runs: sampledRuns.filter(({ samples }) => samples.length > 0),
+      coreUses,
+      speeds: speeds ?? speedsByComparisons(nodes, self),
+    },
     memory: memory.map(([key, peaks]) => ({ key, peaks })),
   };
+}
+
+/** Migrates what releases up to 1.4.0 have learned of the nodes. */
+function speedsByComparisons(
+  nodes: z.infer<typeof historyFileSchema>['nodes'],
+  self: NodeId,
+): HistorySnapshot['speeds'] {
+  const known = nodes.filter(({ comparisons }) => comparisons.length >= COMPARISONS_MIN);
+  const slowness = new Map(known.map((one) => [one.node, Math.LN2 * median(one.comparisons)]));
+  const here = slowness.get(self) ?? 0;
+  slowness.delete(self);
+  return [...slowness].map(([node, there]) => [
+    node,
+    { ...speedByClaim(0), slowness: there - here },
+  ]);
 }
 
 function samplesOf(nodeIndexesAndSeconds: readonly number[], ids: readonly NodeId[]): Sample[] {
@@ -97,9 +145,17 @@ export async function writeHistory(
   const indexOfNode = new Map(ids.map((id, at) => [id, at]));
   const runs = durations.runs.map(({ key, samples }) => [
     key,
-    samples.flatMap(({ node, seconds }) => [indexOfNode.get(node) ?? 0, seconds]),
+    samples.flatMap(({ node, seconds }) => [indexOfNode.get(node) ?? 0, rounded(seconds)]),
   ]);
   const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
 
-  await writeJsonFileAsync(path, { version: 1, ids, nodes: durations.nodes, runs, memory: peaks });
+  await writeJsonFileAsync(path, {
+    version: 1,
+    ids,
+    nodes: [],
+    runs,
+    memory: peaks,
+    core_uses: durations.coreUses,
+    speeds: durations.speeds,
+  });
 }

@@ -1,27 +1,28 @@
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import type { JobHistory } from '../../../commands/rules/placement-request.ts';
+import {
+  guessedCoreUse,
+  type JobHistory,
+  type PlacementRequest,
+} from '../../../commands/rules/placement-request.ts';
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { type Logger, messageOf, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import {
-  commandKey,
-  type CommandKey,
-  DurationHistory,
-} from '../../rules/history/duration-history.ts';
+import { commandKey, type CommandKey } from '../../rules/history/command-key.ts';
+import { DurationHistory } from '../../rules/history/duration-history.ts';
 import { MemoryHistory } from '../../rules/history/memory-history.ts';
+import type { NodeView } from '../../rules/scheduling/candidate.ts';
+import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
 import { readHistory, writeHistory } from './history-file.ts';
 import { ProjectLocator } from './project-locator.ts';
 
 const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
-const KEPT_DIGITS = 4;
-
-const rounded = (seconds: number): number => Number(seconds.toPrecision(KEPT_DIGITS));
 
 /** The parts of a job that its history depends on. Every `Submission` has them. */
 export interface HistoryJob {
   readonly command: Command;
   readonly cwd: { readonly path: string };
+  readonly placement: Pick<PlacementRequest, 'jobClass' | 'coreUse'>;
 }
 
 /**
@@ -30,7 +31,6 @@ export interface HistoryJob {
  */
 export class HistoryStore {
   readonly #path: string;
-  readonly #self: () => NodeId;
   readonly #log: Logger;
   readonly #durations: DurationHistory;
   readonly #memory: MemoryHistory;
@@ -40,41 +40,48 @@ export class HistoryStore {
   #writing: Promise<void> = Promise.resolve();
   #hasLastWriteFailed = false;
 
-  /**
-   * Starts empty if the file is unusable.
-   * @param self returns this node's id; the constructor does not call it
-   */
-  constructor(path: string, self: () => NodeId, log: Logger) {
+  /** Starts empty if the file is unusable. */
+  constructor(path: string, self: NodeId, log: Logger) {
     this.#path = path;
-    this.#self = self;
     this.#log = log;
-    const { durations, memory } = readHistory(path, log);
-    this.#durations = new DurationHistory(durations);
+    const { durations, memory } = readHistory(path, self, log);
+    this.#durations = new DurationHistory(self, durations);
     this.#memory = new MemoryHistory(memory);
   }
 
   /**
    * Records a job's memory peak and duration. Durations of failed or interactive jobs say little,
    * and are skipped.
-   * @param loadFactor how many times longer the job took because of its node's load. The duration
-   *   is divided by it, since estimates add the load anew
    */
-  onFinished(record: JobRecord, spec: JobSpec, hadInput: boolean, loadFactor = 1): void {
+  onFinished(
+    record: JobRecord,
+    spec: JobSpec,
+    hadInput: boolean,
+    { load, times }: Pick<AttemptPlace, 'load' | 'times'> = {},
+  ): void {
     const { executed_on_id: node, duration_ms: durationMs, memory_peak_bytes: peakBytes } = record;
     const hasPassed = record.reason === 'exited' && record.return_code === 0;
+    const key = this.#keyOf(spec.cwd, spec.command);
 
+    if (times !== undefined) this.#durations.speeds.noteTimed(times);
     if (peakBytes !== undefined) {
-      this.#memory.record(this.#keyOf(spec.cwd, spec.command), peakBytes, hasPassed);
+      this.#memory.record(key, peakBytes, hasPassed);
       this.#writeSoon();
     }
 
     const wasInteractive = spec.terminal !== null && hadInput;
     if (!hasPassed || wasInteractive || node === null || durationMs <= 0) return;
-    this.record(spec.cwd, spec.command, node, durationMs / MS_PER_SECOND / loadFactor);
+
+    const isAutomatic = record.auto_routed;
+    // The parts of a split suite look alike, but a faster node was given more to do.
+    const isPart = !isAutomatic && spec.batch !== undefined;
+    const run = { node, seconds: durationMs / MS_PER_SECOND, load, isAutomatic };
+    this.#durations.record(isPart ? { ...key, kind: key.exact } : key, run);
+    this.#writeSoon();
   }
 
   record(cwd: string, command: Command, node: NodeId, seconds: number): void {
-    this.#durations.record(this.#keyOf(cwd, command), node, rounded(seconds));
+    this.#durations.record(this.#keyOf(cwd, command), { node, seconds });
     this.#writeSoon();
   }
 
@@ -83,8 +90,7 @@ export class HistoryStore {
    * @param busyShare the share of that time in which it did not only wait
    */
   recordWork(cwd: string, command: Command, seconds: number, busyShare: number): void {
-    const sample = { node: this.#self(), seconds: rounded(seconds) };
-    this.#durations.recordWork(this.#keyOf(cwd, command), sample, busyShare);
+    this.#durations.recordWork(this.#keyOf(cwd, command), seconds, busyShare);
     this.#writeSoon();
   }
 
@@ -113,7 +119,7 @@ export class HistoryStore {
 
   /** How many seconds the command takes here if this node is idle; null if nothing is known. */
   estimate(cwd: string, command: Command): number | null {
-    return this.#secondsHere(this.#keyOf(cwd, command));
+    return this.#durations.estimate(this.#keyOf(cwd, command));
   }
 
   /**
@@ -144,23 +150,12 @@ export class HistoryStore {
    * The history of a job for placement. The key is kept, so asking again for the same object is
    * cheap.
    */
-  readonly of = (job: HistoryJob): JobHistory => {
+  readonly of = (job: HistoryJob, nodes: readonly NodeView[]): JobHistory => {
     const key = this.#keys.get(job) ?? this.#keyOf(job.cwd.path, job.command);
     this.#keys.set(job, key);
-    return { durationS: this.#secondsHere(key), slownessOf: this.#slownessOf };
+    this.#durations.see(nodes);
+    return this.#durations.of(key, guessedCoreUse(job.placement));
   };
-
-  /** How many times longer commands take on that node than here; null if too little is known. */
-  readonly #slownessOf = (node: NodeId): number | null => {
-    if (node === this.#self()) return 1;
-    const slownessThere = this.#durations.slownessOf(node);
-    return slownessThere === null ? null : slownessThere / this.#slownessHere();
-  };
-
-  /** This node counts as being of usual speed until enough is known of it. */
-  #slownessHere(): number {
-    return this.#durations.slownessOf(this.#self()) ?? 1;
-  }
 
   async close(): Promise<void> {
     if (this.#writeTimer !== null) this.#write();
@@ -169,11 +164,6 @@ export class HistoryStore {
 
   #keyOf(cwd: string, command: Command): CommandKey {
     return commandKey(this.#projects.at(cwd), command);
-  }
-
-  #secondsHere(key: CommandKey): number | null {
-    const seconds = this.#durations.estimate(key);
-    return seconds === null ? null : seconds * this.#slownessHere();
   }
 
   #writeSoon(): void {

@@ -5,7 +5,7 @@ import { join, relative } from 'node:path';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
 import { holdsPath, RecentMap } from '../../../util/index.ts';
-import type { ProjectLocation } from '../../rules/history/duration-history.ts';
+import type { ProjectLocation } from '../../rules/history/command-key.ts';
 import { withParents } from '../../../platform/files/with-parents.ts';
 
 const LEVELS_UP_MAX = 32;

@@ -158,6 +158,7 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
   target: spec.target,
   requires: spec.requires,
   ...(spec.shell === true || isSlotless(spec, classified) ? { slotless: true as const } : {}),
+  ...(classified.coreUse !== null && { coreUse: classified.coreUse }),
   ...(classified.containers === null ? {} : { usesContainers: true as const }),
   ...(spec.avoid.length > 0 ? { avoid: spec.avoid } : {}),
 });

@@ -1,96 +1,27 @@
+// Remembers how long commands have taken on which node, and how many cores they have used. From that it
+// estimates the next run, and compares the nodes.
+import { type CoreUse, ONE_CORE, timeShare } from '../../../commands/rules/core-use.ts';
+import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 import { LONG_WORK_S } from '../../../protocol/limits.ts';
-import type { Command } from '../../../protocol/jobs/job-spec.ts';
-import { assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
-
-export interface ProjectLocation {
-  /** The same for all work trees of one repository. */
-  readonly id: string;
-  readonly root: string;
-  readonly prefix: string;
-}
-
-/** Two hashes that stand for a command. Its words are not stored, because they may hold secrets. */
-export interface CommandKey {
-  /** Hash of the command without parts that are new in every run: temporary files, digests. */
-  readonly exact: string;
-  /**
-   * The same hash with numbers left out as well, so that `shard 3 of 8` and `shard 4 of 8` are
-   * alike.
-   */
-  readonly general: string;
-}
-
-const CHARS_MAX = 4096;
-const UUID = /\b[0-9a-f]{8}-(?:[0-9a-f]{4}-){3}[0-9a-f]{12}\b/gi;
-/** A commit or another digest: hexadecimal, with at least one letter and one digit. */
-const HASH = /\b(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,64}\b/g;
-const TEMPORARY = /(?:\/private)?(?:\/tmp|\/var\/tmp|\/var\/folders)\/[^\s'":;,)]+/g;
-/** Matches numbers, but not digits that belong to a name: `python3`, `es2020`, `-j8`. */
-const NUMBER = /(?<![A-Za-z_\d.])\d+(?:\.\d+)*(?![A-Za-z_\d])/g;
-
-/** Commands of one project and directory that are likely to take equally long have equal keys. */
-export function commandKey(place: ProjectLocation, command: Command): CommandKey {
-  const exact = normalised(command, place.root);
-  const general = exact.replace(NUMBER, '#');
-  const folder = `${place.id}\n${place.prefix}\n`;
-  return { exact: fingerprint(`${folder}=${exact}`), general: fingerprint(`${folder}~${general}`) };
-}
-
-/** A third hash, under which the time is kept for which the command has kept this node busy. */
-const workKeyOf = ({ exact }: CommandKey): string => fingerprint(`work ${exact}`);
-
-/** The command without quotes, temporary paths, digests and the project's root. */
-function normalised(command: Command, root: string): string {
-  const text = (command.kind === 'line' ? command.line : command.argv.join(' ')).slice(
-    0,
-    CHARS_MAX,
-  );
-  const withoutRoot = root === '/' ? text : text.replaceAll(root, '.');
-  return withoutRoot
-    .replace(/['"\\]/g, '')
-    .replace(TEMPORARY, '/tmp/*')
-    .replace(UUID, '#')
-    .replace(HASH, '#')
-    .replace(/\s+/g, ' ')
-    .trim();
-}
-
-/**
- * Makes 64 bits in hexadecimal from two FNV-1a hashes (draft-eastlake-fnv), the second one mixed
- * with the first.
- */
-function fingerprint(text: string): string {
-  let a = 0x811c9dc5;
-  let b = 0x2f0b4c47;
-  for (let at = 0; at < text.length; at += 1) {
-    const unit = text.charCodeAt(at);
-    a = Math.imul(a ^ unit, 0x01000193);
-    b = Math.imul(b ^ (unit + (a >>> 16)), 0x01000193);
-  }
-  return [a, b].map((half) => (half >>> 0).toString(16).padStart(8, '0')).join('');
-}
+import { append, assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
+import type { NodeView } from '../scheduling/candidate.ts';
+import { coreUseSeen, loadFactorOf, type RunLoad } from '../scheduling/run-load.ts';
+import { type CommandKey, workKeyOf } from './command-key.ts';
+import { claimedSlowness, NODES_MAX, type NodeSpeed, NodeSpeeds } from './node-speeds.ts';
 
 /**
  * How many of a command's newest runs are kept. Old runs say little, because the project changes.
  */
 export const SAMPLES_MAX = 9;
+/** The median of so many runs tells a command's cores, since other work may raise the load, too. */
+export const CORE_USES_MAX = 3;
 /**
- * Limit of stored keys, exact and general: about 0.5 MB on the disk. The least recently used are
- * deleted first.
+ * Limit of stored keys of all sorts: about 0.5 MB on the disk. The least recently used are deleted
+ * first.
  */
 export const KEYS_MAX = 6000;
-export const NODES_MAX = 256;
-export const COMPARISONS_MAX = 31;
-const COMPARISONS_MIN = 3;
-/** A comparison is the logarithm of a ratio of times. */
-const AS_FAST_AS_ORDINARY = 0;
 /** Shorter runs are mostly start-up, which does not show how fast a node is. */
-const COMPARED_S_MIN = 0.1;
-/**
- * A larger speed ratio between two nodes is taken for a measuring error, and is clamped to this
- * value.
- */
-const SLOWNESS_MAX = 50;
+const COMPARED_S_MIN = 0.5;
 /**
  * Commands that differ only in numbers give an estimate only with at least this many runs, and at
  * most this spread.
@@ -101,49 +32,91 @@ export const GENERAL_SPREAD_MAX = 2;
 const LONGEST_SAMPLES_MIN = 3;
 /** A run that was busy for less of its time has mostly waited: for a person, a job or the network. */
 const BUSY_SHARE_MIN = 0.5;
+/** The variance of the logarithms of a command's times, until its runs have shown theirs. */
+const USUAL_VARIANCE = 0.3 ** 2;
+/** What is computed of the effects of load and cores may be wrong by this share of itself. */
+const MODEL_ERROR_SHARE = 0.5;
 
 export interface Sample {
   readonly node: NodeId;
+  /** The time that the run would have taken if the node had been idle. */
   readonly seconds: number;
 }
 
 export interface HistorySnapshot {
   /** The least recently used key first. */
   readonly runs: readonly { readonly key: string; readonly samples: readonly Sample[] }[];
-  /**
-   * For each comparison, the base-2 logarithm of a run's time there divided by the time elsewhere.
-   */
-  readonly nodes: readonly { readonly node: NodeId; readonly comparisons: readonly number[] }[];
+  readonly coreUses: readonly (readonly [kind: string, readonly CoreUse[]])[];
+  readonly speeds: readonly (readonly [NodeId, NodeSpeed])[];
 }
 
-/**
- * Remembers how long commands take, and how slow nodes are: 2 for one that takes twice as long as
- * an ordinary node.
- */
+export const EMPTY_HISTORY: HistorySnapshot = { runs: [], coreUses: [], speeds: [] };
+
+/** A run that has passed. */
+export interface PassedRun {
+  readonly node: NodeId;
+  readonly seconds: number;
+  /** Absent if nobody has watched the node. */
+  readonly load?: RunLoad | undefined;
+  /** Meshwork has chosen the node. */
+  readonly isAutomatic?: boolean;
+}
+
+interface Processor {
+  readonly cores: number;
+  readonly coreSpeed: number | undefined;
+}
+
 export class DurationHistory {
   readonly #runs = new RecentMap<string, readonly Sample[]>(KEYS_MAX);
-  readonly #comparisons = new RecentMap<NodeId, readonly number[]>(NODES_MAX);
-  readonly #slowness = new RecentMap<NodeId, number>(NODES_MAX);
+  readonly #coreUses = new RecentMap<string, readonly CoreUse[]>(KEYS_MAX);
+  readonly #processors = new RecentMap<NodeId, Processor>(NODES_MAX);
+  #self: NodeId;
+  readonly speeds: NodeSpeeds;
 
-  constructor(snapshot: HistorySnapshot = { runs: [], nodes: [] }) {
+  constructor(self: NodeId, snapshot = EMPTY_HISTORY) {
+    this.#self = self;
     for (const { key, samples } of snapshot.runs) this.#runs.set(key, samples.slice(-SAMPLES_MAX));
-    for (const { node, comparisons } of snapshot.nodes) this.#setComparisons(node, comparisons);
+    for (const [kind, uses] of snapshot.coreUses) this.#coreUses.set(kind, uses);
+    this.speeds = new NodeSpeeds(snapshot.speeds, (node) => this.#claimOf(node));
   }
 
-  /** Adds a successful run. Compared with runs elsewhere, it also tells how slow the node is. */
-  record(key: CommandKey, node: NodeId, seconds: number): void {
-    this.#compare(key, node, seconds);
-    for (const name of [key.exact, key.general]) this.#add(name, { node, seconds });
+  /** Notes what the nodes say of their processors. Until then, they count as equal to this one. */
+  see(nodes: readonly NodeView[]): void {
+    for (const { id, isSelf, facts, load } of nodes) {
+      // A node that leaves its mesh may get a new id.
+      if (isSelf) this.#self = id;
+      if (load !== null)
+        this.#processors.set(id, { cores: facts.cores, coreSpeed: load.core_speed });
+    }
+  }
+
+  /** Adds a run. Compared with runs elsewhere, it also tells how slow its node is. */
+  record(key: CommandKey, { node, seconds, load, isAutomatic = false }: PassedRun): void {
+    const seen = load === undefined ? null : coreUseSeen(load);
+    if (seen !== null) {
+      const uses = [...(this.#coreUses.get(key.kind) ?? []), seen];
+      this.#coreUses.set(key.kind, uses.slice(-CORE_USES_MAX));
+    }
+
+    const loadFactor = load === undefined ? 1 : loadFactorOf(load);
+    const sample = { node, seconds: seconds / loadFactor };
+    if (seconds >= COMPARED_S_MIN) {
+      if (isAutomatic && node !== this.#self) this.speeds.noteChosen(node);
+      this.speeds.age(seconds);
+      this.#compare(key, sample, this.#coreUseOf(key) ?? load?.coreUse ?? ONE_CORE, loadFactor);
+    }
+    for (const name of new Set([key.exact, key.general, key.kind])) this.#add(name, sample);
   }
 
   /**
    * Notes how long a successful run has kept this node busy. A command gets such a record only once
    * one of its runs has been long.
    */
-  recordWork(key: CommandKey, { node, seconds }: Sample, busyShare: number): void {
+  recordWork(key: CommandKey, seconds: number, busyShare: number): void {
     const workS = busyShare >= BUSY_SHARE_MIN ? seconds : 0;
     if (workS >= LONG_WORK_S || this.#runs.has(workKeyOf(key)))
-      this.#add(workKeyOf(key), { node, seconds: workS });
+      this.#add(workKeyOf(key), { node: this.#self, seconds: workS });
   }
 
   /** Whether the command usually keeps this node busy for long. */
@@ -152,11 +125,11 @@ export class DurationHistory {
     return samples !== undefined && median(samples.map(({ seconds }) => seconds)) >= LONG_WORK_S;
   }
 
-  /** The expected time on an ordinary node, or null if too little is known. */
-  estimate(key: CommandKey): number | null {
-    const exact = this.#ordinarySecondsOf(key.exact);
+  /** The expected time on this node if it is idle, or null if too little is known. */
+  estimate(key: CommandKey, use = this.#coreUseOf(key) ?? ONE_CORE): number | null {
+    const exact = this.#secondsHere(key.exact, use);
     if (exact.length > 0) return median(exact);
-    const general = this.#ordinarySecondsOf(key.general);
+    const general = this.#secondsHere(key.general, use);
     if (general.length < GENERAL_SAMPLES_MIN || spreadOf(general) > GENERAL_SPREAD_MAX) return null;
     return median(general);
   }
@@ -168,65 +141,123 @@ export class DurationHistory {
       : Math.max(...samples.map(({ seconds }) => seconds));
   }
 
-  slownessOf(node: NodeId): number | null {
-    return this.#slowness.get(node) ?? null;
+  /** @param guess how the command uses cores if no run has shown that */
+  of(key: CommandKey, guess: CoreUse): JobHistory {
+    const coreUse = this.#coreUseOf(key) ?? guess;
+    const ofKind = this.#secondsHere(key.kind, coreUse);
+    const timedOn = this.#samplesOf(key.kind).map(({ node }) => node);
+    return {
+      durationS: this.estimate(key, coreUse),
+      coreUse,
+      ofKind:
+        ofKind.length === 0
+          ? null
+          : { usualS: median(ofKind), longestS: Math.max(...ofKind), timedOn },
+      coreSlownessOf: (node) => {
+        const { slowness, claimed } = this.speeds.of(node);
+        return { factor: Math.exp(slowness), isCorrected: slowness !== claimed };
+      },
+      worthOfTiming: (node, place) => this.speeds.worthOfTiming(node, place),
+    };
   }
 
   snapshot(): HistorySnapshot {
     return {
       runs: [...this.#runs].map(([key, samples]) => ({ key, samples })),
-      nodes: [...this.#comparisons].map(([node, comparisons]) => ({ node, comparisons })),
+      coreUses: [...this.#coreUses],
+      speeds: this.speeds.snapshot(),
     };
   }
 
+  #samplesOf(name: string): readonly Sample[] {
+    return this.#runs.get(name) ?? [];
+  }
+
   #add(name: string, sample: Sample): void {
-    const samples = [...(this.#runs.get(name) ?? []), sample].slice(-SAMPLES_MAX);
+    const samples = [...this.#samplesOf(name), sample];
+    // The last run here is kept, since later runs on other nodes are compared with it.
+    const lastHere = samples.findLastIndex(({ node }) => node === this.#self);
+    if (samples.length > SAMPLES_MAX) samples.splice(lastHere === 0 ? 1 : 0, 1);
     this.#runs.set(name, samples);
   }
 
-  #ordinarySecondsOf(name: string): number[] {
-    return (this.#runs.get(name) ?? []).map((sample) => this.#inOrdinarySeconds(sample));
+  #claimOf(node: NodeId): number | null {
+    const there = this.#processors.get(node);
+    const here = this.#processors.get(this.#self);
+    return there === undefined ? null : claimedSlowness(here?.coreSpeed, there.coreSpeed);
   }
 
-  #inOrdinarySeconds({ node, seconds }: Sample): number {
-    return seconds / (this.#slowness.get(node) ?? 1);
+  #coreUseOf({ kind }: CommandKey): CoreUse | undefined {
+    const uses = this.#coreUses.get(kind) ?? [];
+    const sorted = uses.toSorted((one, other) => one.parallelShare - other.parallelShare);
+    return sorted[Math.floor((sorted.length - 1) / 2)];
+  }
+
+  /** How many times longer a command takes there than here only because of the number of cores. */
+  #effectOfCores(node: NodeId, use: CoreUse): number {
+    const here = this.#processors.get(this.#self)?.cores ?? 1;
+    const there = this.#processors.get(node)?.cores ?? here;
+    return timeShare(use, there) / timeShare(use, here);
+  }
+
+  #asHere({ node, seconds }: Sample, use: CoreUse): number {
+    return seconds / this.#effectOfCores(node, use) / Math.exp(this.speeds.of(node).slowness);
+  }
+
+  #secondsHere(name: string, use: CoreUse): number[] {
+    return this.#samplesOf(name).map((sample) => this.#asHere(sample, use));
   }
 
   /**
-   * Notes how this run compares with those on other nodes, of this command or of ones that differ
-   * only in numbers.
+   * Compares a run with those of the likest commands that have run elsewhere. This node is the
+   * measure of all, so its runs count if there are any. A run here is compared only if it is the
+   * first, since the runs on other nodes have been compared with that one.
    */
-  #compare(key: CommandKey, node: NodeId, seconds: number): void {
-    const runsElsewhere = (name: string): Sample[] =>
-      (this.#runs.get(name) ?? []).filter((sample) => sample.node !== node);
-    const exact = runsElsewhere(key.exact);
-    const samples = exact.length > 0 ? exact : runsElsewhere(key.general);
-    const samplesMin = exact.length > 0 ? 1 : GENERAL_SAMPLES_MIN;
-    if (samples.length < samplesMin) return;
+  #compare(key: CommandKey, run: Sample, use: CoreUse, loadFactor: number): void {
+    const self = this.#self;
+    const earlier = [key.exact, key.kind, key.general]
+      .map((name) => this.#samplesOf(name).filter(({ seconds }) => seconds > 0))
+      .find((samples) => samples.some(({ node }) => node !== run.node));
+    if (earlier === undefined) return;
 
-    const ordinaryS = median(samples.map((sample) => this.#inOrdinarySeconds(sample)));
-    if (ordinaryS < COMPARED_S_MIN || seconds <= 0) return;
-    const ratio = Math.min(SLOWNESS_MAX, Math.max(1 / SLOWNESS_MAX, seconds / ordinaryS));
-    this.#addComparison(node, Math.log2(ratio));
+    const byNode = new Map<NodeId, Sample[]>();
+    for (const sample of earlier) append(byNode, sample.node, sample);
+    const spread = varianceWithin([...byNode.values()]);
 
-    // The other nodes count as ordinary until more is known of them.
-    for (const other of new Set(samples.map((sample) => sample.node))) {
-      if (!this.#slowness.has(other)) this.#addComparison(other, AS_FAST_AS_ORDINARY);
+    const compare = (node: NodeId, there: readonly Sample[], measure: readonly Sample[]): void => {
+      const effectOfCores = this.#effectOfCores(node, use);
+      const hereS = median(measure.map((sample) => this.#asHere(sample, use)));
+      if (hereS < COMPARED_S_MIN) return;
+
+      const thereS = median(there.map(({ seconds }) => seconds));
+      const modelled = Math.log(effectOfCores) ** 2 + Math.log(loadFactor) ** 2;
+      this.speeds.compare(node, {
+        slowness: Math.log(thereS / effectOfCores / hereS),
+        variance:
+          spread / there.length + spread / measure.length + MODEL_ERROR_SHARE ** 2 * modelled,
+      });
+    };
+
+    if (run.node !== self) {
+      const elsewhere = earlier.filter(({ node }) => node !== run.node);
+      compare(run.node, [run], byNode.get(self) ?? elsewhere);
+    } else if (!byNode.has(self)) {
+      for (const [node, there] of byNode) compare(node, there, [run]);
     }
   }
+}
 
-  #addComparison(node: NodeId, comparison: number): void {
-    this.#setComparisons(node, [...(this.#comparisons.get(node) ?? []), comparison]);
-  }
-
-  /**
-   * Keeps the newest comparisons, and derives the node's slowness from them once there are enough.
-   */
-  #setComparisons(node: NodeId, comparisons: readonly number[]): void {
-    const kept = comparisons.slice(-COMPARISONS_MAX);
-    this.#comparisons.set(node, kept);
-    if (kept.length >= COMPARISONS_MIN) this.#slowness.set(node, 2 ** median(kept));
-  }
+/**
+ * How much the logarithms of a command's times vary on one node. It is taken from the median step
+ * between two runs, so that a node's sudden change does not look like a command without a usual time.
+ */
+function varianceWithin(groups: readonly (readonly Sample[])[]): number {
+  const steps = groups.flatMap((samples) => {
+    const logarithms = samples.map(({ seconds }) => Math.log(seconds));
+    return logarithms.slice(1).map((value, at) => Math.abs(value - (logarithms[at] ?? value)));
+  });
+  const ofRuns = steps.length === 0 ? 0 : median(steps) ** 2;
+  return (USUAL_VARIANCE + steps.length * ofRuns) / (1 + steps.length);
 }
 
 /** The third quartile divided by the first. There must be values, all of them positive. */

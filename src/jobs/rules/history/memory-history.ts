@@ -1,5 +1,6 @@
 import { MIB, RecentMap } from '../../../util/index.ts';
-import { type CommandKey, GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
+import type { CommandKey } from './command-key.ts';
+import { GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
 /**

@@ -128,8 +128,8 @@ export class AttemptWatch {
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
     const sent = this.#findSent(from, ended);
     if (sent === null || sent.state.kind === 'detached') return;
-    this.#shared.replies.noteEnded(from, sent.job.submission.placement.slotless);
     const { place } = sent.state;
+    this.#shared.replies.noteEnded(place, nowMs, sent.job.submission.placement.slotless);
     const loss = lossReasonOf(ended, sent.state);
     if (loss !== null && this.#runAgain(sent, loss, { hasEnded: true }, nowMs)) return;
     this.#shared.finish(sent.job, { kind: 'ended', place, ended }, nowMs);

@@ -61,6 +61,8 @@ export interface Candidate extends NodeView {
    * them yet.
    */
   readonly inFlight: number;
+  /** The threads that this origin's jobs on the node are expected to have. */
+  readonly ownThreads: number;
 }
 
 export interface Rejection {

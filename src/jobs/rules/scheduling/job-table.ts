@@ -1,5 +1,5 @@
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
-import { assert, type JobId, type NodeId } from '../../../util/index.ts';
+import { addCount, assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
 import {
@@ -9,6 +9,7 @@ import {
   type Submission,
   type WatchedJob,
 } from './origin-job.ts';
+import { meanThreadsOf } from './run-load.ts';
 
 export interface OriginJob {
   readonly submission: Submission;
@@ -114,6 +115,9 @@ export class JobTable {
   /** By node, how many requests for a slot are unanswered. */
   readonly #reservations = new Map<NodeId, number>();
   readonly reservations: ReadonlyMap<NodeId, number> = this.#reservations;
+  /** By node, how many threads the jobs that were sent there are expected to have. */
+  readonly #threads = new Map<NodeId, number>();
+  readonly threads: ReadonlyMap<NodeId, number> = this.#threads;
   readonly #deadlines = new Map<JobId, number>();
 
   get size(): number {
@@ -148,6 +152,7 @@ export class JobTable {
       if (job.submission.placement.locks !== undefined) this.#locking.add(id);
     } else if (state.kind !== 'reserving') this.#queue.settled(id);
     if (state.kind === 'reserving') this.#countReservation(state.node, 1);
+    this.#countThreads(state, 1);
     if ('deadlineMs' in state) this.#deadlines.set(id, state.deadlineMs);
   }
 
@@ -211,8 +216,16 @@ export class JobTable {
   /** Removes the job from all counts and deadlines, but not from the queue. */
   #unindex({ state, submission }: OriginJob): void {
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
+    this.#countThreads(state, -1);
     for (const index of [this.#nested, this.#slotless, this.#locking, this.#deadlines])
       index.delete(submission.job);
+  }
+
+  #countThreads(state: OriginJobState, sign: 1 | -1): void {
+    if (!('place' in state) || state.place.load === undefined) return;
+    const { node, load } = state.place;
+    addCount(this.#threads, node, sign * meanThreadsOf(load));
+    if (this.#threads.get(node) === 0) this.#threads.delete(node);
   }
 
   #countReservation(node: NodeId, change: number): void {

@@ -2,7 +2,7 @@
 // a command that stays here because of it sends nothing, so all later ones would stay for the same
 // reason. This file finds the nodes that lose in that way, so that they get their copy meanwhile.
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { type Scored, TIE_SHARE, tierOf } from './ranking.ts';
+import { isOverloaded, type Scored, TIE_SHARE, tierOf } from './ranking.ts';
 import { type Expectation, scoreOf } from './score.ts';
 
 /** A copy that takes less time is not sent ahead: a command loses little by sending it itself. */
@@ -13,7 +13,7 @@ const COPY_S_MIN = 1;
  * @param ranked the nodes that can take the job, the best first
  */
 export function findMissingCopies(
-  { jobClass, workspace }: PlacementRequest,
+  { workspace }: PlacementRequest,
   ranked: readonly Scored[],
   expected: Expectation,
 ): Scored[] {
@@ -22,9 +22,10 @@ export function findMissingCopies(
 
   const expectedWithCopy = { ...expected, bytesTo: () => 0 };
   return others.filter((other) => {
-    if (tierOf(other, expected) > 0 || !workspace.lacksCopy(other.node.id)) return false;
+    const isSpared = tierOf(other, expected) > 0 || isOverloaded(other);
+    if (isSpared || !workspace.lacksCopy(other.node.id)) return false;
 
-    const withCopyS = scoreOf(jobClass, other.node, expectedWithCopy).finishS;
+    const withCopyS = scoreOf(other.node, expectedWithCopy).finishS;
     const copyS = other.score.finishS - withCopyS;
     return copyS >= COPY_S_MIN && withCopyS * (1 + TIE_SHARE) < best.score.finishS;
   });

@@ -2,7 +2,8 @@ import { type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/mesh/facts.ts';
 import { freeSlots, hasSlotlessCapacity, type Candidate, type NodeView } from './candidate.ts';
 import type { JobTable } from './job-table.ts';
-import type { Submission } from './origin-job.ts';
+import type { AttemptPlace, Submission } from './origin-job.ts';
+import { type EndedRun, withoutEndedRun } from './run-load.ts';
 
 /**
  * A node that refused is asked again after `job.slot_free`, or if a load report this much later
@@ -29,10 +30,11 @@ export class NodeReplies {
    * ordinary jobs would.
    */
   readonly #fullForSlotless = new Set<NodeId>();
+  readonly #endedRuns = new Map<NodeId, EndedRun>();
   readonly #lendAskedAtMs = new RecentMap<JobId, number>(LENDS_KEPT_MAX);
 
   /** The nodes with their freshest load and our own reservations under way. */
-  candidates(views: readonly NodeView[], inFlight: ReadonlyMap<NodeId, number>): Candidate[] {
+  candidates(views: readonly NodeView[], { reservations, threads }: JobTable): Candidate[] {
     const mayHaveFormerNodes = this.#loads.size + this.#refusedAtMs.size > views.length;
     if (mayHaveFormerNodes) {
       const currentNodes = new Set(views.map((view) => view.id));
@@ -43,7 +45,11 @@ export class NodeReplies {
       const replied = this.#loads.get(view.id);
       const isFresher = replied !== undefined && !view.isSelf && replied.atMs >= view.loadAtMs;
       const fresher = isFresher ? { load: replied.load, loadAtMs: replied.atMs } : {};
-      return { ...view, ...fresher, inFlight: inFlight.get(view.id) ?? 0 };
+      const ofOwnJobs = {
+        inFlight: reservations.get(view.id) ?? 0,
+        ownThreads: threads.get(view.id) ?? 0,
+      };
+      return withoutEndedRun({ ...view, ...fresher, ...ofOwnJobs }, this.#endedRuns.get(view.id));
     });
   }
 
@@ -89,7 +95,8 @@ export class NodeReplies {
    * An attempt of ours ended on the node, so what the attempt held counts as free until the node's
    * next report.
    */
-  noteEnded(node: NodeId, slotless = false): void {
+  noteEnded({ node, load: ofRun }: AttemptPlace, nowMs: number, slotless = false): void {
+    if (ofRun !== undefined) this.#endedRuns.set(node, { load: ofRun, atMs: nowMs });
     this.locks.unblock(node);
     this.#fullForSlotless.delete(node);
     const replied = this.#loads.get(node);
@@ -118,6 +125,7 @@ export class NodeReplies {
 
   forget(node: NodeId): void {
     this.#loads.delete(node);
+    this.#endedRuns.delete(node);
     this.#refusedAtMs.delete(node);
     this.#whyFull.delete(node);
     this.#fullForSlotless.delete(node);

@@ -5,6 +5,7 @@ import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
 import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/jobs/job-spec.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import type { RunLoad } from './run-load.ts';
 
 export interface JobTerms {
   /** How often the job may be placed again after an attempt whose outcome is unknown. */
@@ -64,11 +65,10 @@ export interface AttemptPlace {
   /** The sentence that tells the user why this node was chosen. */
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;
-  /**
-   * How many times longer the node's load was expected to make the job. Absent after a restart of
-   * this daemon.
-   */
-  readonly loadFactor?: number | undefined;
+  /** What the node's load has shown so far. Absent after a restart of this daemon. */
+  readonly load?: RunLoad | undefined;
+  /** Present in a timing run: the node whose speed is in doubt. */
+  readonly times?: NodeId | undefined;
   /** When the slot was asked for. */
   readonly reservedAtMs: number;
   /**
@@ -93,7 +93,8 @@ export type OriginJobState =
       readonly route: string;
       readonly tools: AttemptPlace['tools'];
       readonly differs: readonly string[];
-      readonly loadFactor: number;
+      readonly load: RunLoad;
+      readonly times: NodeId | undefined;
       readonly runsInTree: boolean;
       /** Empty unless this node was asked, and only because those nodes lack the project. */
       readonly copies: readonly CopyRequest[];

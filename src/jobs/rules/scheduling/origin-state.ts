@@ -45,7 +45,7 @@ export interface OriginOptions {
   readonly isMember?: (node: NodeId) => boolean;
   /** The jobs in which a job that runs at this node is nested. */
   readonly ancestorsOf?: (job: JobId) => readonly JobId[];
-  readonly historyOf?: (submission: Submission) => JobHistory;
+  readonly historyOf?: (submission: Submission, nodes: readonly NodeView[]) => JobHistory;
   /**
    * Why a job can't run again, for instance because its stdin is used up; null if it can. Default:
    * null.
@@ -99,7 +99,7 @@ export class OriginState {
   }
 
   candidates(): Candidate[] {
-    return this.replies.candidates(this.options.nodes(), this.table.reservations);
+    return this.replies.candidates(this.options.nodes(), this.table);
   }
 
   nodeView(node: NodeId): NodeView | undefined {

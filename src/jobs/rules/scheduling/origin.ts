@@ -12,6 +12,7 @@ import type { JobStatus, OriginEffect, OriginInput } from './origin-job.ts';
 import { OriginState, type OriginOptions } from './origin-state.ts';
 import { QueueWatch } from './queue-watch.ts';
 import { type AwayForecast, ReachWatch } from './reach-watch.ts';
+import { withSample } from './run-load.ts';
 import { SlotExchange } from './slot-exchange.ts';
 import { SlotSearch } from './slot-search.ts';
 import { SyncWatch } from './sync-watch.ts';
@@ -64,6 +65,22 @@ export class Origin {
 
   candidates(): Candidate[] {
     return this.#shared.candidates();
+  }
+
+  /** Notes the load of each node on which a job runs. Call it once a second. */
+  sampleLoads(): void {
+    const { table } = this.#shared;
+    const running = table.inState('running');
+    const nodes = running.length === 0 ? [] : this.candidates();
+    for (const job of running) {
+      const { state } = job;
+      if (state.kind !== 'running' || state.place.load === undefined) continue;
+
+      const node = nodes.find(({ id }) => id === state.place.node);
+      if (node === undefined) continue;
+      const place = { ...state.place, load: withSample(state.place.load, node) };
+      table.put({ ...job, state: { ...state, place } });
+    }
   }
 
   unseen(): readonly UnseenMember[] {

@@ -16,14 +16,16 @@ import {
 import { lookupNode } from '../../../mesh/rules/node-lookup.ts';
 import {
   type PlacementRequest,
-  NO_HISTORY,
+  noHistoryOf,
   optionalTools,
 } from '../../../commands/rules/placement-request.ts';
-import { rank, type Scored } from './ranking.ts';
+import { handicapOf, rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { noNodeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
+import { loadBeforeRun, type RunLoad } from './run-load.ts';
+import { findTimingRun } from './timing-runs.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 
@@ -32,6 +34,11 @@ export interface RankedCandidate {
   readonly name: string;
   readonly isSelf: boolean;
   readonly score: ScoreTerms;
+  readonly load: RunLoad;
+  /** What has put it behind the first, other than its estimate, as a phrase to follow its name. */
+  readonly handicap: string | null;
+  /** Present in a timing run: the node whose speed is in doubt. */
+  readonly times?: NodeId;
   readonly route: string;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
@@ -135,8 +142,8 @@ function placeOn(
     };
   }
   const expected = expectedOf(self, request, context);
-  const scored = rank(request.jobClass, [node], expected, context.random);
-  const ordered = toRankedCandidates(scored, self, request, context, () => why);
+  const scored = rank([node], self, expected, context.random);
+  const ordered = toRankedCandidates(scored, self, request, context, expected, () => why);
   return {
     kind: 'candidates',
     ordered,
@@ -174,18 +181,23 @@ function placeAutomatically(
     const code = only !== undefined && more.length === 0 ? codeOf(only.reasons) : 'no_capable_node';
     return { kind: 'impossible', code, message: impossibleMessage(rejected, self.id), rejected };
   }
-  const scored = rank(request.jobClass, choice.nodes, expected, context.random);
-  const missingCopies = findMissingCopies(request, scored, expected);
+  const byEstimate = rank(choice.nodes, self, expected, context.random);
+  const missingCopies = findMissingCopies(request, byEstimate, expected);
+  const timing = missingCopies.length === 0 ? findTimingRun(byEstimate, expected) : null;
+  const scored = timing === null ? byEstimate : [...new Set([timing.on, ...byEstimate])];
   const sentenceFor = routeSentences({
     request,
     choice,
     ranked: scored,
     missingCopies,
+    timing,
     rejected,
     nodes: context.nodes,
     expected,
   });
-  const ranked = toRankedCandidates(scored, self, request, context, sentenceFor);
+  const ranked = toRankedCandidates(scored, self, request, context, expected, sentenceFor).map(
+    (node) => (node.id === timing?.on.node.id ? { ...node, times: timing.of.node.id } : node),
+  );
   const { keptHereBy } = choice;
   const ordered = keptHereBy ? ranked.map((node) => ({ ...node, keptHereBy })) : ranked;
   return {
@@ -214,11 +226,12 @@ function unseenRejection({ id, name, mismatch, barred }: UnseenMember): Rejectio
 
 function expectedOf(
   self: Candidate,
-  { jobClass, workspace, memoryPeakBytes, slotless }: PlacementRequest,
+  request: PlacementRequest,
   context: PlacementContext,
 ): Expectation {
+  const { jobClass, workspace, memoryPeakBytes, slotless } = request;
   const bytesTo = workspace?.bytesTo ?? null;
-  const history = context.history ?? NO_HISTORY;
+  const history = context.history ?? noHistoryOf(request);
   return {
     ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes),
     slotless,
@@ -257,6 +270,7 @@ function toRankedCandidates(
   self: Candidate,
   request: PlacementRequest,
   { rules }: PlacementContext,
+  expected: Expectation,
   sentenceFor: (item: Scored) => string,
 ): RankedCandidate[] {
   const versionsAt = ({
@@ -275,7 +289,18 @@ function toRankedCandidates(
     const { node, score } = item;
     const route = `${node.isSelf ? 'here' : node.name}: ${sentenceFor(item)}`;
     const versions = node.isSelf ? { tools: {} } : versionsAt(node);
-    return { id: node.id, name: node.name, isSelf: node.isSelf, score, route, ...versions };
+    const load = loadBeforeRun(node, expected.history.coreUse);
+    const handicap = handicapOf(item, scored[0] ?? item, expected);
+    return {
+      id: node.id,
+      name: node.name,
+      isSelf: node.isSelf,
+      score,
+      load,
+      handicap,
+      route,
+      ...versions,
+    };
   });
 }
 

@@ -1,6 +1,6 @@
+// Orders the nodes that can take a job, and says what has put one behind a node with a worse estimate.
 import { pick, type Random } from '../../../util/index.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
-import type { JobClass } from '../../../commands/rules/placement-request.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';
 
 export interface Scored {
@@ -13,48 +13,57 @@ export interface Scored {
  * exact.
  */
 export const TIE_SHARE = 0.1;
+/** An overloaded node also yields to one that is later only by about the cost of sending. */
+const YIELDED_S = 0.5;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
 /**
  * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just
- * before them come nodes that are overloaded, or have less free memory than earlier runs took.
- * Within a tier the estimated finish time decides. Near ties go to the lowest share of taken slots,
- * then to the fewest bytes to send, then to chance.
+ * before them come nodes that are to be kept free, or have less free memory than earlier runs took.
+ * Within a tier the estimated finish time decides, but an overloaded node yields to one that is about
+ * as soon. Near ties go to the lowest share of taken slots, then to the fewest bytes to send, then to
+ * chance.
+ * @param self this node, whose settings count even if it can't take the job
  */
 export function rank(
-  jobClass: JobClass,
   nodes: readonly Candidate[],
+  self: Candidate,
   expected: Expectation,
   random: Random,
 ): Scored[] {
-  const scored = nodes.map((node) => ({ node, score: scoreOf(jobClass, node, expected) }));
+  const scored = nodes.map((node) => ({ node, score: scoreOf(node, expected) }));
   const tiers = [0, 1, 2].map((tier) => scored.filter((item) => tierOf(item, expected) === tier));
-  return tiers.flatMap((items) => order(items, random));
+  return tiers.flatMap((items) => order(items, self, random));
 }
 
-/**
- * A node's tier in `rank`: 0 comes first, 1 is overloaded or short of memory, 2 has no free slot.
- */
+/** A node's tier in `rank`: 0 comes first, 1 is kept free or short of memory, 2 has no free slot. */
 export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
   const isShortOfMemory = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
-  return isShortOfMemory || node.load?.overloaded === true ? 1 : 0;
+  return isShortOfMemory || node.load?.keep_free === 'always' ? 1 : 0;
 }
+
+export const isOverloaded = ({ node }: Scored): boolean => node.load?.overloaded === true;
+
+/** Nodes of 1.4.0 and earlier say nothing, and expect to be spared whenever they are overloaded. */
+export const wantsToBeSpared = ({ load }: Candidate): boolean => load?.keep_free !== 'never';
 
 /**
- * What puts a node behind others whatever its estimate, as a phrase to follow its name; null if
- * nothing does.
+ * What has put a node behind the chosen one, other than its estimate, as a phrase to follow its name;
+ * null if nothing has.
  */
-export function handicapOf(item: Scored, expected: Expectation): string | null {
+export function handicapOf(item: Scored, chosen: Scored, expected: Expectation): string | null {
   const tier = tierOf(item, expected);
-  if (tier === 0) return null;
-  if (tier === 2)
-    return item.score.usableMemoryBytes === null ? 'has no free slot' : 'is short of memory';
-  return item.node.load?.overloaded === true ? 'is overloaded' : 'is short of memory';
+  if (tier === tierOf(chosen, expected))
+    return isOverloaded(item) && !isOverloaded(chosen) ? 'is overloaded' : null;
+  if (tier === 2 && item.score.usableMemoryBytes === null) return 'has no free slot';
+  return tier === 1 && item.node.load?.keep_free === 'always'
+    ? 'is kept free'
+    : 'is short of memory';
 }
 
-const takenShare = ({ node }: Scored): number =>
+export const takenShare = ({ node }: Scored): number =>
   committedSlots(node) / Math.max(1, node.facts.slots);
 
 /** Less than 0 bytes, so that a node that needs no sync at all wins a tie. */
@@ -67,12 +76,13 @@ function allWithLeast(items: readonly Scored[], value: (item: Scored) => number)
 }
 
 /** Sorts by estimated finish time, and resolves near ties for the first TIE_PLACES_MAX. */
-function order(items: readonly Scored[], random: Random): Scored[] {
+function order(items: readonly Scored[], self: Candidate, random: Random): Scored[] {
   const rest = [...items].sort((a, b) => a.score.finishS - b.score.finishS);
   const ordered: Scored[] = [];
   while (rest.length > 0 && ordered.length < TIE_PLACES_MAX) {
-    const limitS = (rest[0]?.score.finishS ?? 0) * (1 + TIE_SHARE);
-    const tied = rest.filter((item) => item.score.finishS <= limitS);
+    const contenders = withoutYielding(rest, self);
+    const limitS = (contenders[0]?.score.finishS ?? 0) * (1 + TIE_SHARE);
+    const tied = contenders.filter((item) => item.score.finishS <= limitS);
     const leastBusy = allWithLeast(tied, takenShare);
     const chosen = pick(random, allWithLeast(leastBusy, bytesToSend));
     if (chosen === undefined) break;
@@ -80,4 +90,17 @@ function order(items: readonly Scored[], random: Random): Scored[] {
     rest.splice(rest.indexOf(chosen), 1);
   }
   return [...ordered, ...rest];
+}
+
+/** Leaves out the overloaded nodes that yield to the soonest node that is not overloaded. */
+function withoutYielding(soonestFirst: readonly Scored[], self: Candidate): readonly Scored[] {
+  const calm = soonestFirst.find((item) => !isOverloaded(item));
+  if (calm === undefined) return soonestFirst;
+
+  const sparesAll = self.load?.keep_free === 'when_overloaded';
+  const yields = ({ node, score }: Scored): boolean =>
+    sparesAll ||
+    wantsToBeSpared(node) ||
+    calm.score.finishS <= score.finishS * (1 + TIE_SHARE) + YIELDED_S;
+  return soonestFirst.filter((item) => !isOverloaded(item) || !yields(item));
 }

@@ -3,9 +3,10 @@
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { Candidate, Rejection } from './candidate.ts';
 import type { Choice } from './eligible-nodes.ts';
-import { handicapOf, type Scored, tierOf } from './ranking.ts';
+import { handicapOf, type Scored, takenShare } from './ranking.ts';
 import { calledInRoute, leftOutText, listText } from './route-text.ts';
 import type { Expectation } from './score.ts';
+import type { TimingRun } from './timing-runs.ts';
 
 /** Everything that placement has found out about a job. */
 export interface Findings {
@@ -16,6 +17,8 @@ export interface Findings {
   readonly ranked: readonly Scored[];
   /** The ranked nodes that come after this one only because they lack the project. */
   readonly missingCopies: readonly Scored[];
+  /** Set if the first of `ranked` is there only in order to be timed. */
+  readonly timing: TimingRun | null;
   readonly rejected: readonly Rejection[];
   readonly expected: Expectation;
 }
@@ -72,24 +75,32 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
  * decided.
  */
 function whyPreferred(item: Scored, findings: Findings): string {
-  const { choice, ranked, missingCopies, expected } = findings;
+  const { choice, ranked, missingCopies, timing, expected } = findings;
   const place = item.node.isSelf ? 'here' : 'there';
   const [best] = ranked;
   if (best !== undefined && best !== item)
     return `runs ${place} since ${calledInRoute(best.node)}, the first choice, could not start it at once`;
+  if (timing !== null)
+    return `runs ${place} since it is short, and will show how fast ${timing.of.node.name} is by now`;
   const [withoutCopy] = missingCopies;
   if (withoutCopy !== undefined)
     return `runs here since ${withoutCopy.node.name}, which would be faster, has no copy of the project yet`;
   // This node is named even if its estimate is worse, since some commands leave it only because it
   // is overloaded.
-  const handicappedRivals = ranked.filter(
-    (other) =>
-      tierOf(other, expected) > tierOf(item, expected) &&
-      (other.node.isSelf || other.score.finishS < item.score.finishS),
+  const rivals = ranked.filter(
+    (other) => other !== item && (other.node.isSelf || other.score.finishS < item.score.finishS),
   );
-  const handicaps = handicappedRivals
-    .slice(0, RIVALS_NAMED_MAX)
-    .map((other) => `${calledInRoute(other.node)} ${handicapOf(other, expected)}`);
-  if (handicaps.length > 0) return `runs ${place} since ${listText(handicaps)}`;
-  return `should end soonest ${place}, of the ${choice.nodes.length} nodes that can take it`;
+  const handicaps = rivals.flatMap((other) => {
+    const handicap = handicapOf(other, item, expected);
+    return handicap === null ? [] : [`${calledInRoute(other.node)} ${handicap}`];
+  });
+  if (handicaps.length > 0)
+    return `runs ${place} since ${listText(handicaps.slice(0, RIVALS_NAMED_MAX))}`;
+
+  const ofAll = `of the ${choice.nodes.length} nodes that can take it`;
+  const sooner = rivals.find((other) => other.score.finishS < item.score.finishS);
+  if (sooner === undefined) return `should end soonest ${place}, ${ofAll}`;
+  const hasMoreSlots = takenShare(item) < takenShare(sooner);
+  const tie = hasMoreSlots ? `, and more of the slots are free ${place}` : '';
+  return `should end about as soon ${place} as on any ${ofAll}${tie}`;
 }

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/util/random.ts';
 import type { UnseenMember } from '../../../../src/jobs/rules/scheduling/candidate.ts';
-import { NO_HISTORY } from '../../../../src/commands/rules/placement-request.ts';
+import { noHistoryOf } from '../../../../src/commands/rules/placement-request.ts';
 import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
 import type { JobMessage, Reason } from '../../../../src/protocol/jobs/jobs.ts';
@@ -38,7 +38,11 @@ class YoungNode {
       this.#onLook?.();
       return candidates();
     };
-    const basis = { rules: RULES, random: seededRandom(1), historyOf: () => NO_HISTORY };
+    const basis = {
+      rules: RULES,
+      random: seededRandom(1),
+      historyOf: () => noHistoryOf({ jobClass: 'heavy' }),
+    };
     this.service = new ExplainService(origin, basis, (to, message) => {
       this.asked.push(message);
       if (message.t !== 'job.reserve') return false;

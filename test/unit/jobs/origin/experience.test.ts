@@ -24,7 +24,7 @@ async function hasSlotAfter(line: string, runs: readonly Run[], other: string[] 
   const cwd = folder();
   const template = jobTemplateOf({ cwd, env: {}, submitter: 'test', requires: {}, sync: {} });
   const spec: JobSpec = { ...template, target: { kind: 'bash' }, command: { kind: 'line', line } };
-  const open = () => new HistoryStore(join(cwd, 'history.json'), () => HERE, silentLogger);
+  const open = () => new HistoryStore(join(cwd, 'history.json'), HERE, silentLogger);
 
   const earlier = open();
   await earlier.loadProject(cwd);

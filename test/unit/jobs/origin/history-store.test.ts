@@ -7,6 +7,8 @@ import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.
 import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { commandKey } from '../../../../src/jobs/rules/history/command-key.ts';
+import { candidate } from '../rules/scheduling/nodes.ts';
 import { ProjectLocator } from '../../../../src/jobs/origin/history/project-locator.ts';
 
 const folder = temporaryFolders();
@@ -28,14 +30,14 @@ describe('the history of durations', () => {
   /** The file of a history that knows one run of `LOGIN`, in the project `/p`. */
   async function storedHistory(): Promise<string> {
     const path = join(folder(), 'history.json');
-    const store = new HistoryStore(path, () => SELF, silentLogger);
+    const store = new HistoryStore(path, SELF, silentLogger);
     store.record('/p', LOGIN, SELF, 12.5);
     await store.close();
     return path;
   }
 
   it('the history of durations is there again after a restart, project by project', async () => {
-    const again = new HistoryStore(await storedHistory(), () => SELF, silentLogger);
+    const again = new HistoryStore(await storedHistory(), SELF, silentLogger);
     expect(again.estimate('/p', LOGIN)).toBe(12.5);
     expect(again.estimate('/q', LOGIN)).toBeNull();
     await again.close();
@@ -56,7 +58,7 @@ describe('the history of durations', () => {
       JSON.stringify({ version: 1, ids: [SELF], nodes: [], runs: [['0'.repeat(16), [0, 5]]] }),
     );
     const lines: string[] = [];
-    const store = new HistoryStore(path, () => SELF, logTo(lines));
+    const store = new HistoryStore(path, SELF, logTo(lines));
     const spec = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
     const record = {
       reason: 'exited',
@@ -66,7 +68,7 @@ describe('the history of durations', () => {
     } as JobRecord;
     store.onFinished(record, spec, HAD_NO_INPUT);
     await store.close();
-    const again = new HistoryStore(path, () => SELF, logTo(lines));
+    const again = new HistoryStore(path, SELF, logTo(lines));
     expect(again.memoryOf('/p', line('make'))).toBe(6e9);
     expect(again.memoryOf('/p', line('ls'))).toBeNull();
     expect(readFileSync(path, 'utf8')).toContain(`["${'0'.repeat(16)}",[0,5]]`);
@@ -84,11 +86,11 @@ describe('the history of durations', () => {
     const path = join(folder(), 'history.json');
     writeFileSync(path, content);
     const lines: string[] = [];
-    const store = new HistoryStore(path, () => SELF, logTo(lines));
+    const store = new HistoryStore(path, SELF, logTo(lines));
     expect(lines).toEqual([expect.stringContaining('cannot be used and begins anew')]);
     store.record('/p', line('make'), SELF, 1);
     await store.close();
-    expect(new HistoryStore(path, () => SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
+    expect(new HistoryStore(path, SELF, silentLogger).estimate('/p', line('make'))).toBe(1);
   });
 
   it('the history of durations goes on in memory where it cannot be written, with one warning', async () => {
@@ -96,7 +98,7 @@ describe('the history of durations', () => {
     const path = join(inside, 'gone', 'history.json');
     mkdirSync(join(inside, 'gone'));
     const lines: string[] = [];
-    const store = new HistoryStore(path, () => SELF, logTo(lines));
+    const store = new HistoryStore(path, SELF, logTo(lines));
     rmSync(join(inside, 'gone'), { recursive: true });
     for (const seconds of [1, 2]) {
       store.record('/p', line('make'), SELF, seconds);
@@ -106,23 +108,40 @@ describe('the history of durations', () => {
     expect(store.estimate('/p', line('make'))).toBe(1.5);
   });
 
-  it('the history of durations converts what a command took on a slower node to its time on this one', async () => {
-    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
-    const job = { command: line('make new'), cwd: { path: '/p' } };
-    expect(store.of(job).slownessOf(SELF)).toBe(1);
-    expect(store.of(job).slownessOf(OTHER)).toBeNull();
+  const NODES = [
+    candidate('here', { node: { id: SELF, isSelf: true } }),
+    candidate('other', { node: { id: OTHER } }),
+  ];
+  const jobOf = (text: string) =>
+    ({ command: line(text), cwd: { path: '/p' }, placement: { jobClass: 'heavy' } }) as const;
+
+  it('the history of durations keeps the speeds of nodes over a restart', async () => {
+    const path = join(folder(), 'history.json');
+    const store = new HistoryStore(path, SELF, silentLogger);
     for (let n = 0; n < 9; n += 1) {
-      store.record('/p', line(`make c${n}x`), OTHER, 20);
-      store.record('/p', line(`make c${n}x`), SELF, 5);
+      store.record('/p', line('make'), SELF, 5);
+      store.record('/p', line('make'), OTHER, 20);
     }
-    expect(store.of(job).slownessOf(OTHER)).toBeCloseTo(4, 5);
-    store.record('/p', line('make new'), OTHER, 40);
-    expect(store.estimate('/p', line('make new'))).toBeCloseTo(10, 5);
-    expect(store.of(job).durationS).toBeCloseTo(10, 5);
-    expect(await store.estimates('/p', ['make new', 'never'])).toEqual([
-      store.of(job).durationS,
-      null,
-    ]);
+    await store.close();
+
+    const again = new HistoryStore(path, SELF, silentLogger);
+    expect(again.of(jobOf('make new'), NODES).coreSlownessOf(OTHER).factor).toBeCloseTo(4, 1);
+  });
+
+  it('the history of durations takes over what 1.4.0 has learned of a node', async () => {
+    const path = join(folder(), 'history.json');
+    const nodes = [
+      { node: SELF, comparisons: [-1, -1, -1] },
+      { node: OTHER, comparisons: [1, 1, 3] },
+    ];
+    const { exact } = commandKey({ id: '/p', root: '/p', prefix: '' }, line('make'));
+    writeFileSync(
+      path,
+      JSON.stringify({ version: 1, ids: [OTHER], nodes, runs: [[exact, [0, 40]]] }),
+    );
+
+    const store = new HistoryStore(path, SELF, silentLogger);
+    expect(await store.estimates('/p', ['make', 'never'])).toEqual([expect.closeTo(10, 5), null]);
   });
 
   const MAKE = { cwd: '/p', command: line('make'), terminal: null } as JobSpec;
@@ -139,13 +158,13 @@ describe('the history of durations', () => {
     { run: 'had no node', facts: { executed_on_id: null } },
     { run: 'took no time', facts: { duration_ms: 0 } },
   ])('the history of durations does not count a run that $run', ({ facts }) => {
-    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
+    const store = new HistoryStore(join(folder(), 'history.json'), SELF, silentLogger);
     store.onFinished({ ...PASSED, ...facts } as JobRecord, MAKE, HAD_NO_INPUT);
     expect(store.estimate('/p', MAKE.command)).toBeNull();
   });
 
   it('the history of durations counts a run at a terminal only if it had no input', () => {
-    const store = new HistoryStore(join(folder(), 'history.json'), () => SELF, silentLogger);
+    const store = new HistoryStore(join(folder(), 'history.json'), SELF, silentLogger);
     const atTerminal = { ...MAKE, terminal: { columns: 80, rows: 24 } };
     store.onFinished(PASSED, atTerminal, HAD_INPUT);
     expect(store.estimate('/p', MAKE.command)).toBeNull();

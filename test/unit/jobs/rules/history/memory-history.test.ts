@@ -5,7 +5,11 @@ import { MemoryHistory, PEAKS_MAX } from '../../../../../src/jobs/rules/history/
 const GIB = 2 ** 30;
 const PASSED = true;
 const FAILED = false;
-const key = (exact: string, general = exact) => ({ exact, general: `~${general}` });
+const key = (exact: string, general = exact) => ({
+  exact,
+  general: `~${general}`,
+  kind: `*${exact}`,
+});
 
 test('the most that a command took lately is expected of it', () => {
   const history = new MemoryHistory();

@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import type { NodeId } from '../../../../../src/util/ids.ts';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place, type Placement } from '../../../../../src/jobs/rules/scheduling/placement.ts';
-import { candidate, idOf, request, RULES, self } from './nodes.ts';
+import { candidate, historyOf, idOf, request, RULES, self } from './nodes.ts';
 
 interface Known {
   readonly durationS?: number;
@@ -16,17 +15,11 @@ function decide(
   nodes: readonly Candidate[],
   known: Known,
 ): Placement {
-  const slowness = new Map<NodeId, number>(
-    Object.entries(known.slowness ?? {}).map(([name, times]) => [idOf(name), times]),
-  );
   return place(request(asked), {
     nodes,
     rules: RULES,
     random: seededRandom(1),
-    history: {
-      durationS: known.durationS ?? null,
-      slownessOf: (node) => slowness.get(node) ?? null,
-    },
+    history: historyOf(known.durationS ?? null, known.slowness),
   });
 }
 
@@ -104,15 +97,14 @@ describe('the score', () => {
   });
 
   test('the score counts with the known duration', () => {
-    const placement = decide(any, nodes, { durationS: 125, slowness: { slow: 2, quick: 1 } });
+    const placement = decide(any, nodes, { durationS: 125, slowness: { slow: 4, quick: 1 } });
     expect(route(placement)).toBe(
       'quick: `make` is heavy, and should end soonest there, of the 3 nodes that can take it',
     );
     const ordered = placement.kind === 'candidates' ? placement.ordered : [];
     const slow = ordered.find(({ name }) => name === 'slow')?.score;
-    expect(slow).toMatchObject({ slowness: 2, slownessSource: 'history' });
-    expect(slow?.runS).toBeGreaterThan(250);
-    expect(slow?.runS).toBeLessThan(300);
+    expect(slow).toMatchObject({ coreSlowness: 4, slownessSource: 'history' });
+    expect(slow?.runS).toBeCloseTo(125 * (slow?.slowness ?? 0), -1);
   });
 });
 

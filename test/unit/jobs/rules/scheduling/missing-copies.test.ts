@@ -5,7 +5,7 @@ import {
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import type { CopyRequest, JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
-import { candidate, idOf, type request, self } from './nodes.ts';
+import { candidate, historyOf, idOf, type request, self } from './nodes.ts';
 import { FULL, jobId, OriginWorld } from './origin-world.ts';
 
 const MB = 1e6;
@@ -22,9 +22,10 @@ interface Case {
 
 /** Submits a job, and lets the node that is asked grant its slot. */
 function placed({ hereS = 8, slownessThere = 0.5, others, workspace, asked, terms }: Case = {}) {
-  const slownessOf = (node: string): number => (node === idOf('here') ? 1 : slownessThere);
-  const world = new OriginWorld([self(), ...(others ?? [candidate('beta')])], {
-    historyOf: () => ({ durationS: hereS, slownessOf }),
+  const nodes = others ?? [candidate('beta')];
+  const slowness = Object.fromEntries(nodes.map(({ name }) => [name, slownessThere]));
+  const world = new OriginWorld([self(), ...nodes], {
+    historyOf: () => historyOf(hereS, slowness),
   });
   const unsent = { ...NEUTRAL_TERMS, bytesTo: () => 200 * MB, lacksCopy: () => true };
   const job = world.submit(1, terms, { workspace: { ...unsent, ...workspace }, ...asked });

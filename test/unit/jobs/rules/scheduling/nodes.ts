@@ -1,8 +1,10 @@
 import { base32, type NodeId } from '../../../../../src/util/ids.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import type {
-  PlacementRequest,
-  ToolRules,
+import {
+  type JobHistory,
+  noHistoryOf,
+  type PlacementRequest,
+  type ToolRules,
 } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Facts, Load } from '../../../../../src/protocol/mesh/facts.ts';
 import type { Requirements } from '../../../../../src/protocol/jobs/job-spec.ts';
@@ -38,6 +40,7 @@ export const LOAD: Load = {
   jobs_queued: 0,
   slots_free: 4,
   overloaded: false,
+  keep_free: 'never',
 };
 
 export interface Overrides {
@@ -63,6 +66,7 @@ export function candidate(
     acceptsOurs: true,
     rttMs: 1,
     inFlight: 0,
+    ownThreads: 0,
     ...node,
   };
 }
@@ -97,6 +101,19 @@ export function request(
     pins: {},
     ...overrides,
     requires: { ...NO_REQUIREMENTS, ...overrides.requires },
+  };
+}
+
+/** The history of a heavy command. @param slowness of the cores of nodes, by their names */
+export function historyOf(
+  durationS: number | null,
+  slowness: Readonly<Record<string, number>> = {},
+): JobHistory {
+  const byId = new Map(Object.entries(slowness).map(([name, factor]) => [idOf(name), factor]));
+  return {
+    ...noHistoryOf({ jobClass: 'heavy' }),
+    durationS,
+    coreSlownessOf: (node) => ({ factor: byId.get(node) ?? 1, isCorrected: byId.has(node) }),
   };
 }
 

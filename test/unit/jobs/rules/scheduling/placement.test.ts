@@ -77,15 +77,15 @@ describe('classes and targets', () => {
     expect(names(decide({ jobClass }, [self(BUSY), candidate('beta')]))).toEqual(['here']);
   });
 
-  test('an overloaded node comes after every node that is not, however slow that is', () => {
+  test('an overloaded node comes before one that is much slower', () => {
     const nearlyFull = {
       load: { cpu_percent: 39, slots_free: 1, jobs_running: 3 },
       facts: { cores: 1 },
     };
     const fast = { ...BUSY, facts: { cores: 64 } };
     expect(names(decide({}, [self(nearlyFull), candidate('beta', fast)]))).toEqual([
-      'here',
       'beta',
+      'here',
     ]);
   });
 });
@@ -424,9 +424,23 @@ describe('the route names what has decided', () => {
     [
       [
         self({ facts: { cores: 1 } }),
-        candidate('beta', { facts: { cores: 64 }, load: { overloaded: true } }),
+        candidate('beta', {
+          facts: { cores: 64 },
+          load: { overloaded: true, keep_free: 'when_overloaded' },
+        }),
       ],
       'runs here since beta is overloaded',
+    ],
+    [
+      [self({ load: { keep_free: 'always' } }), candidate('beta')],
+      'runs there since this node is kept free',
+    ],
+    [
+      [
+        self({ facts: { cores: 32 } }),
+        candidate('beta', { facts: { cores: 40 }, load: { slots_free: 3 } }),
+      ],
+      'should end about as soon here as on any of the 2 nodes that can take it, and more of the slots are free here',
     ],
     [
       [self(), ...['a', 'b', 'c', 'd'].map((name) => candidate(name, gone))],

@@ -1,16 +1,22 @@
 import { describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../../src/util/random.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
-import { NO_HISTORY } from '../../../../../src/commands/rules/placement-request.ts';
+import { noHistoryOf } from '../../../../../src/commands/rules/placement-request.ts';
 import { rank } from '../../../../../src/jobs/rules/scheduling/ranking.ts';
 import { expectationOf, scoreOf } from '../../../../../src/jobs/rules/scheduling/score.ts';
-import { candidate, type Overrides } from './nodes.ts';
+import type { Load } from '../../../../../src/protocol/mesh/facts.ts';
+import { candidate, type Overrides, self } from './nodes.ts';
 
-const expected = (jobClass: 'heavy' | 'other') => expectationOf(jobClass, 4, NO_HISTORY);
-const score = (jobClass: 'heavy' | 'other', node: Candidate) =>
-  scoreOf(jobClass, node, expected(jobClass));
+const expected = (jobClass: 'heavy' | 'other') =>
+  expectationOf(jobClass, 4, noHistoryOf({ jobClass }));
+const score = (jobClass: 'heavy' | 'other', node: Candidate) => scoreOf(node, expected(jobClass));
 const order = (nodes: readonly Candidate[], seed = 1): string[] =>
-  rank('heavy', nodes, expected('heavy'), seededRandom(seed)).map(({ node }) => node.name);
+  rank(
+    nodes,
+    nodes.find(({ isSelf }) => isSelf) ?? self(),
+    expected('heavy'),
+    seededRandom(seed),
+  ).map(({ node }) => node.name);
 
 describe('the score', () => {
   test('each further job on a node, running or asked for, raises its score while no more run than it has cores', () => {
@@ -101,7 +107,7 @@ describe('the score', () => {
   ])('the score counts the delay and the rate of the link: $of', ({ link, bytes, rttS, syncS }) => {
     const { rttMs: _assumed, ...node } = candidate('a');
     const expectation = { ...expected('other'), bytesTo: bytes === null ? null : () => bytes };
-    const terms = scoreOf('other', { ...node, ...link }, expectation);
+    const terms = scoreOf({ ...node, ...link }, expectation);
     expect(terms).toMatchObject({ rttS: expect.closeTo(rttS, 6), syncS: expect.closeTo(syncS, 6) });
   });
 
@@ -113,7 +119,7 @@ describe('the score', () => {
     const near = candidate('near', { node: { rttMs: 0.5 } });
     const far = candidate('far', { facts: { cores: 32 }, node: { rttMs: 150, bytesPerS: 2e6 } });
     const expectation = { ...expected('heavy'), hereS, bytesTo: () => bytes };
-    expect(rank('heavy', [far, near], expectation, seededRandom(1))[0]?.node.name).toBe(best);
+    expect(rank([far, near], self(), expectation, seededRandom(1))[0]?.node.name).toBe(best);
   });
 
   const finishS = (jobClass: 'heavy' | 'other', overrides: Overrides = {}): number =>
@@ -152,14 +158,57 @@ describe('the order', () => {
     expect(firsts).toEqual(new Set(['a', 'b', 'c']));
   });
 
-  test('nodes that are not overloaded and have a free slot come first', () => {
-    const overloaded = candidate('overloaded', {
-      load: { overloaded: true, cpu_percent: 10 },
+  test('nodes without a free slot come last', () => {
+    const full = candidate('full', {
       facts: { cores: 64 },
+      load: { slots_free: 0, jobs_running: 4 },
     });
-    const full = candidate('full', { load: { slots_free: 0, jobs_running: 4 } });
-    const slow = candidate('slow', { load: { cpu_percent: 90 } });
-    expect(order([overloaded, full, slow])).toEqual(['slow', 'overloaded', 'full']);
+    const slow = candidate('slow', { load: { cpu_percent: 90, overloaded: true } });
+    expect(order([full, slow])).toEqual(['slow', 'full']);
+  });
+
+  const OVERLOADED = { overloaded: true, memory_percent: 85 };
+  const large = (load: Partial<Load>) => candidate('large', { facts: { cores: 64 }, load });
+
+  test('an overloaded node yields to an equal one', () => {
+    expect(order([self({ load: OVERLOADED }), candidate('calm')])).toEqual(['calm', 'here']);
+  });
+
+  test.each([
+    { node: 'is overloaded', load: OVERLOADED, first: 'large' },
+    {
+      node: 'is kept free when overloaded, and is not',
+      load: { keep_free: 'when_overloaded' },
+      first: 'large',
+    },
+    {
+      node: 'is kept free when overloaded, and is',
+      load: { ...OVERLOADED, keep_free: 'when_overloaded' },
+      first: 'small',
+    },
+    {
+      node: 'is overloaded and of an earlier release',
+      load: { ...OVERLOADED, keep_free: undefined },
+      first: 'small',
+    },
+    { node: 'is always kept free', load: { keep_free: 'always' }, first: 'small' },
+  ])('if a much faster node $node, $first comes first', ({ load, first }) => {
+    expect(order([large(load), candidate('small')])[0]).toBe(first);
+  });
+
+  test('a node that is kept free when overloaded spares other overloaded nodes, too', () => {
+    const here = self({ load: { keep_free: 'when_overloaded' } });
+    expect(order([here, large(OVERLOADED)])).toEqual(['here', 'large']);
+  });
+
+  test('overloaded nodes compete, whether they are kept free then or not', () => {
+    const spared = large({ ...OVERLOADED, keep_free: 'when_overloaded' });
+    expect(order([candidate('small', { load: OVERLOADED }), spared])).toEqual(['large', 'small']);
+  });
+
+  test('a node that is always kept free comes after an overloaded one', () => {
+    const small = candidate('small', { load: OVERLOADED });
+    expect(order([large({ keep_free: 'always' }), small])).toEqual(['small', 'large']);
   });
 
   test('a node whose last slot is being asked for does not come before an overloaded one', () => {

@@ -1,0 +1,45 @@
+// Finds the node that is to get a short command although another should end it sooner, so that the
+// two can be compared. `../history/node-speeds.ts` says which nodes are in doubt, and what that is worth.
+import { SHORT_COMMAND_S } from '../../../commands/rules/placement-request.ts';
+import { isOverloaded, type Scored, tierOf, wantsToBeSpared } from './ranking.ts';
+import { busyThreadsOf } from './run-load.ts';
+import type { Expectation } from './score.ts';
+
+export interface TimingRun {
+  readonly on: Scored;
+  /** The node whose speed is in doubt. If the command runs here, that is the best one. */
+  readonly of: Scored;
+}
+
+/** No command is used for timing if one of its kind would have taken longer on the best node. */
+const TIMED_S_MAX = 20;
+const BUSY_SHARE = 2 / 3;
+/** Even between equal estimates, a timing run is not free. */
+const COST_S_MIN = 0.5;
+
+/** @param ranked the nodes that can take the job, the best first */
+export function findTimingRun(ranked: readonly Scored[], expected: Expectation): TimingRun | null {
+  const [best, ...others] = ranked;
+  const { ofKind, worthOfTiming, coreSlownessOf } = expected.history;
+  if (best === undefined || ofKind === null || expected.hereS < SHORT_COMMAND_S) return null;
+  if (ofKind.longestS * best.score.slowness > TIMED_S_MAX) return null;
+
+  for (const on of others.filter((item) => canBeTimed(item, expected))) {
+    const isHere = on.node.isSelf;
+    const of = isHere ? best : on;
+    const isComparable = ofKind.timedOn.some((node) => node !== on.node.id);
+    // A busy node shows its speed less exactly, which does only to check a claim to be faster.
+    const isFit = !isBusy(on) || (isHere && coreSlownessOf(best.node.id).factor < 1);
+    const costS = Math.max(COST_S_MIN, on.score.finishS - best.score.finishS);
+    const worthS = worthOfTiming(of.node.id, isHere ? 'here' : 'there');
+    if (isComparable && isFit && costS <= worthS) return { on, of };
+  }
+  return null;
+}
+
+function canBeTimed(item: Scored, expected: Expectation): boolean {
+  const isSpared = isOverloaded(item) && wantsToBeSpared(item.node);
+  return tierOf(item, expected) === 0 && !isSpared && item.node.inFlight === 0;
+}
+
+const isBusy = ({ node }: Scored): boolean => busyThreadsOf(node) > BUSY_SHARE * node.facts.cores;
