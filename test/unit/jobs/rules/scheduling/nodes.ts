@@ -104,7 +104,10 @@ export function request(
   };
 }
 
-/** The history of a heavy command. @param slowness of the cores of nodes, by their names */
+/**
+ * The history of a heavy command.
+ * @param slowness of the cores of nodes, by their names
+ */
 export function historyOf(
   durationS: number | null,
   slowness: Readonly<Record<string, number>> = {},
