@@ -8,9 +8,9 @@ import { PlainSurroundings, replaceEnvironment } from './plain-surroundings.mjs'
 
 /** Facts instead of measurements: three nodes on one machine would all measure the same load. */
 const NODES = {
-  desk: { cores: 4, cpu_percent: 95, load_1m: 7.5, memory_percent: 60 },
-  laptop: { cores: 4, cpu_percent: 30, load_1m: 0.6, memory_percent: 40 },
-  tower: { cores: 4, cpu_percent: 4, load_1m: 0.1, memory_percent: 20 },
+  desk: { cores: 4, cpu_percent: 95, load_1m: 7.5, memory_percent: 60, core_speed: 1000 },
+  laptop: { cores: 4, cpu_percent: 30, load_1m: 0.6, memory_percent: 40, core_speed: 1000 },
+  tower: { cores: 4, cpu_percent: 4, load_1m: 0.1, memory_percent: 20, core_speed: 1000 },
 };
 const LEAST_LOADED = 'tower';
 /**

@@ -108,6 +108,8 @@ async function build(mesh, programs, { slots = 'auto', mdns = false, isMac = fal
     const ofSystem = isMac ? await imitateMac(path(`${name}-mac`)) : {};
     await mesh.start(name, {
       ...network[name],
+      // The hosts are equal, and must not differ by the chance of a measurement.
+      facts: { core_speed: 1000 },
       config,
       mdns,
       environment: { ...ENVIRONMENT, ...ofSystem },

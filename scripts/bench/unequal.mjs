@@ -1,5 +1,5 @@
-// How long one agent waits for its checks if one of the two nodes is really half as fast. No fact
-// of a node is set, and its measured core is as fast as the other's: only real runs show the truth.
+// How long one agent waits for its checks if one of the two nodes is really half as fast. Both
+// nodes report the same speed of a core: only real runs show the truth.
 import { makeAgents, WAYS } from './agents.mjs';
 import { halveSpeed } from './half-speed.mjs';
 import { LINKS } from './network.mjs';

@@ -163,7 +163,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   // On a Mac, reading the resource limits waits for all threads. So they are cached before any
   // starts.
   ownLimits();
-  const { user, login, probe: machineProbe } = await examineAccount(config, log);
+  const { user, login, probe: machineProbe } = await examineAccount(config, home, log);
 
   const history = new HistoryStore(home.history, identity.identity.nodeId, log);
   const hostName = ensureHostName(home);
@@ -206,7 +206,7 @@ function chooseName(config: Config, home: Home, hostName: string): string {
 }
 
 /** Finds the account that runs commands, its login environment, and a probe for its tools. */
-async function examineAccount(config: Config, log: Logger) {
+async function examineAccount(config: Config, home: Home, log: Logger) {
   const user = await resolveExecUser(config.exec.user, process.env);
   const captureLogin = () => captureLoginEnvironment({ user, daemonEnv: process.env });
   const login = await captureLogin();
@@ -219,6 +219,7 @@ async function examineAccount(config: Config, log: Logger) {
     user: user.own ? null : user,
     labels: config.labels,
     factsFile: process.env['MESHWORK_FACTS_FILE'] ?? null,
+    coreSpeedFile: home.coreSpeed,
     log,
   });
   return { user, login, probe };

@@ -38,6 +38,7 @@ const NODE_FILES = new Set([
   // Only earlier releases write this one.
   'builder-hint-given',
   'control.sock',
+  'core-speed.json',
   'daemon.log',
   'daemon.log.1',
   'daemon.restarting',

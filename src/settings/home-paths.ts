@@ -61,6 +61,8 @@ const HOME_PATHS = {
   state: 'state.json',
   /** Tells a copy of this folder from its original. */
   lineage: 'lineage.json',
+  /** The last measurements of the speed of a core. */
+  coreSpeed: 'core-speed.json',
   service: 'service.json',
   drained: 'drained',
   /** The folders around its files that meshwork has made, and may remove once they are empty. */

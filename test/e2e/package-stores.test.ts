@@ -181,6 +181,8 @@ it.runIf(NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
   'an upgrade that a node of 1.0.0 has written into the store of pnpm is taken back',
   async () => {
     const user = new User(await mockedAccount(), ['pnpm/bin', NEWEST_PNPM ?? '']);
+    // The user's node reads desk's facts file, and 1.0.0 would refuse this key.
+    mesh.node('desk').setFacts({ core_speed: undefined });
     await user.addByPnpm(buildAt(FOURTH_RELEASE).cli, 'earlier');
     const root = await user.must('ls -d pnpm/store/*/links/@/meshwork/*/*/node_modules/meshwork');
     const before = buildHashOf(join(user.home, root));

@@ -233,6 +233,7 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
   // MESHWORK_FACTS_FILE sets its facts.
   if (node.facts === 'overridden') notes.push('facts overridden');
   if (node.capabilities.includes('gpu')) notes.push('gpu');
+  if (node.core_speed) notes.push(`core speed ${Math.round(node.core_speed)}`);
 
   const labels = Object.entries(node.labels).slice(0, LABELS_SHOWN_MAX);
   for (const [key, value] of labels) notes.push(`${key}=${value}`);

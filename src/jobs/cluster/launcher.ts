@@ -84,8 +84,9 @@ export function genericLauncher(
       onViews: () => undefined,
     },
     // Without `jobs_slotless`, origins know that every job takes a slot. The field `cluster` is a
-    // note for users. Even an empty one shows that this node is a cluster.
-    load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, ...own }) => ({
+    // note for users. Even an empty one shows that this node is a cluster. The speed of this
+    // machine's cores says nothing about the cluster's.
+    load: ({ jobs_slotless: _slotless, memory_room_bytes: _room, core_speed: _speed, ...own }) => ({
       ...own,
       cluster: '',
     }),

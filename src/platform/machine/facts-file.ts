@@ -15,6 +15,7 @@ const overridesSchema = z
   .strictObject({
     ...factsSchema.pick({ os: true, arch: true, cores: true, tools: true, labels: true }).shape,
     ...loadSchema.pick({ cpu_percent: true, memory_percent: true, load_1m: true }).shape,
+    core_speed: z.number().positive(),
   })
   .partial();
 export type FactsOverrides = z.infer<typeof overridesSchema>;
@@ -80,9 +81,10 @@ export function overrideLoad(
   overrides: FactsOverrides,
   memoryBytes: number,
 ): MeasuredLoad {
-  const { cpu_percent, memory_percent, load_1m = measured.load_1m } = overrides;
+  const { cpu_percent, memory_percent, core_speed, load_1m = measured.load_1m } = overrides;
   const cpu = cpu_percent === undefined ? {} : { cpu_percent, psi_cpu_some_avg10: null };
-  const load = { ...measured, ...cpu, load_1m };
+  const speed = core_speed === undefined ? {} : { core_speed };
+  const load = { ...measured, ...cpu, ...speed, load_1m };
   if (memory_percent === undefined) return load;
   const memory_available_bytes = Math.floor(memoryBytes * (1 - memory_percent / 100));
   return { ...load, memory_percent, memory_available_bytes, isMemoryShort: undefined };

@@ -11,6 +11,7 @@ import {
   type OsName,
   TOOLS_MAX,
 } from '../../protocol/mesh/facts.ts';
+import { CoreSpeed, measureCore } from './core-speed.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
 import { LoadSampler } from './load.ts';
@@ -41,6 +42,7 @@ export interface SystemProbeOptions {
   readonly user: { readonly uid: number; readonly gid: number } | null;
   readonly labels: Readonly<Record<string, string>>;
   readonly factsFile: string | null;
+  readonly coreSpeedFile: string;
   readonly log: Logger;
 }
 
@@ -61,6 +63,8 @@ export class MachineProbe {
   readonly #options: SystemProbeOptions;
   readonly #laterFolders: LaterFolders;
   readonly #factsFile: FactsFile | null;
+  readonly #coreSpeed: CoreSpeed;
+  readonly #stopped = new AbortController();
   readonly #versions;
   readonly #sampler = new LoadSampler({
     hasProc: system.hasProc,
@@ -96,6 +100,12 @@ export class MachineProbe {
     this.#laterFolders = new LaterFolders(options.home, options.readLoginPath ?? (async () => ''));
     this.#factsFile =
       options.factsFile === null ? null : openFactsFile(options.factsFile, options.log, nowMs);
+    this.#coreSpeed = new CoreSpeed({
+      file: options.coreSpeedFile,
+      measure: () => measureCore(this.#stopped.signal),
+      nowMs,
+      log: options.log,
+    });
     const cwd = existsSync(options.home) ? options.home : '/';
     this.#versions = new ToolVersions({ ...options, cwd });
     const caller = { env: options.env, cwd, pins: {} };
@@ -121,13 +131,19 @@ export class MachineProbe {
     const facts = this.facts();
     this.#reportedFactsJson = JSON.stringify(facts);
     this.#every(PROBE_INTERVAL_MS, () => this.#detect());
+    void this.#tryOrWarn(() => this.#measureCore());
+    this.#every(PROBE_INTERVAL_MS, () => this.#measureCore());
     if (this.#factsFile !== null) this.#every(FACTS_FILE_POLL_MS, () => this.#pollFactsFile());
     return facts;
   }
 
   /** Measures the load, which takes less than a millisecond on Linux. */
   sampleLoad(): MeasuredLoad {
-    const measured = this.#sampler.sample();
+    const speed = this.#coreSpeed.current;
+    const measured = {
+      ...this.#sampler.sample(),
+      ...(speed === undefined ? {} : { core_speed: speed }),
+    };
     if (this.#factsFile === null) return measured;
     return overrideLoad(measured, this.#factsFile.current(), this.#sampler.memoryBytes());
   }
@@ -236,6 +252,7 @@ export class MachineProbe {
 
   stop(): void {
     for (const timer of this.#timers.splice(0)) clearInterval(timer);
+    this.#stopped.abort();
     this.#onFacts = () => undefined;
   }
 
@@ -262,6 +279,11 @@ export class MachineProbe {
     } catch (error) {
       this.#options.log.warn('could not look at this machine', { error: messageOf(error) });
     }
+  }
+
+  async #measureCore(): Promise<void> {
+    if (this.#factsFile?.current().core_speed !== undefined) return;
+    await this.#coreSpeed.measureIfDue({ onBattery: this.#onBattery });
   }
 
   async #readMemory(): Promise<void> {

@@ -64,6 +64,10 @@ describe('the table of status', () => {
     expect(rows.map((row) => row.slice(0, 6))).toEqual(['* zeta', '  alfa', '  beta']);
   });
 
+  test('the table of status notes the speed of a core', () => {
+    expect(viewOf(status([node({ core_speed: 1240 })]))).toMatch(/ core speed 1240$/);
+  });
+
   test.each([
     {
       name: 'desk',

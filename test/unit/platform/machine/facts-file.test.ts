@@ -67,6 +67,12 @@ describe('MESHWORK_FACTS_FILE', () => {
     });
   });
 
+  it('MESHWORK_FACTS_FILE overrides a measured speed', () => {
+    const facts = factsFile('{"core_speed": 330}').open();
+    const measured = { ...MEASURED, core_speed: 1000 };
+    expect(overrideLoad(measured, facts.current(), DETECTED.memory_bytes).core_speed).toBe(330);
+  });
+
   it('MESHWORK_FACTS_FILE makes free memory agree with the percentage', () => {
     expect(overrideLoad(MEASURED, { memory_percent: 75 }, DETECTED.memory_bytes)).toEqual({
       ...MEASURED,
@@ -84,6 +90,8 @@ describe('MESHWORK_FACTS_FILE', () => {
 
   it.each([
     ['{"cpu_percent": 140}', 'cpu_percent'],
+    ['{"core_speed": 0}', 'core_speed'],
+    ['{"core_speed": "fast"}', 'core_speed'],
     ['{"cpus": 4}', '"cpus"'],
     ['{"os": "macos"}', '"os"'],
     ['{"tools": {"git": 2}}', 'tools.git'],

@@ -23,6 +23,7 @@ function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
     user: null,
     labels: { room: 'attic' },
     factsFile,
+    coreSpeedFile: join(folder(), 'core-speed.json'),
     log: silentLogger,
   });
   probes.push(probe);
@@ -58,6 +59,13 @@ describe('the probe of this machine', () => {
       overloaded: false,
     };
     expect(loadSchema.parse(load)).toEqual(load);
+  });
+
+  it('the probe of this machine measures the speed of a core after its start', async () => {
+    const probe = probeOf(folder());
+    await probe.start(() => undefined);
+    expect(probe.sampleLoad()).not.toHaveProperty('core_speed');
+    await expect.poll(() => probe.sampleLoad().core_speed, { timeout: 60_000 }).toBeGreaterThan(0);
   });
 
   it('the probe of this machine finds any executable for a requirement', async () => {
