@@ -25,6 +25,7 @@ export class BuildNodes {
   #latest: readonly NodeReport[] = [];
   /** The fewest slots that each node has had in use, since later loads count this build's own. */
   readonly #fewestTaken = new Map<string, number>();
+  readonly #coreSlowness = new Map<string, number>();
   #freshLoad: Promise<unknown> | null = null;
 
   /** @param run the user's job, whose options choose the nodes */
@@ -64,6 +65,11 @@ export class BuildNodes {
     return sumOf(this.#latest, (node) => node.jobs_queued ?? 0);
   }
 
+  /** How many times longer a file takes on that node than here, as routing knows it. */
+  slownessOf({ id }: NodeReport): number {
+    return this.#coreSlowness.get(id) ?? 1;
+  }
+
   /** Other work comes and goes during a long build. Without a daemon, the last load stays. */
   async updateLoad(): Promise<void> {
     const status = await this.#api.call('status', {}).catch(nullIfRefused);
@@ -95,6 +101,7 @@ export class BuildNodes {
   async #consider(node: NodeReport): Promise<void> {
     const spec = compileJobOf(node, this.#run, ['true']);
     const { candidates, rejected, error } = await this.#api.call('explain', { spec });
+    this.#coreSlowness.set(node.id, candidates[0]?.core_slowness ?? 1);
     const isCluster = candidates[0]?.cluster_job_cpus !== undefined;
     if (candidates.length > 0 && !isCluster) return void this.others.push(node);
 

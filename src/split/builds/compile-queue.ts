@@ -71,7 +71,9 @@ export class CompileQueue {
 
   constructor(options: QueueOptions) {
     this.#options = options;
-    this.#pool = new SlotPool(options.api, options.run, options.log, () => this.advance());
+    const { api, run, log, nodes } = options;
+    const slownessOf = (node: NodeReport): number => nodes.slownessOf(node);
+    this.#pool = new SlotPool(api, run, log, slownessOf, () => this.advance());
     this.#timer = setInterval(() => void this.#followLoad(), LOAD_EVERY_MS).unref();
   }
 

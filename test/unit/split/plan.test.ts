@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import type { ExplainReport, NodeReport } from '../../../src/client/types.ts';
 import { PartOutput } from '../../../src/split/suites/parts/part-output.ts';
 import { Lanes } from '../../../src/split/suites/planning/lanes.ts';
 import {
@@ -8,8 +9,8 @@ import {
   type Piece,
 } from '../../../src/split/suites/planning/pieces.ts';
 import { nextPart } from '../../../src/split/suites/planning/shares.ts';
-import type { SuiteNode } from '../../../src/split/suites/planning/suite-nodes.ts';
-import { suiteNodeOf } from '../../fixtures/planned-suite.ts';
+import { type SuiteNode, suiteNodesOf } from '../../../src/split/suites/planning/suite-nodes.ts';
+import { planPassingSuite, suiteNodeOf } from '../../fixtures/planned-suite.ts';
 
 const START_MS = 1000;
 /** 180 files that take a minute together; each tenth is slow. */
@@ -133,6 +134,31 @@ describe('a run on two nodes', () => {
     expect(parts).toBeLessThanOrEqual(partsMax);
   });
 });
+
+it.each([
+  { suite: 'a parallel suite', workers: Infinity, units: 100, speed: 0.75 },
+  { suite: 'a serial suite', workers: 1, units: 100, speed: 0.25 },
+  { suite: 'a suite of few files', workers: Infinity, units: 8, speed: 0.25 },
+])(
+  'the first run of $suite expects the speed $speed of three times the cores, each a quarter as fast',
+  ({ workers, units, speed }) => {
+    const candidates = [
+      { id: 'here', core_slowness: 1, terms: {} },
+      { id: 'there', core_slowness: 4, terms: {} },
+    ] as unknown as ExplainReport['candidates'];
+    const nodes = [
+      { id: 'here', cores: 8 },
+      { id: 'there', cores: 24 },
+    ] as NodeReport[];
+    const ids = [...TIMES.keys()].slice(0, units);
+    const { suite, history } = planPassingSuite(ids, [suiteNodeOf('here')]);
+    const terms = { suite: { ...suite, workers }, history, mayShare: true, cpus: null };
+
+    const planned = suiteNodesOf({ candidates }, { nodes, local_node: 'here' }, terms);
+
+    expect(planned.map(({ expectedSpeed }) => expectedSpeed)).toEqual([1, speed]);
+  },
+);
 
 describe('a part', () => {
   const idle = { speed: 1, width: 1, freeInMs: 0, isHere: false };

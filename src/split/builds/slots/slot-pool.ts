@@ -17,33 +17,45 @@ export class SlotPool {
   readonly #api: ApiClient;
   readonly #run: JobSpec;
   readonly #log: BuildLog;
+  readonly #slownessOf: (node: NodeReport) => number;
   readonly #onChange: () => void;
   readonly #slots = new Set<CompileSlot>();
   readonly #yielded = new WeakSet<CompileSlot>();
   readonly #leftOut = new Set<NodeReport>();
 
   /** @param run the user's job, with its batch */
-  constructor(api: ApiClient, run: JobSpec, log: BuildLog, onChange: () => void) {
+  constructor(
+    api: ApiClient,
+    run: JobSpec,
+    log: BuildLog,
+    slownessOf: (node: NodeReport) => number,
+    onChange: () => void,
+  ) {
     this.#api = api;
     this.#run = run;
     this.#log = log;
+    this.#slownessOf = slownessOf;
     this.#onChange = onChange;
   }
 
-  /** The slots of these nodes that are open, or about to be. */
+  /** The slots of these nodes that are open, or about to be. The fastest come first. */
   usable(nodes: CapableNodes): CompileSlot[] {
-    return [...this.#slots].filter(
-      ({ node, state }) => nodes.has(node) && (state === 'open' || state === 'starting'),
-    );
+    return [...this.#slots]
+      .filter(({ node, state }) => nodes.has(node) && (state === 'open' || state === 'starting'))
+      .toSorted((a, b) => this.#slownessOf(a.node) - this.#slownessOf(b.node));
   }
 
-  /** Asks for one more slot, at the node of which the build holds the smallest share. */
+  /**
+   * Asks for one more slot, where a file should compile fastest. Cores slow each other down, so a
+   * node counts as half as fast once the build holds all its slots.
+   */
   grow(nodes: CapableNodes): void {
     const shareOf = (node: NodeReport): number => this.#slotsOf(node).length / (node.slots ?? 1);
+    const timeOn = (node: NodeReport): number => this.#slownessOf(node) * (1 + shareOf(node));
     const [node] = [...nodes.keys()]
       .filter((one) => !this.#leftOut.has(one) && shareOf(one) < 1)
       .filter((one) => this.#slotsOf(one).every(({ state }) => state !== 'queued'))
-      .toSorted((a, b) => shareOf(a) - shareOf(b));
+      .toSorted((a, b) => timeOn(a) - timeOn(b));
     if (node !== undefined) this.#takeSlot(node);
   }
 

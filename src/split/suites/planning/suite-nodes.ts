@@ -42,7 +42,7 @@ export interface SuiteNode {
   readonly isShared: boolean;
   /** How many units the test runner runs at once on that node. */
   readonly width: number;
-  /** Relative to the first node. It is known from earlier runs, or else from the node's cores. */
+  /** Relative to the first node. It is known from earlier runs, or else from routing. */
   readonly expectedSpeed: number;
   /** An earlier run has measured that speed, and nothing else keeps the node busy now. */
   readonly isSpeedMeasured: boolean;
@@ -100,7 +100,7 @@ export function suiteNodesOf(
       isCluster: false,
       isShared: false,
       width: suite.workers > 1 ? (member?.cores ?? 1) : 1,
-      expectedSpeed: speeds[id] ?? speedByRouting(candidate, suite),
+      expectedSpeed: speeds[id] ?? speedByRouting(candidate, suite, member?.cores ?? 1, coresHere),
       isSpeedMeasured: id in speeds && !isBusy,
       // A part that runs here borrows the slot of the split run's own job.
       readyMs: performance.now() + (isHere ? 0 : waitMsOf(candidate)),
@@ -156,9 +156,15 @@ function hasOtherWork(
   return (jobs ?? 0) > 0 || (cpuPercent ?? 0) >= BUSY_PERCENT;
 }
 
-/** Without a history, routing goes by cores, which don't help a suite that uses only one. */
-function speedByRouting({ slowness, slowness_source: source }: Candidate, suite: Suite): number {
-  return suite.workers > 1 || source === 'history' ? 1 / slowness : 1;
+/** Routing knows the speed of a core. How many cores help, the suite tells better. */
+function speedByRouting(
+  { core_slowness: coreSlowness = 1 }: Candidate,
+  { workers, units }: Suite,
+  cores: number,
+  coresHere: number,
+): number {
+  const usedOf = (count: number): number => (workers > 1 ? Math.min(count, units.length) : 1);
+  return usedOf(cores) / usedOf(coresHere) / coreSlowness;
 }
 
 const waitMsOf = ({ terms }: Candidate): number =>
