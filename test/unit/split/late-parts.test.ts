@@ -97,7 +97,7 @@ async function play(speeds: Speeds, earlier: Partial<CallHistory>) {
   })
     .run()
     .then((outcome) => ({ ...outcome, tookMs: performance.now() - beganMs }));
-  await vi.runAllTimersAsync();
+  await vi.advanceTimersByTimeAsync(2 * WHOLE_MS);
   const { counted, reports, tookMs } = await running;
 
   const history = historyAfterRun(planned, counted.cases, counted.longestUnitMs);
