@@ -34,7 +34,7 @@ const isTypedContainerCall = (invocation: Invocation): boolean =>
 class Search {
   readonly #reader: SmallFileReader;
   readonly #env: Variables;
-  /** The answers by `Source.key`. A source that is being read is not sure, so a circle ends. */
+  /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
   readonly #known = new Map<string, boolean>();
   #callsLeft = CALLS_MAX;
 
@@ -63,21 +63,31 @@ class Search {
     const source = await sourceOf(call, this.#reader);
     if (source === null) return false;
 
-    if (!this.#known.has(source.key) && this.#known.size < FILES_FOLLOWED_MAX) {
-      this.#known.set(source.key, false);
+    const subcommand = invocation.args[0]?.text;
+    const key = `${source.key} ${subcommand}`;
+    if (!this.#known.has(key) && this.#known.size < FILES_FOLLOWED_MAX) {
+      this.#known.set(key, false);
       const inner = { cwd: source.folder ?? call.folder, inherited: call.variables };
-      this.#known.set(source.key, await this.#isSourceSure(source, inner));
+      this.#known.set(key, await this.#isSourceSure(source, inner, subcommand));
     }
-    return this.#known.get(source.key) === true;
+    return this.#known.get(key) === true;
   }
 
-  async #isSourceSure({ text, textInOrder, goals }: Source, start: LineStart): Promise<boolean> {
+  async #isSourceSure(
+    { text, textInOrder, goals }: Source,
+    start: LineStart,
+    subcommand: string | undefined,
+  ): Promise<boolean> {
     const env = { ...this.#env, ...start.inherited };
     const scripts = lookupIn(await readScripts(start.cwd, this.#reader));
     const isLineSure = async (line: string): Promise<boolean> => {
       const walk = walkCommand({ kind: 'line', line }, { env, scripts });
       const sure = await this.sureCallsOf(walk, start);
-      return surelyReaches(walk.course, (call) => sure.has(call));
+      return surelyReaches(
+        walk.course,
+        (call) => sure.has(call),
+        goals === null ? subcommand : undefined,
+      );
     };
     if (goals === null) return isLineSure(text);
 

@@ -112,6 +112,8 @@ const MAY_NOT_CALL = [
   'docker info >/dev/null 2>&1 && docker run i; ./load',
   'while [ -n "$D" ]; do docker run i; done',
   'for i in $IMAGES; do docker pull $i; done',
+  '[ -n "$D" ] && docker run i || true; ./load',
+  'docker compose up 2>/dev/null || true; ./load',
   'unused() { docker run i; }; ./load',
   'command -v docker || exit 0; docker run i',
   'if [ -z "$D" ]; then exec ./load; fi; docker run i',
@@ -138,6 +140,9 @@ const SURELY_CALL = [
   'if [ -n "$D" ]; then C="docker compose"; else C=docker-compose; fi; $C up',
   'docker run i >/dev/null 2>&1',
   'id=$(docker create i)',
+  'if docker info; then docker run i; else echo none; exit 1; fi',
+  'if docker compose ls; then C="docker compose"; elif type podman; then C=podman; else exit 1; fi; $C up',
+  'docker compose down || true',
 ];
 
 describe.each([
@@ -192,4 +197,31 @@ it.each([
   const scripts = { test: 'docker run i' };
 
   expect(await leaves(line, { 'package.json': JSON.stringify({ scripts }) })).toBe(true);
+});
+
+describe('a script with subcommands', () => {
+  const BRANCHES = 'in start|up) docker compose up -d;; load) ./load;; *) echo usage;; esac';
+
+  it.each([
+    `case $1 ${BRANCHES}`,
+    `case "\${1:-help}" ${BRANCHES}`,
+    `task="$1"; shift; case "$task" ${BRANCHES}`,
+    `main() { case "$1" ${BRANCHES}; }; main "$@"`,
+  ])('`%s` leaves for the one that calls docker', async (text) => {
+    expect(await leaves('./dev.sh up', { 'dev.sh': text })).toBe(true);
+  });
+
+  it.each(['./dev.sh load', './dev.sh', './dev.sh $TASK'])('`%s` stays', async (line) => {
+    expect(await leaves(line, { 'dev.sh': `case $1 ${BRANCHES}` })).toBe(false);
+  });
+
+  it('stays if something else than its operand chooses the branch', async () => {
+    expect(await leaves('./dev.sh up', { 'dev.sh': `case $MODE ${BRANCHES}` })).toBe(false);
+  });
+
+  it('is judged anew for each subcommand of a line', async () => {
+    const files = { 'dev.sh': `case $1 ${BRANCHES}` };
+
+    expect(await leaves('./dev.sh load && bash dev.sh up', files)).toBe(true);
+  });
 });

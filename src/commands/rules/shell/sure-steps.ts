@@ -1,6 +1,7 @@
 // Tells whether a shell line reaches one of some calls, whichever of its branches it takes. No
-// condition is evaluated. A way that gives up with an error is none, since the line has failed then.
-import type { AndOr, Assignment, Case, Command, If, SyntaxNode } from 'unbash';
+// condition is evaluated, but a script's subcommand picks its branch of a `case`. A way that gives up
+// with an error is none, since the line has failed then.
+import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode } from 'unbash';
 import { wordSet } from '../word-lists.ts';
 import type { Invocation, Step } from './command-walk.ts';
 import { readWord } from './shell-line.ts';
@@ -12,15 +13,37 @@ type Outcome = 'reaches' | 'goes on' | 'returns' | 'exits';
 interface Wanted {
   readonly isCall: (call: Invocation) => boolean;
   readonly isAssignment?: (assignment: Assignment) => boolean;
+  /** The branch that is known to be taken, if any. */
+  readonly choiceOf?: (node: Case) => CaseItem | undefined;
 }
 
 /** These ask something, so that `&&` after them is a condition, and not just the next step. */
 const QUESTIONS = wordSet('test [ command which type hash grep pgrep cmp diff true false');
 const HELP = wordSet('-h --help');
 const ERROR_CODE = /^[1-9]\d*$/;
+const NO_OPERATIONS = wordSet('true :');
+/** A word that is one variable, such as `"$task"` or `${1:-help}`. */
+const LONE_VARIABLE = /^"?\$(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})"?$/;
 
-export const surelyReaches = (line: Step, isCall: Wanted['isCall']): boolean =>
-  new Ways({ isCall }).outcomeOf(line) === 'reaches';
+/** @param subcommand the first operand, if the line is a script that is called with one */
+export function surelyReaches(line: Step, isCall: Wanted['isCall'], subcommand?: string): boolean {
+  const choiceOf = ({ word, items }: Case): CaseItem | undefined =>
+    isFirstParameter(word.text, line)
+      ? items.find(({ pattern }) => pattern.some(({ value }) => value === subcommand))
+      : undefined;
+  return new Ways({ isCall, choiceOf }).outcomeOf(line) === 'reaches';
+}
+
+const variableOf = (word: string): string | undefined =>
+  LONE_VARIABLE.exec(word)?.slice(1).join('');
+
+/** Whether a word is `$1`, or a variable that the line sets to nothing else. */
+function isFirstParameter(word: string, line: Step): boolean {
+  const variable = variableOf(word);
+  const assignments = assignmentsIn(line).filter(({ name }) => name === variable);
+  if (assignments.length === 0) return variable === '1';
+  return assignments.every(({ value }) => value.type === 'Word' && variableOf(value.text) === '1');
+}
 
 /**
  * The commands that the user has typed, with the package scripts that they run. Each counts as asked
@@ -118,10 +141,15 @@ class Ways {
     const ofElifs = step.steps.flatMap((one) =>
       one.node?.type === 'Elif' ? this.#ofPart(one, one.node.then) : [],
     );
-    return worstOf([this.#ofPart(step, node.then), ...ofElifs, this.#ofPart(step, node.else)]);
+    const ofElse = this.#givesUp(node.else) ? [] : [this.#ofPart(step, node.else)];
+    return worstOf([this.#ofPart(step, node.then), ...ofElifs, ...ofElse]);
   }
 
-  #ofCase({ items }: Case, step: Step): Outcome {
+  #ofCase(node: Case, step: Step): Outcome {
+    const chosen = this.#wanted.choiceOf?.(node);
+    if (chosen !== undefined) return this.#ofPart(step, chosen);
+
+    const { items } = node;
     const fallback = items.find(({ pattern }) => pattern.some(({ text }) => text === '*'));
     const others = items.filter(
       (item) => item !== fallback && !item.pattern.some(({ value }) => HELP.has(value)),
@@ -138,8 +166,8 @@ class Ways {
       else alternatives.push([command]);
     }
     const outcomes = alternatives.flatMap((chain, at) => {
-      if (at > 0 && this.#passesFailureOn(chain.at(-1))) return [];
-      const isLast = at === alternatives.length - 1;
+      if (at > 0 && (this.#passesFailureOn(chain.at(-1)) || chain.every(doesNothing))) return [];
+      const isLast = alternatives.slice(at + 1).every((later) => later.every(doesNothing));
       // A question that fails leads to the next alternative, if there is one.
       const question = isLast ? chain.findIndex((command) => this.#isQuestion(command, step)) : -1;
       const isAfterQuestion = (index: number): boolean => question !== -1 && index > question;
@@ -197,6 +225,10 @@ class Ways {
 }
 
 const nameOf = ({ name }: Command): string => name?.value ?? '';
+
+/** `|| true` is no other way to do the work. */
+const doesNothing = (node: SyntaxNode): boolean =>
+  node.type === 'Command' && NO_OPERATIONS.has(nameOf(node));
 
 /** `docker info >/dev/null 2>&1` is expected to fail on some machines. */
 function hidesErrors({ redirects }: Command): boolean {
