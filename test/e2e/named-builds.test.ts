@@ -154,6 +154,32 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, with a header in
   });
 });
 
+describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, never configured here', () => {
+  const builtOnOlder = sharedRun(async () => {
+    const cwd = project({
+      'CMakeLists.txt': `cmake_minimum_required(VERSION 3.13)
+        project(p NONE)
+        enable_testing()
+        configure_file(input.txt input.txt COPYONLY)
+        add_test(NAME reads COMMAND grep first input.txt)\n`,
+      'input.txt': 'first',
+    });
+    await runOn('older', cwd, 'cmake -B build && cmake --build build');
+    const tested = shell(cwd, 'cd build; ctest 2>&1');
+    writeTree(cwd, { 'input.txt': 'second' });
+    await runOn('older', cwd, 'cmake --build build');
+    return { tested, input: shell(cwd, 'cat build/input.txt || true') };
+  });
+
+  it('its tests run here, with the files that configuring has copied', async () => {
+    expect((await builtOnOlder()).tested).toContain('0 tests failed out of 1');
+  });
+
+  it('a later build there brings those files up to date', async () => {
+    expect((await builtOnOlder()).input).toBe('second');
+  });
+});
+
 describe.skipIf(lacks('Linux', 'make', 'gcc'))('make', () => {
   const PROGRAM = {
     Makefile: `build/p: main.c
@@ -225,7 +251,7 @@ page:
       expect(shell(cwd, 'build/p; cat build/page.html')).toBe('oldpage\n');
     });
 
-    it.each(['make', 'make build/p', 'make && date >stamp'])(
+    it.each(['make', 'make app', 'make build/p', 'make && date >stamp'])(
       '`%s` ends with 125 although it had nothing to do, and another file here is newer',
       async (line) => {
         const cwd = await besideTested();
@@ -233,6 +259,16 @@ page:
         expect(await runOn('newer', cwd, line)).toBe(125);
       },
     );
+
+    it('ends with 125 again although the program beside the outdated one is current', async () => {
+      const Makefile = `all: build/p build/other\nbuild/other: | build/p\n\tcp build/p $@\n${PROGRAM.Makefile}`;
+      const cwd = project({ ...PROGRAM, Makefile });
+      await runOn('newer', cwd, 'make');
+      shell(cwd, 'make');
+      writeTree(cwd, saying('new'));
+      await runOn('newer', cwd, 'make');
+      expect(await runOn('newer', cwd, 'make')).toBe(125);
+    });
 
     const triedThrice = sharedRun(async () => {
       const cwd = project(PROGRAM);

@@ -4,9 +4,11 @@ import { OLDEST_US } from '../../rules/round/file-times.ts';
 import {
   type BuildTimes,
   builtThere,
+  configuredOnlyThere,
   type DueFile,
   dueFiles,
   isAskedFor,
+  isIdleForUnknownGoal,
   outdatedPrograms,
 } from '../../rules/round/named-builds.ts';
 import { filesOf, timeOf } from '../../rules/round/path-states.ts';
@@ -34,7 +36,7 @@ export async function decideNamedBuild(round: Round, situation: Situation): Prom
   // A program may have the project's path built in.
   const canProgramsCome = build.doesBuildRunHere === true && round.request.isOwnPath === true;
   const times = timesOf(round, situation, build);
-  const due = dueFiles(states, times);
+  const due = dueFiles(states, times, canProgramsCome ? configuredOnlyThere(states) : () => false);
   const toRead = due.filter((file) => (canProgramsCome ? file.mayBeConfiguration : file.isWritten));
   const machineCode = await machineCodeAmong(round.tree, filesOf(states.there, pathsOf(toRead)));
   const products = due.filter((file) => !file.mayBeConfiguration || machineCode.has(file.path));
@@ -83,8 +85,9 @@ async function programsOfIdleBuild(
   times: BuildTimes,
 ): Promise<string[]> {
   const hasMadePrograms = syncState.facts.goalsOfPrograms?.includes(goals.join(' ')) === true;
+  const mayBeForAny = hasMadePrograms || isIdleForUnknownGoal(goals, states, times);
   const programs = outdatedPrograms(states, earlierFiles, times).filter(
-    (path) => hasMadePrograms || isAskedFor(path, goals, states),
+    (path) => mayBeForAny || isAskedFor(path, goals, states),
   );
   return [...(await machineCodeAmong(tree, filesOf(states.there, programs)))];
 }

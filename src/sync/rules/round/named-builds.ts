@@ -1,9 +1,11 @@
 // A user may name a Linux node with which no build folder is shared. After a build has passed there,
 // one rule decides each file of such folders: it is due here if the command wrote it, or if it was
-// made later than the one here. What a build tool keeps for itself is never due.
-import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
+// made later than the one here. What a build tool keeps for itself stays, unless this machine has
+// never configured the folder and so has nothing of its own to lose.
+import { folderOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import type { RoundScope } from './carried-products.ts';
+import { OLDEST_US } from './file-times.ts';
 import { isWritten, type JobsStart } from './left-there.ts';
 import { fileOf, foldersAbove, isSource, pathsWhere, timeOf } from './path-states.ts';
 
@@ -38,6 +40,28 @@ function isToolFile({ there }: RoundScope, path: string): boolean {
   return isBuildState(path) || TOOL_FILE.test(path) || foldersAbove(path).some(isCargos);
 }
 
+/** Configuring a folder writes one of these into it. */
+const CONFIGURATION =
+  /(?:^|\/)(?:CMakeCache\.txt|CMakeFiles\/cmake\.check_cache|config\.status|build\.ninja)$/;
+
+/** A configuration with the oldest time was fetched, and is not its machine's own. */
+const configuredFolders = (entries: RoundScope['here']): Set<string> =>
+  new Set(
+    pathsWhere(entries, (entry, path) => CONFIGURATION.test(path) && timeOf(entry) > OLDEST_US).map(
+      (path) => path.replace(CONFIGURATION, ''),
+    ),
+  );
+
+/** Tells the files of the folders that only the node has configured. */
+export function configuredOnlyThere({ here, there }: RoundScope): (path: string) => boolean {
+  const ours = configuredFolders(here);
+  const theirs = configuredFolders(there);
+  return (path) => {
+    const folders = [...foldersAbove(path), ''];
+    return folders.some((one) => theirs.has(one)) && !folders.some((one) => ours.has(one));
+  };
+}
+
 /** CMake, configure and Meson write these when they have configured the folder above. */
 const CONFIGURED = /\/(?:CMakeFiles\/cmake\.check_cache|config\.log|build\.ninja)$/;
 
@@ -48,7 +72,12 @@ export const builtThere = ({ there, unportableRootOf }: RoundScope): string[] =>
     (entry, path) => entry.kind !== 'folder' && unportableRootOf(path, entry) !== undefined,
   );
 
-export function dueFiles(scope: RoundScope, { start, skewUs, madeHereUs }: BuildTimes): DueFile[] {
+/** @param comesWithConfiguration tells the files that are due even if they are the tool's own */
+export function dueFiles(
+  scope: RoundScope,
+  { start, skewUs, madeHereUs }: BuildTimes,
+  comesWithConfiguration: (path: string) => boolean,
+): DueFile[] {
   const built = builtThere(scope);
   const timeThere = (path: string): number => timeOf(scope.there.get(path));
   const configuredUs = new Map(
@@ -61,7 +90,8 @@ export function dueFiles(scope: RoundScope, { start, skewUs, madeHereUs }: Build
 
   return built.flatMap((path) => {
     const entry = scope.there.get(path);
-    if (entry === undefined || isToolFile(scope, path)) return [];
+    const sparesConfiguration = !comesWithConfiguration(path);
+    if (entry === undefined || (sparesConfiguration && isToolFile(scope, path))) return [];
 
     const written = isWritten(path, entry, start);
     const isOursOfLaterSources = wasSourceEdited && madeHereUs(path) > startHereUs;
@@ -69,6 +99,7 @@ export function dueFiles(scope: RoundScope, { start, skewUs, madeHereUs }: Build
     if (isOursOfLaterSources || !(written || isLater)) return [];
 
     const mayBeConfiguration =
+      sparesConfiguration &&
       entry.kind === 'file' &&
       foldersAbove(path).some((folder) => entry.timeUs <= (configuredUs.get(folder) ?? -1));
     return [{ path, isWritten: written, mayBeConfiguration }];
@@ -78,8 +109,9 @@ export function dueFiles(scope: RoundScope, { start, skewUs, madeHereUs }: Build
 const EXECUTABLE_BITS = 0o111;
 
 /**
- * Those of these due files that are programs or libraries, and outdated here. A build here leaves alone what an
- * edit does not concern. So a program also counts as current if one beside or above it is.
+ * Those of these due files that are programs or libraries, and outdated here. A build here leaves
+ * alone what an edit does not concern. So a program counts as current if any program beside or above
+ * it was made here after the last edit, or after the node made this one.
  */
 export function outdatedPrograms(
   scope: RoundScope,
@@ -89,18 +121,21 @@ export function outdatedPrograms(
   const { here, there } = scope;
   const isProgram = (path: string): boolean =>
     ((fileOf(there.get(path))?.mode ?? 0) & EXECUTABLE_BITS) !== 0 || path.endsWith('.a');
-  const programs = builtThere(scope).filter(isProgram);
+  const lastBuildsUs = new Map<string, number>();
+  const lastBuildUsIn = (folder: string): number => lastBuildsUs.get(folder) ?? -Infinity;
+  for (const path of builtThere(scope).filter(isProgram))
+    lastBuildsUs.set(folderOf(path), Math.max(madeHereUs(path), lastBuildUsIn(folderOf(path))));
+
   const editedUs = newestSourceUs(scope);
-  const isCurrent = (path: string): boolean =>
-    madeHereUs(path) >= Math.min(editedUs, timeOf(there.get(path)) - skewUs);
-  const currentFolders = new Set(programs.filter(isCurrent).map(folderOf));
+  const isCurrent = (path: string): boolean => {
+    const dueUs = Math.min(editedUs, timeOf(there.get(path)) - skewUs);
+    return [folderOf(path), ...foldersAbove(path)].some((one) => lastBuildUsIn(one) >= dueUs);
+  };
 
   // Beside a build here, a program that only the node has is that of a test, or of another setting.
   const isMissed = (path: string): boolean =>
     here.has(path) || !here.has(scope.ignoredRootOf(path) ?? path);
-  const isBesideCurrent = (path: string): boolean =>
-    currentFolders.has(folderOf(path)) || isWithin(path, currentFolders);
-  return paths.filter((path) => isProgram(path) && isMissed(path) && !isBesideCurrent(path));
+  return paths.filter((path) => isProgram(path) && isMissed(path) && !isCurrent(path));
 }
 
 function newestSourceUs(scope: RoundScope): number {
@@ -121,4 +156,21 @@ export function isAskedFor(program: string, goals: readonly string[], scope: Rou
   const namesProgram = (goal: string): boolean =>
     goal === 'build' || `/${program}/`.includes(`/${goal}/`);
   return scope.changed.size === 0 && goals.some(namesProgram);
+}
+
+const DOCUMENTATION = /(?:^|[-_])(?:docs?|html|javadoc|man)(?:$|[-_])/;
+
+/**
+ * Whether a command that has written nothing at all may be one for any program, as `make app` may.
+ * A goal for documents or for one file is not. Neither is a script, whose goal has several words.
+ */
+export function isIdleForUnknownGoal(
+  goals: readonly string[],
+  { there }: RoundScope,
+  { start }: BuildTimes,
+): boolean {
+  const isUnknown = (goal: string): boolean =>
+    !DOCUMENTATION.test(goal) && !goal.includes(' ') && there.get(goal)?.kind !== 'file';
+  const written = pathsWhere(there, (entry, path) => isWritten(path, entry, start));
+  return written.length === 0 && goals.some(isUnknown);
 }
