@@ -17,6 +17,7 @@ export const NPM_TOOLS = {
   mocha: ['mocha@12.0.3'],
   'mocha-10': ['mocha@10.0.0'],
   'vitest-2': ['vitest@2.1.9', '@vitest/coverage-v8@2.1.9'],
+  'vitest-3': ['vitest@3.2.7'],
   'vitest-5': ['vitest@5.1.2', '@vitest/coverage-v8@5.1.2'],
   playwright: ['@playwright/test@1.66.1'],
   'playwright-158': ['@playwright/test@1.58.0'],

@@ -2,29 +2,24 @@
  * The adapter for vitest without daemons: its listing, its parts, and how it reads and replays
  * their reports.
  */
-import { spawnSync } from 'node:child_process';
-import { cpSync, existsSync, mkdirSync, readFileSync, realpathSync } from 'node:fs';
+import { cpSync, existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type {
-  ResultFiles,
-  Schedule,
-  TestRunnerCall,
-  Suite,
-  ThisMachine,
-} from '../../../src/split/suites/test-runner.ts';
+import type { TestRunnerCall } from '../../../src/split/suites/test-runner.ts';
 import { vitest } from '../../../src/split/suites/test-runners/vitest/vitest.ts';
 import {
   type ObservedRun,
   reportOfPart,
   reportOfWhole,
 } from '../../../src/split/suites/test-runners/vitest/report.ts';
+import { machineFor, RUN_MS_MAX, runPart } from '../../fixtures/adapter-runs.ts';
+import { toolFolder } from '../../fixtures/real-tools.ts';
+import { sharedRun } from '../../fixtures/shared-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const SCRIPT = resolve('node_modules/vitest/vitest.mjs');
 const PASSING = "test('t', () => {});";
-const RUN_MS_MAX = 120_000;
 const temporaryFolder = temporaryFolders();
 
 function callIn(files: Record<string, string>, ...args: string[]): TestRunnerCall {
@@ -38,50 +33,6 @@ function callIn(files: Record<string, string>, ...args: string[]): TestRunnerCal
   };
 }
 
-/** Runs programs for the adapter, and keeps what the user would see. */
-function machineFor({ cwd, env }: TestRunnerCall): ThisMachine & { readonly shown: string[] } {
-  const shown: string[] = [];
-  const run = ([program = '', ...args]: readonly string[]) => {
-    const { status, stdout, stderr } = spawnSync(program, args, {
-      cwd,
-      env,
-      encoding: 'utf8',
-      timeout: RUN_MS_MAX,
-    });
-    return { exitCode: status ?? -1, stdout, stderr };
-  };
-  return {
-    shown,
-    scratch: temporaryFolder(),
-    ask: async (argv) => run(argv),
-    async show(argv) {
-      const { exitCode, stdout, stderr } = run(argv);
-      shown.push(stdout, stderr);
-      return exitCode;
-    },
-    write: async (_, text) => void shown.push(text),
-    announce: (notice) => void shown.push(notice),
-  };
-}
-
-function runPart(
-  suite: Suite,
-  ids: readonly string[],
-  { cwd, env }: TestRunnerCall,
-  schedule?: Schedule,
-): ResultFiles & { readonly exitCode: number | null } {
-  const mw = temporaryFolder();
-  mkdirSync(join(mw, 'out'));
-  const line = suite.partLine(ids, false, undefined, schedule);
-  const { status: exitCode } = spawnSync('sh', ['-c', line], {
-    cwd,
-    env: { ...env, mw },
-    timeout: RUN_MS_MAX,
-  });
-  const file = (name: string): Buffer => readFileSync(join(mw, 'out', name));
-  return { exitCode, file, report: () => file('report').toString(), relative: (path) => path };
-}
-
 describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
   it('the adapter for vitest runs exactly the files of a part among 5,000 of one name', async () => {
     const names = Array.from({ length: 5000 }, (_, at) => `${at}/index.test.ts`);
@@ -90,10 +41,12 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
       'run',
       '--globals',
     );
-    const suite = await vitest.resolve(call, machineFor(call));
+    const suite = await vitest.resolve(call, machineFor(call, temporaryFolder()));
     expect(suite.units.map(({ id }) => id).toSorted()).toEqual(names.toSorted());
     const ids = ['1/index.test.ts'];
-    expect([...suite.read(runPart(suite, ids, call), ids).ran.keys()]).toEqual(ids);
+    expect([...suite.read(runPart(suite, ids, call, temporaryFolder()), ids).ran.keys()]).toEqual(
+      ids,
+    );
   });
 
   describe('a part at another path, in which b.test.js fails', () => {
@@ -106,66 +59,86 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
       const elsewhere = { ...call, cwd: join(realpathSync(temporaryFolder()), 'tree') };
       cpSync(call.cwd, elsewhere.cwd, { recursive: true });
 
-      const here = machineFor(call);
+      const here = machineFor(call, temporaryFolder());
       const suite = await vitest.resolve(call, here);
-      const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere);
+      const part = runPart(suite, ['a.test.js', 'b.test.js'], elsewhere, temporaryFolder());
       const failure = suite.read(part, []).cases.find(({ status }) => status === 'failed');
 
       const ended = { files: part, counted: ['a.test.js'], superseded: ['b.test.js'] };
       const exitCode = await suite.merge?.run([ended], 0);
       return { cwd: call.cwd, failure, exitCode, shown: here.shown.join('') };
     }
-    let running: ReturnType<typeof runPartElsewhere> | undefined;
-    const sharedRun = () => (running ??= runPartElsewhere());
+    const runElsewhere = sharedRun(runPartElsewhere);
 
     it("the adapter for vitest selects a failed test with the call's options, except for its reporter", async () => {
-      expect((await sharedRun()).failure?.selector).toEqual(['--globals', '-t', '^t$']);
+      expect((await runElsewhere()).failure?.selector).toEqual(['--globals', '-t', '^t$']);
     });
 
     it('the adapter for vitest does not fail for a file that has run here again', async () => {
-      expect((await sharedRun()).exitCode).toBe(0);
+      expect((await runElsewhere()).exitCode).toBe(0);
     });
 
     it('the adapter for vitest replays only the files that count, under the paths of this machine', async () => {
-      const { shown, cwd } = await sharedRun();
+      const { shown, cwd } = await runElsewhere();
       expect(shown).toBe(`saw ${cwd}/a.test.js\n`);
     });
   });
 
-  it('a late part of vitest ends the file that runs, and hands back those that it has not begun', async () => {
+  // Version 2 does not show itself to globalSetup, so its test could not wait for the hand-back.
+  describe.each([
+    { major: 3, folder: thorough ? toolFolder('vitest-3') : null },
+    { major: 4, folder: resolve('node_modules/.bin') },
+    { major: 5, folder: thorough ? toolFolder('vitest-5') : null },
+  ])('a late part of vitest $major', ({ folder }) => {
+    const ids = ['a.test.js', 'b.test.js', 'c.test.js'];
     // The first file runs until vitest is cancelling, and then has one more test.
     const test = `import { appendFileSync, existsSync } from 'node:fs';
 test('waits', () => vi.waitUntil(() => existsSync('late'), ${RUN_MS_MAX}), ${RUN_MS_MAX});
 test('notes', () => appendFileSync('ran', 'once'));`;
     const setup = `import { writeFileSync } from 'node:fs';
-export default ({ vitest }) => void setInterval(() => vitest.isCancelling && writeFileSync('late', ''), 50).unref();`;
-    const ids = ['a.test.js', 'b.test.js', 'c.test.js'];
-    const call = callIn(
-      {
+export default ({ vitest }) => {
+  vitest.onCancel(() => writeFileSync('cancelled', ''));
+  setInterval(() => vitest.isCancelling && writeFileSync('late', ''), 50).unref();
+};`;
+    const config = `export default { test: { globals: true, minWorkers: 1, maxWorkers: 1, globalSetup: 'setup.js' } };`;
+
+    const lateRun = sharedRun(async () => {
+      const files = {
         ...Object.fromEntries(ids.map((id) => [id, test])),
         'setup.js': setup,
-        'vitest.config.js':
-          "export default { test: { globals: true, maxWorkers: 1, globalSetup: 'setup.js' } };",
+        'vitest.config.js': config,
+      };
+      const program = [process.execPath, join(folder ?? '', '../vitest/vitest.mjs')];
+      const call = { ...callIn(files, 'run'), program };
+      const here = machineFor(call, temporaryFolder());
+      const suite = await vitest.resolve(call, here);
+
+      const schedule = { dueMs: 0, costsMs: [1, 1, 1], lateCostMs: 2 };
+      const part = runPart(suite, ids, call, temporaryFolder(), schedule);
+      const { ran, handedBack = [] } = suite.read(part, ids);
+      await suite.merge?.run([{ files: part, counted: [...ran.keys()], superseded: [] }], 0);
+      return {
+        exitCode: part.exitCode,
+        units: [...ran.keys(), ...handedBack].toSorted(),
+        noted: readFileSync(join(call.cwd, 'ran'), 'utf8'),
+        summary: here.shown.join('').match(/(?:Files|Tests) .*/g),
+        hasHeardOfCancel: existsSync(join(call.cwd, 'cancelled')),
+      };
+    });
+
+    it.skipIf(folder === null)(
+      'ends the file that runs, and hands back those that it has not begun',
+      async () => {
+        expect(await lateRun()).toMatchObject({ exitCode: 0, units: ids, noted: 'once' });
       },
-      'run',
     );
-    const here = machineFor(call);
-    const suite = await vitest.resolve(call, here);
 
-    const part = runPart(suite, ids, call, { dueMs: 0, costsMs: [1, 1, 1], lateCostMs: 2 });
-    const { ran, handedBack = [] } = suite.read(part, ids);
-    await suite.merge?.run([{ files: part, counted: [...ran.keys()], superseded: [] }], 0);
+    it.skipIf(folder === null)('shows the reporters only the files that it has run', async () => {
+      expect((await lateRun()).summary).toEqual(['Files  1 passed (1)', 'Tests  2 passed (2)']);
+    });
 
-    expect({
-      exitCode: part.exitCode,
-      units: [...ran.keys(), ...handedBack].toSorted(),
-      noted: readFileSync(join(call.cwd, 'ran'), 'utf8'),
-      summary: here.shown.join('').match(/(?:Files|Tests) .*/g),
-    }).toEqual({
-      exitCode: 0,
-      units: ids,
-      noted: 'once',
-      summary: ['Files  1 passed (1)', 'Tests  2 passed (2)'],
+    it.skipIf(folder === null)('does not tell globalSetup that the run is cancelled', async () => {
+      expect((await lateRun()).hasHeardOfCancel).toBe(false);
     });
   });
 
@@ -173,12 +146,12 @@ export default ({ vitest }) => void setInterval(() => vitest.isCancelling && wri
     const files = { 'a.test-d.ts': PASSING, 'tsconfig.json': '{}' };
     const call = callIn(files, 'run', '--typecheck', '--typecheck.checker=./check');
     writeScript(join(call.cwd, 'check'), 'echo');
-    const here = machineFor(call);
+    const here = machineFor(call, temporaryFolder());
     const suite = await vitest.resolve(call, here);
     const counted = ['a.test-d.ts'];
     expect(
       await suite.merge?.run(
-        [{ files: runPart(suite, counted, call), counted, superseded: [] }],
+        [{ files: runPart(suite, counted, call, temporaryFolder()), counted, superseded: [] }],
         0,
       ),
     ).toBe(0);
@@ -188,7 +161,7 @@ export default ({ vitest }) => void setInterval(() => vitest.isCancelling && wri
   it('the adapter for vitest changes no report and no coverage while it lists', async () => {
     const files = { 'a.test.js': PASSING, 'coverage/old': 'old' };
     const call = callIn(files, '--coverage', '--reporter=junit', '--outputFile=junit.xml');
-    expect(await vitest.resolve(call, machineFor(call))).toMatchObject({
+    expect(await vitest.resolve(call, machineFor(call, temporaryFolder()))).toMatchObject({
       units: [{ id: 'a.test.js' }],
     });
     expect({
@@ -207,7 +180,7 @@ export default ({ vitest }) => void setInterval(() => vitest.isCancelling && wri
     },
   ])('the adapter for vitest does not split `vitest $words`', async ({ words, why }) => {
     const call = callIn({ 'a.test.js': PASSING }, ...words.split(' '));
-    await expect(vitest.resolve(call, machineFor(call))).rejects.toThrow(why);
+    await expect(vitest.resolve(call, machineFor(call, temporaryFolder()))).rejects.toThrow(why);
   });
 });
 

@@ -297,16 +297,19 @@ function seemCancelledToPool(vitest) {
 
 /**
  * Vitest's own way to cancel a run would also skip the remaining tests of the files that run. So
- * only the listener of its pool is called. That one comes first, and unlike those of the workers it
- * takes no reason.
+ * only the listener of its pool is called. That one is the first after globalSetup, which may add
+ * listeners of the project. Unlike those of the workers, it takes no reason.
  * @returns {() => void} drops the files that wait for a worker
  */
 function dropperOfWaitingFiles(vitest) {
   const listeners = [];
-  const onCancel = vitest.onCancel.bind(vitest);
-  vitest.onCancel = (listener) => {
-    listeners.push(listener);
-    return onCancel(listener);
+  const { initializeGlobalSetup, onCancel } = vitest;
+  vitest.initializeGlobalSetup = async (...values) => {
+    await initializeGlobalSetup.apply(vitest, values);
+    vitest.onCancel = (listener) => {
+      listeners.push(listener);
+      return onCancel.call(vitest, listener);
+    };
   };
   return () => {
     const [ofPool] = listeners;
@@ -333,8 +336,10 @@ function handBackIfLate(vitest, { dueMs, costsMs, lateCostMs }) {
  * A file of several projects could be dropped in only some of them. And `bail` cancels a run, too,
  * which must keep its effects.
  */
-const canHandBack = ({ projects }, specifications) =>
-  specifications.length === order.units.length && projects.every(({ config }) => !config.bail);
+function canHandBack({ projects }, specifications) {
+  const files = new Set(specifications.map(({ moduleId }) => moduleId));
+  return files.size === specifications.length && projects.every(({ config }) => !config.bail);
+}
 
 /** A part prints nothing and writes no report of the user's. The replay does that for all parts. */
 function runPart(vitest, start) {

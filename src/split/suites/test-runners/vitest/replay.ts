@@ -78,7 +78,8 @@ export async function replay(
 }
 
 /**
- * The results of a part with the paths of this machine, and without the files that ran here again.
+ * The results of a part with the paths of this machine, and without the files that it has handed
+ * back or that ran here again.
  * @throws CannotSplit
  */
 function countedResultsOf(
@@ -97,7 +98,8 @@ function countedResultsOf(
       'a part had errors outside of its tests, which may stem from files that ran here again',
     );
 
-  const leftOut = new Set(superseded.map((id) => resolve(cwd, id)));
+  // The blob of vitest 3 has an empty entry for each file that was handed back.
+  const leftOut = new Set([...superseded, ...(run.handedBack ?? [])].map((id) => resolve(cwd, id)));
   return {
     blob: withoutFiles(asHere(blob.toString()), leftOut),
     snapshots: run.snapshots.filter(({ filepath }) => !leftOut.has(filepath)),
