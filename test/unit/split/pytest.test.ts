@@ -77,6 +77,13 @@ describe('the notes of pytest', () => {
     const notes = [resultOf('collect', 'skipped', 'test_b.py'), resultOf('call', 'passed'), ENDED];
     expect([...partReportOf(notes, ['test_a.py']).ran.keys()]).toEqual(['test_a.py']);
   });
+
+  it('the notes of pytest do not count a file as run that was handed back after a skip during collection', () => {
+    const handedBack: Note = { kind: 'handed back', units: ['test_b.py'] };
+    const results = [resultOf('collect', 'skipped', 'test_b.py'), resultOf('call', 'passed')];
+    const { ran } = partReportOf([...results, handedBack, ENDED], ['test_a.py', 'test_b.py']);
+    expect([...ran.keys()]).toEqual(['test_a.py']);
+  });
 });
 
 describe('a call of pytest', () => {

@@ -51,6 +51,7 @@ const noteSchema = z.discriminatedUnion('kind', [
     /** The report as pytest serializes it. */
     data: z.unknown(),
   }),
+  z.object({ kind: z.literal('handed back'), units: words }),
   z.object({ kind: z.literal('ended'), has_stopped_early: z.boolean() }),
   /** `exit_code` follows from the reports and the coverage, before a plugin may change it. */
   z.object({ kind: z.literal('replayed'), exit_code: z.number() }),
@@ -134,13 +135,16 @@ export function partReportOf(notes: readonly Note[], ids: readonly string[]): Re
   if (notesOf('ended', notes).length === 0)
     throw new Error('pytest did not reach the end of its session');
 
+  const handedBack = notesOf('handed back', notes)[0]?.units ?? [];
   const unitsOfPart = new Set(ids);
+  for (const id of handedBack) unitsOfPart.delete(id);
   const ownNotes = notes.filter(
     (note) => note.kind !== 'result' || note.phase !== 'collect' || unitsOfPart.has(note.unit),
   );
   const functions = new Map(notesOf('collected', notes)[0]?.functions);
   return {
     ...reportOf(ownNotes, { hasFailed: false }),
+    handedBack,
     dependences: [...notesOf('shared memory', notes), ...notesOf('skip by plugin', notes)],
     makeups: new Map(ids.map((id) => [id, makeupOf(functions.get(id) ?? [])])),
   };

@@ -6,6 +6,7 @@ import type { Variables } from '../../../variables.ts';
 import type { TestRunnerCall, ThisMachine } from '../../test-runner.ts';
 import { type PlacedFiles, placeHere, placeInPart, type ProgramFiles } from '../program-files.ts';
 import GUARD from './meshwork_guard.py' with { type: 'text' };
+import LATE from './meshwork_late.py' with { type: 'text' };
 import LIST from './meshwork_list.py' with { type: 'text' };
 import LOADER from './meshwork_loader.py' with { type: 'text' };
 import NOTES from './meshwork_notes.py' with { type: 'text' };
@@ -18,6 +19,7 @@ import { type Note, notesIn } from './notes.ts';
 const FOLDER = 'meshwork_plugins';
 const LIBRARIES = { meshwork_loader: LOADER, meshwork_notes: NOTES, meshwork_guard: GUARD };
 const PLUGINS = {
+  meshwork_late: LATE,
   meshwork_list: LIST,
   meshwork_observe: OBSERVE,
   meshwork_part: PART,
@@ -92,7 +94,8 @@ export function prepareRun(
  * conftest.py needs.
  */
 export function partLineOf(call: TestRunnerCall, orders: Orders, hasCoverage: boolean): string {
-  const plugins: readonly Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
+  const plugins: Plugin[] = ['meshwork_observe', 'meshwork_part', 'meshwork_sharing'];
+  if (orders['schedule'] !== undefined) plugins.push('meshwork_late');
   const start = line(
     `mkdir "$mw/${FOLDER}" &&`,
     placeInPart(filesFor(plugins, { ...orders, is_replayed: true })),

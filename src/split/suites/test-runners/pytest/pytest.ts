@@ -96,8 +96,8 @@ function suiteOf(call: TestRunnerCall, here: ThisMachine, listing: NoteOf<'liste
     workers: listing.workers,
     settings: listing.settings,
     hookAfterAll: listing.hook_after_all ?? undefined,
-    partLine: (ids, _, workers) =>
-      partLineOf(call, { files: filesOf(ids), plugins, workers }, hasCoverage),
+    partLine: (ids, _, workers, schedule) =>
+      partLineOf(call, { files: filesOf(ids), plugins, workers, schedule }, hasCoverage),
     read: (files, ids) => partReportOf(notesIn(files.report()), ids),
     merge: replayOf(call, here, listing),
     needsOwnPath: hasCoverage,
