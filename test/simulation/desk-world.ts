@@ -216,13 +216,18 @@ export const bestChoice = (): Chooser => ({
 const PROJECT = { id: '/p', root: '/p', prefix: '' };
 const keyOf = ({ line }: Step) => commandKey(PROJECT, { kind: 'line', line });
 
-/** The product's placement and history. They see a load that is measured once a second. */
+/** The product's placement and history. They see a load that is measured once a second, and arrives a second later. */
 export function meshwork({ machines }: Desk): Chooser {
   const history = new DurationHistory(idOf(sure(machines[0]).name));
   const random = seededRandom(1);
   const meters = machines.map(({ load, cores }) => {
     const threads = valueAt(load, 0);
-    return { busyS: 0, busyCores: Math.min(cores, threads), loadAverage: threads };
+    return {
+      busyS: 0,
+      unreported: Math.min(cores, threads),
+      busyCores: Math.min(cores, threads),
+      loadAverage: threads,
+    };
   });
   const watched = new Map<Run, RunLoad>();
   const endedRuns = new Map<number, EndedRun>();
@@ -271,7 +276,8 @@ export function meshwork({ machines }: Desk): Chooser {
     onStarted: (run) => void watched.set(run, chosenLoad),
     onSecond(world) {
       for (const [at, meter] of meters.entries()) {
-        meter.busyCores = sure(world.busyS[at]) - meter.busyS;
+        meter.busyCores = meter.unreported;
+        meter.unreported = sure(world.busyS[at]) - meter.busyS;
         meter.busyS = sure(world.busyS[at]);
         meter.loadAverage += (world.threadsOn(at) - meter.loadAverage) / 60;
       }

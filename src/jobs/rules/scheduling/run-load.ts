@@ -16,7 +16,7 @@ export interface RunLoad {
   /** No other job was seen on the node, so a rise of its load is this job's. */
   readonly isAlone: boolean;
   readonly samples: number;
-  /** These three cover all samples but the first, which mostly measures the time before the job. */
+  /** These three cover all samples but the first few, which measure the time before the job. */
   readonly otherThreadsSum: number;
   readonly busyCoresSum: number;
   readonly busyCoresMax: number;
@@ -33,11 +33,12 @@ const SATURATED_SHARE = 0.9;
  */
 const THREADS_PER_CORE_MAX = 4;
 /** With fewer samples or free cores, or a smaller rise, the load tells nothing of a job's cores. */
-const SAMPLES_MIN = 3;
+const SAMPLES_MIN = 6;
 const FREE_CORES_MIN = 2;
 const RISE_CORES_MIN = 0.5;
 /** A report of the load may cover a time that is this long ago. */
-const LOAD_LAG_MS = 2500;
+const LOAD_LAG_MS = 3000;
+const LAGGING_SAMPLES = 2;
 
 const busyCoresOf = ({ facts, load }: Candidate): number =>
   (facts.cores * (load?.cpu_percent ?? 0)) / 100;
@@ -81,7 +82,7 @@ export function withSample(run: RunLoad, node: Candidate): RunLoad {
     samples: run.samples + 1,
     isAlone: run.isAlone && (node.load?.jobs_running ?? 0) <= 1,
   };
-  if (run.samples === 0) return counted;
+  if (run.samples < LAGGING_SAMPLES) return counted;
 
   const busyCores = busyCoresOf(node);
   const assumed = run.foreignThreads + node.ownThreads - meanThreadsOf(run);
@@ -97,11 +98,12 @@ export function withSample(run: RunLoad, node: Candidate): RunLoad {
 
 /** The mean number of threads beside the job's. */
 function otherThreadsOf(run: RunLoad): number {
-  const { cores, samples } = run;
+  const { cores } = run;
+  const samples = run.samples - LAGGING_SAMPLES;
   const use = coreUseSeen(run) ?? run.coreUse;
   // A job that uses more cores than was assumed would count its own threads as other work.
   const isWider = threadsOn(cores, use) > threadsOn(cores, run.coreUse);
-  return isWider || samples <= 1 ? run.threadsBefore : run.otherThreadsSum / (samples - 1);
+  return isWider || samples <= 0 ? run.threadsBefore : run.otherThreadsSum / samples;
 }
 
 /** How many times longer the job has taken than it would have on the idle node. */
@@ -121,7 +123,10 @@ export function withoutEndedRun(node: Candidate, ended: EndedRun | undefined): C
   if (ended === undefined || node.load === null || node.loadAtMs > ended.atMs + LOAD_LAG_MS)
     return node;
   const run = ended.load;
-  if (run.busyCoresMax - run.threadsBefore < RISE_CORES_MIN) return node;
+  const hasRaisedLoad = run.busyCoresMax - run.threadsBefore >= RISE_CORES_MIN;
+  // The load of a short job shows only after its end.
+  const mayShowLate = run.samples >= LAGGING_SAMPLES && run.samples <= 2 * LAGGING_SAMPLES;
+  if (!hasRaisedLoad && !mayShowLate) return node;
 
   const threads = Math.max(otherThreadsOf(run), node.ownThreads);
   const cpuPercent = Math.min(node.load.cpu_percent, (100 * threads) / node.facts.cores);
@@ -136,7 +141,10 @@ export function coreUseSeen(run: RunLoad): CoreUse | null {
   if (!run.isAlone || samples < SAMPLES_MIN || !isTelling) return null;
 
   const threads = Math.max(1, Math.round(peak));
-  const mean = Math.min(threads, Math.max(1, run.busyCoresSum / (samples - 1) - threadsBefore));
+  const mean = Math.min(
+    threads,
+    Math.max(1, run.busyCoresSum / (samples - LAGGING_SAMPLES) - threadsBefore),
+  );
   const parallelShare = threads === 1 ? 0 : (1 - 1 / mean) / (1 - 1 / threads);
   if (busyCoresMax < SATURATED_SHARE * cores) return { parallelShare, threadsMax: threads };
   // A job that has filled this node may fill a larger one, unless its words have set a limit.

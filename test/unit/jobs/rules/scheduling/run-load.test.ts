@@ -36,33 +36,33 @@ function runWith(
 }
 
 it.each([
-  { run: 'has one thread', busy: [0, 0, 1, 1, 1], threads: 1 },
-  { run: 'has one thread beside other work', busy: [3, 3, 4, 4, 4], threads: 1 },
-  { run: 'has four threads', busy: [0, 1, 4, 4, 4], threads: 4 },
-  { run: 'fills the node', busy: [0, 1, 8, 8, 8], threads: CORES_MAX },
+  { run: 'has one thread', busy: [0, 0, 0, 1, 1, 1, 1], threads: 1 },
+  { run: 'has one thread beside other work', busy: [3, 3, 3, 4, 4, 4, 4], threads: 1 },
+  { run: 'has four threads', busy: [0, 0, 1, 4, 4, 4, 4], threads: 4 },
+  { run: 'fills the node', busy: [0, 0, 1, 8, 8, 8, 8], threads: CORES_MAX },
   { run: 'is too short', busy: [0, 8, 8], threads: undefined },
-  { run: 'does not raise the load', busy: [2, 2, 2, 2, 2], threads: undefined },
-  { run: 'finds the node full', busy: [7, 8, 8, 8, 8], threads: undefined },
+  { run: 'does not raise the load', busy: [2, 2, 2, 2, 2, 2, 2], threads: undefined },
+  { run: 'finds the node full', busy: [7, 7, 8, 8, 8, 8, 8], threads: undefined },
 ])('the load of a run that $run shows $threads threads', ({ busy, threads }) => {
   expect(coreUseSeen(runWith(busy))?.threadsMax).toBe(threads);
 });
 
 it('the load shows nothing of a run beside another job', () => {
-  expect(coreUseSeen(runWith([0, 1, 8, 8, 8], { jobs: 2 }))).toBeNull();
+  expect(coreUseSeen(runWith([0, 0, 1, 8, 8, 8, 8], { jobs: 2 }))).toBeNull();
 });
 
 it('a run is not slowed by its own threads, although it was taken for one of a single thread', () => {
-  expect(loadFactorOf(runWith([0, 1, 8, 8, 8], { guess: ONE_CORE }))).toBe(1);
+  expect(loadFactorOf(runWith([0, 0, 1, 8, 8, 8, 8], { guess: ONE_CORE }))).toBe(1);
 });
 
 it('a run is slowed by the jobs that have come after it', () => {
-  expect(loadFactorOf(runWith([0, 1, 16, 16, 16], { guess: ONE_CORE, jobs: 3 }))).toBe(2);
+  expect(loadFactorOf(runWith([0, 0, 1, 16, 16, 16, 16], { guess: ONE_CORE, jobs: 3 }))).toBe(2);
 });
 
 it.each([
   { report: 'comes just after it', loadAtMs: 1000, percent: 25 },
   { report: 'comes later', loadAtMs: 5000, percent: 100 },
 ])('after a run, a report that $report counts as $percent % of CPU', ({ loadAtMs, percent }) => {
-  const ended = { load: runWith([2, 3, 8, 8, 8]), atMs: 0 };
+  const ended = { load: runWith([2, 2, 3, 8, 8, 8, 8]), atMs: 0 };
   expect(withoutEndedRun({ ...nodeWith(8, 0), loadAtMs }, ended).load?.cpu_percent).toBe(percent);
 });
