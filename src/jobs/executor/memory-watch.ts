@@ -6,18 +6,26 @@ import {
   type JobId,
   type Logger,
   messageOf,
+  MS_PER_SECOND,
   RecentMap,
   sumOf,
 } from '../../util/index.ts';
 import { environmentOf } from '../../platform/system/linux.ts';
 import type { ProcessTable } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';
+import { LONG_WORK_S } from '../../protocol/limits.ts';
 
 const SCAN_MS_MIN = 1000;
 /** Commands that run for less time are not worth a scan of all processes. */
 const AGE_MS_MIN = 250;
 /** Reading a large process table is slow, so at most a fiftieth of the time is spent on it. */
 const SCAN_COST_FACTOR = 50;
+/**
+ * However slow they are, a command gets so many scans, one for each step of its age. Scans are
+ * slowest on an overloaded machine, where it matters most whether a command computes.
+ */
+const FIRST_SCANS = 3;
+const FIRST_SCANS_STEP_MS = (LONG_WORK_S * MS_PER_SECOND) / (FIRST_SCANS + 1);
 /** While all commands only wait, scans rest for a tenth of that time, up to REST_MS_MAX. */
 const IDLE_PER_REST = 10;
 const REST_MS_MAX = 15_000;
@@ -48,6 +56,7 @@ export class MemoryWatch {
   readonly #busyShares = new RecentMap<JobId, number>(BUSY_SHARES_MAX);
   #isScanPlanned = false;
   #lastScanMs = 0;
+  #lastScanCostMs = 0;
 
   constructor(log: Logger) {
     this.#log = log;
@@ -69,7 +78,7 @@ export class MemoryWatch {
       busyScans: 0,
       activeMs: performance.now(),
     });
-    if (!this.#isScanPlanned) this.#planScan(SCAN_MS_MIN);
+    if (!this.#isScanPlanned) this.#planScan();
   }
 
   /**
@@ -108,22 +117,26 @@ export class MemoryWatch {
     return this.#busyShares.get(job) ?? 0;
   }
 
-  #planScan(pauseMs: number): void {
+  #planScan(): void {
     this.#isScanPlanned = true;
-    setTimeout(() => void this.#scanAndPlanNext(), pauseMs).unref();
+    setTimeout(() => void this.#scanAndPlanNext(), SCAN_MS_MIN).unref();
   }
 
   async #scanAndPlanNext(): Promise<void> {
-    const scanBeganMs = performance.now();
-    const isDue = ({ startedMs, activeMs }: Watched): boolean => {
-      const restMs = Math.min((scanBeganMs - activeMs) / IDLE_PER_REST, REST_MS_MAX);
-      return scanBeganMs - startedMs >= AGE_MS_MIN && scanBeganMs - this.#lastScanMs >= restMs;
+    const nowMs = performance.now();
+    const isDue = ({ startedMs, activeMs, scans, isWatchedFromStart }: Watched): boolean => {
+      const ageMs = nowMs - startedMs;
+      const lacksScans = isWatchedFromStart && scans < FIRST_SCANS;
+      if (lacksScans && ageMs >= (scans + 1) * FIRST_SCANS_STEP_MS) return true;
+
+      const restMs = Math.min((nowMs - activeMs) / IDLE_PER_REST, REST_MS_MAX);
+      const pauseMs = Math.max(restMs, this.#lastScanCostMs * SCAN_COST_FACTOR);
+      return ageMs >= AGE_MS_MIN && nowMs - this.#lastScanMs >= pauseMs;
     };
     if ([...this.#watched.values()].some(isDue)) await this.#scan();
-    const costMs = performance.now() - scanBeganMs;
 
     this.#isScanPlanned = false;
-    if (this.#watched.size > 0) this.#planScan(Math.max(SCAN_MS_MIN, costMs * SCAN_COST_FACTOR));
+    if (this.#watched.size > 0) this.#planScan();
   }
 
   async #scan(): Promise<void> {
@@ -137,6 +150,7 @@ export class MemoryWatch {
         error: messageOf(error),
       });
     }
+    this.#lastScanCostMs = performance.now() - this.#lastScanMs;
   }
 }
 

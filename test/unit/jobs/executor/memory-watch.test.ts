@@ -5,6 +5,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MemoryWatch } from '../../../../src/jobs/executor/memory-watch.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
+import { LONG_WORK_S } from '../../../../src/protocol/limits.ts';
 import { until } from '../../../fixtures/until.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
@@ -88,4 +89,24 @@ test.each([
   processes.mockClear();
   await vi.advanceTimersByTimeAsync(60_000);
   expect(processes).toHaveBeenCalledTimes(scans);
+});
+
+test('a command that begins after a slow scan is still seen to be busy', async () => {
+  const leaderPid = await startHungry();
+  const table = { ...(await system.processes()), bytesOf: () => MIB, isBusy: () => true };
+  vi.useFakeTimers({ toFake: ['performance', 'setTimeout'] });
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks());
+  vi.spyOn(system, 'processes').mockImplementation(
+    () => new Promise((resolve) => setTimeout(() => resolve(table), 200)),
+  );
+
+  const watch = new MemoryWatch(silentLogger);
+  watch.started({ job: '01ARZ3NDEKYYYYYYYYYYYYYYYY' as JobId, attempt: 1 }, leaderPid);
+  await vi.advanceTimersByTimeAsync(1500);
+  const attempt = { job: '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId, attempt: 1 };
+  watch.started(attempt, leaderPid);
+  await vi.advanceTimersByTimeAsync(LONG_WORK_S * 1000);
+  watch.ended(attempt);
+
+  expect(watch.busyShareOf(attempt.job)).toBe(1);
 });
