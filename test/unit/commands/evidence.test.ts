@@ -124,6 +124,27 @@ it.each(
 });
 
 it.each(
+  lines(`go run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.1.6 run ./...; go run mvdan.cc/gofumpt@latest -l .
+    go run -mod=mod honnef.co/go/tools/cmd/staticcheck ./...; go run -modfile tools.mod github.com/mgechev/revive/v2@v2.0.0
+    go run github.com/bufbuild/buf/cmd/buf@v1.50.0 lint; go tool golangci-lint run; go tool -modfile=tools.mod gotestsum
+    uvx ruff check; uvx ruff@0.9.1 check; uvx --from ruff==0.9.1 ruff check; uvx -q --with tomli mypy@latest src
+    uv tool run ruff@latest check; uv tool run --from mypy mypy; pipx run black==25.1 .; pipx run --spec ruff==0.9 ruff check
+    fvm flutter test; fvm dart analyze; fvm exec flutter analyze; detekt; ./gradlew detekt; ./gradlew :app:detektMain
+    prek run --all-files; uvx prek run -a; uv run prek; python manage.py test app; ./manage.py test; src/manage.py test
+    python src/manage.py test; uv run python -Wa ./manage.py test; uv run manage.py test; uv run src/manage.py test`),
+)('`%s` is the known tool that it runs', async (line) => {
+  expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'known' }, unknown: null });
+});
+
+it.each(
+  lines(`go run example.com/tools/cmd/backfill@v1; go run ./cmd/staticcheck; go run staticcheck; go run example.com/cmd/sort@v1
+    go run example.com/cmd/convert@v1; go run . gofmt; go tool backfill; go tool pprof; uvx backfill; uvx --from ruff backfill
+    pipx run backfill; uv tool run backfill@1; fvm dart run tool/backfill.dart; fvm use stable; python src/manage.py backfill`),
+)('the program behind the runner of `%s` stays unknown', async (line) => {
+  expect((await findingsOf(line)).evidence.kind).toBe('none');
+});
+
+it.each(
   lines(`bin/ci; node scripts/check-db.js; python rebuild_index.py; composer lint; composer test; ./npmw test; npm test
     make check; make lint; just build; scripts/lint; tox; rake test; nox -s tests; turbo --filter www build; nx test app
     gradle checkDb; gradle buildIndex; npm run test:data; make ci; make e2e; cargo xtask test; poetry run test; hatch run lint
@@ -142,7 +163,8 @@ it.each(
 
 it.each(
   lines(`python -m manage migrate; ./tool deploy; ./tool -v deploy; php artisan db:seed; mix ecto.migrate
-    node scripts/db_migrate.js; make check-data; ./tool && ./tool release; ./tool down; coverage run manage.py migrate`),
+    node scripts/db_migrate.js; make check-data; ./tool && ./tool release; ./tool down; coverage run manage.py migrate
+    prek install; fvm install; fvm flutter run; python src/manage.py migrate`),
 )('a word says that `%s` acts', async (line) => {
   expect((await findingsOf(line)).evidence.kind).toBe('acts');
 });

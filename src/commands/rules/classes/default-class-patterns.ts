@@ -70,7 +70,9 @@ const bound = [
   ...list(
     'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
   ),
-  ...list('lefthook install, husky, husky install'),
+  ...list(
+    'prek install*, prek uninstall, prek self, prek cache, lefthook install, husky, husky install',
+  ),
   // containers, clusters, clouds
   ...list(`docker, docker-compose, podman, podman-compose, nerdctl, buildah, skopeo, lima, limactl, colima, lxc, incus
     kubectl, k, helm, helmfile, kustomize, k9s, kind, k3d, minikube, skaffold, tilt, oc, argocd, flux, eksctl, kubectx
@@ -265,7 +267,7 @@ const checks = [
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
     swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
     sonar-scanner, snyk test, gitleaks, trufflehog, actionlint, sqlfluff, luacheck, stylua, selene, hlint, ormolu, fourmolu
-    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, lefthook run, cloc, tokei, scc`),
+    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc`),
 ];
 
 const compileSteps = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
@@ -317,6 +319,7 @@ const builds = [
   ...list(
     'python manage.py test, manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
   ),
+  'python */manage.py test',
   'rake assets:precompile',
   ...list(
     'mage, wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',

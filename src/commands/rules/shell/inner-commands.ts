@@ -8,7 +8,7 @@ import {
   classByOperands,
   type ClassWithReason,
 } from '../classes/class-by-operands.ts';
-import { isListedAmong } from '../classes/class-lists.ts';
+import { builtInPatterns, isListedAmong, matchClass } from '../classes/class-lists.ts';
 import { classOfName } from '../classes/names.ts';
 import { byNames, itemsBefore } from '../word-lists.ts';
 import { RUN_ALL_PROGRAMS } from './package-scripts.ts';
@@ -107,7 +107,7 @@ const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
   ...inner,
 });
 
-/** Null if the program is not in the table of wrappers, or if it was given no command. */
+/** Null if the program is not in the table of wrappers, or if it runs no command that counts. */
 function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCommands | null {
   const found = wrapperOf(name, args);
   // `command -v x` only says where x is.
@@ -119,7 +119,10 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
   if (argv.length === 0 && lines.length === 0) return null;
 
   const { hasOwnSearchPath = false, bringsTools = false, runsTasks = false } = wrapper;
-  const command = hasOwnSearchPath ? withToolOfPackage(argv) : argv;
+  const command = hasOwnSearchPath ? withToolOfPackage(argv, wrapper.toolInWord) : argv;
+  const namesTool = wrapper.toolInWord?.test(argv[0]?.text ?? '') ?? true;
+  if (wrapper.needsKnownTool === true && !(namesTool && isUnmistakable(command))) return null;
+
   return onlyRunning({
     argvs: argv.length === 0 ? [] : [command],
     lines,
@@ -127,6 +130,12 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
     assignsPath: bringsTools || assigned.includes('PATH'),
     classByArguments: runsTasks ? classOfTask(key, argv[0]?.text ?? '') : null,
   });
+}
+
+/** Any program may be called `sort` or `convert`, but not `staticcheck` or `flutter test`. */
+function isUnmistakable([program, ...args]: readonly CommandArg[]): boolean {
+  const pattern = matchClass(builtInPatterns, program?.text ?? '', args)?.pattern ?? '';
+  return pattern.includes(' ') || (pattern !== '' && isListedAmong('checks', pattern));
 }
 
 /**

@@ -29,6 +29,13 @@ export interface Wrapper {
   readonly bringsTools?: boolean;
   /** The inner word may name a task from the project's settings, as in `poetry run`. */
   readonly runsTasks?: boolean;
+  /**
+   * The inner word may as well be a subcommand or any program of that name, so it counts only if it
+   * is a known check or a known tool's subcommand.
+   */
+  readonly needsKnownTool?: boolean;
+  /** Finds the tool's name in the inner word. Without it, that word is a tool or its package. */
+  readonly toolInWord?: RegExp;
 }
 
 /** Which of a wrapper's words a shell reads as lines. */
@@ -126,6 +133,14 @@ const NPM_EXEC = {
   lineOptions: ['-c', '--call'],
   hasOwnSearchPath: true,
 } as const;
+
+const GO_TOOL = {
+  valueOptions: wordsIn('-C -mod -modfile -overlay -tags -ldflags -gcflags -exec'),
+  hasOwnSearchPath: true,
+  needsKnownTool: true,
+} as const;
+/** A package whose path begins with a host: `example.org/lint/v2/cmd/lint@v2.1`, `…/lint/v2`. */
+const TOOL_IN_GO_PACKAGE = /^[\w-]+\.[^@]*?\/([^/@]+)(?:\/v\d+)?(?:@.*)?$/;
 
 export const PARALLEL: Wrapper = {
   valueOptions: [
@@ -339,6 +354,9 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
     hasOwnSearchPath: true,
   },
+  'go run': { ...GO_TOOL, toolInWord: TOOL_IN_GO_PACKAGE },
+  'go tool': GO_TOOL,
+  'fvm, fvm exec': { hasOwnSearchPath: true, needsKnownTool: true },
   'conda run, mamba run, micromamba run': CONDA_RUN,
   'nix develop, nix shell': {
     ...OWN_TOOLS,

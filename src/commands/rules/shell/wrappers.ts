@@ -40,9 +40,12 @@ export function wrapperOf(name: string, args: readonly CommandArg[]): FoundWrapp
  * Replaces a package by the tool in its name: `vitest@3`, `@biomejs/biome`, `nixpkgs#shellcheck`,
  * `py312:pytest`.
  */
-export function withToolOfPackage(argv: readonly CommandArg[]): readonly CommandArg[] {
+export function withToolOfPackage(
+  argv: readonly CommandArg[],
+  toolInWord = TOOL_IN_PACKAGE,
+): readonly CommandArg[] {
   const [first, ...rest] = argv;
-  const name = TOOL_IN_PACKAGE.exec(first?.text ?? '')?.[1];
+  const name = toolInWord.exec(first?.text ?? '')?.[1];
   return first === undefined || name === undefined
     ? argv
     : [{ text: name, dynamic: first.dynamic }, ...rest];
