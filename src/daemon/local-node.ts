@@ -10,7 +10,7 @@ import { daemonRestarting } from '../client/connection.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { StatusReport } from '../protocol/control-reports.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { classOf, newJobId } from '../jobs/index.ts';
+import { classOf, newJobId, recordWorkWithoutJob } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
 import { doctorReportOf } from './doctor-report.ts';
@@ -203,10 +203,11 @@ export class LocalNode {
         const isOverloaded = self?.load?.overloaded === true;
         return classOf(spec, this.#services, environment, isOverloaded);
       },
-      ran_long: async ({ spec: { cwd, command }, seconds, busy_share: busyShare }) => {
+      ran_long: async (run, _signal, environment) => {
+        const { cwd, command } = run.spec;
         await history.loadProject(cwd);
-        history.record(cwd, command, this.#services.self(), seconds);
-        history.recordWork(cwd, command, seconds, busyShare);
+        history.record(cwd, command, this.#services.self(), run.seconds);
+        await recordWorkWithoutJob(run, this.#services, environment);
         return {};
       },
       estimate: async ({ cwd, commands }) => ({ seconds: await history.estimates(cwd, commands) }),

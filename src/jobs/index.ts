@@ -24,7 +24,7 @@ export { isForExecutor, JobLinks } from './job-links.ts';
 export type { OriginServiceOptions, ProjectSync } from './origin/shared-state.ts';
 export type { ParentJob } from './origin/journal/entry-conversion.ts';
 export type { PreparationContext } from './origin/preparation/examine-command.ts';
-export { classOf } from './origin/preparation/job-class.ts';
+export { classOf, recordWorkWithoutJob } from './origin/preparation/job-class.ts';
 export { type PreparedJob, prepareJob } from './origin/preparation/job-preparation.ts';
 export { TriesByHand } from './origin/history/tries-by-hand.ts';
 export { TrackStore } from './origin/history/track-store.ts';

@@ -142,6 +142,13 @@ describe('after one run here', () => {
     expect(await nodesOf('node simulate.js | tail -20')).toBe('tower');
   });
 
+  it('a check by its name keeps its evidence with other operands', async () => {
+    await afterOneRun();
+    expect(await explain('cd . && CI=1 node scripts/check-all.js one > log')).toMatchObject({
+      would_run_on: 'tower',
+    });
+  });
+
   it('a run of `--auto` on an overloaded machine counts as evidence', async () => {
     await afterOneRun();
     expect(await explain('node render.js')).toMatchObject({ would_run_on: 'tower' });

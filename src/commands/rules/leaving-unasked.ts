@@ -13,7 +13,7 @@ interface Circumstances {
   /** Null if no run of the line can tell. */
   readonly worksLong: boolean | null;
   readonly isOverloaded: boolean;
-  /** False if this machine has no slots, or lacks a program of the command. */
+  /** False if this machine has no slots, or lacks the programs that need the evidence. */
   readonly canRunHere: boolean;
 }
 

@@ -106,7 +106,7 @@ function learnWhetherToStay(
     const wasTypedInto = spec.terminal !== null && streams?.hasReceivedInput === true;
     const seconds = ended.duration_ms / MS_PER_SECOND;
     if (isPass && !wasTypedInto && spec.group === undefined)
-      history.recordWork(spec.cwd, tracked.command, seconds, busyShareOf(job));
+      history.recordWork(spec.cwd, tracked.command, seconds, busyShareOf(job), prepared?.workForm);
     return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
   }
 

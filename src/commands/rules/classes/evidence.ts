@@ -80,7 +80,7 @@ export function kindOfEvidence(
  * Options, paths and code don't count. A word after an option is mostly its value, as in
  * `--direction down` and `--mode release`, but not in `-v deploy`.
  */
-function hasActingWord(invocation: Invocation): boolean {
+export function hasActingWord(invocation: Invocation): boolean {
   const words = invocation.args.map(({ text }) => text);
   const acts = (word: string, at: number): boolean => {
     if (!/^\w[\w:.-]*$/.test(word)) return false;

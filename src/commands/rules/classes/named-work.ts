@@ -28,7 +28,7 @@ export function fileRunBy(invocation: Invocation): string | null {
 }
 
 /** `./build.sh deploy` and `npm test -- --open` do more than their names say. */
-const isToldMore = ({ args }: Invocation): boolean =>
+export const isToldMore = ({ args }: Invocation): boolean =>
   args.some(({ text }) => /^[\w-]+$/.test(text) && saysMore(`build ${text}`));
 
 /** The class of a call such as `npm test`, whatever its text runs; null if its name says nothing. */

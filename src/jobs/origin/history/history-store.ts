@@ -4,8 +4,10 @@ import {
   type JobHistory,
   type PlacementRequest,
 } from '../../../commands/rules/placement-request.ts';
+import type { WorkForm } from '../../../commands/rules/work-form.ts';
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import { type Logger, messageOf, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { commandKey, type CommandKey } from '../../rules/history/command-key.ts';
 import { DurationHistory } from '../../rules/history/duration-history.ts';
@@ -88,9 +90,19 @@ export class HistoryStore {
   /**
    * Records a run that has passed on this node, with the time that it really took.
    * @param busyShare the share of that time in which it did not only wait
+   * @param form is given if the run also counts for the other lines of that form
    */
-  recordWork(cwd: string, command: Command, seconds: number, busyShare: number): void {
+  recordWork(
+    cwd: string,
+    command: Command,
+    seconds: number,
+    busyShare: number,
+    form?: WorkForm,
+  ): void {
     this.#durations.recordWork(this.#keyOf(cwd, command), seconds, busyShare);
+    // A short run of one test file says nothing about its script.
+    if (form !== undefined && (seconds >= LONG_WORK_S || !form.takesAnyOperands))
+      this.#durations.recordWork(this.#keyOfForm(cwd, form), seconds, busyShare);
     this.#writeSoon();
   }
 
@@ -130,9 +142,9 @@ export class HistoryStore {
     return this.#durations.longestS(this.#keyOf(cwd, command));
   }
 
-  /** Whether the command usually keeps this node busy for long. */
-  worksLong(cwd: string, command: Command): boolean {
-    return this.#durations.worksLong(this.#keyOf(cwd, command));
+  /** Whether the command, or else the lines of its form, usually keep this node busy for long. */
+  worksLong(cwd: string, command: Command, form?: WorkForm): boolean {
+    return this.#durations.worksLong(this.#keyOf(cwd, command), form && this.#keyOfForm(cwd, form));
   }
 
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */
@@ -164,6 +176,12 @@ export class HistoryStore {
 
   #keyOf(cwd: string, command: Command): CommandKey {
     return commandKey(this.#projects.at(cwd), command);
+  }
+
+  /** A form names its own folders. Its prefix is one that no folder within a project has. */
+  #keyOfForm(cwd: string, { words }: WorkForm): CommandKey {
+    const line = words.join(' ');
+    return commandKey({ ...this.#projects.at(cwd), prefix: '/' }, { kind: 'line', line });
   }
 
   #writeSoon(): void {

@@ -19,6 +19,8 @@ import {
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
+import { runnableCallsOf } from '../../../commands/rules/runnable-calls.ts';
+import type { WorkForm } from '../../../commands/rules/work-form.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
@@ -40,7 +42,7 @@ import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import { classifyInProject, findToolsHere, whyItMustLeave } from './job-class.ts';
+import { classifyInProject, findToolsHere, whyItMustLeave, workFormIn } from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -113,6 +115,8 @@ export interface ExaminedCommand extends SubmittedCommand {
   readonly lackOfEvidence: ReasonToStay | null;
   /** Undefined for a group, and if neither a second try nor evidence depends on its exit code. */
   readonly checks: LineChecks | undefined;
+  /** Undefined if a run of this line says nothing about others. */
+  readonly workForm: WorkForm | undefined;
 }
 
 export const mayRunElsewhere = (routing: Routing): boolean =>
@@ -162,9 +166,11 @@ export async function examineCommand(
   const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, context.lists);
   // A run without a job is known only by the exit code of its whole line.
   const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
-  const worksLong = isProvable ? context.history.worksLong(spec.cwd, checks.command) : null;
+  const form = workFormIn(spec.cwd, classified, context.lists);
+  const worksLong = isProvable ? context.history.worksLong(spec.cwd, checks.command, form) : null;
   const isOverloaded = context.ownLoad().overloaded;
-  const canRunHere = !mayEarnEvidence || (await hasSlotsAndTools(submitted, classified, context));
+  const canRunHere =
+    !mayEarnEvidence || (await canGatherEvidence(submitted, classified, caller, context));
 
   return {
     ...submitted,
@@ -178,27 +184,41 @@ export async function examineCommand(
       ? whyEvidenceIsLacking(evidence, { worksLong, isOverloaded, canRunHere })
       : null,
     checks,
+    workForm: form && tellsWhetherItPasses(spec, checks) ? form : undefined,
   };
 }
 
 const hasSeveralWorkers = (classified: Classification, lists: ClassLists): boolean =>
   workingCommandsOf(classified, lists).filter((one) => one.class !== 'light').length > 1;
 
+/** Without `checks`, a job is judged by the exit code of its whole line. */
+const tellsWhetherItPasses = ({ command }: JobSpec, checks: LineChecks | undefined): boolean =>
+  checks !== undefined || lineChecksOf(command).codes === 'shown';
+
 const variablesOf = ({ spec, environment }: SubmittedCommand): ClientEnvironment => ({
   ...environment,
   ...spec.env,
 });
 
-async function hasSlotsAndTools(
+/** Whether this machine has slots, and the programs of some command that needs evidence. */
+async function canGatherEvidence(
   submitted: SubmittedCommand,
-  { tools }: Classification,
-  { probe, origin }: PreparationContext,
+  classified: Classification,
+  caller: CallerInFolder,
+  { probe, origin, lists }: PreparationContext,
 ): Promise<boolean> {
+  const self = origin.candidates().find(({ isSelf }) => isSelf);
+  if (self?.facts.slots === 0) return false;
+
+  const { tools } = classified;
   const variables = submitted.environment && variablesOf(submitted);
   const found = await findToolsHere([...tools], submitted.spec.cwd, probe, variables);
-  const self = origin.candidates().find(({ isSelf }) => isSelf);
-  const isHere = (tool: string): boolean => found.includes(tool) || tool in probe.facts().tools;
-  return self?.facts.slots !== 0 && tools.every(isHere);
+  const missing = tools.filter((tool) => !found.includes(tool) && !(tool in probe.facts().tools));
+  if (missing.length === 0) return true;
+
+  const invocations = runnableCallsOf(classified, missing);
+  const { evidence } = await examineTasks({ ...classified, invocations }, caller, lists);
+  return evidence.kind !== 'known';
 }
 
 async function decideRouting(

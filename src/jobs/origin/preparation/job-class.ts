@@ -23,9 +23,11 @@ import {
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
+import { type WorkForm, workFormOf } from '../../../commands/rules/work-form.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
+import type { ApiParams } from '../../../protocol/control-requests.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
@@ -94,6 +96,29 @@ interface ClassSources {
   readonly history: Pick<HistoryStore, 'loadProject' | 'worksLong'>;
 }
 
+export const workFormIn = (
+  cwd: string,
+  { typed }: Classification,
+  lists: ClassLists,
+): WorkForm | undefined => workFormOf(typed, lists, { cwd, resolve: directoryFrom });
+
+/** Records a long run that has passed here without a job. */
+export async function recordWorkWithoutJob(
+  { spec, seconds, busy_share: busyShare }: ApiParams<'ran_long'>,
+  {
+    lists,
+    history,
+  }: { readonly lists: ClassLists; readonly history: Pick<HistoryStore, 'recordWork'> },
+  environment: ClientEnvironment | null,
+): Promise<void> {
+  const { cwd, command } = spec;
+  // The run is known only by the exit code of its whole line.
+  const hasPassed = lineChecksOf(command).codes === 'shown';
+  const classified = await classifyInProject(spec, lists, environment);
+  const form = hasPassed ? workFormIn(cwd, classified, lists) : undefined;
+  history.recordWork(cwd, command, seconds, busyShare, form);
+}
+
 /**
  * Whether a command that is in no list has kept this machine busy for long, and so deserves a slot.
  * Its class stays, since its time does not tell whether it acts on this machine.
@@ -109,8 +134,9 @@ export async function hasEarnedSlot(
   if (classified.class !== 'other' || classified.servesOrWatches || isOtherBySettings) return false;
 
   await history.loadProject(cwd);
+  const form = workFormIn(cwd, classified, lists);
   // Only a job tells the exit code of a command that a pipe follows.
-  return [command, lineChecksOf(command).command].some((one) => history.worksLong(cwd, one));
+  return [command, lineChecksOf(command).command].some((one) => history.worksLong(cwd, one, form));
 }
 
 /**

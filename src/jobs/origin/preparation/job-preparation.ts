@@ -56,6 +56,7 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly checks?: ExaminedCommand['checks'];
+  readonly workForm?: ExaminedCommand['workForm'];
   /** Absent unless the command is seen to use containers, or is a shell. */
   readonly containers?: ContainerUse;
 }
@@ -111,6 +112,7 @@ export async function prepareJob(
     ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
+    ...(command.workForm !== undefined && { workForm: command.workForm }),
     ...(containers !== null && { containers }),
     ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),

@@ -119,9 +119,12 @@ export class DurationHistory {
       this.#add(workKeyOf(key), { node: this.#self, seconds: workS });
   }
 
-  /** Whether the command usually keeps this node busy for long. */
-  worksLong(key: CommandKey): boolean {
-    const samples = this.#runs.get(workKeyOf(key));
+  /**
+   * Whether the command usually keeps this node busy for long.
+   * @param ofForm the key of the lines that share its evidence. It counts if the command has no record
+   */
+  worksLong(key: CommandKey, ofForm = key): boolean {
+    const samples = this.#runs.get(workKeyOf(key)) ?? this.#runs.get(workKeyOf(ofForm));
     return samples !== undefined && median(samples.map(({ seconds }) => seconds)) >= LONG_WORK_S;
   }
 

@@ -1,0 +1,251 @@
+// Which other lines may leave unasked once a command has computed here.
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
+import { examineCommand } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import {
+  hasEarnedSlot,
+  recordWorkWithoutJob,
+} from '../../../../src/jobs/origin/preparation/job-class.ts';
+import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
+import { silentLogger } from '../../../../src/util/index.ts';
+import { jobRecord } from '../../../fixtures/job-record.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
+import { folderOfRun } from '../../../fixtures/run-folder.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { FACTS } from '../rules/scheduling/nodes.ts';
+import { NEW_NODE } from './new-node.ts';
+
+const folder = temporaryFolders();
+const { job, origin_id: self } = jobRecord();
+const MISSING_HERE = new Set(['simulate', 'jq', 'ffmpeg', 'poetry', 'cargo', 'yarn', 'timeout']);
+const probe = {
+  lookFor: async () => undefined,
+  hasTool: async (tool: string) => !MISSING_HERE.has(tool),
+  facts: () => ({ ...FACTS, tools: {} }),
+} as unknown as NodeProbe;
+
+let root: string;
+beforeAll(() => {
+  root = folderOfRun('kept-evidence-');
+  const scripts = {
+    test: 'node run.js',
+    'test:unit': 'node run.js unit',
+    lint: 'eslint .',
+    build: 'cargo build && node pack.js',
+    gen: 'node gen.js',
+    fill: 'node fill.js | ffmpeg -i - a.mp4',
+  };
+  writeTree(root, {
+    '.meshwork.toml': '',
+    'package.json': JSON.stringify({ scripts }),
+    Makefile: '.PHONY: test lint\ntest lint:\n\t./runner $@ $(ARGS)\n',
+    'scripts/test.sh': './runner "$@"\n',
+    'sub/Makefile': '.PHONY: test\ntest:\n\t./runner\n',
+    'sub/scripts/test.sh': './runner "$@"\n',
+  });
+});
+
+/** An overloaded node that has run nothing yet. */
+function newNode() {
+  const history = new HistoryStore(join(folder(), 'history.json'), self, silentLogger);
+  onTestFinished(() => history.close());
+  const context = {
+    ...NEW_NODE,
+    directories: {} as LocalDirectories,
+    lists: defaultClassLists,
+    ownLoad: () => ({ slots_free: 1, overloaded: true }),
+    probe,
+    history,
+  };
+  const examine = (line: string, cwd = root) => {
+    const spec = lineSpec(line, { cwd, target: { kind: 'bash' } });
+    return examineCommand({ job, spec, environment: null }, context);
+  };
+
+  return {
+    history,
+    examine,
+    async pass(line: string, { seconds = 60, busyShare = 1 } = {}): Promise<void> {
+      const { spec, checks, workForm } = await examine(line);
+      history.recordWork(root, checks?.command ?? spec.command, seconds, busyShare, workForm);
+    },
+    async mayLeave(line: string, cwd = root): Promise<boolean> {
+      const { routing, lackOfEvidence } = await examine(line, cwd);
+      return routing.mayLeaveAutomatically && lackOfEvidence === null;
+    },
+  };
+}
+
+const outerFormsOf = (line: string): string[] => [
+  `${line} 2>&1`,
+  `${line} > log`,
+  `${line} 2>&1 | tail -20`,
+  `CI=1 ${line}`,
+  `timeout 60 ${line}`,
+  `cd . && ${line}`,
+];
+
+describe.each([
+  {
+    computed: './scripts/test.sh a',
+    leaving: [
+      ...outerFormsOf('./scripts/test.sh b'),
+      'scripts/test.sh -t name tests/test_migrate.py',
+      'DEBUG=db bash scripts/test.sh',
+      'cd sub && ../scripts/test.sh b',
+    ],
+    staying: [
+      './scripts/test.sh deploy',
+      './scripts/test.sh db:seed',
+      './scripts/test.sh --watch',
+      './scripts/test.sh --then=publish',
+      'STEP=deploy ./scripts/test.sh a',
+      'cd sub && ./scripts/test.sh a',
+      'cd "$THERE" && ./scripts/test.sh a',
+      './scripts/test.sh a && node scripts/check-db.js',
+    ],
+  },
+  {
+    computed: 'pnpm test:unit x | tail',
+    leaving: ['pnpm test:unit y -t name', 'pnpm run test:unit', 'npm run test:unit -- y'],
+    staying: ['pnpm test x', 'pnpm test:unit deploy', 'pnpm --filter a test:unit x'],
+  },
+  {
+    computed: 'pnpm --filter a test x',
+    leaving: ['pnpm --filter a test y'],
+    staying: ['pnpm --filter b test x', 'pnpm -r test x', 'pnpm --filter a test deploy'],
+  },
+  { computed: 'npm test -w a', leaving: ['npm test -w a -- x'], staying: ['npm test -w b'] },
+  { computed: 'npx nx test a', leaving: ['npx nx test a --bail'], staying: ['npx nx test b'] },
+  {
+    computed: 'make test ARGS=a',
+    leaving: ['make test ARGS="-k b"', 'make -j8 test'],
+    staying: ['make lint ARGS=a', 'make test lint', 'make -C sub test', 'make test ARGS=--watch'],
+  },
+  {
+    computed: 'python scripts/check.py x',
+    leaving: ['python3 -u ./scripts/check.py y'],
+    staying: ['python scripts/check_db.py x', 'python sub/check.py x'],
+  },
+  {
+    computed: 'uv run python scripts/check.py x',
+    leaving: ['uv run python scripts/check.py y'],
+    staying: ['uv run --env-file live python scripts/check.py x'],
+  },
+  { computed: './tool test a', leaving: ['./tool test b'], staying: ['./tool lint a', './tool'] },
+  {
+    computed: 'pytest && node scripts/check-db.js',
+    leaving: ['pytest && node scripts/check-db.js x'],
+    staying: ['node scripts/check-db.js'],
+  },
+  {
+    computed: 'python sim.py a',
+    leaving: outerFormsOf('python sim.py a'),
+    staying: [
+      'python sim.py b',
+      'python sim.py a --reset',
+      'MODE=reset python sim.py a',
+      'python sim.py a < steps',
+      'python sim.py a <<< reset',
+      'echo reset | python sim.py a',
+      'dotenv -e live -- python sim.py a',
+      'cd sub && python ../sim.py a',
+    ],
+  },
+  { computed: './solve', leaving: ['cd sub && ../solve'], staying: ['cd sub && ./solve'] },
+  { computed: 'npm run gen a', leaving: ['CI=1 npm run gen a'], staying: ['npm run gen b'] },
+])('once `$computed` has computed here', ({ computed, leaving, staying }) => {
+  it.each(leaving)('`%s` may leave', async (line) => {
+    const node = newNode();
+    await node.pass(computed);
+    expect(await node.mayLeave(line)).toBe(true);
+  });
+
+  it.each(staying)('`%s` stays', async (line) => {
+    const node = newNode();
+    await node.pass(computed);
+    expect(await node.mayLeave(line)).toBe(false);
+  });
+});
+
+it('a script keeps its evidence when it is called from another folder of the project', async () => {
+  const node = newNode();
+  await node.pass('./scripts/test.sh a');
+  expect(await node.mayLeave('../scripts/test.sh b', join(root, 'sub'))).toBe(true);
+});
+
+it('short runs of single test files take no evidence from their script', async () => {
+  const node = newNode();
+  await node.pass('./scripts/test.sh');
+  for (let run = 0; run < 10; run++) await node.pass('./scripts/test.sh a', { seconds: 1 });
+  expect(await node.mayLeave('./scripts/test.sh b')).toBe(true);
+});
+
+it('a script loses its evidence if most of its long runs only wait', async () => {
+  const node = newNode();
+  await node.pass('./scripts/test.sh');
+  for (const file of ['a', 'b']) await node.pass(`./scripts/test.sh ${file}`, { busyShare: 0 });
+  expect(await node.mayLeave('./scripts/test.sh c')).toBe(false);
+});
+
+it.each([
+  { computed: './scripts/test.sh', short: './scripts/test.sh' },
+  { computed: 'python sim.py', short: 'CI=1 python sim.py' },
+])('`$short` stays again once `$computed` has become short', async ({ computed, short }) => {
+  const node = newNode();
+  await node.pass(computed);
+  for (let run = 0; run < 2; run++) await node.pass(short, { seconds: 1 });
+  expect(await node.mayLeave(short)).toBe(false);
+});
+
+it('evidence that 1.4.0 has stored for an exact line still counts', async () => {
+  const node = newNode();
+  await node.history.loadProject(root);
+  node.history.recordWork(root, { kind: 'line', line: './scripts/test.sh a' }, 60, 1);
+  expect(await node.mayLeave('./scripts/test.sh a')).toBe(true);
+});
+
+it.each([
+  { line: 'python sim.py > log', counts: true },
+  { line: 'python sim.py | tail', counts: false },
+])('a run of `$line` without a job counts for its program: $counts', async ({ line, counts }) => {
+  const node = newNode();
+  const { spec } = await node.examine(line);
+  const sources = { lists: defaultClassLists, history: node.history };
+  await recordWorkWithoutJob({ spec, seconds: 60, busy_share: 1 }, sources, null);
+  expect(await node.mayLeave('python sim.py')).toBe(counts);
+});
+
+it('an unknown program keeps its slot in another outer form', async () => {
+  const node = newNode();
+  await node.pass('python sim.py a');
+  const { spec, classified } = await node.examine('timeout 60 python sim.py a > log');
+  const sources = { lists: defaultClassLists, history: node.history };
+  expect(await hasEarnedSlot(spec, classified, sources)).toBe(true);
+});
+
+it.each([
+  'python3 backfill.py | jq .',
+  'python3 backfill.py | simulate',
+  'python3 backfill.py && ffmpeg -i a b',
+  'bash -c "python3 backfill.py && jq . a"',
+  'node scripts/check-db.js | jq .',
+  'npm run fill',
+  'timeout 60 python3 backfill.py',
+])('`%s` needs evidence, although this machine lacks another of its programs', async (line) => {
+  expect(await newNode().mayLeave(line)).toBe(false);
+});
+
+it.each([
+  'simulate --all',
+  'timeout 60 simulate | tail',
+  'npm run lint && simulate',
+  'poetry run python backfill.py',
+  'yarn test',
+  'npm run build',
+])('`%s` needs no evidence, since this machine lacks its own program', async (line) => {
+  expect(await newNode().mayLeave(line)).toBe(true);
+});
