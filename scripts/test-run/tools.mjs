@@ -12,6 +12,7 @@ export const NPM_TOOLS = {
   npm: ['npm@12.2.3'],
   'yarn-4': ['@yarnpkg/cli-dist@4.19.0'],
   nx: ['nx@24.1.1'],
+  turbo: ['turbo@2.11.18'],
   jest: ['jest@30.5.2'],
   'jest-29': ['jest@29.0.0'],
   mocha: ['mocha@12.0.3'],

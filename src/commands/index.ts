@@ -5,8 +5,8 @@
 // heavy one such as `make` is worth sending, a bound one such as `git push` must stay. The files
 // beside `rules/` then look at this machine: which files outside the project the command names
 // (`outside-files.ts`), which tools and user settings it reads (`tools/`), which servers on
-// localhost it talks to (`local-servers.ts`), and what its tasks do (`task-findings.ts`). The
-// result is a `PlacementRequest`, by which `src/jobs` chooses a node. `environment/` carries what a
+// localhost it talks to (`local-servers.ts`), and what its tasks do (`task-findings.ts`, `tasks/`).
+// The result is a `PlacementRequest`, by which `src/jobs` chooses a node. `environment/` carries what a
 // command inherits from its caller, such as variables, limits and git's identity. An executor uses
 // `rules/exec-policy.ts` to decide whether it allows a command at all.
 //

@@ -23,6 +23,7 @@ import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/cla
 import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
+import { scriptCallOf } from './rules/shell/package-scripts.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -42,6 +43,8 @@ interface Surroundings {
   readonly cwd: string;
   readonly reader: SmallFileReader;
   readonly env: Variables;
+  /** If given, the tasks of workspaces and of tools such as poe are read (see `callsOf`). */
+  readonly taskLists?: ClassLists | null;
 }
 
 export async function examineTasks(
@@ -59,7 +62,9 @@ export async function examineTasks(
     isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
     evidence: weakestOf([
       ...all
-        .filter((_, at) => !makesConfigure(classified.invocations, at))
+        .filter(
+          (_, at) => !makesConfigure(classified.invocations, at) && !isScriptName(callsOfEach, at),
+        )
         .map((one) => one.evidence),
       evidenceOfWork(callsOfEach.flat(), lists),
     ]),
@@ -70,6 +75,13 @@ export async function examineTasks(
 const makesConfigure = (line: readonly Invocation[], at: number): boolean =>
   /^(?:bootstrap|autogen)(?:\.sh)?$/.test(line[at]?.name ?? '') &&
   line[at + 1]?.name === 'configure';
+
+/** In `pnpm -r clean`, the walk takes the last word for a program, since it knows no such script. */
+function isScriptName(line: readonly Calls[], at: number): boolean {
+  const [before] = line[at - 1] ?? [];
+  if (before?.isReadWhole !== true || before.invocation.classByArguments !== null) return false;
+  return scriptCallOf(before.program, before.invocation.args)?.name === line[at]?.[0].name;
+}
 
 /** @param findings null if the user has chosen the node */
 export function whyTaskStays(
@@ -188,9 +200,9 @@ const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undef
 
 async function seenToRun(
   invocation: Invocation,
-  { cwd, reader, env }: Surroundings,
+  { cwd, reader, env, taskLists }: Surroundings,
 ): Promise<Calls> {
-  const [call, ...inner] = await callsOf([invocation], cwd, reader, env);
+  const [call, ...inner] = await callsOf([invocation], cwd, reader, env, taskLists);
   assert(call !== undefined, 'a call is missing among its own calls');
   return [call, ...inner];
 }

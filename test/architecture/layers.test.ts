@@ -122,7 +122,7 @@ const MAY_USE: Record<string, RegExp> = {
   protocol: /^zod$/,
   platform: /^zod$/,
   settings: /^(zod|smol-toml|env-paths)$/,
-  commands: /^(unbash|zod|smol-toml)$/,
+  commands: /^(unbash|zod|smol-toml|jsonc-parser|yaml)$/,
   mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,
   sync: /^(zod|diff|smol-toml)$/,
   jobs: /^zod$/,

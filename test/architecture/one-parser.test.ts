@@ -68,6 +68,7 @@ it('only known files have the path of .meshwork.toml or config.toml', () => {
 it('only one file parses TOML, besides those that read the settings of other programs', () => {
   const ofOthers = [
     'agents/setup/codex-config.ts',
+    'commands/tasks/task-call.ts',
     'commands/tools/user-settings.ts',
     'sync/packages/python.ts',
   ];

@@ -5,16 +5,19 @@ import { dirname, join, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { RecentMap, type Variables } from '../../util/index.ts';
+import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { makefileOfJustfile } from '../rules/recipes/justfile.ts';
 import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';
 import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
 import { SHELLS } from '../rules/shell/inner-commands.ts';
+import { keyOfTasks, likenessOf, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
 import { lookupIn, readScripts } from './project-files.ts';
 import {
   ACCEPTS_FOLDER,
   callOf,
+  directoryOf,
   type LineStart,
   MANIFEST_OPTION,
   plainOptionValue,
@@ -23,6 +26,8 @@ import {
 
 const CALLS_MAX = 512;
 export const FILES_FOLLOWED_MAX = 16;
+/** The most calls of tools such as turbo or poe whose tasks are read. */
+const TASK_CALLS_MAX = 32;
 /** Larger scripts are generated ones, such as `configure`, and take long to parse. */
 const SCRIPT_CHARS_MAX = 32 * 1024;
 const WALKS_KEPT_MAX = 64;
@@ -48,32 +53,30 @@ interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly changes: readonly NamedFile[];
 }
 
-/** The command's own calls come first, then what their makefiles and scripts run, and so on. */
+/**
+ * The command's own calls come first, then what their makefiles and scripts run, and so on.
+ * @param lists with them, the tasks of workspaces and of tools such as poe are read, too
+ */
 export async function callsOf(
   invocations: readonly Invocation[],
   cwd: string,
   reader: SmallFileReader,
   env: Variables = {},
+  lists: ClassLists | null = null,
 ): Promise<ToolCall[]> {
   const calls: ToolCall[] = [];
   const followedKeys = new Set<string>();
+  /** For each call whose tasks were read, whether that was all that they run. */
+  const readTasks = new Map<string, boolean>();
   const ofCommand: LineStart = { cwd, inherited: {} };
 
   // The loop also reaches the calls that it adds.
   const queue: (FoundCall & { readonly start: LineStart })[] = invocations
     .slice(0, CALLS_MAX)
     .map((invocation) => ({ invocation, start: ofCommand, isGuess: false }));
-  for (const { start, ...found } of queue) {
-    const call = { ...callOf(found.invocation, start, env['HOME'] ?? homedir()), ...found };
-    const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
-    if (source === null || followedKeys.has(source.key)) {
-      calls.push({ ...call, isRead: source !== null });
-      continue;
-    }
 
-    followedKeys.add(source.key);
-    const { folder = call.folder } = source;
-    const followed = await follow(source, folder, reader, { ...env, ...call.variables });
+  /** Adds a call, and queues what it runs in `folder`. Returns whether all of that is known. */
+  const addFollowed = (call: ToolCall, followed: Followed, folder: string): boolean => {
     const room = CALLS_MAX - queue.length;
     const isReadWhole = followed.isWhole && followed.calls.length <= room;
     const caller = withFindings({ ...call, folder, isReadWhole }, followed);
@@ -84,8 +87,56 @@ export async function callsOf(
       const isGuess = call.isGuess === true || inner.isGuess === true;
       queue.push({ ...inner, start: ofSource, caller, isGuess });
     }
+    return isReadWhole;
+  };
+
+  /** False if the call has no tasks that can be read. */
+  const addTasks = async (call: ToolCall, folder: string): Promise<boolean> => {
+    const key = keyOfTasks(call.invocation, folder);
+    const isReadWhole = readTasks.get(key);
+    if (isReadWhole !== undefined) {
+      calls.push({ ...call, isRead: true, isReadWhole });
+      return true;
+    }
+    if (lists === null || readTasks.size >= TASK_CALLS_MAX) return false;
+
+    const context = { folder, reader, lists, env: { ...env, ...call.variables } };
+    const walks = await walkTasks(call.program, call.invocation, context);
+    if (walks.length === 0) return false;
+    // What the recipe of a file runs is not judged, so it can't answer for a later call.
+    readTasks.set(key, addFollowed(call, followedOf(walks), folder) && call.isOfTask !== false);
+    return true;
+  };
+
+  for (const { start, ...found } of queue) {
+    const call = { ...callOf(found.invocation, start, env['HOME'] ?? homedir()), ...found };
+    if (await addTasks(call, directoryOf(call.invocation, start.cwd))) continue;
+
+    const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
+    if (source === null || followedKeys.has(source.key)) {
+      calls.push({ ...call, isRead: source !== null });
+      continue;
+    }
+
+    followedKeys.add(source.key);
+    const { folder = call.folder } = source;
+    addFollowed(call, await follow(source, folder, reader, { ...env, ...call.variables }), folder);
   }
   return calls;
+}
+
+function followedOf(walks: readonly TaskWalk[]): Followed {
+  const all = walks.flatMap(({ invocations, isGuess }) =>
+    invocations.map((invocation) => ({ invocation, isGuess, isOfTask: true })),
+  );
+  return {
+    ...asOneRecipe(''),
+    isWhole: !walks.some(({ asWalked }) => asWalked.hasSyntaxError || asWalked.hasHitLimit),
+    calls: [
+      ...new Map(all.map((one) => [`${one.isGuess} ${likenessOf(one.invocation)}`, one])).values(),
+    ],
+    changes: walks.flatMap((walk) => walk.changes),
+  };
 }
 
 const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({

@@ -3,13 +3,15 @@
 import { homedir } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Variables } from '../../util/index.ts';
+import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { CONTAINER_TOOLS, isContainerCall } from '../rules/classes/containers.ts';
 import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
 import { type Invocation, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
 import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
+import { keyOfTasks, walkTasks } from '../tasks/followed-tasks.ts';
 import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
 import { lookupIn, readScripts } from './project-files.ts';
-import { callOf, type LineStart } from './tool-calls.ts';
+import { callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
 
 const LINES_MAX = 512;
 const CALLS_MAX = 4096;
@@ -21,10 +23,11 @@ export async function surelyCallsContainerTool(
   cwd: string,
   reader: SmallFileReader,
   env: Variables,
+  lists: ClassLists | null = null,
 ): Promise<boolean> {
   if (line.invocations.some(isTypedContainerCall)) return true;
 
-  const sure = await new Search(reader, env).sureCallsOf(line, { cwd, inherited: {} });
+  const sure = await new Search(reader, env, lists).sureCallsOf(line, { cwd, inherited: {} });
   return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
 }
 
@@ -34,11 +37,14 @@ const isTypedContainerCall = (invocation: Invocation): boolean =>
 class Search {
   readonly #reader: SmallFileReader;
   readonly #env: Variables;
+  readonly #lists: ClassLists | null;
   /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
   readonly #known = new Map<string, boolean>();
+  readonly #tasksRead = new Set<string>();
   #callsLeft = CALLS_MAX;
 
-  constructor(reader: SmallFileReader, env: Variables) {
+  constructor(reader: SmallFileReader, env: Variables, lists: ClassLists | null) {
+    this.#lists = lists;
     this.#reader = reader;
     this.#env = env;
   }
@@ -61,7 +67,7 @@ class Search {
   async #runsSureSource(invocation: Invocation, start: LineStart): Promise<boolean> {
     const call = callOf(invocation, start, this.#env['HOME'] ?? homedir());
     const source = await sourceOf(call, this.#reader);
-    if (source === null) return false;
+    if (source === null) return this.#areTasksSure(call, directoryOf(invocation, start.cwd));
 
     const subcommand = invocation.args[0]?.text;
     const key = `${source.key} ${subcommand}`;
@@ -71,6 +77,26 @@ class Search {
       this.#known.set(key, await this.#isSourceSure(source, inner, subcommand));
     }
     return this.#known.get(key) === true;
+  }
+
+  async #areTasksSure(
+    { program, invocation, variables }: ToolCall,
+    folder: string,
+  ): Promise<boolean> {
+    const key = keyOfTasks(invocation, folder);
+    if (this.#lists === null || this.#tasksRead.has(key)) return false;
+
+    const context = { folder, reader: this.#reader, lists: this.#lists, env: this.#env };
+    const walks =
+      this.#tasksRead.size < FILES_FOLLOWED_MAX
+        ? await walkTasks(program, invocation, context)
+        : [];
+    if (walks.length > 0) this.#tasksRead.add(key);
+    for (const walk of walks.filter(({ isGuess }) => !isGuess)) {
+      const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });
+      if (surelyReaches(walk.asWalked.course, (call) => sure.has(call))) return true;
+    }
+    return false;
   }
 
   async #isSourceSure(

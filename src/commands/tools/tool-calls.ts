@@ -115,7 +115,7 @@ function withoutPlaceholders(variables: Variables, cwd: string, home: string): V
 }
 
 /** Where the line's `cd` has led. If that is not known, the line's own directory has to do. */
-function directoryOf({ directory }: Invocation, cwd: string): string {
+export function directoryOf({ directory }: Invocation, cwd: string): string {
   if (directory === null || directory.includes(UNKNOWN_DIRECTORY)) return cwd;
   return directoryFrom(cwd, directory);
 }

@@ -114,7 +114,7 @@ const VALUED_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   ],
   yarn: ['--cwd'],
   pnpm: ['-C', '--dir', '--filter', '-F', '--loglevel'],
-  bun: ['--cwd', '--config', '-c', '--filter'],
+  bun: ['--cwd', '--config', '-c', '--filter', '-F'],
   mvn: [
     '-f',
     '-pl',

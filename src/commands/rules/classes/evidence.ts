@@ -35,7 +35,8 @@ export function isKnownTool(invocation: Invocation, lists: ClassLists): boolean 
   if (found === 'bound') return false;
 
   if (found === 'light' || isCompiler(invocation) || isInSettings(invocation, lists)) return true;
-  return tasksOf(invocation) === null && matchClass(builtInPatterns, name, args)?.class === 'heavy';
+  const runsProjectsOwn = tasksOf(invocation) !== null || scriptCallOf(name, args) !== null;
+  return !runsProjectsOwn && matchClass(builtInPatterns, name, args)?.class === 'heavy';
 }
 
 /** Whether its name, or that of each of its tasks, says check or build. */

@@ -12,8 +12,12 @@ type Args = readonly CommandArg[];
 /** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
 type TaskReader = (tool: string, args: Args) => readonly string[] | null;
 
+/** The kinds of files whose tasks `src/commands/tasks` reads. */
+export type TaskFormat = 'turbo' | 'nx' | 'poe' | 'task' | 'tox' | 'composer';
+
 interface TaskTool {
   readonly tasksIn: TaskReader;
+  readonly format?: TaskFormat;
   /** It knows goals such as `test` and `install`. Otherwise, only a task's name tells its class. */
   readonly isBuildTool?: boolean;
   /** It counts as a build of machine code, unless all its tasks are checks. */
@@ -71,7 +75,7 @@ const tasksAfterRun: TaskReader = (tool, args) => {
 };
 
 /** The values of an option that takes several: `-e a,b`, `-ea`, `--target=a`, `--target a b`. */
-function valuesOf(option: RegExp, args: Args): string[] {
+export function valuesOf(option: RegExp, args: Args): string[] {
   const values: string[] = [];
   let belongsToOption = false;
   for (const { text } of beforeDashes(args)) {
@@ -81,8 +85,10 @@ function valuesOf(option: RegExp, args: Args): string[] {
   return values.filter((value) => value !== '');
 }
 
-const TARGET_OPTION = /^(?:--targets?(?:=|$)|-t)/;
+const TARGET_OPTION = /^(?:--targets?(?:=|$)|-t=?)/;
 const SESSION_OPTION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
+
+const sessions: TaskReader = (_, args) => valuesOf(SESSION_OPTION, args);
 
 const targetsAfter =
   (word: string): TaskReader =>
@@ -158,20 +164,28 @@ export const TASK_TOOLS = byNames<TaskTool>({
   },
   pants: { ...BUILD_TOOL, tasksIn: firstOperand },
 
-  'just task': { tasksIn: tasksAmongArguments, makesMachineCode: true },
+  just: { tasksIn: tasksAmongArguments, makesMachineCode: true },
+  task: { tasksIn: tasksAmongArguments, makesMachineCode: true, format: 'task' },
   'mage lage': { tasksIn: tasksAmongArguments },
   // Their tasks have dots, as in `docs.publish`.
   'invoke inv': { tasksIn: (tool, args) => tasksAmongArguments(tool, args, /\//) },
   rake: { tasksIn: allOperands },
-  'poe earthly rush wireit': { tasksIn: firstOperand },
-  'tox nox': { tasksIn: (_, args) => valuesOf(SESSION_OPTION, args) },
-  turbo: { tasksIn: (tool, args) => tasksAfterRun(tool, args) ?? tasksAmongArguments(tool, args) },
-  nx: { tasksIn: nxTasks },
-  'lerna moon': { tasksIn: tasksAfterRun },
+  poe: { tasksIn: firstOperand, format: 'poe' },
+  'earthly rush wireit': { tasksIn: firstOperand },
+  tox: { tasksIn: sessions, format: 'tox' },
+  nox: { tasksIn: sessions },
+  turbo: {
+    tasksIn: (tool, args) => tasksAfterRun(tool, args) ?? tasksAmongArguments(tool, args),
+    format: 'turbo',
+  },
+  nx: { tasksIn: nxTasks, format: 'nx' },
+  lerna: { tasksIn: tasksAfterRun, format: 'nx' },
+  moon: { tasksIn: tasksAfterRun },
   mise: { tasksIn: taskAfter('run', 'r') },
   composer: {
     tasksIn: (tool, args) =>
       taskAfter('run', 'run-script')(tool, args) ?? firstIfCheckOrBuild(tool, args),
+    format: 'composer',
   },
   deno: { tasksIn: taskAfter('task') },
   cargo: { tasksIn: taskAfter('make', 'xtask') },

@@ -41,8 +41,18 @@ const SUBCOMMANDS: ReadonlyMap<string, ReadonlySet<string>> = lookupTable({
 const OTHER_PACKAGE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   npm: ['--prefix', '-C', '-w', '--workspace', '--workspaces', '-ws'],
   yarn: ['--cwd'],
-  pnpm: ['-C', '--dir', '--filter', '-F', '-r', '--recursive', '-w', '--workspace-root'],
-  bun: ['--cwd', '--filter', '-F'],
+  pnpm: [
+    '-C',
+    '--dir',
+    '--filter',
+    '--filter-prod',
+    '-F',
+    '-r',
+    '--recursive',
+    '-w',
+    '--workspace-root',
+  ],
+  bun: ['--cwd', '--filter', '-F', '--workspaces'],
 });
 
 /** npm-run-all and its short forms, whose operands are all scripts. */
@@ -74,7 +84,10 @@ export function scriptCallOf(manager: string, args: readonly CommandArg[]): Scri
   if (manager !== 'npm' && !SUBCOMMANDS.has(manager)) return null;
 
   const { operands, options } = operandsOf(manager, args);
-  const script = scriptNamedBy(manager, operands);
+  // With a filter, `bun test` runs the packages' scripts, and not Bun's own test runner.
+  const isFiltered = manager === 'bun' && /^(?:--filter|-F)/.test(args[0]?.text ?? '');
+  const isScript = isFiltered && (operands[0] === 'test' || operands[0] === 'build');
+  const script = scriptNamedBy(manager, isScript ? ['run', ...operands] : operands);
   if (script === null) return null;
 
   const namesPackage =

@@ -42,7 +42,13 @@ import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import { classifyInProject, findToolsHere, whyItMustLeave, workFormIn } from './job-class.ts';
+import {
+  classifyInProject,
+  findToolsHere,
+  taskListsOf,
+  whyItMustLeave,
+  workFormIn,
+} from './job-class.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -97,6 +103,8 @@ interface Routing {
 export interface CallerInFolder extends Caller {
   /** The real path of the job's directory, from which its programs look for files. */
   readonly cwd: string;
+  /** See `taskListsOf`. */
+  readonly taskLists?: ClassLists | null;
 }
 
 export interface ExaminedCommand extends SubmittedCommand {
@@ -144,7 +152,13 @@ export async function examineCommand(
   const directInvocations = classified.invocations;
   const invocationsToFollow = mayRunElsewhere(routing) ? directInvocations : [];
   const machine = context.probe.facts();
-  const caller = await followCalls(spec, invocationsToFollow, { env: variables, reader, machine });
+  const taskLists = taskListsOf(spec, context.lists);
+  const caller = await followCalls(spec, invocationsToFollow, {
+    env: variables,
+    reader,
+    machine,
+    taskLists,
+  });
 
   const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
   const required = requiredTools(spec.requires);
@@ -248,12 +262,12 @@ async function decideRouting(
 async function followCalls(
   spec: JobSpec,
   invocations: Classification['invocations'],
-  { env, reader, machine }: Omit<Caller, 'calls'>,
+  { env, reader, machine, taskLists = null }: Omit<CallerInFolder, 'calls' | 'cwd'>,
 ): Promise<CallerInFolder> {
   const realPath =
     invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS);
   const cwd = realPath ?? spec.cwd;
 
-  const calls = await callsOf(invocations, cwd, reader, env);
-  return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls };
+  const calls = await callsOf(invocations, cwd, reader, env, taskLists);
+  return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls, taskLists };
 }

@@ -60,7 +60,8 @@ async function isLikeGroup(
   // A group has no examined calls if it stays on this machine whatever its programs need.
   if (caller.calls.length === 0) return true;
 
-  const calls = await callsOf(classified.invocations, caller.cwd, caller.reader, caller.env);
+  const { cwd, reader, env, taskLists } = caller;
+  const calls = await callsOf(classified.invocations, cwd, reader, env, taskLists);
   const programsOfGroup = new Set(caller.calls.map(({ name }) => name));
   if (!calls.every(({ name }) => programsOfGroup.has(name))) return false;
 

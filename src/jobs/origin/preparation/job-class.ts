@@ -28,7 +28,11 @@ import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { ApiParams } from '../../../protocol/control-requests.ts';
-import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import {
+  type ClientEnvironment,
+  type JobSpec,
+  leavesOnlyIfWorthIt,
+} from '../../../protocol/jobs/job-spec.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
@@ -84,12 +88,26 @@ export async function classifyInProject(
   // `make -n` runs no recipe.
   if (classified.class === 'light') return classified;
 
-  const calls = await callsOf(classified.invocations, cwd, reader, variables);
+  const taskLists = taskListsOf(spec, lists);
+  const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
   if (!calls.some(isContainerCall)) return classified;
 
-  const isContainerToolSure = await surelyCallsContainerTool(classified, cwd, reader, variables);
+  const isContainerToolSure = await surelyCallsContainerTool(
+    classified,
+    cwd,
+    reader,
+    variables,
+    taskLists,
+  );
   return classifyWithKnownScripts({ calls, isContainerToolSure });
 }
+
+/**
+ * The tasks of workspaces and of tools such as poe are read only for a command that needs evidence.
+ * One that the user sends leaves whatever they run.
+ */
+export const taskListsOf = (spec: JobSpec, lists: ClassLists): ClassLists | null =>
+  leavesOnlyIfWorthIt(spec) ? lists : null;
 
 interface ClassSources {
   readonly lists: ClassLists;

@@ -1,0 +1,120 @@
+// What the readers of this folder share. Each finds the shell lines behind the tasks of one tool,
+// in the plain data of a project. It may find more than will run, but never less.
+import { join } from 'node:path';
+import { parse as parseJsonc, type ParseError } from 'jsonc-parser';
+import { parse as parseToml, TomlError } from 'smol-toml';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import { isTable, quoteWord, type Variables } from '../../util/index.ts';
+import type { Invocation } from '../rules/shell/command-walk.ts';
+import { itemsBefore } from '../rules/word-lists.ts';
+
+export interface TaskCall {
+  readonly program: string;
+  readonly invocation: Invocation;
+  /** Its arguments before `--`, with `--option=value` as two words. */
+  readonly words: readonly string[];
+  /** Its arguments after `--`. */
+  readonly passedOn: readonly string[];
+  /** The absolute path of the folder in which it is started. */
+  readonly folder: string;
+  readonly reader: SmallFileReader;
+  readonly env: Variables;
+}
+
+/** One task in one folder. */
+export interface TaskStep {
+  readonly name: string;
+  readonly folder: string;
+  readonly lines: readonly string[];
+  readonly isPackageScript?: boolean;
+  /** The call may not run it, as with a filter that can't be resolved. */
+  readonly isGuess?: boolean;
+}
+
+/** Gives no step if the call is not understood. */
+export type StepReader = (call: TaskCall) => Promise<readonly TaskStep[]>;
+
+/** Stands for what is no shell line, such as a plugin's code, and counts as an unknown program. */
+export const UNREAD = 'unread-task';
+
+export type Table = Readonly<Record<string, unknown>>;
+
+/** The value at a path of keys; undefined if there is none. */
+export const valueAt = (data: unknown, ...keys: readonly string[]): unknown =>
+  keys.reduce((at, key) => (isTable(at) && Object.hasOwn(at, key) ? at[key] : undefined), data);
+export const tableOf = (value: unknown): Table => (isTable(value) ? value : {});
+export const listOf = (value: unknown): readonly unknown[] => [value ?? []].flat();
+export const textsOf = (value: unknown): string[] =>
+  listOf(value).filter((item) => typeof item === 'string');
+
+export const withWords = (line: string, words: readonly string[]): string =>
+  [line.trimEnd(), ...words.map(quoteWord)].join(' ');
+
+/** A shell fills in a part of this word. */
+export const isComputed = (word: string): boolean => /[$`]/.test(word);
+
+export function splitArguments({ args }: Invocation): Pick<TaskCall, 'words' | 'passedOn'> {
+  const texts = args.map(({ text }) => text);
+  const own = itemsBefore(texts, (text) => text === '--');
+  return {
+    words: own.flatMap((word) => /^(--?[\w-]+)=(.*)/.exec(word)?.slice(1) ?? word),
+    passedOn: texts.slice(own.length + 1),
+  };
+}
+
+export const valuesAfter = (option: RegExp, words: readonly string[]): string[] =>
+  words.filter((_, at) => option.test(words[at - 1] ?? ''));
+
+export const hasWord = (word: RegExp, words: readonly string[]): boolean =>
+  words.some((one) => word.test(one));
+
+/** The data of a JSON, TOML or YAML file. Null if it is missing, and empty if it has a fault. */
+export async function readData(path: string, reader: SmallFileReader): Promise<Table | null> {
+  const text = await reader.text(path);
+  if (text === null) return null;
+  if (/\.ya?ml$/.test(path)) return tableOf(await parseYaml(text));
+  return path.endsWith('.toml') ? tomlOf(text) : jsonOf(text);
+}
+
+export function jsonOf(text: string): Table {
+  const faults: ParseError[] = [];
+  const data: unknown = parseJsonc(text.replace(/^\uFEFF/, ''), faults, {
+    allowTrailingComma: true,
+  });
+  return faults.length === 0 ? tableOf(data) : {};
+}
+
+/** Parsing blocks the daemon, and YAML is slow to parse. */
+const YAML_CHARS_MAX = 128 * 1024;
+
+async function parseYaml(text: string): Promise<unknown> {
+  if (text.length > YAML_CHARS_MAX) return null;
+  const { parseDocument } = await import('yaml');
+  const document = parseDocument(text, { merge: true, logLevel: 'silent' });
+  try {
+    return document.errors.length === 0 ? document.toJS() : null;
+  } catch {
+    // An alias or a merge leads nowhere, or to too much. The tool itself will say so.
+    return null;
+  }
+}
+
+function tomlOf(text: string): Table {
+  try {
+    return parseToml(text);
+  } catch (error) {
+    if (error instanceof TomlError) return {};
+    throw error;
+  }
+}
+
+/** The nearest file at or above a folder that has one of these names. */
+export async function findAbove(
+  { folder, reader }: Pick<TaskCall, 'folder' | 'reader'>,
+  names: readonly string[],
+): Promise<string | null> {
+  for (const path of withParents(folder).flatMap((here) => names.map((name) => join(here, name))))
+    if (await reader.exists(path)) return path;
+  return null;
+}

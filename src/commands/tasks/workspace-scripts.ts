@@ -1,0 +1,82 @@
+// Reads the scripts that npm, pnpm, Yarn and Bun run in other packages: `pnpm -r test`.
+import { dirname, join, resolve } from 'node:path';
+import { operandsOf } from '../../settings/rules/command-pattern.ts';
+import { scriptCallOf } from '../rules/shell/package-scripts.ts';
+import { itemsBefore } from '../rules/word-lists.ts';
+import { selectPackages } from './package-filters.ts';
+import {
+  findAbove,
+  hasWord,
+  isComputed,
+  type TaskCall,
+  type TaskStep,
+  valuesAfter,
+} from './task-call.ts';
+import { asGuesses, findWorkspace, listed, packageIn, scriptSteps } from './workspace.ts';
+
+const FOLDER_OPTION = /^(?:-C|--dir|--prefix|--cwd)$/;
+const FILTER_OPTION = /^(?:-F|--filter|--filter-prod)$/;
+const NPM_FILTER_OPTION = /^(?:-w|--workspace)$/;
+const EVERY_PACKAGE = /^(?:-r|--recursive|recursive|m|-ws|--workspaces|workspaces)$/;
+const WITH_ROOT = /^(?:--include-workspace-root|-iwr|foreach)$/;
+const WITH_ROOT_SETTING = /^include-?workspace-?root\W+true/im;
+
+export async function stepsOfManager(call: TaskCall): Promise<readonly TaskStep[]> {
+  const { program, invocation, words } = call;
+  const script = scriptCallOf(program, invocation.args);
+  if (script === null) return [];
+
+  if (program === 'npm') {
+    const { operands } = operandsOf(program, invocation.args);
+    const args = operands.slice(Math.max(operands.indexOf(script.name), 0) + 1);
+    return stepsOfScript(call, words, script.name, args);
+  }
+
+  // Whether options after the script's name are the manager's differs between its versions.
+  const args = script.args.map(({ text }) => text);
+  const before = itemsBefore(words, (word) => word === script.name);
+  const steps = await stepsOfScript(call, before, script.name, args);
+  if (before.length >= words.length - 1) return steps;
+  const more = await stepsOfScript(call, words, script.name, args);
+  const isNew = (step: TaskStep): boolean => !steps.some(({ folder }) => folder === step.folder);
+  return [...steps, ...asGuesses(more.filter(isNew), true)];
+}
+
+/** @param options the words that are meant for the manager */
+async function stepsOfScript(
+  { program, reader, folder: start }: TaskCall,
+  options: readonly string[],
+  name: string,
+  args: readonly string[],
+): Promise<readonly TaskStep[]> {
+  const named = valuesAfter(FOLDER_OPTION, options).at(-1) ?? '.';
+  if (isComputed(named)) return [];
+  const place = { folder: resolve(start, named), reader };
+
+  const filters =
+    program === 'yarn'
+      ? valuesAfter(/^workspace$/, options)
+      : valuesAfter(program === 'npm' ? NPM_FILTER_OPTION : FILTER_OPTION, options);
+  const choosesPackages = filters.length > 0 || hasWord(EVERY_PACKAGE, options);
+  const choosesRoot = program === 'pnpm' && hasWord(/^(?:-w|--workspace-root)$/, options);
+  if (!choosesPackages && !choosesRoot) {
+    const manifest = await findAbove(place, ['package.json']);
+    if (manifest === null || (named !== '.' && dirname(manifest) !== place.folder)) return [];
+    return scriptSteps(await packageIn(await listed(dirname(manifest))), name, args);
+  }
+
+  const workspace = await findWorkspace(place);
+  if (workspace === null) return [];
+  const { root } = workspace;
+  if (!choosesPackages) return scriptSteps(root, name, args);
+
+  const settings = await Promise.all(
+    ['.npmrc', 'pnpm-workspace.yaml'].map((file) => reader.text(join(root.folder, file))),
+  );
+  const hasRoot =
+    choosesRoot || hasWord(WITH_ROOT, options) || WITH_ROOT_SETTING.test(settings.join('\n'));
+  const { packages, isGuess } = selectPackages(workspace, filters, place.folder);
+  const owners = new Set(hasRoot ? [root, ...packages] : packages);
+  const steps = [...owners].flatMap((owner) => scriptSteps(owner, name, args));
+  return asGuesses(steps, isGuess || options.includes('foreach'));
+}

@@ -1,0 +1,181 @@
+// Lists the packages of a JavaScript workspace.
+import { join, relative } from 'node:path';
+import { isSettled } from '../../platform/files/disk-clock.ts';
+import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
+import { userFiles } from '../../platform/files/user-files.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import { MIB, RecentMap } from '../../util/index.ts';
+import { fitsGlob, isGlob } from '../rules/task-globs.ts';
+import {
+  jsonOf,
+  readData,
+  type Table,
+  tableOf,
+  type TaskCall,
+  type TaskStep,
+  textsOf,
+  valueAt,
+  withWords,
+} from './task-call.ts';
+
+/** A workspace that takes more folders to search is not read. */
+const FOLDERS_MAX = 4096;
+/** How far below a package others are looked for. All its sources would take too long. */
+const NESTING_MAX = 2;
+const FILES_KEPT_MAX = 1024;
+const KEPT_BYTES_MAX = 16 * 1024;
+const MANIFESTS = new Set(['package.json', 'project.json']);
+const DEPENDENCY_KEYS = [
+  'dependencies',
+  'devDependencies',
+  'optionalDependencies',
+  'peerDependencies',
+];
+
+export interface Package extends Listed {
+  readonly name: string;
+  /** Its package.json. */
+  readonly manifest: Table;
+  /** The names of the packages that it depends on. */
+  readonly needs: readonly string[];
+}
+
+export interface Workspace {
+  readonly root: Package;
+  /** Without the root. */
+  readonly packages: readonly Package[];
+}
+
+type Place = Pick<TaskCall, 'folder' | 'reader'>;
+
+/** A folder with the names in it. They save most calls, which count with hundreds of packages. */
+export interface Listed {
+  readonly folder: string;
+  readonly names: readonly string[];
+}
+
+export const listed = async (folder: string): Promise<Listed> => ({
+  folder,
+  names: (await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? [],
+});
+
+const keptFiles = new RecentMap<string, { readonly stamp: string; readonly data: Table }>(
+  FILES_KEPT_MAX,
+);
+
+/** The data of a JSON file in a folder; null if there is no such file. */
+export async function jsonIn({ folder, names }: Listed, name: string): Promise<Table | null> {
+  if (!names.includes(name)) return null;
+  const path = join(folder, name);
+  const startedMs = Date.now();
+  const found = await whenThere(userFiles.stat(path), UNREADABLE);
+  if (found === null) return null;
+
+  const stamp = `${found.ino} ${found.size} ${found.mtimeMs} ${found.ctimeMs}`;
+  const kept = keptFiles.get(path);
+  if (kept?.stamp === stamp) return kept.data;
+
+  const file = await whenThere(userFiles.readStart(path, MIB), UNREADABLE);
+  const data = jsonOf(file?.bytes.toString() ?? '');
+  if (found.size <= KEPT_BYTES_MAX && isSettled(found, startedMs))
+    keptFiles.set(path, { stamp, data });
+  return data;
+}
+
+export async function packageIn(place: Listed): Promise<Package> {
+  const manifest = (await jsonIn(place, 'package.json')) ?? {};
+  const needs = DEPENDENCY_KEYS.flatMap((key) => Object.entries(tableOf(manifest[key])))
+    // A package may have another name here: `"ui": "workspace:@acme/ui@*"`.
+    .map(([name, version]) => /^workspace:(.+)@/.exec(String(version))?.[1] ?? name);
+  return { ...place, name: textsOf(manifest['name'])[0] ?? '', manifest, needs };
+}
+
+/** The nearest workspace at or above a folder; null if there is none, or if it can't be listed. */
+export async function findWorkspace({ folder, reader }: Place): Promise<Workspace | null> {
+  for (const here of withParents(folder)) {
+    const globs = await workspaceGlobs({ folder: here, reader });
+    if (globs.length === 0) continue;
+
+    const [root, ...below] = await searchFolders(here, globs);
+    if (root === undefined) return null;
+    const packages = below.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
+    return { root: await packageIn(root), packages: await Promise.all(packages) };
+  }
+  return null;
+}
+
+export async function workspaceGlobs({ folder, reader }: Place): Promise<string[]> {
+  const [ofPnpm, manifest, ofLerna] = await Promise.all(
+    ['pnpm-workspace.yaml', 'package.json', 'lerna.json'].map((name) =>
+      readData(join(folder, name), reader),
+    ),
+  );
+  return [ofPnpm, manifest?.['workspaces'], ofLerna]
+    .flatMap((data) => textsOf(valueAt(data, 'packages') ?? data))
+    .map((glob) => glob.replace(/(?<=^!?)\.\/|\/(?:package\.json)?$/g, ''));
+}
+
+export function isPackageOf(root: string, globs: readonly string[], place: Listed): boolean {
+  const path = relative(root, place.folder);
+  const fitting = globs.filter((glob) => fitsGlob(glob.replace(/^!/, ''), path));
+  // A later glob may take back an exclusion.
+  return place.names.includes('package.json') && fitting.at(-1)?.startsWith('!') === false;
+}
+
+/** The root, and the folders below it that the globs may mean. Empty if they can't be listed. */
+export async function searchFolders(root: string, globs: readonly string[]): Promise<Listed[]> {
+  const wanted = globs.filter((glob) => !glob.startsWith('!'));
+  if (!wanted.every((glob) => isGlob(glob) && !glob.includes('..'))) return [];
+
+  let foldersLeft = FOLDERS_MAX;
+  const search = async (path: string, levelsLeft: number): Promise<Listed[]> => {
+    foldersLeft -= 1;
+    if (foldersLeft < 0) return [];
+    const here = await listed(join(root, path));
+    const isPackage = path !== '' && here.names.some((name) => MANIFESTS.has(name));
+
+    const levels = isPackage ? NESTING_MAX : levelsLeft;
+    const isWorthSearching = (name: string): boolean =>
+      levels === Infinity ? !name.startsWith('.') : levels > 0 && !/\.|^src$/.test(name);
+    const below = here.names
+      .filter((name) => name !== 'node_modules')
+      .map((name) => (path === '' ? name : `${path}/${name}`))
+      .filter((one) => wanted.some((glob) => leadsTo(glob, one, isWorthSearching)));
+    return [here, ...(await Promise.all(below.map((one) => search(one, levels - 1)))).flat()];
+  };
+  const found = await search('', Infinity);
+  return foldersLeft < 0 ? [] : found;
+}
+
+/** Whether a path may fit a glob, or lie above one that does. */
+function leadsTo(glob: string, path: string, isWorthSearching: (name: string) => boolean): boolean {
+  const names = path.split('/');
+  const parts = glob.split('/').slice(0, names.length);
+  const openAt = parts.indexOf('**');
+  if (openAt < 0) return parts.length === names.length && fitsGlob(parts.join('/'), path);
+  const start = parts.slice(0, openAt + 1).join('/');
+  return isWorthSearching(names.at(-1) ?? '') && fitsGlob(start, path);
+}
+
+/** The innermost package that holds a folder. */
+export const packageAround = <T extends Package>(
+  packages: readonly T[],
+  folder: string,
+): T | undefined =>
+  packages
+    .filter((one) => !relative(one.folder, folder).startsWith('..'))
+    .toSorted((one, other) => other.folder.length - one.folder.length)[0];
+
+/** A package's script with its pre and post scripts; nothing if it has no such script. */
+export function scriptSteps(owner: Package, name: string, args: readonly string[]): TaskStep[] {
+  const textOf = (script: string): string[] => textsOf(valueAt(owner.manifest, 'scripts', script));
+  return textOf(name).map((text) => ({
+    name,
+    folder: owner.folder,
+    lines: [...textOf(`pre${name}`), withWords(text, args), ...textOf(`post${name}`)],
+    isPackageScript: true,
+  }));
+}
+
+export const asGuesses = (steps: readonly TaskStep[], isGuess: boolean): TaskStep[] =>
+  steps.map((step) => ({ ...step, isGuess: isGuess || step.isGuess === true }));

@@ -1,0 +1,384 @@
+import { join } from 'node:path';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { examineTasks } from '../../../src/commands/index.ts';
+import { classListsWith } from '../../../src/commands/rules/classes/class-lists.ts';
+import { classifyInProject, taskListsOf } from '../../../src/jobs/origin/preparation/job-class.ts';
+import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
+import type { JobSpec } from '../../../src/protocol/jobs/job-spec.ts';
+import { lineSpec } from '../../fixtures/plain-spec.ts';
+import { folderOfRun } from '../../fixtures/run-folder.ts';
+import { writeTree } from '../../fixtures/temporary-folder.ts';
+
+type Files = Readonly<Record<string, string | object>>;
+type Classes = Parameters<typeof classListsWith>[0];
+
+function project(files: Files): () => string {
+  let folder: string;
+  beforeAll(() => {
+    folder = folderOfRun('behind-');
+    const texts = Object.entries(files).map(([path, data]) => [
+      path,
+      typeof data === 'string' ? data : JSON.stringify(data),
+    ]);
+    writeTree(folder, Object.fromEntries(texts));
+  });
+  return () => folder;
+}
+
+async function examine(line: string, more: Partial<JobSpec>, classes: Classes = {}) {
+  const lists = classListsWith(classes);
+  if (!lists.ok) throw new Error(lists.error);
+  const spec = lineSpec(line, { target: { kind: 'bash' }, ...more });
+  const reader = new SmallFileReader();
+  const classified = await classifyInProject(spec, lists.value, null, reader);
+  const around = { cwd: spec.cwd, reader, env: {}, taskLists: taskListsOf(spec, lists.value) };
+  return { classified, ...(await examineTasks(classified, around, lists.value)) };
+}
+
+/** What becomes of an agent's line. */
+async function verdictOf(line: string, cwd: string, classes?: Classes): Promise<string> {
+  const { classified, bound, unknown, evidence } = await examine(line, { cwd }, classes);
+  if (classified.class === 'bound' || bound !== null || evidence.kind === 'acts') return 'stays';
+  return unknown === null && evidence.kind === 'known' ? 'leaves' : 'needs evidence';
+}
+
+/** Declares a test for each line of each verdict. */
+function expectVerdicts(folder: () => string, linesByVerdict: Record<string, string>): void {
+  const rows = Object.entries(linesByVerdict).flatMap(([verdict, text]) =>
+    text.split(/\s*[;\n]\s*/).map((line) => [line, verdict]),
+  );
+  it.each(rows)('`%s` %s', async (line = '', verdict) => {
+    expect(await verdictOf(line, folder())).toBe(verdict);
+  });
+}
+
+const PACKAGES: Files = {
+  'apps/web/package.json': {
+    name: 'web',
+    dependencies: { '@acme/ui': 'workspace:*' },
+    scripts: { test: 'vitest run', lint: 'eslint .', build: 'next build', e2e: 'playwright test' },
+  },
+  'apps/api/package.json': {
+    name: 'api',
+    dependencies: { '@acme/db': 'workspace:*' },
+    scripts: { test: 'jest', lint: 'eslint .', build: 'tsc', check: './check.sh' },
+  },
+  'apps/api/check.sh': 'psql -c "drop table a"',
+  'packages/ui/package.json': {
+    name: '@acme/ui',
+    scripts: {
+      test: 'vitest run',
+      lint: 'npm run lint:js',
+      'lint:js': 'eslint .',
+      build: 'tsc',
+      clean: 'rm -rf dist',
+      check: './check.sh',
+      verify: 'tsc',
+    },
+  },
+  'packages/ui/check.sh': 'tsc',
+  'packages/db/package.json': {
+    name: '@acme/db',
+    scripts: {
+      test: 'node run.js',
+      lint: 'eslint .',
+      prebuild: 'prisma migrate deploy',
+      build: 'tsc',
+      'db:seed': 'node fill.js',
+      'test:image': 'docker build .',
+    },
+  },
+};
+
+describe('a workspace of pnpm with turbo', () => {
+  const root = project({
+    ...PACKAGES,
+    'pnpm-workspace.yaml': "packages:\n  - apps/*\n  - 'packages/**' # all\n  - '!**/fixture'\n",
+    'packages/ui/fixture/package.json': { scripts: { lint: 'git push' } },
+    'package.json': {
+      name: 'root',
+      scripts: { lint: 'turbo run lint', test: 'turbo run test', 'check:root': 'git push' },
+    },
+    'turbo.json': `{ // With a comment.
+      "tasks": { "build": { "dependsOn": ["^build"] }, "lint": {}, "test": {}, "check": {},
+        "verify": { "dependsOn": ["@acme/db#db:seed"] }, "//#check:root": {},
+        "typecheck": { "dependsOn": ["//#check:root"] } } }`,
+    'apps/api/turbo.json': { extends: ['//'], tasks: { test: { dependsOn: ['build'] } } },
+  });
+
+  expectVerdicts(root, {
+    leaves: `pnpm -r lint; pnpm -r run lint 2>&1 | tail -20; pnpm --filter web test; pnpm -F ui test -- a.ts
+      pnpm --filter=@acme/ui build; pnpm --filter './apps/*' test; pnpm --filter 'web...' build
+      pnpm --filter '...ui' test; pnpm --filter '!@acme/db' test; pnpm --filter '{apps/web}' test
+      pnpm -C apps/web test; cd apps && pnpm --dir web run test --dir src; pnpm -F ui check
+      pnpm -F ui clean && pnpm -F ui build; pnpm --filter '[main]' lint; cd apps/web && pnpm -w lint
+      pnpm lint; turbo lint; npx turbo run lint build --filter=web; pnpm turbo run test -F web -- -t x
+      pnpm test --filter=web; turbo run web#build; cd apps/web && turbo build; turbo run lint --affected
+      turbo run build --filter=./apps/web --output-logs errors-only; pnpm -F web exec vitest run`,
+    'needs evidence': `pnpm -r test; pnpm -F '@acme/*' test; pnpm -F 'api...' test; pnpm -F nobody test
+      pnpm -F "$NAME" test; pnpm -C "$DIR" lint; cd "$DIR" && pnpm -r lint; pnpm -r test:none
+      turbo run test --filter=@acme/db; turbo run "test$X" -F web; turbo run lint --cwd ..`,
+    stays: `pnpm -r build; pnpm -F web e2e; pnpm -r check; pnpm -F db test:image; pnpm -F ui build -w
+      pnpm -w check:root; turbo build -F api; turbo run test -F api; turbo run verify -F @acme/ui
+      turbo run typecheck; turbo run lint --force build; turbo run build --filter='...[HEAD^1]'`,
+  });
+
+  it.each([
+    { line: 'pnpm -F db test', heavy: 'npm test' },
+    { line: 'turbo run test -F @acme/db', heavy: 'pnpm run test' },
+    { line: 'turbo run test -F @acme/db', heavy: 'node run.js' },
+    { line: 'turbo run verify', heavy: 'pnpm db:seed' },
+    { line: 'pnpm -r build', heavy: 'pnpm build -r' },
+    { line: 'turbo run build', heavy: 'turbo run build' },
+  ])('`$line` leaves if [classes] has `$heavy`', async ({ line, heavy }) => {
+    expect(await verdictOf(line, root(), { heavy: [heavy] })).toBe('leaves');
+  });
+
+  it('a script that [classes] binds stays behind turbo', async () => {
+    expect(await verdictOf('turbo lint', root(), { bound: ['npm run lint'] })).toBe('stays');
+  });
+
+  it('nothing behind a task keeps a line here that the user sends', async () => {
+    const sent = await examine('pnpm -r build', { cwd: root(), target: { kind: 'any' } });
+    expect(sent).toMatchObject({ bound: null, classified: { class: 'heavy' } });
+  });
+
+  it.each([
+    { line: 'pnpm -F db test:image', isSure: true },
+    { line: "pnpm -F '[main]' test:image", isSure: false },
+  ])('that `$line` needs docker is sure: $isSure', async ({ line, isSure }) => {
+    const { classified } = await examine(line, { cwd: root() });
+    expect(classified.containers).toMatchObject({ isSure });
+  });
+
+  it('a filter begins at the folder of the call', async () => {
+    expect(await verdictOf('pnpm -F . test', join(root(), 'apps/web'))).toBe('leaves');
+  });
+});
+
+describe('a workspace of npm, Yarn, Bun or Lerna', () => {
+  const root = project({
+    ...PACKAGES,
+    'package.json': { workspaces: ['apps/*', 'packages/*'], scripts: { test: 'npm test -w web' } },
+    'lerna.json': {},
+  });
+
+  expectVerdicts(root, {
+    leaves: `npm test; npm run build -w @acme/ui; npm test --workspace=apps/web -- a.ts; npm test -w apps
+      npm run lint --workspaces --if-present; npm --prefix apps/web test; yarn workspace web test
+      yarn workspace web tsc; yarn workspaces foreach -A run lint; yarn --cwd apps/web build
+      bun run --filter '*' lint; bun --filter web test; lerna run lint; lerna run test --scope web`,
+    'needs evidence':
+      'npm test -ws; yarn workspace @acme/db test; bun -F @acme/db test; lerna run test',
+    stays: 'npm run build -w packages; yarn workspaces run build; lerna run build',
+  });
+});
+
+describe('a workspace of nx', () => {
+  const commands = (...lines: string[]) => ({
+    executor: 'nx:run-commands',
+    options: { commands: lines, cwd: '{projectRoot}' },
+  });
+  const root = project({
+    'package.json': { workspaces: ['tools/*'], scripts: { lint: 'nx run-many -t lint' } },
+    'nx.json': {
+      plugins: [
+        { plugin: '@nx/eslint/plugin', options: { targetName: 'lint' } },
+        { plugin: '@nx/vite/plugin', options: { testTargetName: 'unit' } },
+      ],
+      targetDefaults: {
+        build: { dependsOn: ['^build'] },
+        test: { executor: '@nx/jest:jest', configurations: { live: { watch: true } } },
+        integration: { dependsOn: [{ projects: ['api'], target: 'migrate' }] },
+      },
+    },
+    'apps/web/project.json': {
+      name: 'web',
+      projectType: 'application',
+      tags: ['scope:web'],
+      targets: {
+        test: {},
+        build: { executor: '@nx/webpack:webpack' },
+        integration: { command: 'jest' },
+        e2e: { executor: '@nx/playwright:playwright' },
+        check: commands('./check.sh'),
+      },
+    },
+    'apps/web/check.sh': 'tsc',
+    'apps/api/project.json': {
+      name: 'api',
+      projectType: 'application',
+      targets: {
+        test: { executor: '@acme/tools:test' },
+        build: commands('tsc', 'docker build .'),
+        migrate: { executor: '@acme/tools:migrate' },
+        verify: { command: 'tsc', configurations: { prod: { command: 'git push' } } },
+      },
+    },
+    'libs/shared/ui/project.json': { name: 'ui', targets: { build: { executor: '@nx/js:tsc' } } },
+    'tools/cli/package.json': { name: 'cli', scripts: { test: 'node run.js', 'test:js': 'jest' } },
+  });
+
+  expectVerdicts(root, {
+    leaves: `nx test web; npx nx run web:test --skip-nx-cache 2>&1 | tail; nx build web; nx unit ui
+      nx lint api; npm run lint; nx affected -t lint --base=main; nx affected:lint; nx check web
+      nx run-many -t test build -p web ui; nx run-many --target=test --projects=tag:scope:web
+      nx run-many -t test --exclude api,cli; nx run cli:test:js; nx verify api; cd apps/web && nx test
+      nx test --project=web; nx run-many -t build --exclude='apps/a*'; nx run web:test:ci`,
+    'needs evidence': `nx test api; nx test cli; nx run-many -t test; nx affected -t test; nx test nobody
+      nx run-many -t test -p 'a*'; nx verify api --command=x; nx format:write`,
+    stays: `nx build api; nx affected -t build; nx integration web; nx e2e web; nx run api:verify:prod
+      nx verify api -c prod; nx run web:test:live`,
+  });
+
+  it('a script that [classes] names counts behind nx', async () => {
+    expect(await verdictOf('nx test cli', root(), { heavy: ['npm test'] })).toBe('leaves');
+  });
+});
+
+describe('a workspace of nx with a plugin of its own', () => {
+  const root = project({
+    'nx.json': { plugins: ['./tools/plugin.ts'] },
+    'web/project.json': { name: 'web', targets: { test: { command: 'jest' } } },
+  });
+  expectVerdicts(root, { leaves: 'nx test web', 'needs evidence': 'nx lint web' });
+});
+
+describe('a workspace of 300 packages', () => {
+  const scripts = { build: 'rm -rf dist && tsc', test: 'vitest run', lint: 'eslint .' };
+  const packages = Array.from({ length: 300 }, (_, at) => [
+    `packages/p${at}/package.json`,
+    { name: `p${at}`, scripts, dependencies: { [`p${at + 1}`]: '*' } },
+  ]);
+  const root = project({
+    ...Object.fromEntries(packages),
+    'package.json': { workspaces: ['packages/*'] },
+    'turbo.json': { tasks: { build: { dependsOn: ['^build'] }, test: { dependsOn: ['build'] } } },
+    'nx.json': { targetDefaults: { test: { dependsOn: ['^build'] } } },
+  });
+  expectVerdicts(root, { leaves: 'npm test -ws; turbo run test; nx run-many -t test lint' });
+});
+
+describe('a project with poe and taskipy', () => {
+  const root = project({
+    'pyproject.toml': `[tool.poe.tasks]
+lint = "ruff check ."
+types = { cmd = """mypy # strictly
+  src""" }
+test = { shell = "coverage run -m pytest && coverage report", deps = ["lint"] }
+check = ["lint", "types", { ref = "test -x" }]
+test-data = { script = "tools:check" }
+test-db = { cmd = "pytest", deps = ["_tables"] }
+_tables = "alembic upgrade head"
+ci = { sequence = ["pytest", "git push"], default_item_type = "cmd" }
+[tool.taskipy.variables]
+checker = "mypy"
+[tool.taskipy.tasks]
+lint = { cmd = "{checker} src", use_vars = true }
+check = "task lint && pytest"
+test = "python run.py"
+build = "python -m build"
+post_build = "twine upload dist/*"`,
+  });
+
+  expectVerdicts(root, {
+    leaves: `poe lint; uv run poe check 2>&1 | tail; poetry run poe -q test -k name; poe types
+      task lint; uv run task check`,
+    'needs evidence': 'poe test-data; poe test-other; poe -C other lint; task test',
+    stays: 'poe test-db; poe ci; task build',
+  });
+
+  it('a task that [classes] names counts behind another', async () => {
+    expect(await verdictOf('poe test-db', root(), { heavy: ['poe _tables'] })).toBe('leaves');
+  });
+});
+
+describe('a project with a Taskfile', () => {
+  const root = project({
+    'Taskfile.yml': `version: '3'
+includes:
+  web: { taskfile: ./web, dir: ./web }
+vars:
+  GO: go
+  COMMIT: { sh: git rev-parse HEAD }
+tasks:
+  lint: golangci-lint run
+  test:
+    aliases: [unit]
+    deps: [lint]
+    cmds: ['{{.GO}} test {{if .CI}}-race{{end}} {{.CLI_ARGS | default "./..."}}']
+  build: { cmd: 'go build -ldflags "-X main.commit={{.COMMIT}}" ./...' }
+  ci: { cmds: [{ task: lint }, { task: test }, { task: 'web:check' }] }
+  test:any: { cmds: ['{{.TOOL}} ./...'] }
+  test:tool: { cmds: [{ task: 'test:any', vars: { TOOL: gotestsum } }] }
+  test:either: { cmds: ['{{if .CI}}echo no{{else}}./tool{{end}}'] }
+  test:db: { cmds: [go test ./..., { defer: docker compose down }] }
+  test:ready: { preconditions: [{ sh: psql -c select }], cmds: [go test ./...] }`,
+    'web/Taskfile.yml': 'tasks: { check: { deps: [lint], cmds: [npm test] }, lint: eslint . }',
+    'web/package.json': { scripts: { test: 'vitest run' } },
+  });
+
+  expectVerdicts(root, {
+    leaves: `task lint; task test -- -run A ./a; task unit; task build; task -s ci; task web:check
+      task test:tool; task lint test`,
+    'needs evidence': `task test:any; task test:either; task test GO=./tool; task -t other.yml lint
+      task test:none`,
+    stays: 'task test:db; task test:ready; task lint test:db',
+  });
+});
+
+describe('a project with tox', () => {
+  const root = project({
+    'tox.ini': `[tox]
+envlist = py{311,312}, lint
+
+[testenv]
+setenv =
+    cov: RUNNER = coverage run -m
+commands =
+    # The tests.
+    {env:RUNNER:} pytest \\
+        --basetemp={envtmpdir} {posargs:tests}
+    db: - alembic upgrade head
+
+[testenv:{lint,style}]
+commands = {envpython} -m ruff check {toxinidir}
+
+[testenv:check]
+commands =
+    {[testenv:lint]commands}
+    python tools/own.py`,
+    'toml/pyproject.toml': `[tool.tox]
+env_list = ["3.12", "type"]
+env_run_base.commands = [["pytest", { replace = "posargs", default = ["tests"], extend = true }]]
+env.type.commands = [["mypy", "src"]]
+env.docs.commands = [["sphinx-build", "docs", "out"], ["git", "push"]]`,
+  });
+
+  expectVerdicts(root, {
+    leaves: `tox; tox -e py312 -- -k name; tox run -e py311-cov,style; python -m tox -qe lint
+      cd toml && tox; cd toml && tox -e type`,
+    'needs evidence': 'tox -e check; tox -c other.ini; TOXENV=check tox; tox -m test',
+    stays: 'tox -e py312-db; cd toml && tox -e docs',
+  });
+});
+
+describe('a project with Composer', () => {
+  const root = project({
+    'composer.json': {
+      scripts: {
+        lint: ['Composer\\Config::disableProcessTimeout', '@putenv A=1', 'phpcs'],
+        stan: '@php vendor/bin/phpstan analyse',
+        test: ['@lint', '@stan', 'vendor/bin/phpunit'],
+        'test:own': 'App\\Checks::run',
+        'test:db': ['@php artisan migrate', '@test'],
+      },
+    },
+  });
+
+  expectVerdicts(root, {
+    leaves: 'composer lint; composer test -- --filter A; composer run-script test',
+    'needs evidence': 'composer test:own; composer test -d other; composer check',
+    stays: 'composer test:db',
+  });
+});
