@@ -33,6 +33,7 @@ import {
   TreeJobs,
   TreeSessions,
   reloadProjectInUse,
+  WorkTrees,
 } from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
 import {
@@ -109,7 +110,8 @@ export class LocalProjects implements ProjectSync {
     this.#options = options;
     this.registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
-    this.secrets = new SecretDecisions(home.secrets);
+    const workTrees = new WorkTrees(join(home.workspaces, 'work-trees.json'), log);
+    this.secrets = new SecretDecisions(home.secrets, workTrees);
 
     const shared = {
       ...options,

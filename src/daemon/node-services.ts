@@ -192,6 +192,8 @@ export function buildServices(
   const ports = newPortService(node, accessRefusal, later);
 
   const prepare: NodeServices['prepare'] = async (job, spec, environment) => {
+    for (const folder of new Set([spec.cwd, spec.sync?.root ?? spec.cwd]))
+      await secrets.locate(folder);
     const prepared = await prepareJob(job, spec, preparationContext(later()), environment);
     await later().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
     return prepared;

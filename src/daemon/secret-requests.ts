@@ -43,6 +43,7 @@ export async function answerSecrets(
   const project = await projectAt(options.files, cwd);
   const { paths, variables } = await readNames(project, cwd, names);
 
+  await secrets.locate(project.root);
   const decided = new Map(Object.entries(secrets.of(project.root)));
   for (const path of paths) {
     if (decision === 'ask') decided.delete(path);
@@ -57,7 +58,8 @@ export async function answerSecrets(
   if (decision === 'skip') refuseToSkip(paths.filter(isSentAnyway));
 
   const keys = [...paths.filter((path) => !isSentAnyway(path)), ...variables.map(variableKey)];
-  if (keys.length > 0) secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
+  if (keys.length > 0)
+    await secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
 
   return {
     root: project.root,

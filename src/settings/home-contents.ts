@@ -68,6 +68,7 @@ const NODE_FILES = new Set([
   'trust.json',
   'workspaces/folders-made',
   'workspaces/projects.json',
+  'workspaces/work-trees.json',
 ]);
 
 /** Earlier releases put a random number into the names of drafts. */

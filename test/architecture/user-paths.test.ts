@@ -36,7 +36,7 @@ const LENT: Record<string, string> = {
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file platform/machine/core-speed
-    jobs/containers/followed-containers`,
+    jobs/containers/followed-containers sync/origin/work-trees`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
     'sync/files/* sync/executor/preparation sync/executor/dependency-installer',
 };

@@ -2,6 +2,8 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
 import {
   decisionsOf,
   fromOwnFolder,
@@ -64,11 +66,12 @@ test.each([
   },
 );
 
-test('what was decided about secrets of each folder holds', () => {
+test('what was decided about secrets of each folder holds', async () => {
   const project = joined();
-  const secrets = new SecretDecisions(join(temporary(), 'secrets.json'));
-  secrets.decide(join(project.root, 'my app'), ['.env'], 'send');
-  secrets.decide(join(project.root, 'dep'), ['keys/'], 'skip');
+  const workTrees = new WorkTrees(join(temporary(), 'work-trees.json'), silentLogger);
+  const secrets = new SecretDecisions(join(temporary(), 'secrets.json'), workTrees);
+  await secrets.decide(join(project.root, 'my app'), ['.env'], 'send');
+  await secrets.decide(join(project.root, 'dep'), ['keys/'], 'skip');
   expect(decisionsOf(project, secrets)).toEqual({ 'my app/.env': 'send', 'dep/keys/': 'skip' });
 });
 

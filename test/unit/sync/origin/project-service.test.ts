@@ -11,6 +11,7 @@ import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts
 import { namedPaths } from '../../../../src/sync/origin/job-project.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
 import type {
   Project,
@@ -47,7 +48,10 @@ class Rig {
   readonly project: Project = { root: this.root, key: '1'.repeat(32), kind: 'git' };
   readonly home = folder();
   readonly registry = new ProjectRegistry(join(this.home, 'projects.json'), silentLogger);
-  readonly secrets = new SecretDecisions(join(this.home, 'secrets.json'));
+  readonly secrets = new SecretDecisions(
+    join(this.home, 'secrets.json'),
+    new WorkTrees(join(this.home, 'work-trees.json'), silentLogger),
+  );
   readonly scans: ScanRequest[] = [];
   readonly service: ProjectService;
   found: Result<Project | null, ScanRefusal> = ok(this.project);
@@ -520,8 +524,8 @@ test('the settings of project and node reach the scan, together with the options
 
 test('the decisions on secrets reach the scan, without those that were taken back', async () => {
   const rig = new Rig();
-  rig.secrets.decide(rig.root, ['.env', 'x.pem'], 'send');
-  rig.secrets.decide(rig.root, ['x.pem'], null);
+  await rig.secrets.decide(rig.root, ['.env', 'x.pem'], 'send');
+  await rig.secrets.decide(rig.root, ['x.pem'], null);
   await rig.terms();
   expect(rig.scans[0]?.secrets).toEqual({ '.env': 'send' });
 });

@@ -14,6 +14,7 @@ import { JobStarts } from '../../../../src/sync/origin/start/job-starts.ts';
 import type { StartMessage } from '../../../../src/sync/origin/start/start-types.ts';
 import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { LiveRounds } from '../../../../src/sync/origin/live-rounds.ts';
 import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
@@ -163,7 +164,10 @@ export class RoundsRig {
         factsOfNode: () => FACTS,
         hasThisPlatform: () => true,
       }),
-      secrets: new SecretDecisions(join(home, 'secrets.json')),
+      secrets: new SecretDecisions(
+        join(home, 'secrets.json'),
+        new WorkTrees(join(home, 'work-trees.json'), log),
+      ),
     };
     const projects = new ProjectService({
       ...shared,

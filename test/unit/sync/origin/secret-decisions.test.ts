@@ -1,0 +1,100 @@
+import { execFileSync } from 'node:child_process';
+import { realpathSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, it } from 'vitest';
+import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
+import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
+import { SecretConsent } from '../../../../src/sync/scan/secret-filter.ts';
+import { silentLogger } from '../../../../src/util/index.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+
+const temporary = temporaryFolders();
+const KEY = 'keys/a.pem';
+
+type Stored = Readonly<Record<string, Readonly<Record<string, string>>>>;
+
+/**
+ * A repository with the work trees `main`, `one` and `two`.
+ * @param stored by work tree, what release 1.4.0 has stored for it
+ */
+function repository(stored: Stored = {}) {
+  const top = realpathSync(temporary());
+  const sh = (line: string): void => void execFileSync('sh', ['-ec', line], { cwd: top });
+  sh(`git init -q main; cd main
+    git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a
+    git worktree add -q ../one; git worktree add -q ../two`);
+
+  const file = join(top, 'secrets.json');
+  const byRoot = Object.entries(stored).map(([name, decided]) => [join(top, name), decided]);
+  writeFileSync(file, JSON.stringify(Object.fromEntries(byRoot)));
+
+  // Each use has a new instance, as after a restart.
+  const open = (): SecretDecisions =>
+    new SecretDecisions(file, new WorkTrees(join(top, 'work-trees.json'), silentLogger));
+  const decisionIn = async (name: string): Promise<string | null> => {
+    await open().locate(join(top, name));
+    const decided = new DecidedSecrets(open().of(join(top, name)));
+    return new SecretConsent(decided, []).decisionAbout(KEY);
+  };
+  return {
+    sh,
+    decisionIn,
+    decide: (name: string, decision: 'send' | 'skip' | null): Promise<void> =>
+      open().decide(join(top, name), [KEY], decision),
+    decisions: async (): Promise<string> =>
+      `${await decisionIn('main')} ${await decisionIn('one')} ${await decisionIn('two')}`,
+  };
+}
+
+const DISPUTED = { main: { [KEY]: 'send' }, one: { [KEY]: 'skip' } };
+
+it.each<{ stored: Stored; holding: string }>([
+  { stored: { one: { [KEY]: 'send' } }, holding: 'send send send' },
+  { stored: DISPUTED, holding: 'send skip skip' },
+  { stored: { main: { [KEY]: 'skip' }, one: { [KEY]: 'send' } }, holding: 'skip send skip' },
+  { stored: { main: { [KEY]: 'send' }, one: { 'keys/': 'skip' } }, holding: 'send skip skip' },
+])('what 1.4.0 has stored as $stored holds in three work trees as: $holding', async (row) => {
+  expect(await repository(row.stored).decisions()).toBe(row.holding);
+});
+
+it.each([
+  { where: 'two', decision: 'skip', holding: 'skip skip skip' },
+  { where: 'two', decision: 'send', holding: 'send skip send' },
+  { where: 'one', decision: 'send', holding: 'send send send' },
+  { where: 'two', decision: null, holding: 'null null null' },
+] as const)('after $decision in $where, work trees that disagreed have: $holding', async (row) => {
+  const { decide, decisions } = repository(DISPUTED);
+  await decide(row.where, row.decision);
+  expect(await decisions()).toBe(row.holding);
+});
+
+it('a file can be sent from a folder that 1.4.0 has stored as skipped', async () => {
+  const { decide, decisionIn } = repository({ one: { 'keys/': 'skip' } });
+  await decide('one', 'send');
+  expect(await decisionIn('one')).toBe('send');
+});
+
+it('the last decision holds in all work trees, wherever it was made', async () => {
+  const { decide, decisions } = repository();
+  await decide('main', 'skip');
+  await decide('one', 'send');
+  expect(await decisions()).toBe('send send send');
+});
+
+it('a decision outlasts the work tree in which it was made', async () => {
+  const { decide, decisionIn, sh } = repository();
+  await decide('one', 'skip');
+  sh('git -C main worktree remove ../one');
+  expect(await decisionIn('two')).toBe('skip');
+});
+
+it.each(['git init -q one', 'mkdir one'])(
+  'a decision does not hold for what `%s` makes in the place of a work tree',
+  async (line) => {
+    const { decide, decisionIn, sh } = repository();
+    await decide('one', 'send');
+    sh(`rm -r one; ${line}`);
+    expect(await decisionIn('one')).toBeNull();
+  },
+);
