@@ -245,7 +245,7 @@ export class SimulatedOrigin {
     const { self, prepare, isCheck } = this.#around;
     const open = this.#book.open.get(job);
     if (open === undefined || open.failed_try !== undefined || place.node === self) return false;
-    if (this.#track.hasPassedOn(keyOf(open.spec), place.node)) return false;
+    if (this.#track.hasPassedOn(keyOf(open.spec), place.node, '')) return false;
 
     const { placement } = prepare(job, open.spec);
     const isFirstTry =
@@ -345,7 +345,7 @@ export class SimulatedOrigin {
       this.#book.note({ e: 'loose', job, attempt, place: placeEntryOf(place), unwanted });
     }
     if (result.kind === 'ended' && hasPassed(result.ended.outcome))
-      this.#track.notePassThere(keyOf(open.spec), result.place.node);
+      this.#track.notePassThere(keyOf(open.spec), result.place.node, '');
     this.#book.note({ e: 'finished', record });
     this.#around.onOutcome(job, toldOf(result));
     if (result.kind === 'ended')

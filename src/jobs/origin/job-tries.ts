@@ -65,7 +65,8 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const { spec, streams, prepared } = active;
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
-  if (shared.track.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node)) return;
+  if (shared.track.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node, prepared?.lockfiles))
+    return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -222,7 +223,7 @@ function learnFromOnlyTry(
   const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
   if (place.node === self() || isProof)
-    track.notePass(trackedSpecOf(spec, prepared?.checks), place.node);
+    track.notePass(trackedSpecOf(spec, prepared?.checks), place.node, prepared?.lockfiles);
 }
 
 /**

@@ -43,7 +43,6 @@ import {
 import { findOutsideInstalls } from './installs/outside-installs.ts';
 import { Installs } from './installs/installs.ts';
 import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
-import { hashOfFiles } from './lockfile-hash.ts';
 import { currentRouteOs } from '../../settings/load-config.ts';
 import {
   cannotBeSent,
@@ -318,14 +317,13 @@ export class ProjectService {
   /** A hash of the lockfiles of the command's project; '' if no project can be scanned. */
   async hashOfLockfiles(spec: JobSpec): Promise<string> {
     // The files are read anew, so the file watcher is good enough for finding them.
-    const surveyed = await this.#surveyAround(spec, { isBusy: true, wantsAllLockfiles: true });
-    if (surveyed === null) return '';
-    return hashOfFiles(surveyed.project.root, surveyed.survey.allLockfiles ?? []);
+    const surveyed = await this.#surveyAround(spec, { isBusy: true });
+    return surveyed?.survey.lockfileHash ?? '';
   }
 
   async #surveyAround(
     { cwd, sync }: JobSpec,
-    wanted: Pick<SurveyRequest, 'isBusy' | 'wantsStamp' | 'wantsAllLockfiles'>,
+    wanted: Pick<SurveyRequest, 'isBusy' | 'wantsStamp'>,
   ): Promise<{ readonly project: Project; readonly survey: Survey } | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
@@ -368,13 +366,15 @@ export class ProjectService {
     readonly folder: string;
     /** The absolute paths of sent files that may hold addresses of servers. */
     readonly settings: readonly string[];
+    readonly lockfileHash: string;
   } | null {
     const scanned = this.#jobs.get(job);
     if (scanned === undefined) return null;
     const { project, survey } = scanned;
     const [ownRoot = project.root] = rootsOf(project);
     const cwd = join(project.root, textOfBytes(scanned.folder));
-    return { root: ownRoot, folder: relative(ownRoot, cwd), settings: survey.settings };
+    const { settings, lockfileHash } = survey;
+    return { root: ownRoot, folder: relative(ownRoot, cwd), settings, lockfileHash };
   }
 
   /**

@@ -33,7 +33,6 @@ import {
   ignoredFileSetsOf,
   setsOverBudget,
 } from '../rules/round/carried-products.ts';
-import { isLockfile } from '../rules/round/merge-kinds.ts';
 import {
   pathsWhere,
   seemsTheSame,
@@ -43,6 +42,7 @@ import {
 import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
+import { hashOfLockfiles } from './lockfile-hash.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 
@@ -95,7 +95,7 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
     ...scan.facts,
     ...summary,
     ...(request.wantsStamp && { stamp: stampOf(scan.entries) }),
-    ...(request.wantsAllLockfiles && { allLockfiles: allLockfilesOf(scan) }),
+    lockfileHash: hashOfLockfiles(bytesOfText(project.root), scan),
     sharedGit: sharedGitOf(project),
     home: homeOf(project.root),
     workTrees: workTreesIn(scan),
@@ -115,13 +115,6 @@ function sharedTreeOn(store: ProjectStore, node: NodeId): TreeState {
 function isInBuild({ entries }: ScanHere, { builds }: ScanSummary, path: string): boolean {
   const ignoredRoot = ignoredRootOfEntry(entries.get(path));
   return ignoredRoot !== null && builds.has(ignoredRoot);
-}
-
-function allLockfilesOf({ entries, facts }: ScanHere): string[] {
-  const byName = [...entries]
-    .filter(([path, entry]) => entry.kind === 'file' && !isProductEntry(entry) && isLockfile(path))
-    .map(([path]) => path);
-  return [...new Set([...facts.lockfiles.map(bytesOfText), ...byName])].toSorted();
 }
 
 /** A hash that changes whenever a source does. No file is read for it. */

@@ -19,7 +19,6 @@ export interface SurveyRequest {
   readonly budget: Budget | null;
   readonly nodesWithTree: readonly NodeId[];
   readonly wantsStamp?: true;
-  readonly wantsAllLockfiles?: true;
 }
 
 /** What would have to be sent to a node. */
@@ -43,8 +42,7 @@ export interface SendCosts {
 export interface Survey extends ProjectFacts {
   /** With `wantsStamp`: a hash of the names, sizes and times of all sources. */
   readonly stamp?: string;
-  /** With `wantsAllLockfiles`: also those of tools whose installs meshwork does not run, as bytes. */
-  readonly allLockfiles?: readonly string[];
+  readonly lockfileHash: string;
   /**
    * The user's home directory, with symbolic links resolved if the project's real path needs that
    * to lie below it.

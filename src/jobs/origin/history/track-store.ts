@@ -65,8 +65,9 @@ export class TrackStore {
     return this.#options.config.jobs.second_try;
   }
 
-  hasPassedOn(spec: CommandInFolder, node: NodeId): boolean {
-    return this.#record.hasPassedOn(this.#idOf(spec), node);
+  /** @param lockfiles their hash; absent for a job without a project */
+  hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
+    return this.#record.hasPassedOn(this.#idOf(spec), node, lockfiles);
   }
 
   /**
@@ -99,7 +100,11 @@ export class TrackStore {
    * The nodes on which a first try of this line would come to no verdict. A failure that only such
    * a node has would be read on every call, so it gets the line only once it has passed its checks.
    */
-  nodesUnfitForFirstTry(line: CommandInFolder, { command, codes }: LineChecks): Refusals {
+  nodesUnfitForFirstTry(
+    line: CommandInFolder,
+    { command, codes }: LineChecks,
+    lockfiles = '',
+  ): Refusals {
     if (!this.isRuleOn) return new Map();
 
     const isTooOld = (node: NodeId): boolean =>
@@ -107,7 +112,8 @@ export class TrackStore {
     const isUnfit = (node: NodeId): boolean => {
       // Earlier releases have recorded passes of such lines by the exit code of the whole.
       if (codes === 'lost') return true;
-      return codes === 'noted' && isTooOld(node) && !this.hasPassedOn({ ...line, command }, node);
+      if (codes !== 'noted' || !isTooOld(node)) return false;
+      return !this.hasPassedOn({ ...line, command }, node, lockfiles);
     };
 
     const reasons = [reasonOf('other', CODE_WOULD_BE_LOST)];
@@ -119,13 +125,13 @@ export class TrackStore {
    * group may go only to nodes that have passed all of its checks and builds.
    * @returns the other nodes; null if the items should be submitted singly, to get their first tries
    */
-  nodesUnfitForGroup(checks: readonly CommandInFolder[]): Refusals | null {
+  nodesUnfitForGroup(checks: readonly CommandInFolder[], lockfiles = ''): Refusals | null {
     if (!this.isRuleOn || checks.length === 0) return new Map();
     if (checks.some((item) => this.whyHere(item) !== null)) return null;
 
     const { link, hasThisPlatform } = this.#options;
     const hasPassedAll = (node: NodeId): boolean =>
-      checks.every((item) => this.hasPassedOn(item, node));
+      checks.every((item) => this.hasPassedOn(item, node, lockfiles));
     const likelyNodes = this.#otherNodes.filter(
       (node) => link(node) !== null && hasThisPlatform(node),
     );
@@ -151,12 +157,12 @@ export class TrackStore {
     return { by_node: Object.fromEntries(circumstancesByNode) };
   }
 
-  notePass(spec: CommandInFolder, node: NodeId): void {
+  notePass(spec: CommandInFolder, node: NodeId, lockfiles = ''): void {
     const id = this.#idOf(spec);
     const isNews =
       node === this.#options.self()
         ? this.#record.notePassHere(id)
-        : this.#record.notePassThere(id, node);
+        : this.#record.notePassThere(id, node, lockfiles);
     if (isNews) this.#writeThrottled();
   }
 

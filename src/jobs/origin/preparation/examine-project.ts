@@ -30,6 +30,8 @@ export interface ExaminedProject {
   readonly roots: readonly string[] | null;
   /** The root of the project; null if no files are sent. */
   readonly sentRoot: string | null;
+  /** A hash of the project's lockfiles; '' if no files are sent. */
+  readonly lockfiles: string;
   /** What the files and local servers demand of the job's node; null if no files are sent. */
   readonly syncTerms: WorkspaceTerms | null;
   /** The mesh has other nodes, and the job's target and class allow it to go to one. */
@@ -79,6 +81,7 @@ export async function examineProject(
   return {
     roots,
     sentRoot: sent?.root ?? null,
+    lockfiles: sent?.lockfileHash ?? '',
     syncTerms: servers?.workspace ?? terms,
     hasNodeToGoTo,
     reasonOfCommand,

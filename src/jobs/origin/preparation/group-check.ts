@@ -41,9 +41,11 @@ export async function checkItemsAreAlike(
 export function nodesUnfitForGroup(
   { spec: { cwd } }: ExaminedCommand,
   checks: readonly Command[],
+  lockfiles: string,
   { track }: PreparationContext,
 ): Refusals {
-  const unfit = track.nodesUnfitForGroup(checks.map((command) => ({ cwd, command })));
+  const items = checks.map((command) => ({ cwd, command }));
+  const unfit = track.nodesUnfitForGroup(items, lockfiles);
   if (unfit === null) throw notAlike();
   return unfit;
 }

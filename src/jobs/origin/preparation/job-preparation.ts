@@ -55,6 +55,8 @@ export interface PreparedJob extends Submission {
   readonly silentPorts?: readonly NamedPort[] | undefined;
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
+  /** The hash of the project's lockfiles, for which a pass on another node counts. */
+  readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
   readonly workForm?: ExaminedCommand['workForm'];
   /** Absent unless the command is seen to use containers, or is a shell. */
@@ -96,7 +98,7 @@ export async function prepareJob(
 
   const findings = { command, project, environments, reasonsToStay };
   const { placement, settingsFault } = await requestForPlacement(findings, context);
-  const leftOut = await leftOutNodes(command, placement, checksOfGroup, context);
+  const leftOut = await leftOutNodes(findings, placement, checksOfGroup, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
   const sentContext = await sentContextOf(findings, context);
@@ -113,6 +115,7 @@ export async function prepareJob(
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(command.workForm !== undefined && { workForm: command.workForm }),
+    ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
     ...(leftOut.size > 0 && { leftOut }),
     ...(notices.length > 0 && { notices }),
@@ -167,7 +170,7 @@ const placementByWords = (spec: JobSpec, classified: Classification) => ({
 
 /** The nodes that earlier runs speak against. Only automatic routing heeds that. */
 async function leftOutNodes(
-  command: ExaminedCommand,
+  { command, project: { lockfiles } }: Findings,
   placement: PlacementRequest,
   checksOfGroup: readonly Command[],
   context: PreparationContext,
@@ -176,10 +179,11 @@ async function leftOutNodes(
   const { track, origin } = context;
   if (!routing.isFreeToChoose || placement.reasonToStay !== undefined) return new Map();
 
-  if (spec.group !== undefined) return nodesUnfitForGroup(command, checksOfGroup, context);
+  if (spec.group !== undefined)
+    return nodesUnfitForGroup(command, checksOfGroup, lockfiles, context);
 
   const mayRunHere = mayGetSecondTry(spec, placement, classified) && origin.canRunHere(placement);
-  const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks) : [];
+  const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks, lockfiles) : [];
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks));
   return new Map([...unfit, ...failedWrongly]);
 }

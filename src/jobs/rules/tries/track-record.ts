@@ -9,7 +9,22 @@ export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
 const MARKS_MAX = 1024;
-const NODES_PER_KEY_MAX = 32;
+const PASSES_PER_KEY_MAX = 32;
+/** Work trees may have different lockfiles, so a node's passes are kept for several. */
+const PASSES_PER_NODE_MAX = 4;
+
+const HASH_CHARS = 12;
+/** How the hash of a project without lockfiles begins, which is the SHA-256 of nothing. */
+const NO_LOCKFILES = 'e3b0c44298fc';
+
+/**
+ * A pass holds only for the lockfiles that it had: a node may lack what later ones ask for. Releases
+ * up to 1.4.0 stored the node alone, so their passes count only in projects without lockfiles.
+ */
+function passOf(node: string, lockfiles: string): string {
+  const hash = lockfiles.slice(0, HASH_CHARS);
+  return hash === '' || hash === NO_LOCKFILES ? node : `${node} ${hash}`;
+}
 
 /** What a wrong failure on a node may be due to, as far as the origin can see it. */
 const circumstancesSchema = z.object({
@@ -36,7 +51,7 @@ export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 export const NO_TRACK: TrackSnapshot = { passed: [], left_out: [], failing: [] };
 
 export class TrackRecord {
-  /** By key, the other nodes on which the command has passed. */
+  /** By key, a `passOf` for each of the command's passes on other nodes. */
   readonly #passed = new RecentMap<string, readonly string[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
@@ -51,8 +66,8 @@ export class TrackRecord {
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
 
-  hasPassedOn(key: string, node: string): boolean {
-    return this.#passed.get(key)?.includes(node) === true;
+  hasPassedOn(key: string, node: string, lockfiles: string): boolean {
+    return this.#passed.get(key)?.includes(passOf(node, lockfiles)) === true;
   }
 
   failsHere(key: string): boolean {
@@ -79,10 +94,14 @@ export class TrackRecord {
   }
 
   /** @returns whether that was news */
-  notePassThere(key: string, node: string): boolean {
-    const wasKnown = this.hasPassedOn(key, node);
-    const others = this.#othersThatPassed(key, node);
-    this.#passed.set(key, [...others, node].slice(-NODES_PER_KEY_MAX));
+  notePassThere(key: string, node: string, lockfiles: string): boolean {
+    const wasKnown = this.hasPassedOn(key, node, lockfiles);
+    const passes = [...this.#otherPasses(key, node, lockfiles), passOf(node, lockfiles)];
+    const oldest = passes
+      .filter((pass) => pass.startsWith(`${node} `))
+      .slice(0, -PASSES_PER_NODE_MAX);
+    const kept = passes.filter((pass) => !oldest.includes(pass));
+    this.#passed.set(key, kept.slice(-PASSES_PER_KEY_MAX));
     if (!wasKnown) this.#removeLeftOut(key, node);
 
     const wasFailing = this.#failing.delete(key);
@@ -94,9 +113,10 @@ export class TrackRecord {
     return this.#failing.delete(key);
   }
 
-  /** The command has failed on the node, and then passed here. Earlier passes there are void. */
+  /** The command has failed on the node, and then passed here. Its pass there is void. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
-    if (this.hasPassedOn(key, node)) this.#passed.set(key, this.#othersThatPassed(key, node));
+    if (this.hasPassedOn(key, node, lockfiles))
+      this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
     this.#removeLeftOut(key, node);
     this.#leftOut = [...this.#leftOut, { key, node, tools, lockfiles }].slice(-LEFT_OUT_MAX);
     this.#failing.delete(key);
@@ -131,8 +151,8 @@ export class TrackRecord {
     };
   }
 
-  #othersThatPassed(key: string, node: string): string[] {
-    return (this.#passed.get(key) ?? []).filter((other) => other !== node);
+  #otherPasses(key: string, node: string, lockfiles: string): string[] {
+    return (this.#passed.get(key) ?? []).filter((pass) => pass !== passOf(node, lockfiles));
   }
 
   #removeLeftOut(key: string, node: string): void {

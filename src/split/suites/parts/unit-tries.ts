@@ -31,7 +31,9 @@ export class UnitTries {
   }
 
   isFirstTry({ id }: Unit, node: string): boolean {
-    return this.#circumstances !== null && !this.#record.hasPassedOn(id, node);
+    return (
+      this.#circumstances !== null && !this.#record.hasPassedOn(id, node, this.#lockfilesFor(node))
+    );
   }
 
   /**
@@ -46,7 +48,8 @@ export class UnitTries {
 
   /** Notes a result of another node that counts. */
   noteThere({ unit, cases, isCutShort }: UnitResult, node: string): void {
-    if (!hasFailure(cases) && !isCutShort) this.#record.notePassThere(unit.id, node);
+    if (!hasFailure(cases) && !isCutShort)
+      this.#record.notePassThere(unit.id, node, this.#lockfilesFor(node));
   }
 
   noteHere({ unit: { id }, cases, isCutShort }: UnitResult): void {
@@ -65,5 +68,9 @@ export class UnitTries {
 
   snapshot(): TrackSnapshot {
     return this.#record.snapshot();
+  }
+
+  #lockfilesFor(node: string): string {
+    return this.#circumstances?.[node]?.lockfiles ?? '';
   }
 }

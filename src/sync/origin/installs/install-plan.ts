@@ -218,7 +218,7 @@ async function managerByLockHeader(
  * Returns null if the file can't be read. If the scan listed the file, sending it will fail and
  * report why.
  */
-export const readHead = (root: string, path: string, bytesMax: number) =>
+const readHead = (root: string, path: string, bytesMax: number) =>
   whenThere(userFiles.readStart(pathIn(root, path), bytesMax), UNREADABLE);
 
 /** @param path has one character per byte */

@@ -28,6 +28,7 @@ export const SURVEY: Survey = {
   dependencies: [],
   installed: [],
   lockfiles: [],
+  lockfileHash: '',
   home: '/home/ann',
   workTrees: [],
   settings: [],

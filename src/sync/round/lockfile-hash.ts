@@ -1,0 +1,50 @@
+// Hashes a project's lockfiles by their contents, since their times differ among its work trees.
+import { createHash } from 'node:crypto';
+import { type Entry, ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
+import { bytesOfText, MIB, RecentMap } from '../../util/index.ts';
+import { readBytes, statOrNull } from '../files/byte-files.ts';
+import { isDependencyFile } from '../rules/dependency-recipes.ts';
+import { pathSearch } from '../rules/related-maps.ts';
+import { isLockfile } from '../rules/round/merge-kinds.ts';
+import type { ScanHere } from '../scan/scan-types.ts';
+
+const FILES_MAX = 4096;
+const FILE_BYTES_MAX = 16 * MIB;
+const PROJECTS_MAX = 64;
+/** Such as those of NuGet, Gradle and Swift. */
+const OTHER_LOCKFILE = /(?:[.-]lock\.(?:json|ya?ml|toml|hcl)|\.lockfile|Package\.resolved)$/;
+
+/** By root, the last hash, and the names, sizes and times of the files that it was made from. */
+const lastHashes = new RecentMap<string, { stamp: string; hash: string }>(PROJECTS_MAX);
+
+const lockfilesIn = pathSearch<Entry>((entry, path) => {
+  if (entry.kind !== 'file') return false;
+  const ignoredRoot = ignoredRootOfEntry(entry);
+  if (ignoredRoot === null) return isLockfile(path) || OTHER_LOCKFILE.test(path);
+  // Libraries often ignore their lockfile. Any other ignored `*.lock` may change with each run.
+  return ignoredRoot === path && isDependencyFile(path);
+});
+
+/**
+ * Covers also the tools whose installs meshwork does not run. A file that can't be read counts as
+ * empty.
+ * @param root as bytes
+ */
+export function hashOfLockfiles(root: string, { entries, facts }: ScanHere): string {
+  const all = new Set([...facts.lockfiles.map(bytesOfText), ...lockfilesIn(entries)]);
+  const paths = [...all].toSorted().slice(0, FILES_MAX);
+  const stampOf = (path: string): string => {
+    const stat = statOrNull(`${root}/${path}`);
+    return `${path}\0${stat?.size} ${stat?.ctimeMs}`;
+  };
+  const stamp = paths.map(stampOf).join('\0');
+  const last = lastHashes.get(root);
+  if (last?.stamp === stamp) return last.hash;
+
+  const contents = createHash('sha256');
+  for (const path of paths)
+    contents.update(`\0${path}\0`).update(readBytes(`${root}/${path}`, FILE_BYTES_MAX) ?? '');
+  const hash = contents.digest('hex');
+  lastHashes.set(root, { stamp, hash });
+  return hash;
+}
