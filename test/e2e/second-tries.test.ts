@@ -197,6 +197,22 @@ describe('what only this machine has', () => {
     await desk.must(['secrets', 'send', 'MAPS_KEY'], options);
     expect((await throughShim()).stdout.toString()).toBe('on tower\nhush\n');
   });
+
+  it.each([
+    { decision: 'send', stdout: 'on tower\ntrue hush\n' },
+    { decision: 'skip', stdout: 'on tower\nfalse undefined\n' },
+  ])('`secrets $decision` holds in a work tree that is added later', async (row) => {
+    const program = "console.log(String(fs.existsSync('.env')), `${process.env.MAPS_KEY}`);";
+    const { cwd, options } = project(program, { ...BUILDS, '.gitignore': '.env\n', '.env': 'A=1' });
+    await desk.must(['secrets', row.decision, '.env', 'MAPS_KEY'], options);
+
+    const add =
+      'git add . && git -c user.name=a -c user.email=a@b commit -qm a && git worktree add';
+    execFileSync('sh', ['-c', `${add} -q "$0" && cp .env "$0"`, `${cwd}-new`], { cwd });
+    const inNew = { cwd: `${cwd}-new`, env: { ...env, MAPS_KEY: 'hush' } };
+    const { stdout } = await desk.run(['run', '--auto', '--', 'make build'], inNew);
+    expect(stdout.toString()).toBe(row.stdout);
+  });
 });
 
 describe('what is learned', () => {
@@ -283,6 +299,18 @@ describe('what is learned', () => {
   it('a check gets no second try if it fails on a node where it has passed', async () => {
     const { redAgain } = await redThenGreenThenRed();
     expect(redAgain).toMatchObject({ return_code: 2, executed_on: 'tower', attempts: 1 });
+  });
+
+  it.each([
+    { lockfile: 'api/Gemfile.lock', ignored: '' },
+    { lockfile: 'Gemfile.lock', ignored: 'Gemfile.lock' },
+  ])('a node gets a first try again after a change of $lockfile', async ({ lockfile, ignored }) => {
+    const lacksGem = `node === 'tower' && fs.readFileSync('${lockfile}', 'utf8') === 'two'`;
+    const made = project(`if (${lacksGem}) fail();`, { [lockfile]: 'one', '.gitignore': ignored });
+    await made.call('make check');
+    writeTree(made.cwd, { [lockfile]: 'two' });
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
   });
 });
 
@@ -476,6 +504,71 @@ fs.writeFileSync('out/app', 'built from ' + text);`;
     expect(await desk.json(['run', ...line], made.options)).toMatchObject({ attempts: 2 });
     expect(made.text('out/addon')).toBe('\x7fELFdesk');
     expect(await explain()).toContain('so what it builds could not come home');
+  });
+});
+
+describe('a command whose changes are held', () => {
+  const TEXTS = { 'CLAUDE.md': 'old', 'notes.txt': 'old' };
+  const FORMATS = "for (const file of ['CLAUDE.md', 'notes.txt']) fs.appendFileSync(file, '!');";
+
+  const formattedUnasked = sharedRun(async () => {
+    const made = project(FORMATS, TEXTS);
+    const first = await desk.run(['run', '--auto', '--', 'make lint'], made.options);
+    const texts = Object.keys(TEXTS).map(made.text);
+    await made.call('make lint 2>&1 | tail');
+    return { first, texts, ran: made.ran() };
+  });
+
+  it('a check that left unasked, and whose changes are held, makes them here, once', async () => {
+    expect((await formattedUnasked()).texts).toEqual(['old!', 'old!']);
+  });
+
+  it('a first try whose changes are held gives a pipe only the stdout of the run here', async () => {
+    expect((await formattedUnasked()).first.stdout.toString()).toBe('on desk\n');
+  });
+
+  it('a check whose changes were held stays here, also in another form', async () => {
+    expect((await formattedUnasked()).ran).toEqual(['tower', 'desk', 'desk']);
+  });
+
+  it('held changes bring a second try also on a node that has passed the check', async () => {
+    const made = project(`if (fs.existsSync('edited')) { ${FORMATS} }`, TEXTS);
+    await made.call('make lint');
+    writeTree(made.cwd, { edited: '' });
+    expect(await made.call('make lint')).toMatchObject({
+      return_code: 0,
+      executed_on: 'desk',
+      notices: [expect.stringMatching(/^some of what it changed on tower was held.* stays here/)],
+    });
+  });
+
+  it('a line with held changes that may not run twice runs once, and then stays here', async () => {
+    const made = project(FORMATS, TEXTS);
+    const first = await made.call('make lint >> log.txt');
+    await made.call('make lint >> log.txt');
+    expect(first).toMatchObject({ changes: { held_back: ['CLAUDE.md'] } });
+    expect(made.ran()).toEqual(['tower', 'desk']);
+  });
+
+  it('held changes neither repeat nor keep a check that `run` has sent', async () => {
+    const made = project(FORMATS, TEXTS);
+    await made.run();
+    await made.run();
+    expect(made.ran()).toEqual(['tower', 'tower']);
+  });
+
+  it('a check does not run again if its changes are held since the branch is another', async () => {
+    const made = project("waitFor('go'); fs.appendFileSync('notes.txt', '!');", TEXTS);
+    const commit = 'git add . && git -c user.name=a -c user.email=a@b commit -qm a';
+    execFileSync('sh', ['-c', commit], { cwd: made.cwd });
+    const call = made.call('make lint');
+    await made.untilRan(1);
+    execFileSync('sh', ['-c', `git switch -qc other && touch b && ${commit}`], { cwd: made.cwd });
+    made.signal('go');
+    expect(await call).toMatchObject({
+      executed_on: 'tower',
+      changes: { held_back: ['notes.txt'] },
+    });
   });
 });
 

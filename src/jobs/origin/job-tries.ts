@@ -1,6 +1,7 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
@@ -23,6 +24,8 @@ import {
   cutShortText,
   failsHereTooText,
   noVerdictText,
+  ranAgainAndStaysText,
+  whyHeldStays,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
 import { type ActiveJob, hadPipedInput, isTakenOver, newScheduledStage } from './active-job.ts';
@@ -108,6 +111,38 @@ export function firstTryForReaders(
   return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
+/**
+ * Whose changes were held, if a command that left unasked would have made them here. Those that are
+ * held for a circumstance, such as a switch of the branch, are the user's to apply.
+ */
+function heldChangesOf(
+  { spec, prepared }: ActiveJob,
+  returned?: ReturnResult | null,
+): FailedTry['held'] {
+  if (!leavesOnlyIfWorthIt(spec) || prepared?.placement.mustLeave !== undefined) return undefined;
+
+  const held = returned?.noticeFacts?.flatMap((fact) => fact.held ?? []) ?? [];
+  if (held.length === 0 || !held.every(({ isForItself }) => isForItself)) return undefined;
+  return held.some(({ jobs }) => jobs === 1) ? 'own' : 'shared';
+}
+
+/**
+ * Keeps a command here from now on, if it left unasked and its own changes were held.
+ * @returns the notice about that
+ */
+export function markIfChangesHeld(
+  { track }: SharedState,
+  active: ActiveJob,
+  { place }: EndedResult,
+  returned: ReturnResult,
+): string[] {
+  if (heldChangesOf(active, returned) !== 'own') return [];
+
+  const why = whyHeldStays(place.name);
+  track.mark(trackedSpecOf(active.spec, active.prepared?.checks), why);
+  return [`${why}, so it stays here from now on`];
+}
+
 /** @param returned is given once the attempt's changes have come back */
 export function isDueForSecondTry(
   shared: SharedState,
@@ -116,9 +151,11 @@ export function isDueForSecondTry(
   returned?: ReturnResult,
 ): boolean {
   const { job, firstTry, endRequest, streams } = active;
-  const lacksProducts =
-    returned?.lacksProducts === true && mayRunHereAgain(shared, active, place.node);
-  if (firstTry === null && !lacksProducts) return false;
+  const lacksProducts = returned?.lacksProducts === true;
+  const hasHeldChanges = heldChangesOf(active, returned) !== undefined;
+  const mayMakeUp =
+    (lacksProducts || hasHeldChanges) && mayRunHereAgain(shared, active, place.node);
+  if (returned === undefined ? firstTry === null : !mayMakeUp) return false;
 
   return needsSecondTry({
     attempt: ended.attempt,
@@ -126,6 +163,7 @@ export function isDueForSecondTry(
     tookMs: ended.duration_ms,
     leftMs: leftMsAfter(active, ended),
     lacksProducts,
+    hasHeldChanges,
     mayHaveTakenInput: mayHaveTakenInput(active, place),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
     mayHaveHadSecondTry: shared.store.mayHaveLostStart(job),
@@ -140,17 +178,25 @@ function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
   return streams === null || streams.hasReceivedInput || isTakenOver(active, place);
 }
 
+/** An attempt that a second try follows, after its last round. */
+export interface TryAtHome {
+  /** Null if it ran in no tree. */
+  readonly returned: ReturnResult | null;
+  /** When its end was reported, by the wall clock. */
+  readonly endedMs: number;
+  /** That round has held all its changes, since it had failed. */
+  readonly isFailedTry?: true;
+}
+
 /**
  * Takes back what a failed first try has brought home while it ran. Its last round has held the rest.
- * @param returned null if it ran in no tree
- * @param endedMs when its end was reported, by the wall clock
  * @returns null if a second try might pass only because of what the first one has left
  */
 export async function takeBackFirstTry(
   { projects, track }: SharedState,
   active: ActiveJob,
   { place, ended }: EndedResult,
-  { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
+  { returned, endedMs, isFailedTry }: TryAtHome,
 ): Promise<FailedTry | null> {
   const { job, spec } = active;
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
@@ -167,12 +213,14 @@ export async function takeBackFirstTry(
   const leftMs = leftMsAfter(active, ended);
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
+  const held = isFailedTry ? undefined : heldChangesOf(active, returned);
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
     outcome: outcomeOfTry(active, ended),
     lockfiles: await track.hashOfLockfiles(spec),
+    ...(held !== undefined && { held }),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
@@ -245,6 +293,9 @@ export function learnFromTries(
     if (result.kind === 'ended') learnFromOnlyTry(shared, active, result, record);
     return [];
   }
+
+  if (failed.held === 'own') return [ranAgainAndStaysText(failed)];
+  if (failed.held === 'shared') return [noVerdictText(failed)];
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;

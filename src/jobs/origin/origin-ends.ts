@@ -24,11 +24,12 @@ import {
   resultOfEarlierItem,
 } from './groups.ts';
 import {
-  endFirstTry,
   isDueForSecondTry,
+  markIfChangesHeld,
   outcomeOfTry,
   queueSecondTry,
   takeBackFirstTry,
+  type TryAtHome,
 } from './job-tries.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
@@ -182,11 +183,9 @@ export class OriginEnds {
     // This is read first, since the next line replaces the stage that has it.
     const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
     enterReturningStage(active, drafts.job, result.place.name);
-    endFirstTry(active);
     const finalDrafts = withFinalVariableNotices(drafts, sentEnvironment);
-    // The client's streams stay open, since a second try may follow.
+    // A second try may follow, so the client's streams stay open, and a first try's stdout waits.
     active.streams?.abortExecutorStreams();
-    active.streams?.releaseStdout();
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
@@ -198,7 +197,8 @@ export class OriginEnds {
       : returns.bringBack(end);
 
     void Promise.all([finalDrafts, returning, onContainers]).then(([final, returned, notices]) => {
-      const records = { ...final, job: withNotices(final.job, notices ?? []) };
+      const onMark = markIfChangesHeld(this.#shared, active, result, returned);
+      const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
       return isDueForSecondTry(this.#shared, active, result, returned)
         ? this.#runHereAgain(active, result, records.job, { returned, endedMs: Date.now() })
         : this.#closeWithChanges(active, result, records, returned);
@@ -217,7 +217,7 @@ export class OriginEnds {
     active.streams?.abortExecutorStreams();
 
     const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
-    await this.#runHereAgain(active, result, draft, { returned, endedMs });
+    await this.#runHereAgain(active, result, draft, { returned, endedMs, isFailedTry: true });
   }
 
   /**
@@ -229,10 +229,11 @@ export class OriginEnds {
     active: ActiveJob,
     result: EndedResult,
     draft: JobRecord,
-    { returned, endedMs }: { readonly returned: ReturnResult | null; readonly endedMs: number },
+    atHome: TryAtHome,
   ): Promise<void> {
+    const { returned } = atHome;
     endPortAdvice(active);
-    const failedTry = await takeBackFirstTry(this.#shared, active, result, { returned, endedMs });
+    const failedTry = await takeBackFirstTry(this.#shared, active, result, atHome);
     if (this.#shared.isDaemonEnding()) return;
 
     if (failedTry !== null && active.endRequest === null)

@@ -272,6 +272,8 @@ export interface NoticeFact {
   readonly remedyFor?: string | undefined;
   /** The paths, as text, of which it says why they stayed on the node, and how they come. */
   readonly explainedPaths?: readonly string[];
+  /** It tells of held changes, which one of so many jobs has made. */
+  readonly held?: { readonly isForItself: boolean; readonly jobs: number } | undefined;
 }
 
 /**

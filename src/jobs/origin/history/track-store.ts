@@ -75,8 +75,9 @@ export class TrackStore {
    * @param checks the checks of the line, by which its passes and failures are known
    */
   whyHere(line: CommandInFolder, checks = line): ReasonToStay | null {
-    const mark = this.#record.markOf(this.#idOf(line));
-    const id = this.#idOf(mark === undefined ? checks : line);
+    const isLineMarked = this.#record.markOf(this.#idOf(line)) !== undefined;
+    const id = this.#idOf(isLineMarked ? line : checks);
+    const mark = this.#record.markOf(id);
     const step = cliCommand(`unmark ${id}`);
     if (mark !== undefined)
       return { kind: 'earlier run', text: `${mark} (\`${step}\` lets it go)`, step };

@@ -2,11 +2,13 @@
 //
 // A failure elsewhere counts only if that node has passed the command before. Until then, the
 // origin answers a failure by running the job here, and only that result counts. It does the same
-// for a build on any node that passes, but whose products don't become the ones here.
+// for a build on any node that passes, but whose products don't become the ones here, and for
+// a command that left unasked, and whose changes are held.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
-//    or have lost their products; and only if its input and enough of its time limit are left.
+//    or have lost their products, or have exited with changes held; and only if its input and
+//    enough of its time limit are left.
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
@@ -94,6 +96,8 @@ export interface EndedTry {
   readonly leftMs?: number;
   /** It has passed, but its products have not become the ones here. */
   readonly lacksProducts?: boolean;
+  /** It left unasked, and changes that it may have made are held. */
+  readonly hasHeldChanges?: boolean;
   /** It may have got input that a second try could not get. */
   readonly mayHaveTakenInput: boolean;
   /** The job was cancelled meanwhile, or its client has stopped reading. */
@@ -105,7 +109,9 @@ export interface EndedTry {
 /** Whether the way in which a try has ended calls for another (T2). */
 export function needsSecondTry(ended: EndedTry): boolean {
   const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
-  const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksProducts;
+  const lacksChanges =
+    lacksProducts || (ended.hasHeldChanges === true && outcome.kind === 'exited');
+  const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksChanges;
   const hasTime = leftMs > ended.tookMs;
   if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;

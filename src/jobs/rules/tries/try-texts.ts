@@ -23,10 +23,19 @@ const failureText = ({ name, outcome }: FailedTry): string =>
     : `it failed on ${name} (${endText(outcome)})`;
 
 /** Completes "stays here because". */
-export const whySecondTryStays = (failed: FailedTry): string =>
-  hasOnlyLostProducts(failed)
+export function whySecondTryStays(failed: FailedTry): string {
+  if (failed.held === 'own') return whyHeldStays(failed.name);
+  if (failed.held === 'shared') return `changes that it may have made on ${failed.name} were held`;
+  return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;
+}
+
+/** Completes "stays here because". */
+export const whyHeldStays = (name: string): string => `some of what it changed on ${name} was held`;
+
+export const ranAgainAndStaysText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so only a run here counts, and it stays here from now on${keptText(failed)}`;
 
 /** The line between the outputs of both tries. */
 export const betweenTriesText = (failed: FailedTry): string =>

@@ -68,9 +68,9 @@ export class Report {
   };
 
   /** Adds a notice that tells the user to run `apply` for this job. */
-  notifyOfRemedy(job: string, notice: string): void {
+  notifyOfRemedy(job: string, notice: string, held?: NoticeFact['held']): void {
     this.notify(notice);
-    this.noticeFacts.push({ notice, remedyFor: job });
+    this.noticeFacts.push({ notice, remedyFor: job, ...(held && { held }) });
   }
 
   /** Adds a notice that says why these paths stayed on the node, so that clients need not. */

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { folderOf, isProtected } from '../../../protocol/sync/tree-path.ts';
 import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
-import { type HoldReason, needsWarning } from '../../rules/round/held-changes.ts';
+import { type HoldReason, isHeldForItself, needsWarning } from '../../rules/round/held-changes.ts';
 import {
   type EndpointName,
   hasSameContent,
@@ -178,7 +178,8 @@ export class ShelfWriter {
 
     const [job = ''] = set.jobs;
     const notice = describeHeldChanges(why, names, job, this.#request);
-    this.#report.notifyOfRemedy(job, notice);
+    const held = { isForItself: isHeldForItself(why), jobs: set.jobs.length };
+    this.#report.notifyOfRemedy(job, notice, held);
     if (why === 'restored' && this.#request.jobs.length > 0)
       this.#syncState.update({ restoreNotice: notice });
     if (!needsWarning(why)) this.#report.advice.push(notice);

@@ -39,6 +39,10 @@ export type HoldReason =
 export const needsWarning = (why: string): boolean =>
   ['runs things', 'sends more', 'mass deletion'].includes(why);
 
+/** Whether the change itself is why it is held, so that the command's next run would fare alike. */
+export const isHeldForItself = (why: HoldReason): boolean =>
+  needsWarning(why) || ['lfs', 'moved away', 'unfit install'].includes(why);
+
 /** A job that has run in a tree since the last full round. */
 export interface JobInTree {
   /** A job is interrupted if it was cancelled, timed out or lost. */
