@@ -11,6 +11,8 @@ export const NPM_TOOLS = {
   // From version 12 on, npm skips install scripts that nobody has approved.
   npm: ['npm@12.2.3'],
   'yarn-4': ['@yarnpkg/cli-dist@4.19.0'],
+  bun: ['bun@1.5.0'],
+  deno: ['deno@2.9.6'],
   nx: ['nx@24.1.1'],
   turbo: ['turbo@2.11.18'],
   jest: ['jest@30.5.2'],

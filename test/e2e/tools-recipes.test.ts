@@ -16,9 +16,11 @@ import { sharedRun } from '../fixtures/shared-run.ts';
  */
 const uv = toolFolder('uv');
 const pnpm = toolFolder('pnpm');
+const bun = toolFolder('bun');
+const deno = toolFolder('deno');
 const npm12 = toolFolder('npm-12');
 const scratch = realpathSync(mkdtempSync(join(tmpdir(), 'mwr-')));
-const PATH = [barePath, uv, pnpm].filter((folder) => folder !== null).join(':');
+const PATH = [barePath, uv, pnpm, bun, deno].filter((folder) => folder !== null).join(':');
 const WITH_NPM_12 = { PATH: `${npm12}:${PATH}` };
 const HERE = { PATH, HOME: join(scratch, 'origin') };
 let mesh: TestMesh;
@@ -35,23 +37,29 @@ beforeAll(async () => {
     { manifest: { name: 'spare', version: '1.0.0' } },
     { manifest: { name: 'private-dep', version: '1.0.0' } },
     { manifest: { name: 'for-aix', version: '1.0.0', os: ['aix'], dependencies: { spare: '1' } } },
+    {
+      manifest: { name: 'tool', version: '1.0.0', bin: 'cli.js', dependencies: { dep: '1' } },
+      files: { 'cli.js': "#!/usr/bin/env node\nconsole.log(require('dep'));\n" },
+    },
     building('native'),
     building('unasked'),
   ]);
-  const tools = { ...MACHINE_TOOLS, uv: '1.0.0', pnpm: '1.0.0' };
+  const tools = { ...MACHINE_TOOLS, uv: '1.0.0', pnpm: '1.0.0', bun: '1.0.0', deno: '1.0.0' };
   const homeOf = (name: string, path: string): Record<string, string> => {
     writeTree(join(scratch, name), { '.profile': `export PATH='${path}'\n` });
     return { HOME: join(scratch, name), SHELL: '/bin/sh', PATH: path };
   };
-  mesh = await TestMesh.start(['origin', 'peer', 'strict'], {
+  mesh = await TestMesh.start(['origin', 'peer', 'strict', 'twin'], {
     facts: {
       origin: { tools, cpu_percent: 99, labels: { usual: 'yes' } },
       peer: { tools, arch: OTHER_ARCH, labels: { usual: 'yes' } },
       strict: { tools, arch: OTHER_ARCH },
+      twin: { tools, cpu_percent: 1 },
     },
     env: {
       origin: homeOf('origin', PATH),
       peer: homeOf('peer', PATH),
+      twin: homeOf('twin', PATH),
       strict: homeOf('strict', WITH_NPM_12.PATH),
     },
   });
@@ -329,6 +337,46 @@ describe.skipIf(pnpm === null)('pnpm', () => {
   it("a node's install by pnpm follows an edit of a `file:` package that was installed here", async () => {
     expect((await withEditedPackage()).afterEdit).toMatchObject(there('yes\n2\n'));
   });
+});
+
+describe.each([
+  {
+    manager: 'pnpm',
+    isLacking: pnpm === null,
+    settings: { 'pnpm-workspace.yaml': 'enableGlobalVirtualStore: true\n' },
+  },
+  {
+    manager: 'bun',
+    isLacking: bun === null,
+    settings: { 'bunfig.toml': '[install]\nlinker = "isolated"\nglobalStore = true\n' },
+  },
+])('the global store of $manager', ({ manager, isLacking, settings }) => {
+  const LINE = 'node_modules/.bin/tool';
+  const linkedToStore = sharedRun(async () => {
+    const files = { ...ofNode({ dependencies: { tool: '1' } }), ...settings };
+    const root = await project(`store-of-${manager}`, files, `${manager} install`);
+    const first = await run(root, LINE, []);
+    await here(root, 'ln -s ../.. node_modules/linked');
+    return { first, withOtherLink: await run(root, LINE, []) };
+  });
+
+  it.skipIf(isLacking)(`a node installs what lies in the store of ${manager} here`, async () => {
+    const { first } = await linkedToStore();
+    expect(first).toMatchObject({ executed_on: 'twin', stdout: 'dep-1.0.0\n' });
+  });
+
+  it.skipIf(isLacking)(
+    `a link beside those to the store of ${manager} keeps a command`,
+    async () => {
+      const { route } = (await linkedToStore()).withOtherLink;
+      expect(route).toContain('node_modules/linked leads out of the project');
+    },
+  );
+});
+
+it.skipIf(deno === null)('a node of another platform installs by `deno.lock`', async () => {
+  const root = await project('deno', ofNode({ dependencies: { tool: '1' } }), 'deno install');
+  expect(await run(root, printing('tool'))).toMatchObject(there('tool-1.0.0\n'));
 });
 
 describe('Python', () => {

@@ -125,9 +125,8 @@ function allDependenciesTo(
 
   const folders = survey.dependencies.map(bytesOfText);
   const lockfiles = survey.lockfiles.map(bytesOfText);
-  const installed = mayInstall
-    ? survey.installed.map((one) => ({ ...one, hasMachineCode: true }))
-    : survey.installed;
+  const whole = survey.installed.filter(({ folder }) => !survey.linkedToStore.includes(folder));
+  const installed = mayInstall ? whole.map((one) => ({ ...one, hasMachineCode: true })) : whole;
   const sending = sendingPlanOf(folders, installed, lockfiles, receiverWithTools);
   const { staying, reasons } = sending;
   if (sendsNoDependencies) return { ...sending, prepare: installPlan };

@@ -6,6 +6,7 @@ import { posix } from 'node:path';
 import { z } from 'zod';
 import { holdsPath, KIB, MIB, parseJson } from '../../util/index.ts';
 import { HEAD_BYTES, isMachineCode } from '../rules/machine-code.ts';
+import { storeEntryOf } from '../rules/sent-dependencies.ts';
 import { isCacheName } from '../rules/tool-caches.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { ScannedPackage } from '../thread/executor-interface.ts';
@@ -36,10 +37,12 @@ const MANIFEST_BYTES_MAX = 32 * MIB;
  * The package stores of pnpm and others. They have a `node_modules` for each package, which is
  * reached by links.
  */
-const STORES = new Set(['.pnpm', '.store', '.bun']);
+const STORES = new Set(['.pnpm', '.store', '.bun', '.deno']);
+/** With the layout of its global store, pnpm has folders for scope, name, version and hash. */
+const STORE_LEVELS_MAX = 4;
 /** What package managers, bundlers and editors keep in `node_modules` for themselves. */
 const SCRATCH =
-  /^\.(?:(?:bin|nx|mf|deno|te?mp)$|ignored|old-|pnpm|yarn|vite|vue|svelte|astro|nitro|.*cache|.*-(?=\w*[A-Z])\w{8}$)/;
+  /^\.(?:(?:bin|nx|mf|te?mp)$|ignored|old-|pnpm|yarn|vite|vue|svelte|astro|nitro|.*cache|.*-(?=\w*[A-Z])\w{8}$)/;
 
 const INSTALL_EVENTS = ['preinstall', 'install', 'postinstall'];
 /** A package with one of these fields in its package.json is installed on some platforms only. */
@@ -67,12 +70,13 @@ export function readManifest(file: string): Manifest | null {
 
 /**
  * Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no
- * link in them.
+ * link in them, but those to a global store.
  */
 export class NodeModules {
   /** The cache for the next scan, which then reads only the packages that have changed. */
   readonly memory = new Map<string, ScannedPackage>();
   readonly #links: InstalledPackage[] = [];
+  readonly #readStoreEntries = new Set<string>();
   readonly #context: PackageContext;
   readonly #lastScan: ReadonlyMap<string, ScannedPackage>;
   readonly #slice: TimeSlice;
@@ -99,7 +103,7 @@ export class NodeModules {
       const isScope = isFolder && name.startsWith('@') && scope === '';
       if (isFolder && STORES.has(name)) await this.#readStore(path);
       else if (isScratch(name, entry.kind)) continue;
-      else if (entry.kind === 'link') this.#readLink(path, name);
+      else if (entry.kind === 'link') await this.#readLink(path, name);
       else if (isScope) await this.read(path, `${name}/`);
       else {
         this.memory.set(path, await this.readPackage(path, name, entry.kind));
@@ -108,9 +112,26 @@ export class NodeModules {
     }
   }
 
-  async #readStore(store: string): Promise<void> {
-    for (const { name, kind } of listFolder(`${this.#context.root}/${store}`) ?? [])
-      if (kind === 'folder') await this.#readInner(`${store}/${name}`);
+  async #readStore(store: string, level = 1): Promise<void> {
+    for (const { name, kind } of listFolder(`${this.#context.root}/${store}`) ?? []) {
+      const path = `${store}/${name}`;
+      if (kind === 'link') await this.#readGlobalStore(this.#targetOf(path));
+      if (kind !== 'folder' || name === 'node_modules') continue;
+
+      const hasPackages = await this.#readInner(path);
+      if (!hasPackages && level < STORE_LEVELS_MAX) await this.#readStore(path, level + 1);
+    }
+  }
+
+  /** @returns false if a link to this target is not followed */
+  async #readGlobalStore(target: string): Promise<boolean> {
+    const entry = storeEntryOf(target);
+    if (entry === undefined || this.#context.readsGlobalStores !== true) return false;
+    if (this.#readStoreEntries.has(entry)) return true;
+
+    this.#readStoreEntries.add(entry);
+    await this.#readInner(posix.relative(this.#context.root, entry));
+    return true;
   }
 
   /**
@@ -171,24 +192,33 @@ export class NodeModules {
     return { changedMs, hashOfFileTimes, ...description };
   }
 
-  async #readInner(path: string): Promise<void> {
+  /** @returns whether the folder has a `node_modules` */
+  async #readInner(path: string): Promise<boolean> {
     const inner = `${path}/node_modules`;
-    if (lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true)
-      await this.read(inner);
+    const exists = lstatOrNull(`${this.#context.root}/${inner}`)?.isDirectory() === true;
+    if (exists) await this.read(inner);
+    return exists;
   }
 
   /**
    * Records a linked package. A link into the project's own `node_modules` is only layout, and is
    * skipped.
    */
-  #readLink(path: string, name: string): void {
-    const { root, shownRoot } = this.#context;
-    const link = bufferOf(`${root}/${path}`);
-    const text = ifThere(() => readlinkSync(link, 'latin1'), [...NO_ACCESS, 'EINVAL']) ?? '';
-    const target = posix.resolve(shownRoot, path, '..', text);
+  async #readLink(path: string, name: string): Promise<void> {
+    const { shownRoot } = this.#context;
+    const target = this.#targetOf(path);
+    if (await this.#readGlobalStore(target)) return;
+
     const isLayout =
       holdsPath(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
     if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
+  }
+
+  #targetOf(path: string): string {
+    const { root, shownRoot } = this.#context;
+    const link = bufferOf(`${root}/${path}`);
+    const text = ifThere(() => readlinkSync(link, 'latin1'), [...NO_ACCESS, 'EINVAL']) ?? '';
+    return posix.resolve(shownRoot, path, '..', text);
   }
 
   /**

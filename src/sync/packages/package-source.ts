@@ -14,6 +14,8 @@ export interface PackageContext {
   readonly shownRoot: string;
   /** The lockfile's folder, relative to the root. */
   readonly folder: string;
+  /** Only the origin may follow links to a global store: a tree must reveal no other files. */
+  readonly readsGlobalStores?: boolean;
 }
 
 export const fingerprintOf = (value: unknown): string =>

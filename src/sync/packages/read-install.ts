@@ -38,7 +38,12 @@ export function readInstall(request: InstallRequest): Promise<ScannedInstall> {
 async function readAfter(last: LastReading, request: InstallRequest): Promise<ScannedInstall> {
   const { step, env, isTree } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
-  const context = { root, shownRoot: bytesOfText(request.shownRoot), folder: step.folder };
+  const context = {
+    root,
+    shownRoot: bytesOfText(request.shownRoot),
+    folder: step.folder,
+    readsGlobalStores: !isTree,
+  };
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>
     !isTree || holdsPath(root, resolveLinks(`${root}/${path}`) ?? '');

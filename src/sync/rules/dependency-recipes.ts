@@ -69,6 +69,8 @@ export interface DependencyRecipe {
   readonly isMeant?: (has: (file: string) => boolean) => boolean;
   /** A file that the tool leaves in what it made, relative to the lockfile's folder. */
   readonly markerFile?: string;
+  /** Its lockfile also lies in projects that another tool installs, so it counts only with that file. */
+  readonly needsMarker?: true;
   /** Text in the first lines of the lockfile, to tell apart recipes that share its name. */
   readonly header?: string;
   /**
@@ -222,7 +224,19 @@ export const RECIPES: readonly DependencyRecipe[] = [
     locks: ['bun.lock', 'bun.lockb'],
     inputs: ['package.json', 'bun.lock', 'bun.lockb', 'bunfig.toml'],
     run: 'bun install --frozen-lockfile',
+    variables: () => ({ BUN_INSTALL_GLOBAL_STORE: '0' }),
     installs: ['install', 'i', 'ci'],
+  },
+  {
+    ...JAVASCRIPT,
+    tool: 'deno',
+    runtime: null,
+    locks: ['deno.lock'],
+    inputs: ['package.json', 'deno.json', 'deno.jsonc', 'deno.lock', '.npmrc'],
+    run: 'deno install --frozen',
+    installs: ['install', 'i', 'ci'],
+    markerFile: 'node_modules/.deno',
+    needsMarker: true,
   },
   {
     tool: 'bower',

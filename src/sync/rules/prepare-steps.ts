@@ -209,7 +209,9 @@ function stepFor(
   const parent = folder.slice(0, -suffix.length - 1);
   for (let lockFolder = parent; ; lockFolder = folderOf(lockFolder)) {
     const names = namesInFolders.get(lockFolder);
-    const inReach = makers.filter(({ isForAllBelow }) => lockFolder === parent || isForAllBelow);
+    const inReach = makers
+      .filter(({ isForAllBelow }) => lockFolder === parent || isForAllBelow)
+      .filter((recipe) => recipe.needsMarker !== true || used.get(lockFolder) === recipe);
     const withLockfile = inReach.filter(({ locks }) =>
       locks.some((lock) => names?.has(lock) === true),
     );

@@ -195,6 +195,15 @@ export const editableFolderOf = (directUrl: string): string | undefined =>
  */
 export const PNPM_STATE = 'node_modules/.pnpm-workspace-state-v1.json';
 
+/**
+ * The global stores of pnpm and Bun keep each package in a folder of `links` that is named by a hash,
+ * with a `node_modules` for it and what it needs.
+ */
+const STORE_ENTRY = /^.*\/links\/(?:[^/]+\/){0,3}(?:[^/]+-)?[\da-f]{12,64}(?=$|\/node_modules\/)/;
+
+/** The folder of a global store into which a link leads; undefined if it leads elsewhere. */
+export const storeEntryOf = (target: string): string | undefined => STORE_ENTRY.exec(target)?.[0];
+
 /** Tools such as nx need this record. It names pnpm's store, and a foreign one makes `add` fail. */
 export const PNPM_RECORD = 'node_modules/.modules.yaml';
 

@@ -12,7 +12,7 @@ import {
   mayHoldLogin,
   type SecretDecision,
 } from '../../commands/rules/secret-files.ts';
-import { editableFolderOf } from '../rules/sent-dependencies.ts';
+import { editableFolderOf, storeEntryOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
@@ -96,6 +96,8 @@ export class SecretFilter {
       return mayBeEditable ? this.#remarkOnOutsideCode(path, listing) : listing;
     }
 
+    if (scope.listsDependencies && storeEntryOf(target) !== undefined)
+      return excludedAs('outward', 'link to store');
     if (this.#linkWorksThere(scope, path, target)) return listing;
     const notice = `The link ${shownPath(path)} is not sent: it leads out of the project, to ${shownPath(target)}.`;
     return excludedAs('outward', { notice, leadsOutOfProject: true });

@@ -216,12 +216,17 @@ function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' |
   const leadingOut = remarks.filter(
     ([, remark]) => typeof remark !== 'string' && remark.leadsOutOfProject,
   );
+  const dependencies = pathsWith(remarks, ['dependency']);
+  const linksToStore = pathsWith(remarks, ['link to store']);
   return {
     withheld: shown('skipped secret', 'undecided secret'),
     undecided: shown('undecided secret'),
     withheldInside: pathsWith(remarks, ['secret in ignored folder']).slice(0, WITHHELD_INSIDE_MAX),
     tracked: shown('tracked secret'),
     outward: leadingOut.slice(0, OUTWARD_MAX).map(([path]) => shownPath(path)),
-    dependencies: pathsWith(remarks, ['dependency']).map(textOfBytes),
+    dependencies: dependencies.map(textOfBytes),
+    linkedToStore: dependencies.filter((folder) =>
+      linksToStore.some((link) => link.startsWith(`${folder}/`)),
+    ),
   };
 }

@@ -14,6 +14,8 @@ export type Remark =
   | 'secret in ignored folder'
   /** The user has decided about it, but git's copy travels anyway. */
   | 'tracked secret'
+  /** It leads from dependencies into the global store of their package manager. */
+  | 'link to store'
   | { readonly notice: string; readonly leadsOutOfProject?: true };
 
 /** What a scan records of a path in the end. */

@@ -85,6 +85,8 @@ export interface ProjectFacts {
    * The dependency folders. Each path is relative to the root, as text, such as `packages/a/.venv`.
    */
   readonly dependencies: readonly string[];
+  /** Those of them, as bytes, whose packages lie in a global store. No node is sent them. */
+  readonly linkedToStore: readonly string[];
   /**
    * Files that decide how dependencies are made, such as lockfiles. Paths are relative to the root,
    * as text.

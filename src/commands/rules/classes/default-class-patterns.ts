@@ -180,7 +180,7 @@ const bound = [
     'bun',
     'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
   ),
-  ...of('deno', 'install, i, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
+  ...of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
   ...of(
     'cargo',
     'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, install-update',

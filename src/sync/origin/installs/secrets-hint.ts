@@ -20,7 +20,7 @@ const SHOWN_MAX = 5;
  * names them.
  */
 const MANAGER_VARIABLE =
-  /^(?:npm|pnpm|yarn|bun|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
+  /^(?:npm|pnpm|yarn|bun|deno|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
 const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];

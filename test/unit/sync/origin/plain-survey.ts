@@ -26,6 +26,7 @@ export const SURVEY: Survey = {
   tracked: [],
   outward: [],
   dependencies: [],
+  linkedToStore: [],
   installed: [],
   lockfiles: [],
   lockfileHash: '',

@@ -404,3 +404,11 @@ it("a project's own line that runs poetry makes a .venv, even if there is none h
   const planned = steps([], ['poetry.lock'], { run: ['poetry install --with gpu'] });
   expect(planned).toMatchObject([{ makes: ['.venv'] }]);
 });
+
+it.each([
+  { where: 'beside it', files: ['bun.lock', 'deno.lock'] },
+  { where: 'in a package', files: ['bun.lock', 'web/deno.lock'] },
+])('a `deno.lock` $where does not displace the lockfile that was used', ({ files }) => {
+  const planned = steps(['node_modules', 'web/node_modules'], files);
+  expect(planned.map(({ tool }) => tool)).toEqual(['bun']);
+});
