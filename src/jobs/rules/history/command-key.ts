@@ -44,7 +44,7 @@ export function commandKey(place: ProjectLocation, command: Command): CommandKey
   };
 }
 
-const OUTPUT_FILTER = / ?(?:2>&1|\|&? ?(?:tail|head|grep|tee)\b).*$/;
+const OUTPUT_FILTER = / ?(?:2>&1|\|&? ?(?:tail|head|grep|tee)\b).*?(?= ?(?:&&|\|\||;|$))/g;
 /** After these words comes the name of some tests, or of a package. */
 const SELECTS = /^(?:-[kpt]|-run|--(?:filter|grep|package|tests|testNamePattern))$/;
 /** After these words comes a program, a script or a folder, which decides what the command does. */

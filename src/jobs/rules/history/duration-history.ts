@@ -185,9 +185,9 @@ export class DurationHistory {
   }
 
   #claimOf(node: NodeId): number | null {
-    const there = this.#processors.get(node);
-    const here = this.#processors.get(this.#self);
-    return there === undefined ? null : claimedSlowness(here?.coreSpeed, there.coreSpeed);
+    const there = this.#processors.get(node)?.coreSpeed;
+    const here = this.#processors.get(this.#self)?.coreSpeed;
+    return here && there ? claimedSlowness(here, there) : null;
   }
 
   #coreUseOf({ kind }: CommandKey): CoreUse | undefined {

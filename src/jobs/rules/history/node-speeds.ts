@@ -30,7 +30,7 @@ const EQUAL_SPEEDS_FACTOR = 1.2;
 const CLAIM_VARIANCE = 0.6 ** 2;
 /** A node may change, so each command makes what is known of it a little less certain. */
 const DRIFT_VARIANCE = 0.06 ** 2;
-/** A comparison that is further from the estimate counts as if it were this far. */
+/** A comparison that is further from the estimate counts as if it were this far, and weighs less. */
 const SURPRISE_MAX = Math.log(6);
 /** Chance seldom puts a comparison more standard deviations from the estimate. */
 const CHANCE_DEVIATIONS = 2.5;
@@ -47,9 +47,9 @@ const HERE_FACTOR = 4;
 
 const within = (limit: number, value: number): number => Math.min(limit, Math.max(-limit, value));
 
-/** A node without a `core_speed` counts as equal to this one. */
-export function claimedSlowness(here: number | undefined, there: number | undefined): number {
-  const claimed = here && there ? within(SLOWNESS_MAX, Math.log(here / there)) : 0;
+/** The slowness that follows from the `core_speed` of this node and of another. */
+export function claimedSlowness(here: number, there: number): number {
+  const claimed = within(SLOWNESS_MAX, Math.log(here / there));
   return Math.abs(claimed) <= Math.log(EQUAL_SPEEDS_FACTOR) ? 0 : claimed;
 }
 
@@ -65,7 +65,10 @@ export class NodeSpeeds {
   readonly #speeds = new RecentMap<NodeId, NodeSpeed>(NODES_MAX);
   readonly #claimOf: (node: NodeId) => number | null;
 
-  /** @param claimOf as `claimedSlowness` gives it; null for a node that has not been seen yet */
+  /**
+   * @param claimOf as `claimedSlowness` gives it; null if one of the two speeds is unknown, as just
+   *   after a start. What was learned holds then, and a new node counts as equal to this one.
+   */
   constructor(
     stored: Iterable<readonly [NodeId, NodeSpeed]>,
     claimOf: (node: NodeId) => number | null,
@@ -93,7 +96,9 @@ export class NodeSpeeds {
       isBeyondChance && (surprise > 0 || speed.slowness - speed.claimed > BAD_NAME);
     const variance = hasChanged ? CLAIM_VARIANCE : speed.variance;
 
-    const gain = variance / (variance + comparison.variance);
+    // A run that is wildly off has more likely had other work, as a full build after small ones.
+    const excess = comparison.slowness - speed.slowness - surprise;
+    const gain = variance / (variance + comparison.variance + excess ** 2);
     const slowness = within(SLOWNESS_MAX, speed.slowness + gain * surprise);
     this.#speeds.set(node, {
       ...speed,

@@ -87,6 +87,7 @@ describe('the kind of a command', () => {
     ['python short.py', 'python long.py'],
     ['uv run short.py', 'uv run long.py'],
     ['make -j1', 'make -j8'],
+    ['make lint 2>&1 | tail -5', 'make lint 2>&1 | tail -5 && make test'],
     ['make -C docs/api', 'make -C src/core'],
   ])('is another for %s than for %s', (one, other) => {
     expect(keyOf(one).kind).not.toBe(keyOf(other).kind);

@@ -104,6 +104,22 @@ describe('the slowness of a node', () => {
     expect(slownessOfB(withSpeeds(afterBoast(), 1000, 4000))).toBeCloseTo(0.25);
   });
 
+  it.each([
+    { which: 'this node', here: undefined, there: 2000 },
+    { which: 'that node', here: 1000, there: undefined },
+  ])('what was learned holds while $which has not measured itself after a start', (speeds) => {
+    const history = withSpeeds(afterBoast(), speeds.here, speeds.there);
+    expect(slownessOfB(history)).toBe(slownessOfB(afterBoast()));
+  });
+
+  it('a full build after small ones gives a faster node no bad name', () => {
+    const history = withSpeeds(new DurationHistory(A), 1000, 2000);
+    history.record(key('make'), { node: A, seconds: 4 });
+    history.record(key('make'), { node: B, seconds: 2 });
+    history.record(key('make'), { node: B, seconds: 100 });
+    expect(slownessOfB(history)).toBeLessThan(0.7);
+  });
+
   it('a build that had nothing to do there gives a node no good name', () => {
     const history = new DurationHistory(A);
     for (let n = 0; n < 5; n += 1)
