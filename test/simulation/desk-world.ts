@@ -14,7 +14,7 @@ import {
   type RunLoad,
   withSample,
 } from '../../src/jobs/rules/scheduling/run-load.ts';
-import { seededRandom, sumOf } from '../../src/util/index.ts';
+import { type NodeId, seededRandom, sumOf } from '../../src/util/index.ts';
 import { candidate, idOf, LOAD, request, RULES } from '../unit/jobs/rules/scheduling/nodes.ts';
 
 /** A value that changes at these times. The first time is 0. */
@@ -231,6 +231,7 @@ export function meshwork({ machines }: Desk): Chooser {
   });
   const watched = new Map<Run, RunLoad>();
   const endedRuns = new Map<number, EndedRun>();
+  const timed = new Map<Step, NodeId>();
   let chosenLoad: RunLoad;
 
   const idle = machines.map(({ name, cores }, at) =>
@@ -269,7 +270,7 @@ export function meshwork({ machines }: Desk): Chooser {
       if (placement.kind !== 'candidates') throw new Error(placement.message);
 
       const { name, load, times } = sure(placement.ordered[0]);
-      if (times !== undefined) history.speeds.noteTimed(times);
+      if (times !== undefined) timed.set(step, times);
       chosenLoad = load;
       return machines.findIndex((machine) => machine.name === name);
     },
@@ -288,6 +289,8 @@ export function meshwork({ machines }: Desk): Chooser {
     onEnded(run) {
       const node = idOf(sure(machines[run.machine]).name);
       const { seconds } = run;
+      const inDoubt = timed.get(run.step);
+      if (inDoubt !== undefined) history.speeds.noteTimed(inDoubt);
       history.record(keyOf(run.step), { node, seconds, load: watched.get(run), isAutomatic: true });
       endedRuns.set(run.machine, {
         load: sure(watched.get(run)),

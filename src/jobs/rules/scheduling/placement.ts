@@ -183,7 +183,7 @@ function placeAutomatically(
   }
   const byEstimate = rank(choice.nodes, self, expected, context.random);
   const missingCopies = findMissingCopies(request, byEstimate, expected);
-  const timing = missingCopies.length === 0 ? findTimingRun(byEstimate, expected) : null;
+  const timing = missingCopies.length === 0 ? findTimingRun(byEstimate, self, expected) : null;
   const scored = timing === null ? byEstimate : [...new Set([timing.on, ...byEstimate])];
   const sentenceFor = routeSentences({
     request,

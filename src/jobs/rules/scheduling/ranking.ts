@@ -47,7 +47,11 @@ export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expecta
 export const isOverloaded = ({ node }: Scored): boolean => node.load?.overloaded === true;
 
 /** Nodes of 1.4.0 and earlier say nothing, and expect to be spared whenever they are overloaded. */
-export const wantsToBeSpared = ({ load }: Candidate): boolean => load?.keep_free !== 'never';
+const wantsToBeSpared = ({ load }: Candidate): boolean => load?.keep_free !== 'never';
+
+/** Whether the node yields to any that is not overloaded, by its own setting or by this node's. */
+export const isSpared = (item: Scored, self: Candidate): boolean =>
+  isOverloaded(item) && (wantsToBeSpared(item.node) || self.load?.keep_free === 'when_overloaded');
 
 /**
  * What has put a node behind the chosen one, other than its estimate, as a phrase to follow its name;
@@ -55,8 +59,11 @@ export const wantsToBeSpared = ({ load }: Candidate): boolean => load?.keep_free
  */
 export function handicapOf(item: Scored, chosen: Scored, expected: Expectation): string | null {
   const tier = tierOf(item, expected);
-  if (tier === tierOf(chosen, expected))
-    return isOverloaded(item) && !isOverloaded(chosen) ? 'is overloaded' : null;
+  if (tier === tierOf(chosen, expected)) {
+    if (!isOverloaded(item)) return null;
+    if (!isOverloaded(chosen)) return 'is overloaded';
+    return wantsToBeSpared(item.node) && !wantsToBeSpared(chosen.node) ? 'is kept free' : null;
+  }
   if (tier === 2 && item.score.usableMemoryBytes === null) return 'has no free slot';
   return tier === 1 && item.node.load?.keep_free === 'always'
     ? 'is kept free'
@@ -97,10 +104,9 @@ function withoutYielding(soonestFirst: readonly Scored[], self: Candidate): read
   const calm = soonestFirst.find((item) => !isOverloaded(item));
   if (calm === undefined) return soonestFirst;
 
-  const sparesAll = self.load?.keep_free === 'when_overloaded';
-  const yields = ({ node, score }: Scored): boolean =>
-    sparesAll ||
-    wantsToBeSpared(node) ||
+  const isAboutAsLate = ({ score }: Scored): boolean =>
     calm.score.finishS <= score.finishS * (1 + TIE_SHARE) + YIELDED_S;
-  return soonestFirst.filter((item) => !isOverloaded(item) || !yields(item));
+  const yields = (item: Scored): boolean =>
+    isSpared(item, self) || (isOverloaded(item) && isAboutAsLate(item));
+  return soonestFirst.filter((item) => !yields(item));
 }

@@ -13,7 +13,10 @@ export interface RunLoad {
   readonly threadsBefore: number;
   /** Those of them that were not of this origin's jobs. */
   readonly foreignThreads: number;
-  /** No other job was seen on the node, so a rise of its load is this job's. */
+  /**
+   * No other job was seen on the node, so a rise of its load is this job's. Never true of a cluster,
+   * whose load counts the CPUs that anyone has reserved.
+   */
   readonly isAlone: boolean;
   readonly samples: number;
   /** These three cover all samples but the first few, which measure the time before the job. */
@@ -67,7 +70,7 @@ export function loadBeforeRun(node: Candidate, coreUse: CoreUse): RunLoad {
     coreUse,
     threadsBefore,
     foreignThreads: Math.max(0, threadsBefore - node.ownThreads),
-    isAlone: committedSlots(node) === 0,
+    isAlone: committedSlots(node) === 0 && node.load?.cluster === undefined,
     samples: 0,
     otherThreadsSum: 0,
     busyCoresSum: 0,
@@ -146,7 +149,9 @@ export function coreUseSeen(run: RunLoad): CoreUse | null {
     Math.max(1, run.busyCoresSum / (samples - LAGGING_SAMPLES) - threadsBefore),
   );
   const parallelShare = threads === 1 ? 0 : (1 - 1 / mean) / (1 - 1 / threads);
-  if (busyCoresMax < SATURATED_SHARE * cores) return { parallelShare, threadsMax: threads };
+  // Many test runners leave one core free, however many there are.
+  const hasFilledNode = threads > 1 && busyCoresMax >= SATURATED_SHARE * (cores - 1);
+  if (!hasFilledNode) return { parallelShare, threadsMax: threads };
   // A job that has filled this node may fill a larger one, unless its words have set a limit.
   return {
     parallelShare,

@@ -123,6 +123,18 @@ describe('a node that is known to be slow', () => {
   });
 });
 
+test('the route says why a much sooner node has yielded, also to another overloaded one', () => {
+  const nodes = [
+    self(),
+    candidate('spared', { load: { overloaded: true, keep_free: 'when_overloaded' } }),
+    candidate('busy', { load: { overloaded: true } }),
+  ];
+  const known = { durationS: 100, slowness: { spared: 0.1, busy: 0.5 } };
+  expect(route(decide(HEAVY, nodes, known))).toBe(
+    'busy: `make` is heavy, and runs there since spared is kept free',
+  );
+});
+
 describe('nodes to avoid', () => {
   const nodes = [self(), candidate('beta'), candidate('gamma')];
 

@@ -40,6 +40,7 @@ it.each([
   { run: 'has one thread beside other work', busy: [3, 3, 3, 4, 4, 4, 4], threads: 1 },
   { run: 'has four threads', busy: [0, 0, 1, 4, 4, 4, 4], threads: 4 },
   { run: 'fills the node', busy: [0, 0, 1, 8, 8, 8, 8], threads: CORES_MAX },
+  { run: 'leaves one core free, as jest does', busy: [0, 0, 1, 7, 7, 7, 7], threads: CORES_MAX },
   { run: 'is too short', busy: [0, 8, 8], threads: undefined },
   { run: 'does not raise the load', busy: [2, 2, 2, 2, 2, 2, 2], threads: undefined },
   { run: 'finds the node full', busy: [7, 7, 8, 8, 8, 8, 8], threads: undefined },
@@ -49,6 +50,13 @@ it.each([
 
 it('the load shows nothing of a run beside another job', () => {
   expect(coreUseSeen(runWith([0, 0, 1, 8, 8, 8, 8], { jobs: 2 }))).toBeNull();
+});
+
+it('the load of a cluster, which counts reserved CPUs, shows nothing of a run', () => {
+  const start = loadBeforeRun(candidate('a', { load: { cluster: '', cpu_percent: 0 } }), ONE_CORE);
+  const busy = candidate('a', { load: { cluster: '', cpu_percent: 50, jobs_running: 1 } });
+  const run = Array.from({ length: 8 }, () => busy).reduce(withSample, start);
+  expect(coreUseSeen(run)).toBeNull();
 });
 
 it('a run is not slowed by its own threads, although it was taken for one of a single thread', () => {
