@@ -14,7 +14,7 @@ import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
  */
 const SUITE_MS_MIN = 60_000;
 const COPIES_MAX = 4;
-const TARGETS = { first: 0.65, later: 0.56, halfSpeed: 0.74 };
+const TARGETS = { first: 0.65, later: 0.56, surprise: 0.85, halfSpeed: 0.74 };
 /** The package ships neither what these tests import nor the files of its repository. */
 const NEEDS_MORE = /from "(?:@|recheck|ts-morph|esbuild|node:(?:fs|path|url|v8|vm)|path)/;
 
@@ -106,7 +106,10 @@ async function measure({ here, there, path, programs, mesh }, scale) {
   try {
     return [
       ...rows,
-      await bySplit('one node at half speed: `--split`, which does not know that yet'),
+      await bySplit(
+        'one node at half speed: `--split`, which does not know that yet',
+        TARGETS.surprise,
+      ),
       await bySplit('one node at half speed: `--split`, later run', TARGETS.halfSpeed),
     ];
   } finally {

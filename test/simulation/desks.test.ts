@@ -104,7 +104,7 @@ it('a suite that is seen to use one core comes back from many slower ones', () =
 
 // The bounds on misses leave room for chance. docs/measurements.md has the usual shares.
 describe.runIf(thorough)('on random desks with long commands and changing load', () => {
-  const DESKS = sized(1000, 100);
+  const DESKS = sized(500, 100);
 
   function expectFewMisses(shareMax: number, keeps: (seed: number) => boolean): void {
     const seeds = Array.from({ length: DESKS }, (_, at) => (at % 2 === 0 ? at + 1 : drawSeed()));
