@@ -114,10 +114,14 @@ export class SecretDecisions {
     const ofOthers = others.map((other) => all[other]).filter((decided) => decided !== undefined);
     // Where other work trees disagree, `skip` wins.
     const undisputed = ofOthers.map((decided) => withoutSending(decided, ofOthers));
-    return [...undisputed, all[shared] ?? {}, all[root] ?? {}].reduce((weaker, stronger) => ({
+    const ofShared = all[shared] ?? {};
+    const merged = [...undisputed, ofShared, all[root] ?? {}].reduce((weaker, stronger) => ({
       ...withoutSending(weaker, [stronger]),
       ...stronger,
     }));
+    // A work tree that did not exist at the time of a `skip` may still have an earlier `send`.
+    const skipped = Object.entries(ofShared).filter(([, decision]) => decision === 'skip');
+    return { ...merged, ...Object.fromEntries(skipped) };
   }
 
   #write(all: StoredDecisions): void {

@@ -83,9 +83,12 @@ async function topsOf(repository: string, reader: SmallFileReader): Promise<stri
   const linked = await Promise.all(
     names.map((name) => pathIn(join(records, name, 'gitdir'), reader)),
   );
-  return [repository, ...linked].flatMap((path) =>
+  const tops = [repository, ...linked].flatMap((path) =>
     path !== null && basename(path) === '.git' ? dirname(path) : [],
   );
+  // git keeps the record of a deleted work tree, in whose place another project may lie by now.
+  const found = await Promise.all(tops.map((top) => repositoryAt(top, reader)));
+  return tops.filter((_, at) => found[at] === repository);
 }
 
 /** The real path that one of git's files names; null if there is no such file. */

@@ -98,3 +98,17 @@ it.each(['git init -q one', 'mkdir one'])(
     expect(await decisionIn('one')).toBeNull();
   },
 );
+
+it('what 1.4.0 has stored for another project in the place of a work tree is not shared', async () => {
+  const { decisionIn, sh } = repository({ one: { [KEY]: 'send' } });
+  sh('rm -r one; git init -q one');
+  expect(await decisionIn('two')).toBeNull();
+});
+
+it('a `skip` holds in a work tree that is added again where 1.4.0 has stored `send`', async () => {
+  const { decide, decisionIn, sh } = repository({ one: { [KEY]: 'send' } });
+  sh('git -C main worktree remove ../one');
+  await decide('main', 'skip');
+  sh('git -C main worktree add -q ../one');
+  expect(await decisionIn('one')).toBe('skip');
+});
