@@ -550,6 +550,19 @@ describe('a command whose changes are held', () => {
     expect(made.ran()).toEqual(['tower', 'desk']);
   });
 
+  it('held changes keep no command on a machine that cannot run it', async () => {
+    const other = await TestMesh.start(['desk', 'tower'], {
+      env: { desk: LISTED },
+      upFlags: { desk: ['--slots', '0'] },
+    });
+    onTestFinished(() => other.stop());
+
+    const made = project(FORMATS, TEXTS);
+    for (let run = 0; run < 2; run++)
+      await other.node('desk').run(['run', '--auto', '--', 'make lint'], made.options);
+    expect(made.ran()).toEqual(['tower', 'tower']);
+  });
+
   it('held changes neither repeat nor keep a check that `run` has sent', async () => {
     const made = project(FORMATS, TEXTS);
     await made.run();

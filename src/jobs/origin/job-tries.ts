@@ -127,19 +127,22 @@ function heldChangesOf(
 }
 
 /**
- * Keeps a command here from now on, if it left unasked and its own changes were held.
+ * Keeps a command here from now on, if it left unasked, its own changes were held, and this machine
+ * can run it.
  * @returns the notice about that
  */
 export function markIfChangesHeld(
-  { track }: SharedState,
+  { track, origin }: SharedState,
   active: ActiveJob,
   { place }: EndedResult,
   returned: ReturnResult,
 ): string[] {
-  if (heldChangesOf(active, returned) !== 'own') return [];
+  const { spec, prepared } = active;
+  if (prepared === null || heldChangesOf(active, returned) !== 'own') return [];
+  if (!origin.canRunHere(prepared.placement)) return [];
 
   const why = whyHeldStays(place.name);
-  track.mark(trackedSpecOf(active.spec, active.prepared?.checks), why);
+  track.mark(trackedSpecOf(spec, prepared.checks), why);
   return [`${why}, so it stays here from now on`];
 }
 
