@@ -73,11 +73,19 @@ const PLUGINS = byNames<Readonly<Record<string, string>>>({
 
 const withoutScope = (name: string): string => name.replace(/^@(?:nx|nrwl)\/|\/plugin$/g, '');
 
+/** The tools of an entry of `plugins`; undefined unless that plugin is well known. */
+function toolsOfPlugin(entry: unknown): Readonly<Record<string, string>> | undefined {
+  const [plugin = ''] = textsOf(valueAt(entry, 'plugin') ?? entry);
+  return plugin.startsWith('@nx/') ? PLUGINS.get(withoutScope(plugin)) : undefined;
+}
+
+export const hasUnknownPlugin = (nxJson: Table): boolean =>
+  listOf(nxJson['plugins']).some((entry) => toolsOfPlugin(entry) === undefined);
+
 /** What the plugins may run for a target. Which projects they give it to is not looked at. */
 function inferredLines(nxJson: Table, name: string): string[] {
   return listOf(nxJson['plugins']).flatMap((entry) => {
-    const [plugin = ''] = textsOf(valueAt(entry, 'plugin') ?? entry);
-    const known = plugin.startsWith('@nx/') ? PLUGINS.get(withoutScope(plugin)) : undefined;
+    const known = toolsOfPlugin(entry);
     if (known === undefined) return UNREAD;
 
     const options = valueAt(entry, 'options');

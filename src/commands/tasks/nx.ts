@@ -4,7 +4,7 @@ import { tasksOf } from '../rules/classes/tasks.ts';
 import { valuesOf } from '../rules/classes/task-tools.ts';
 import { fitsGlob, fitsName, isGlob } from '../rules/task-globs.ts';
 import { wordSet } from '../rules/word-lists.ts';
-import { type Project, targetOf } from './nx-targets.ts';
+import { hasUnknownPlugin, type Project, targetOf } from './nx-targets.ts';
 import {
   findAbove,
   hasWord,
@@ -14,6 +14,7 @@ import {
   type TaskCall,
   type TaskStep,
   textsOf,
+  UNREAD,
   valueAt,
   valuesAfter,
 } from './task-call.ts';
@@ -64,9 +65,10 @@ export async function stepsOfNx(call: TaskCall): Promise<readonly TaskStep[]> {
     configuration: words.includes('--prod') ? 'production' : configuration,
   };
   const excluded = valuesOf(/^--(?:exclude|ignore)(?:=|$)/, call.invocation.args);
-  const owners = projectsThatFit(patterns, projects).filter(
-    (one) => !excluded.some((pattern) => isNamedBy(pattern, one)),
-  );
+  // A pattern with `!` takes back a part of what the others exclude.
+  const surelyExcluded = hasWord(/^!/, excluded) ? [] : excluded;
+  const fitting = projectsThatFit(patterns, projects);
+  const owners = fitting.filter((one) => !surelyExcluded.some((glob) => isNamedBy(glob, one)));
   const isUnsure = isGuess || (patterns.length > 0 && owners.length === projects.length);
   const asked = owners.flatMap((owner) =>
     targets.map((name) => ({ owner, name, isGuess: isUnsure })),
@@ -75,10 +77,15 @@ export async function stepsOfNx(call: TaskCall): Promise<readonly TaskStep[]> {
   // nx hands the options that it does not know to the target.
   const args = [...words.filter((word) => /^--(?:ui|browser)/.test(word)), ...passedOn];
   const dependencies = new Dependencies(projects);
-  return stepsOfGraph(asked, ({ owner, name }) => {
+  const ofProjects = stepsOfGraph(asked, ({ owner, name }) => {
     const { steps, dependsOn } = targetOf(owner, name, targets.includes(name) ? args : [], run);
     return { steps, dependsOn: dependsOn.flatMap((entry) => dependencies.tasksOf(entry, owner)) };
   });
+
+  // A plugin may add projects that have neither a package.json nor a project.json.
+  const mayRunOthers = program === 'nx' && fitting === projects && hasUnknownPlugin(nxJson);
+  const ofOthers = targets.map((name) => ({ name, folder: root, lines: [UNREAD] }));
+  return mayRunOthers ? [...ofProjects, ...ofOthers] : ofProjects;
 }
 
 function requestOfLerna({ invocation, words }: TaskCall): Request {

@@ -26,7 +26,11 @@ export function selectPackages(
     .filter((filter) => !filter.startsWith('!'))
     .map((filter) => packagesOfFilter(filter, all, packagesAt));
   const isGuess = chosen.some((packages) => packages.length === 0);
+  // pnpm takes the root, too, if filters only exclude, or if they ask for what has changed.
+  const mayHaveRoot =
+    filters.length > 0 && (chosen.length === 0 || filters.some((filter) => filter.includes('[')));
   const included = [
+    ...(mayHaveRoot ? [workspace.root] : []),
     ...(isGuess || chosen.length === 0 ? workspace.packages : []),
     ...chosen.flat(),
   ];

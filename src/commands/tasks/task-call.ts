@@ -79,10 +79,20 @@ export async function readData(path: string, reader: SmallFileReader): Promise<T
 
 export function jsonOf(text: string): Table {
   const faults: ParseError[] = [];
-  const data: unknown = parseJsonc(text.replace(/^\uFEFF/, ''), faults, {
-    allowTrailingComma: true,
-  });
+  const data = unlessTooDeep((): unknown =>
+    parseJsonc(text.replace(/^\uFEFF/, ''), faults, { allowTrailingComma: true }),
+  );
   return faults.length === 0 ? tableOf(data) : {};
+}
+
+/** Null if the parser runs out of stack. */
+function unlessTooDeep<T>(parse: () => T): T | null {
+  try {
+    return parse();
+  } catch (error) {
+    if (error instanceof RangeError) return null;
+    throw error;
+  }
 }
 
 /** Parsing blocks the daemon, and YAML is slow to parse. */

@@ -21,6 +21,11 @@ const COMMAND_KEYS = ['commands_pre', 'commands', 'commands_post'];
 const RUN_WORDS = wordSet('r run p run-parallel');
 /** These choose environments or settings in ways that are not read. */
 const OTHER_OPTION = /^(?:-[cfmx]|--(?:conf|root|override|labels|factors|devenv))$/;
+/** Such a line installs into tox's own folder, so it does not bind as it would in a shell. */
+const INSTALLS =
+  /^\s*(?:python\s+-m\s+)?(?:uv\s+pip|pip|uv|poetry|pdm)\s+(?:install|uninstall|sync)\b/;
+/** With one of these settings, more runs than the environment's commands. */
+const OTHER_KEYS = ['base', 'docker'];
 const ENVIRONMENTS_MAX = 256;
 /** How often a substitution may hold another one. */
 const SUBSTITUTIONS_MAX = 4;
@@ -47,9 +52,12 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
 
   return (names.length > 0 ? names : ['py']).map((name) => {
     const filled = (text: string): string => substitute(text, name, config.lookup, call.passedOn);
-    const lines = COMMAND_KEYS.flatMap((key) => config.lookup(name, key)).map(filled);
+    const lines = COMMAND_KEYS.flatMap((key) => config.lookup(name, key))
+      .map(filled)
+      .map((line) => (INSTALLS.test(line) ? UNREAD : line));
     const [cwd = '.'] = ['change_dir', 'changedir'].flatMap((key) => config.lookup(name, key));
-    const isRead = lines.length > 0 && config.lookup(name, 'base').length === 0;
+    const isRead =
+      lines.length > 0 && OTHER_KEYS.every((key) => config.lookup(name, key).length === 0);
     return { name, folder: resolve(folder, filled(cwd)), lines: isRead ? lines : [UNREAD] };
   });
 }
@@ -94,13 +102,13 @@ function configOfIni(text: string): Config {
   const plain = text.replaceAll(/^[ \t]*[#;].*\n?/gm, '').replaceAll(/\\\n[ \t]*/g, ' ');
   const sections = plain.split(/^\[/m).map((section) => ({
     names: expandNames(section.slice(0, section.indexOf(']'))),
-    settings: section.split(/\n(?=\S)/).map((setting) => setting.split(/\s*=(.*)/s)),
+    settings: section.split(/\n(?=\S)/).map((setting) => setting.split(/[=:](.*)/s)),
   }));
   const linesOf = (section: string, key: string): string[] | undefined =>
     sections
       .filter(({ names }) => names.includes(section))
       .flatMap(({ settings }) => settings)
-      .find(([name]) => name === key)?.[1]
+      .find(([name]) => name?.trimEnd() === key)?.[1]
       ?.split('\n')
       .flatMap((line) => line.trim() || []);
 
@@ -140,10 +148,23 @@ function expandNames(text: string): string[] {
       const [whole, choices = ''] = /\{([^{}]*)\}/.exec(name) ?? [];
       return whole === undefined
         ? name
-        : choices.split(',').map((one) => name.replace(whole, () => one.trim()));
+        : choices
+            .split(',')
+            .flatMap(expandRange)
+            .map((one) => name.replace(whole, () => one));
     });
   }
   return names;
+}
+
+/** `10-12` stands for three numbers. */
+function expandRange(choice: string): string[] {
+  const [, from, to] = /^\s*(\d{1,2})-(\d{1,2})\s*$/.exec(choice) ?? [];
+  if (from === undefined) return [choice.trim()];
+
+  const lowest = Math.min(Number(from), Number(to));
+  const length = Math.abs(Number(to) - Number(from)) + 1;
+  return Array.from({ length }, (_, at) => String(lowest + at));
 }
 
 function substitute(

@@ -98,10 +98,27 @@ export async function findWorkspace({ folder, reader }: Place): Promise<Workspac
 
     const [root, ...below] = await searchFolders(here, globs);
     if (root === undefined) return null;
-    const packages = below.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
+    const isOpen = globs.some((glob) => !glob.startsWith('!') && glob.includes('**'));
+    const searched = new Set([root, ...below].map((one) => one.folder));
+    const recorded = isOpen ? await foldersInLockfile({ folder: here, reader }) : [];
+    const missed = recorded.filter((one) => !searched.has(one));
+    if (missed.length > FOLDERS_MAX) return null;
+
+    const places = [...below, ...(await Promise.all(missed.map(listed)))];
+    const packages = places.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
     return { root: await packageIn(root), packages: await Promise.all(packages) };
   }
   return null;
+}
+
+/** pnpm records the folders of all packages, also of those that lie too deep to be searched for. */
+async function foldersInLockfile({ folder, reader }: Place): Promise<string[]> {
+  const text = (await reader.text(join(folder, 'pnpm-lock.yaml'))) ?? '';
+  return text
+    .split(/\n(?=\w)/)
+    .filter((section) => section.startsWith('importers:'))
+    .flatMap((section) => [...section.matchAll(/^ {2}'?([^\s':][^\n':]*)'?:/gm)])
+    .map(([, path = '']) => join(folder, path));
 }
 
 export async function workspaceGlobs({ folder, reader }: Place): Promise<string[]> {

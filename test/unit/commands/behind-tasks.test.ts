@@ -109,7 +109,7 @@ describe('a workspace of pnpm with turbo', () => {
   expectVerdicts(root, {
     leaves: `pnpm -r lint; pnpm -r run lint 2>&1 | tail -20; pnpm --filter web test; pnpm -F ui test -- a.ts
       pnpm --filter=@acme/ui build; pnpm --filter './apps/*' test; pnpm --filter 'web...' build
-      pnpm --filter '...ui' test; pnpm --filter '!@acme/db' test; pnpm --filter '{apps/web}' test
+      pnpm --filter '...ui' test; pnpm -F '!@acme/db' -F '!root' test; pnpm --filter '{apps/web}' test
       pnpm -C apps/web test; cd apps && pnpm --dir web run test --dir src; pnpm -F ui check
       pnpm -F ui clean && pnpm -F ui build; pnpm --filter '[main]' lint; cd apps/web && pnpm -w lint
       pnpm lint; turbo lint; npx turbo run lint build --filter=web; pnpm turbo run test -F web -- -t x
@@ -120,6 +120,7 @@ describe('a workspace of pnpm with turbo', () => {
       turbo run test --filter=@acme/db; turbo run "test$X" -F web; turbo run lint --cwd ..`,
     stays: `pnpm -r build; pnpm -F web e2e; pnpm -r check; pnpm -F db test:image; pnpm -F ui build -w
       pnpm -w check:root; turbo build -F api; turbo run test -F api; turbo run verify -F @acme/ui
+      pnpm -F '!@acme/db' test; pnpm -F '[main]' check:root
       turbo run typecheck; turbo run lint --force build; turbo run build --filter='...[HEAD^1]'`,
   });
 
@@ -226,7 +227,8 @@ describe('a workspace of nx', () => {
       nx run-many -t test --exclude api,cli; nx run cli:test:js; nx verify api; cd apps/web && nx test
       nx test --project=web; nx run-many -t build --exclude='apps/a*'; nx run web:test:ci`,
     'needs evidence': `nx test api; nx test cli; nx run-many -t test; nx affected -t test; nx test nobody
-      nx run-many -t test -p 'a*'; nx verify api --command=x; nx format:write`,
+      nx run-many -t test -p 'a*'; nx verify api --command=x; nx format:write
+      nx run-many -t test --exclude='cli,a*,!api'`,
     stays: `nx build api; nx affected -t build; nx integration web; nx e2e web; nx run api:verify:prod
       nx verify api -c prod; nx run web:test:live`,
   });
@@ -241,7 +243,27 @@ describe('a workspace of nx with a plugin of its own', () => {
     'nx.json': { plugins: ['./tools/plugin.ts'] },
     'web/project.json': { name: 'web', targets: { test: { command: 'jest' } } },
   });
-  expectVerdicts(root, { leaves: 'nx test web', 'needs evidence': 'nx lint web' });
+  expectVerdicts(root, {
+    leaves: 'nx test web; nx run-many -t test -p web',
+    'needs evidence': 'nx lint web; nx run-many -t test; nx affected -t test',
+  });
+});
+
+describe('a workspace of pnpm with a package deep within another', () => {
+  const root = project({
+    'pnpm-workspace.yaml': 'packages: [packages/**]',
+    'pnpm-lock.yaml':
+      'importers:\n\n  .: {}\n\n  packages/a: {}\n\n  packages/a/src/db:\n    dependencies: {}\n',
+    'package.json': {},
+    'packages/a/package.json': { name: 'a', scripts: { test: 'jest' } },
+    'packages/a/src/db/package.json': { name: 'db', scripts: { test: 'psql -f reset.sql' } },
+  });
+  expectVerdicts(root, { leaves: 'pnpm -F a test', stays: 'pnpm -r test' });
+});
+
+describe('a project whose package.json nests too deeply to be parsed', () => {
+  const root = project({ 'package.json': '['.repeat(100_000) });
+  expectVerdicts(root, { 'needs evidence': 'pnpm -r test' });
 });
 
 describe('a workspace of 300 packages', () => {
@@ -344,6 +366,20 @@ commands =
 [testenv:{lint,style}]
 commands = {envpython} -m ruff check {toxinidir}
 
+[testenv:unit]
+commands_pre =
+    poetry install --no-root
+    {envpython} -m pip install -e .
+
+[testenv:docs]
+commands: git push
+
+[testenv:py3{8-10}-check]
+commands = git push
+
+[testenv:integration]
+docker = db
+
 [testenv:check]
 commands =
     {[testenv:lint]commands}
@@ -358,8 +394,9 @@ env.docs.commands = [["sphinx-build", "docs", "out"], ["git", "push"]]`,
   expectVerdicts(root, {
     leaves: `tox; tox -e py312 -- -k name; tox run -e py311-cov,style; python -m tox -qe lint
       cd toml && tox; cd toml && tox -e type`,
-    'needs evidence': 'tox -e check; tox -c other.ini; TOXENV=check tox; tox -m test',
-    stays: 'tox -e py312-db; cd toml && tox -e docs',
+    'needs evidence': `tox -e check; tox -c other.ini; TOXENV=check tox; tox -m test; tox -e unit
+      tox -e integration`,
+    stays: 'tox -e py312-db; tox -e docs; tox -e py39-check; cd toml && tox -e docs',
   });
 });
 
