@@ -5,7 +5,7 @@ import { parse as parseJsonc, type ParseError } from 'jsonc-parser';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { isTable, quoteWord, type Variables } from '../../util/index.ts';
+import { isTable, quoteWord, RecentMap, type Variables } from '../../util/index.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { itemsBefore } from '../rules/word-lists.ts';
 
@@ -73,7 +73,7 @@ export const hasWord = (word: RegExp, words: readonly string[]): boolean =>
 export async function readData(path: string, reader: SmallFileReader): Promise<Table | null> {
   const text = await reader.text(path);
   if (text === null) return null;
-  if (/\.ya?ml$/.test(path)) return tableOf(await parseYaml(text));
+  if (/\.ya?ml$/.test(path)) return tableOf(await yamlOf(text));
   return path.endsWith('.toml') ? tomlOf(text) : jsonOf(text);
 }
 
@@ -97,9 +97,15 @@ function unlessTooDeep<T>(parse: () => T): T | null {
 
 /** Parsing blocks the daemon, and YAML is slow to parse. */
 const YAML_CHARS_MAX = 128 * 1024;
+const YAML_TEXTS_KEPT_MAX = 16;
+
+/** By their texts. A Taskfile is asked for each task that another one calls. */
+const parsedYaml = new RecentMap<string, Promise<unknown>>(YAML_TEXTS_KEPT_MAX);
+
+const yamlOf = async (text: string): Promise<unknown> =>
+  text.length > YAML_CHARS_MAX ? null : parsedYaml.getOrCreate(text, () => parseYaml(text));
 
 async function parseYaml(text: string): Promise<unknown> {
-  if (text.length > YAML_CHARS_MAX) return null;
   const { parseDocument } = await import('yaml');
   const document = parseDocument(text, { merge: true, logLevel: 'silent' });
   try {

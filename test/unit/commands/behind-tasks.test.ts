@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { examineTasks } from '../../../src/commands/index.ts';
 import { classListsWith } from '../../../src/commands/rules/classes/class-lists.ts';
+import { readData } from '../../../src/commands/tasks/task-call.ts';
 import { classifyInProject, taskListsOf } from '../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import type { JobSpec } from '../../../src/protocol/jobs/job-spec.ts';
@@ -346,6 +347,11 @@ tasks:
     'needs evidence': `task test:any; task test:either; task test GO=./tool; task -t other.yml lint
       task test:none`,
     stays: 'task test:db; task test:ready; task lint test:db',
+  });
+
+  it('is parsed once for all of its tasks', async () => {
+    const read = () => readData(join(root(), 'Taskfile.yml'), new SmallFileReader());
+    expect(await read()).toBe(await read());
   });
 });
 
