@@ -36,7 +36,12 @@ export { whatLocks } from './file-locks.ts';
 export { type ServerAccess, type ServerNeeds, findLocalServers } from './local-servers.ts';
 export { noticesThere, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
 export type { Evidence } from './rules/classes/evidence.ts';
-export { examineTasks, type TaskFindings, whyTaskStays } from './task-findings.ts';
+export {
+  examineTasks,
+  isKnownDespiteDev,
+  type TaskFindings,
+  whyTaskStays,
+} from './task-findings.ts';
 export { gitReasonToStay } from './git-hook-variables.ts';
 export {
   type EnvironmentNeeds,

@@ -7,6 +7,7 @@ import { userFiles } from '../platform/files/user-files.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import { assert, type Variables } from '../util/index.ts';
 import { isHarmless, isInKnownScript, isListedWork } from './rules/classes/checks-and-builds.ts';
+import { KNOWN_BY_COMMANDS } from './rules/classes/class-by-operands.ts';
 import type { ClassLists } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
 import {
@@ -14,16 +15,19 @@ import {
   isCompiler,
   isKnownTool,
   isNamedWork,
+  isStepOfWork,
   kindOfEvidence,
   KNOWN,
   weakestOf,
 } from './rules/classes/evidence.ts';
 import { classifyInvocation, workingCommandsOf } from './rules/classes/invocation-class.ts';
+import { isWorkButForDev } from './rules/classes/names.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
+import { UNREAD } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -69,6 +73,19 @@ export async function examineTasks(
       evidenceOfWork(callsOfEach.flat(), lists),
     ]),
   };
+}
+
+/** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
+export async function isKnownDespiteDev(
+  call: Invocation,
+  around: Surroundings,
+  lists: ClassLists,
+): Promise<boolean> {
+  const names = tasksOf(call) ?? [scriptCallOf(call.name, call.args)?.name ?? ''];
+  if (call.classByArguments?.class !== 'bound' || !names.every(isWorkButForDev)) return false;
+
+  const calls = await seenToRun({ ...call, classByArguments: KNOWN_BY_COMMANDS }, around);
+  return evidenceOf(calls, lists).kind === 'known';
 }
 
 /** Elsewhere than before `./configure`, a script of such a name may set up this machine. */
@@ -141,15 +158,20 @@ function evidenceOf(
   if (found.kind !== 'none') return found;
 
   // The name of a check or a build speaks for the unknown programs that it runs.
-  if (isNamedWork(invocation, lists, openTasks)) return evidenceAbout(call, 'name');
+  const named = {
+    kind: 'name',
+    ...(!found.what.startsWith(UNREAD) && { unknown: found.what }),
+  } as const;
+  if (isNamedWork(invocation, lists, openTasks)) return { ...named, what: wordsOf(call) };
   const script = asShortLine(invocation.via ?? call.name);
-  return isInKnownScript(invocation.scripts) ? { kind: 'name', what: script } : found;
+  return isInKnownScript(invocation.scripts) ? { ...named, what: script } : found;
 }
 
-function evidenceAbout({ invocation }: ToolCall, kind: Evidence['kind']): Evidence {
-  const words = invocation.argv.map(({ written, text }) => written ?? text);
-  return kind === 'known' ? KNOWN : { kind, what: asShortLine(words.join(' ')) };
-}
+const evidenceAbout = (call: ToolCall, kind: Evidence['kind']): Evidence =>
+  kind === 'known' ? KNOWN : { kind, what: wordsOf(call) };
+
+const wordsOf = ({ invocation }: ToolCall): string =>
+  asShortLine(invocation.argv.map(({ written, text }) => written ?? text).join(' '));
 
 /** What a known tool or the recipe of a file runs is part of its work. */
 const isCounted = ({ caller, isOfTask }: ToolCall, lists: ClassLists): boolean =>
@@ -163,7 +185,9 @@ function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence
     (one) => classOf(one) === 'other' && !isKnownTool(one.invocation, lists),
   );
   const hasWork = calls.some((one) => classOf(one) === 'heavy');
-  return hasWork || script?.isReadWhole !== true ? KNOWN : evidenceAbout(script, 'none');
+  if (hasWork || script === undefined) return KNOWN;
+  const isSeenWhole = script.isReadWhole === true || isStepOfWork(script.invocation);
+  return isSeenWhole ? evidenceAbout(script, 'none') : KNOWN;
 }
 
 /**

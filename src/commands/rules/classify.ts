@@ -25,7 +25,10 @@ import type { ClassWithReason } from './classes/class-by-operands.ts';
 
 export const CLASS_REASON_CHARS_MAX = 200;
 
-export interface ClassContext extends Pick<WalkContext, 'scripts' | 'scriptsAt' | 'env'> {
+export interface ClassContext extends Pick<
+  WalkContext,
+  'scripts' | 'scriptsAt' | 'env' | 'isKnownByCommands'
+> {
   readonly lists: ClassLists;
   /** Whether a person sits at the command's terminal. */
   readonly isAttended?: boolean;

@@ -35,9 +35,12 @@ export function whyEvidenceIsLacking(
   switch (evidence.kind) {
     case 'acts':
       return stay('acting program', 'has a word that says that it acts on this machine');
-    case 'name':
+    case 'name': {
       if (worksLong === true) return null;
-      return stay('only a name', `is a check or a build only by its name, and ${unproven}`);
+      const runs =
+        evidence.unknown === undefined ? '' : `runs the unknown \`${evidence.unknown}\`, `;
+      return stay('only a name', `${runs}is a check or a build only by its name, and ${unproven}`);
+    }
     case 'none': {
       if (worksLong === true && isOverloaded) return null;
       const lack = worksLong === true ? 'leaves only an overloaded machine' : unproven;

@@ -46,7 +46,10 @@ export async function stepsOfTask(call: TaskCall): Promise<readonly TaskStep[]> 
   };
   const file = { path, folder: root, prefix: '', variables: [], given };
   const steps = await Promise.all(
-    (names.length > 0 ? names : ['default']).map((name) => stepsIn(file, name, call)),
+    (names.length > 0 ? names : ['default']).map(async (name) => {
+      const found = await stepsIn(file, name, call);
+      return found.length > 0 ? found : [{ name, folder: root, lines: [UNREAD] }];
+    }),
   );
   return [...ofTaskipy, ...steps.flat()];
 }
@@ -63,6 +66,7 @@ interface Taskfile {
   readonly given: Table;
 }
 
+/** Empty if the task is not found. */
 async function stepsIn(file: Taskfile, name: string, call: TaskCall): Promise<TaskStep[]> {
   const data = (await readData(file.path, call.reader)) ?? {};
   const variables = [...file.variables, data['env'], data['vars']];
@@ -73,23 +77,36 @@ async function stepsIn(file: Taskfile, name: string, call: TaskCall): Promise<Ta
   if (task !== undefined) return stepsOf(task, name, { ...file, variables });
 
   const [space = '', inner = 'default'] = name.split(/:(.*)/s);
-  const included = valueAt(data, 'includes', space);
+  const includes = tableOf(data['includes']);
+  // The tasks of a flattened file have no prefix. Only the first file is asked, so that a circle ends.
+  const isFlat = (one: unknown): boolean => valueAt(one, 'flatten') === true;
+  const flat = file.variables.length === 0 ? Object.values(includes).filter(isFlat) : [];
+  const withPrefix = { ...file, variables, prefix: `${file.prefix}${space}:` };
+  const named = file.prefix.endsWith('default:') ? undefined : valueAt(includes, space);
+  const steps = await Promise.all([
+    isFlat(named) ? [] : stepsInIncluded(named, withPrefix, inner, call),
+    ...flat.map((one) => stepsInIncluded(one, { ...file, variables }, name, call)),
+  ]);
+  return steps.flat();
+}
+
+async function stepsInIncluded(
+  included: unknown,
+  file: Taskfile,
+  name: string,
+  call: TaskCall,
+): Promise<TaskStep[]> {
   const [place] = textsOf(valueAt(included, 'taskfile') ?? included);
   const at = resolve(dirname(file.path), place ?? '');
   const paths = /\.ya?ml$/.test(at) ? [at] : TASKFILES.map((one) => join(at, one));
   const exist = await Promise.all(paths.map((one) => call.reader.exists(one)));
   const path = paths.find((_, index) => exist[index]);
-  if (place === undefined || path === undefined || file.prefix.endsWith('default:'))
-    return [{ name, folder: file.folder, lines: [UNREAD] }];
+  if (place === undefined || path === undefined) return [];
 
   const [dir] = textsOf(valueAt(included, 'dir'));
   const folder = dir === undefined ? file.folder : resolve(dirname(file.path), dir);
   const given = { ...file.given, ...tableOf(valueAt(included, 'vars')) };
-  return stepsIn(
-    { path, folder, prefix: `${file.prefix}${space}:`, variables, given },
-    inner,
-    call,
-  );
+  return stepsIn({ ...file, path, folder, given }, name, call);
 }
 
 function stepsOf(task: unknown, name: string, file: Taskfile): TaskStep[] {

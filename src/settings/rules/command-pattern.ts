@@ -187,6 +187,7 @@ const VALUED_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
   just: ['-f', '--justfile', '-d', '--working-directory'],
   task: ['-t', '--taskfile', '-d', '--dir'],
   turbo: ['--filter', '-F', '--concurrency', '--cache-dir', '--cwd'],
+  dotenv: ['-f', '--file'],
   rake: ['-f', '--rakefile'],
   php: ['-d', '-c'],
   node: [
@@ -329,6 +330,7 @@ export const ALIASES: ReadonlyMap<string, string> = lookupTable({
   gw: 'gradle',
   sbtn: 'sbt',
   platformio: 'pio',
+  tsc6: 'tsc',
 });
 
 export const withAliases = (name: string): string[] => [

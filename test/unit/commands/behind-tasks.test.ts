@@ -267,6 +267,54 @@ describe('a project whose package.json nests too deeply to be parsed', () => {
   expectVerdicts(root, { 'needs evidence': 'pnpm -r test' });
 });
 
+describe('the option -t of a test behind nx', () => {
+  const root = project({
+    'nx.json': {},
+    'web/project.json': {
+      name: 'web',
+      targets: { test: { command: 'jest' }, check: { command: 'git push' } },
+    },
+  });
+  expectVerdicts(root, {
+    leaves:
+      'pnpm nx run web:test -- a.ts -t upload; yarn nx run-many -t test -- -t check; nx test web -t start',
+  });
+});
+
+describe('a workspace with scripts whose variant is `dev`', () => {
+  const root = project({
+    'package.json': { workspaces: ['*'], scripts: { build: 'turbo run build:dev -F a' } },
+    'turbo.json': { tasks: { 'build:dev': {}, 'test:dev': {} } },
+    'nx.json': {},
+    'a/package.json': {
+      name: 'a',
+      scripts: { 'build:dev': 'tsc', 'test:dev': 'jest', dev: 'tsc', 'dev:build': 'tsc' },
+    },
+    'b/package.json': {
+      name: 'b',
+      scripts: { 'build:dev': 'node make.js', 'test:dev': 'jest --watch' },
+    },
+  });
+  expectVerdicts(root, {
+    leaves: `npm run build; npm run build:dev -w a; pnpm -F a test:dev; turbo run test:dev -F a
+      nx run-many -t build:dev -p a`,
+    stays: `pnpm -r build:dev; pnpm -r test:dev; pnpm -F a dev; pnpm -F a dev:build; pnpm -r lint:dev
+      turbo run build:dev dev -F a; pnpm -F a build:dev --watch; turbo run build:dev --cwd ..
+      pnpm -F a build:dev && pnpm -F b build:dev`,
+  });
+});
+
+describe('a Taskfile that takes in the tasks of another without a prefix', () => {
+  const root = project({
+    'Taskfile.yml': 'includes: { operator: { taskfile: ./operator, flatten: true } }',
+    'operator/Taskfile.yml': `tasks:
+  test: go test ./...
+  e2e: { deps: [cluster], cmds: [go test ./e2e] }
+  cluster: kind create cluster`,
+  });
+  expectVerdicts(root, { leaves: 'task test', 'needs evidence': 'task lint', stays: 'task e2e' });
+});
+
 describe('a workspace of 300 packages', () => {
   const scripts = { build: 'rm -rf dist && tsc', test: 'vitest run', lint: 'eslint .' };
   const packages = Array.from({ length: 300 }, (_, at) => [

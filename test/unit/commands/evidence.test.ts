@@ -1,6 +1,7 @@
 import { beforeAll, expect, it } from 'vitest';
 import { examineTasks } from '../../../src/commands/index.ts';
 import { classListsWith } from '../../../src/commands/rules/classes/class-lists.ts';
+import { whyEvidenceIsLacking } from '../../../src/commands/rules/leaving-unasked.ts';
 import { classifyInProject } from '../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
@@ -92,6 +93,7 @@ beforeAll(() => {
         'build:web:watch': 'tsc --watch',
         'build:api': 'tsc',
         gen: 'node gen.js',
+        client: 'prisma generate',
         compile:
           'rimraf dist && shx rm -rf out && del-cli tmp && tsc && tsc-alias && copyfiles a b',
         'test:data': 'node scripts/prepare-fixtures.js && jest',
@@ -137,6 +139,32 @@ it.each(
 });
 
 it.each(
+  lines(`premove dist && mkdirp dist && cpy 'src/*.css' dist && tsc; sherif; syncpack lint; svelte-package; tsc6 -p .
+    lingui extract && lingui compile; downlevel-dts a b; npx prisma generate && next build; nuxt prepare && vue-tsc
+    node ../node_modules/typescript5/lib/tsc.js; node node_modules/vitest/vitest.mjs run
+    npx dotenv-cli -e .env -- jest; dotenv -f .env run -- pytest; godotenv -f .env go test ./...
+    conc -m 2 npm:test:unit 'pnpm:build:*:dev'; pnpm run '/^build(:api)?$/'; pnpm run '/^test:[a-z]{2}it$/'
+    deptry .; lint-imports; python manage.py check; go test -json ./... | gotestfmt
+    vendor/bin/ecs check; parallel-lint src; php bin/console lint:twig templates; bin/console lint:container`),
+)('`%s` has only widely used tools', async (line) => {
+  expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'known' }, unknown: null });
+});
+
+it.each(lines('npx prisma generate; npm run client'))(
+  '`%s` alone is run for what it installs, and is no known work',
+  async (line) => {
+    expect((await findingsOf(line)).evidence.kind).toBe('none');
+  },
+);
+
+it.each(lines(`pnpm run '/^(b+)+uild$/'; pnpm run '/^build[/'; pnpm run '/^build$|^gen$/'`))(
+  '`%s` is not known by the scripts that it may fit',
+  async (line) => {
+    expect((await findingsOf(line)).evidence.kind).not.toBe('known');
+  },
+);
+
+it.each(
   lines(`go run example.com/tools/cmd/backfill@v1; go run ./cmd/staticcheck; go run staticcheck; go run example.com/cmd/sort@v1
     go run example.com/cmd/convert@v1; go run . gofmt; go tool backfill; go tool pprof; uvx backfill; uvx --from ruff backfill
     pipx run backfill; uv tool run backfill@1; fvm dart run tool/backfill.dart; fvm use stable; python src/manage.py backfill`),
@@ -164,6 +192,8 @@ it.each(
 it.each(
   lines(`python -m manage migrate; ./tool deploy; ./tool -v deploy; php artisan db:seed; mix ecto.migrate
     node scripts/db_migrate.js; make check-data; ./tool && ./tool release; ./tool down; coverage run manage.py migrate
+    bin/console app:reset:test --env=test; bin/console app:reset:dev; ./tool db:drop; php artisan migrate:rollback
+    ./tool rollback; chainsaw test; svelte-package -w; sherif --fix
     prek install; fvm install; fvm flutter run; python src/manage.py migrate`),
 )('a word says that `%s` acts', async (line) => {
   expect((await findingsOf(line)).evidence.kind).toBe('acts');
@@ -176,6 +206,17 @@ it.each([
   { line: 'make check-data', what: './tool migrate' },
 ])('`$what` decides about `$line`', async ({ line, what }) => {
   expect((await findingsOf(line)).evidence).toMatchObject({ what });
+});
+
+it.each([
+  { line: 'npm test', unknown: 'node run.js' },
+  { line: 'scripts/lint', unknown: './own-linter' },
+  { line: 'bin/ci', unknown: undefined },
+])('the unknown program behind the name of `$line` is $unknown', async ({ line, unknown }) => {
+  const { evidence } = await findingsOf(line);
+  const here = { worksLong: false, isOverloaded: false, canRunHere: true };
+  const text = whyEvidenceIsLacking(evidence, here)?.text ?? '';
+  expect(/runs the unknown `(.*?)`/.exec(text)?.[1]).toBe(unknown);
 });
 
 it.each(

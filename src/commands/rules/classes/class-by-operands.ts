@@ -25,6 +25,12 @@ export const byName = (name: string, found: CommandClass): ClassWithReason => ({
   reason: `\`${name}\` is ${found}, by its name`,
 });
 
+/** The class of a call such as `pnpm -r build:dev`, once its commands have been read. */
+export const KNOWN_BY_COMMANDS: ClassWithReason = {
+  class: 'heavy',
+  reason: 'its task runs only known checks and builds, and so is heavy',
+};
+
 export function asksForHelpOrVersion(args: readonly CommandArg[]): boolean {
   return args.length === 1 && (args[0]?.text === '--version' || args[0]?.text === '--help');
 }

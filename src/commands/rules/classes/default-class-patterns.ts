@@ -26,7 +26,7 @@ const live = [
     eleventy --serve, eleventy --watch, webpack serve, webpack --watch, webpack -w, webpack watch, webpack-dev-server
     rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
     esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
-    snowpack dev, tsup --watch, tsdown --watch, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
+    snowpack dev, tsup --watch, tsdown --watch, tsdown -w, svelte-package -w, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
     concurrently --restart-tries, tsx watch, tsx --watch, node --watch, node --inspect-brk, bun --watch, bun --hot
     deno --watch, deno run --watch, tsc -w, tsc --watch, tsc -watch, vue-tsc --watch, svelte-check --watch
     jest --watch, jest --watchAll, vitest --watch, vitest -w, vitest watch, vitest dev, vitest --ui, mocha --watch
@@ -76,6 +76,7 @@ const bound = [
   // containers, clusters, clouds
   ...list(`docker, docker-compose, podman, podman-compose, nerdctl, buildah, skopeo, lima, limactl, colima, lxc, incus
     kubectl, k, helm, helmfile, kustomize, k9s, kind, k3d, minikube, skaffold, tilt, oc, argocd, flux, eksctl, kubectx
+    chainsaw, kuttl, kubectl-kuttl, istioctl, ctlptl
     terraform, tofu, terragrunt, pulumi, packer, vagrant, ansible, ansible-playbook, nomad, consul, vault, chef, puppet
     aws, gcloud, gsutil, az, doctl, heroku, fly, flyctl, vercel, netlify, wrangler, firebase, railway, render, sam, cdk
     serverless, sls, eas, fastlane, supabase, surge, gh-pages, amplify, copilot, eb, ngrok, cloudflared, tailscale`),
@@ -175,7 +176,7 @@ const bound = [
     'pnpm',
     'rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create, patch, config set',
   ),
-  ...list('ni, nci, nup, nun'),
+  ...list('ni, nci, nup, nun, sherif --fix, sherif -f'),
   ...of(
     'bun',
     'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
@@ -256,7 +257,8 @@ const checks = [
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
     busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
-    dependency-cruiser, depcruise, madge, stryker, kcov`),
+    dependency-cruiser, depcruise, madge, stryker, kcov, tsd, tstyche, type-coverage, es-check, gotestfmt, tparse
+    go-junit-report, phpspec`),
   // linters, formatters, type checkers
   ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
@@ -267,7 +269,10 @@ const checks = [
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
     swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
     sonar-scanner, snyk test, gitleaks, trufflehog, actionlint, sqlfluff, luacheck, stylua, selene, hlint, ormolu, fourmolu
-    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc`),
+    credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc
+    sherif, syncpack lint, manypkg check, depcheck, secretlint, ls-lint, prisma validate, prisma format
+    pyrefly, deptry, lint-imports, codespell, djlint, golines, gci, ecs check, parallel-lint, twig-cs-fixer, deptrac
+    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`),
 ];
 
 const compileSteps = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
@@ -341,7 +346,11 @@ const builds = [
     svelte-check, svelte-kit sync, vitepress build, docusaurus build, vue-cli-service build, vue-cli-service lint
     react-scripts build, react-scripts test --watchAll=false, jupyter nbconvert, craco build, eleventy, tsup, tsdown, unbuild, microbundle, ncc, pkgroll, rspack, rspack build
     rsbuild build, rolldown, storybook build, build-storybook, sass, lessc, postcss, tailwindcss, uglifyjs, terser
-    cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr`),
+    cssnano, svgo, imagemin, workbox, snowpack build, expo export, metro build, wrangler types, api-extractor, ng-packagr
+    svelte-package, bunchee, tshy, mkdist, rslib build, nuxt-module-build build, downlevel-dts, dts-bundle-generator`),
+  // generators that read and write the project's sources
+  ...list(`lingui extract, lingui compile, formatjs extract, formatjs compile, next typegen, nuxt prepare, nuxi prepare
+    tsr generate, relay-compiler`),
   // several packages at once
   ...list(`turbo, nx, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run
     moon check, moon ci`),
@@ -374,7 +383,7 @@ const light = [
     ps, pgrep, pidof, top, htop, lsof, netstat, ss, sw_vers, system_profiler, getent, last, sleep, yes, seq, shuf, factor
     grep, egrep, fgrep, rg, ag, ack, ugrep, find, fd, fdfind, locate, tree, exa, eza, lsd, stat, file, readlink, realpath
     basename, dirname, mktemp, touch, mkdir, rmdir, rm, unlink, mv, cp, ln, install, chmod, chown, chgrp, truncate, sync
-    rimraf, del-cli, copyfiles
+    rimraf, del-cli, premove, mkdirp, copyfiles, cpy, cpy-cli, ncp
     sed, awk, perl -pe, cut, tr, sort, uniq, comm, join, paste, column, fold, fmt, expand, unexpand, rev, tee, sponge, xargs
     diff, diff3, sdiff, cmp, patch, delta, difft, colordiff, jq, yq, xq, gron, fx, dasel, mlr, xmllint, csvcut, csvlook
     md5sum, md5, sha1sum, sha256sum, sha512sum, shasum, cksum, b2sum, b3sum, sum, base64, base32, xxd, hexdump, od, hd
@@ -456,7 +465,7 @@ const other =
   list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
   asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
   uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm
-  cmake -P, jupyter nbconvert --execute`);
+  cmake -P, jupyter nbconvert --execute, prisma generate`);
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;
 

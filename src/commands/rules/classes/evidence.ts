@@ -2,6 +2,7 @@
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
+import { KNOWN_BY_COMMANDS } from './class-by-operands.ts';
 import { builtInPatterns, type ClassLists, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
 import { fileRunBy } from './named-work.ts';
@@ -12,8 +13,8 @@ import { isInSettings, isKnownTask, isOwnGoal, namesCheckOrBuild, tasksOf } from
 export type Evidence =
   /** All its programs are light, are known to check, build or do bulk work, or are in `[classes]`. */
   | { readonly kind: 'known' }
-  /** Only a name says that it checks or builds. */
-  | { readonly kind: 'name'; readonly what: string }
+  /** Only a name says that it checks or builds. `unknown` is a program that it is seen to run. */
+  | { readonly kind: 'name'; readonly what: string; readonly unknown?: string }
   /** Nothing is known of it. */
   | { readonly kind: 'none'; readonly what: string }
   /** A word such as `deploy` says that it acts on this machine or on the world. */
@@ -27,6 +28,13 @@ export const weakestOf = (all: readonly Evidence[]): Evidence =>
 
 export const isCompiler = ({ argv }: Invocation): boolean =>
   /^\$\{?(?:CC|CXX)\b/.test(argv[0]?.written ?? '');
+
+/**
+ * It writes into the dependencies, from which not every node brings changes back. So it is known
+ * only as a step of other work.
+ */
+export const isStepOfWork = ({ name, args }: Invocation): boolean =>
+  matchClass(builtInPatterns, name, args)?.pattern === 'prisma generate';
 
 /** Whether the lists know a call so well that the text of its file or its tasks does not count. */
 export function isKnownTool(invocation: Invocation, lists: ClassLists): boolean {
@@ -46,6 +54,7 @@ export function isNamedWork(
   tasks = tasksOf(invocation),
 ): boolean {
   const { name, args, hasOwnSearchPath } = invocation;
+  if (invocation.classByArguments === KNOWN_BY_COMMANDS) return true;
   if (tasks !== null) return tasks.every((task) => isKnownTask(canonicalName(name), task));
 
   // In `hatch run lint`, the inner program may be a task.
@@ -64,6 +73,7 @@ export function kindOfEvidence(
 ): Evidence['kind'] {
   if (isKnownTool(invocation, lists)) return 'known';
   if (classifyInvocation(invocation, lists)?.class === 'bound') return 'acts';
+  if (isStepOfWork(invocation)) return 'known';
   if (invocation.onlyRunsOthers) return invocation.classByArguments === null ? 'known' : 'name';
 
   const isNamed = isNamedWork(invocation, lists, tasks);

@@ -24,7 +24,7 @@ export const isUsualGoal = (goal: string): boolean =>
 const LIVE = wordSet('dev develop start serve server watch preview storybook');
 /** Names of other work that acts on this machine, or on the world. */
 const BOUND = wordSet(`deploy publish release upload push up down stop restart install migrate
-  migration seed prepare postinstall preinstall test-storybook open studio ios android electron docker`);
+  migration seed reset drop rollback prepare postinstall preinstall test-storybook open studio ios android electron docker`);
 /** In `build-release` or `test-server`, these say what is built or tested. */
 export const VARIANTS = wordSet('release dev server android ios electron storybook');
 /** Tests that a person looks at. `build:ui` and `build:debug` are ordinary builds. */
@@ -91,6 +91,10 @@ export function classOfName(name: string): CommandClass {
   if (words.some(isBoundWord) || WATCHED_TESTS.test(name)) return 'bound';
   return !saysMore(name) && words.some(isHeavy) ? 'heavy' : 'other';
 }
+
+/** Whether a name says check or build but for a later part `dev`, as `build:dev` does. */
+export const isWorkButForDev = (name: string): boolean =>
+  classOfName(name.replace(/:dev(?=:|$)/, '')) === 'heavy';
 
 /** `db:seed` and `db_migrate.py` act on something, and `test_migrate.py` does not. */
 export const saysActs = (name: string): boolean =>

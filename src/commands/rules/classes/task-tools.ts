@@ -96,7 +96,9 @@ const targetsAfter =
     args.some(({ text }) => text === word) ? valuesOf(TARGET_OPTION, args) : null;
 
 const nxTasks: TaskReader = (tool, args) => {
-  const targets = valuesOf(TARGET_OPTION, args);
+  // In `nx test web -t name`, the short option is for the test runner.
+  const isOfMany = args.some(({ text }) => text === 'run-many' || text === 'affected');
+  const targets = valuesOf(isOfMany ? TARGET_OPTION : /^--target(?:=|$)/, args);
   if (targets.length > 0) return targets;
   // `run` takes a project, its target, and maybe a configuration: `web:build:production`.
   const paths = taskAfter('run')(tool, args);

@@ -142,7 +142,7 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     variants: [{ given: ['-i', '--inplace'], operands: ['text', 'write*'] }],
   },
   'tee sponge mkfifo mknod dos2unix unix2dos': WRITES,
-  mkdir: { ...WRITES, text: ['-m', '--mode'] },
+  'mkdir mkdirp': { ...WRITES, text: ['-m', '--mode'] },
   mktemp: { ...WRITES, write: ['-p', '--tmpdir'] },
   touch: { ...WRITES, read: ['-r', '--reference'], text: ['-d', '-t', '--date'] },
   'truncate fallocate': {
@@ -150,8 +150,8 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
     read: ['-r', '--reference'],
     text: ['-s', '--size', '-l', '-o'],
   },
-  'rm rmdir unlink shred rimraf trash': { operands: ['remove*'] },
-  ditto: { operands: ['read*', 'write'] },
+  'rm rmdir unlink shred rimraf del-cli premove trash': { operands: ['remove*'] },
+  'ditto cpy cpy-cli ncp': { operands: ['read*', 'write'] },
   cp: {
     operands: ['read*', 'write'],
     write: TARGET,

@@ -16,7 +16,7 @@ import {
   type CommandArg,
 } from '../../../settings/rules/command-pattern.ts';
 import { quoteWord } from '../../../util/index.ts';
-import type { ClassWithReason } from '../classes/class-by-operands.ts';
+import { type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { type ScriptCall, scriptCallOf } from './package-scripts.ts';
@@ -171,6 +171,8 @@ export interface WalkContext {
    * read.
    */
   readonly isClassedBySetting?: (name: string, args: Argv) => boolean;
+  /** Whether the commands behind a call have been read, and overrule the name of its task. */
+  readonly isKnownByCommands?: (call: Invocation) => boolean;
 }
 
 export function walkCommand(
@@ -440,7 +442,7 @@ class Walker implements Walk {
     hereDoc: string | null = null,
   ): void {
     const isSearchedFor = argv[0]?.text.includes('/') !== true && !scope.isPathUnknown;
-    const invocation: Invocation = {
+    const call: Invocation = {
       name: nameOfProgram(argv),
       argv,
       args: argv.slice(1),
@@ -456,6 +458,8 @@ class Walker implements Walk {
       hereDoc,
       assigned: scope.assigned,
     };
+    const isKnown = this.context.isKnownByCommands?.(call) === true;
+    const invocation = isKnown ? { ...call, classByArguments: KNOWN_BY_COMMANDS } : call;
     this.invocations.push(invocation);
     this.step.calls.push(invocation);
   }

@@ -107,6 +107,9 @@ const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
   ...inner,
 });
 
+/** concurrently takes `npm:lint` for `npm run lint`. */
+const SCRIPT_IN_SHORT = /^(p?npm|yarn|bun):/;
+
 /** Null if the program is not in the table of wrappers, or if it runs no command that counts. */
 function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCommands | null {
   const found = wrapperOf(name, args);
@@ -125,7 +128,7 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
 
   return onlyRunning({
     argvs: argv.length === 0 ? [] : [command],
-    lines,
+    lines: lines.map((line) => line.replace(SCRIPT_IN_SHORT, '$1 run ')),
     launcher: hasOwnSearchPath ? key : null,
     assignsPath: bringsTools || assigned.includes('PATH'),
     classByArguments: runsTasks ? classOfTask(key, argv[0]?.text ?? '') : null,
@@ -261,6 +264,9 @@ function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): 
 const TOOL_IN_NODE_MODULES =
   /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
 
+/** These tools are also started by a file outside of a folder `bin`. */
+const TOOL_IN_ITS_PACKAGE = /node_modules\/.+\/(tsc|vitest)\.m?js$/;
+
 /** Finds the other known tools that an interpreter is given as files. */
 const TOOL_AS_FILE =
   /(?:^|\/)(?:vendor\/bin\/|bin\/(?=rails|rake|rspec|rubocop|phpunit)|(?=(?:idf|esptool|espefuse)\.py$))([^/]+)$/;
@@ -293,7 +299,9 @@ function unwrapInterpretedFile(
   file: string,
   args: readonly CommandArg[],
 ): InnerCommands {
-  const tool = (TOOL_IN_NODE_MODULES.exec(file) ?? TOOL_AS_FILE.exec(file))?.[1];
+  const [tool] = [TOOL_IN_NODE_MODULES, TOOL_IN_ITS_PACKAGE, TOOL_AS_FILE].flatMap(
+    (place) => place.exec(file)?.[1] ?? [],
+  );
   return tool === undefined ? NOTHING : startingTool(interpreter, [literal(tool), ...args]);
 }
 

@@ -96,7 +96,7 @@ export function scriptCallOf(manager: string, args: readonly CommandArg[]): Scri
   return {
     label: script.label,
     name: script.name ?? script.word,
-    args: argsAfter(script.word, args),
+    args: argsAfter(manager, script.word, args),
     isOfOtherPackage: namesPackage || script.isInEveryPackage === true,
     mayBeExecutable: script.mayBeExecutable === true,
   };
@@ -157,9 +157,15 @@ function nodeRunCall(args: readonly CommandArg[]): ScriptCall | null {
   };
 }
 
-function argsAfter(script: string, args: readonly CommandArg[]): readonly CommandArg[] {
+/** Only npm takes a later `--` for itself. The others hand it on: `pnpm nx test web -- -t name`. */
+function argsAfter(
+  manager: string,
+  script: string,
+  args: readonly CommandArg[],
+): readonly CommandArg[] {
   const at = args.findIndex((arg) => arg.text === script);
-  return at < 0 ? [] : withoutDashes(args.slice(at + 1));
+  const rest = at < 0 ? [] : args.slice(at + 1);
+  return manager === 'npm' || rest[0]?.text === '--' ? withoutDashes(rest) : rest;
 }
 
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {

@@ -323,7 +323,8 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'cross-env': { assignments: true },
   'cross-env-shell': { assignments: true, lines: 'joined' },
   'env-cmd': { valueOptions: ['-f', '--file', '-e', '--environments', '-r', '--rc-file'] },
-  dotenv: { valueOptions: ['-e', '-c', '-v', '-p'] },
+  'dotenv, dotenv-cli': { valueOptions: ['-e', '-c', '-v', '-p'] },
+  'dotenv run, godotenv': { valueOptions: ['-f'] },
   'dotenvx run': { valueOptions: ['-f', '--env-file', '-e', '--env'] },
   'doppler run': { valueOptions: ['-p', '-c', '--project', '--config'] },
   'op run': { valueOptions: ['--env-file'] },
@@ -370,8 +371,10 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'npx, npm exec, npm x': NPM_EXEC,
   'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
   'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
-  concurrently: {
-    valueOptions: ['-n', '--names', '-c', '--prefix-colors', '-p', '--prefix', '-s', '--success'],
+  'concurrently, conc': {
+    valueOptions: wordsIn(
+      '-n --names -c --prefix-colors -p --prefix -s --success -m --max-processes',
+    ),
     lines: 'each',
     hasOwnSearchPath: true,
   },

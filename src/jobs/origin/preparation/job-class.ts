@@ -2,6 +2,7 @@
 import {
   callsOf,
   directoryFrom,
+  isKnownDespiteDev,
   lookupIn,
   readScripts,
   surelyCallsContainerTool,
@@ -22,6 +23,7 @@ import {
   type MustLeave,
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
+import type { Invocation } from '../../../commands/rules/shell/command-walk.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { type WorkForm, workFormOf } from '../../../commands/rules/work-form.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
@@ -68,6 +70,7 @@ export async function classifyInProject(
     return lookupIn(scriptsByFolder.get(folder) ?? {})(name);
   };
   const variables = { ...environment, ...env };
+  const knownCalls = new Set<string>();
   const classifyWithKnownScripts = (
     found: Pick<ClassContext, 'calls' | 'isContainerToolSure'> = {},
   ): Classification =>
@@ -78,17 +81,23 @@ export async function classifyInProject(
       env: variables,
       scripts: (name) => scriptIn(cwd, name),
       scriptsAt: (folder, name) => scriptIn(directoryFrom(cwd, folder), name),
+      isKnownByCommands: (call) => knownCalls.size > 0 && knownCalls.has(keyOf(call)),
     });
 
   // The first pass knows no scripts, and shows in which folders they are looked for.
   const withoutScripts = classifyWithKnownScripts();
   for (const folder of [...askedFolders].slice(0, SCRIPT_FOLDERS_MAX))
     scriptsByFolder.set(folder, await readScripts(folder, reader));
-  const classified = askedFolders.size === 0 ? withoutScripts : classifyWithKnownScripts();
+  const withScripts = askedFolders.size === 0 ? withoutScripts : classifyWithKnownScripts();
   // `make -n` runs no recipe.
-  if (classified.class === 'light') return classified;
+  if (withScripts.class === 'light') return withScripts;
 
   const taskLists = taskListsOf(spec, lists);
+  const around = { cwd, reader, env: variables, taskLists };
+  for (const call of withScripts.invocations)
+    if (await isKnownDespiteDev(call, around, lists)) knownCalls.add(keyOf(call));
+  const classified = knownCalls.size === 0 ? withScripts : classifyWithKnownScripts();
+
   const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
   if (!calls.some(isContainerCall)) return classified;
 
@@ -101,6 +110,9 @@ export async function classifyInProject(
   );
   return classifyWithKnownScripts({ calls, isContainerToolSure });
 }
+
+const keyOf = ({ directory, assigned, argv }: Invocation): string =>
+  JSON.stringify([directory, assigned, argv.map(({ text }) => text)]);
 
 /**
  * The tasks of workspaces and of tools such as poe are read only for a command that needs evidence.
