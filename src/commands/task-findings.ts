@@ -22,6 +22,7 @@ import {
 } from './rules/classes/evidence.ts';
 import { classifyInvocation, workingCommandsOf } from './rules/classes/invocation-class.ts';
 import { isWorkButForDev } from './rules/classes/names.ts';
+import { TASK_TOOLS } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
@@ -70,7 +71,7 @@ export async function examineTasks(
           (_, at) => !makesConfigure(classified.invocations, at) && !isScriptName(callsOfEach, at),
         )
         .map((one) => one.evidence),
-      evidenceOfWork(callsOfEach.flat(), lists),
+      evidenceOfWork(callsOfEach.filter((_, at) => !isScriptName(callsOfEach, at)).flat(), lists),
     ]),
   };
 }
@@ -178,13 +179,21 @@ const isCounted = ({ caller, isOfTask }: ToolCall, lists: ClassLists): boolean =
   caller === undefined ||
   (isOfTask === true && !isKnownTool(caller.invocation, lists) && isCounted(caller, lists));
 
+/** Whether a call of a workspace or of a tool such as poe does nothing but what was read of it. */
+const isReadTask = ({ isReadWhole, program, invocation }: ToolCall): boolean =>
+  isReadWhole === true &&
+  (TASK_TOOLS.get(program)?.format !== undefined ||
+    scriptCallOf(program, invocation.args) !== null);
+
 /** A script that runs only light commands is no work that is known to be worth sending. */
 function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence {
   const classOf = ({ invocation }: ToolCall) => classifyInvocation(invocation, lists)?.class;
   const script = calls.find(
-    (one) => classOf(one) === 'other' && !isKnownTool(one.invocation, lists),
+    (one) => (classOf(one) === 'other' || isReadTask(one)) && !isKnownTool(one.invocation, lists),
   );
-  const hasWork = calls.some((one) => classOf(one) === 'heavy');
+  const hasWork = calls.some(
+    (one) => classOf(one) === 'heavy' && (!isReadTask(one) || isKnownTool(one.invocation, lists)),
+  );
   if (hasWork || script === undefined) return KNOWN;
   const isSeenWhole = script.isReadWhole === true || isStepOfWork(script.invocation);
   return isSeenWhole ? evidenceAbout(script, 'none') : KNOWN;

@@ -118,6 +118,7 @@ describe('a workspace of pnpm with turbo', () => {
       turbo run build --filter=./apps/web --output-logs errors-only; pnpm -F web exec vitest run`,
     'needs evidence': `pnpm -r test; pnpm -F '@acme/*' test; pnpm -F 'api...' test; pnpm -F nobody test
       pnpm -F "$NAME" test; pnpm -C "$DIR" lint; cd "$DIR" && pnpm -r lint; pnpm -r test:none
+      pnpm -r clean; pnpm -F ui run clean; turbo run clean -F @acme/ui
       turbo run test --filter=@acme/db; turbo run "test$X" -F web; turbo run lint --cwd ..`,
     stays: `pnpm -r build; pnpm -F web e2e; pnpm -r check; pnpm -F db test:image; pnpm -F ui build -w
       pnpm -w check:root; turbo build -F api; turbo run test -F api; turbo run verify -F @acme/ui

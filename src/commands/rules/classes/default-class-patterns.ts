@@ -71,7 +71,7 @@ const bound = [
     'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
   ),
   ...list(
-    'prek install*, prek uninstall, prek self, prek cache, lefthook install, husky, husky install',
+    'prek install*, prek init*, prek uninstall, prek self, prek cache, lefthook install, husky, husky install',
   ),
   // containers, clusters, clouds
   ...list(`docker, docker-compose, podman, podman-compose, nerdctl, buildah, skopeo, lima, limactl, colima, lxc, incus

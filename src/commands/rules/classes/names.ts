@@ -24,7 +24,9 @@ export const isUsualGoal = (goal: string): boolean =>
 const LIVE = wordSet('dev develop start serve server watch preview storybook');
 /** Names of other work that acts on this machine, or on the world. */
 const BOUND = wordSet(`deploy publish release upload push up down stop restart install migrate
-  migration seed reset drop rollback prepare postinstall preinstall test-storybook open studio ios android electron docker`);
+  migration seed prepare postinstall preinstall test-storybook open studio ios android electron docker`);
+/** `db:reset:test` is no check. Such a word binds nothing, since `run` has always sent it. */
+const DISCARDS = /(?:^|:)(?:reset|drop|rollback)(?::|$)/;
 /** In `build-release` or `test-server`, these say what is built or tested. */
 export const VARIANTS = wordSet('release dev server android ios electron storybook');
 /** Tests that a person looks at. `build:ui` and `build:debug` are ordinary builds. */
@@ -47,6 +49,7 @@ const isBoundWord = (word: string): boolean => LIVE.has(word) || BOUND.has(word)
 /** Whether a name says that something else than a check or a build is done, or is done besides. */
 export const saysMore = (name: string): boolean =>
   WATCHED_TESTS.test(name) ||
+  DISCARDS.test(name) ||
   wordsOf(name).some((word, at) => isBoundWord(word) && (at === 0 || !VARIANTS.has(word)));
 
 /** Whether each step of a name, as in `lint-and-test`, begins or ends with a verb. */
@@ -98,7 +101,7 @@ export const isWorkButForDev = (name: string): boolean =>
 
 /** `db:seed` and `db_migrate.py` act on something, and `test_migrate.py` does not. */
 export const saysActs = (name: string): boolean =>
-  saysMore(name) && (classOfName(name) === 'bound' || !saysCheck(name));
+  DISCARDS.test(name) || (saysMore(name) && (classOfName(name) === 'bound' || !saysCheck(name)));
 
 const SURE_ACTS = wordSet('deploy publish release install upload migrate seed');
 
