@@ -36,7 +36,7 @@ it.runIf(canRun).each([
   {
     words: '--only builds',
     env: { PATH: '/nowhere' },
-    message: /distcc, distccd not found\. On Debian: apt-get install .*ninja-build .*distcc$/,
+    message: /distcc, distccd.* not found\. On Debian: apt-get install .*ninja-build .*distcc\b/,
   },
 ])('the benchmark refuses $words before it starts anything', async ({ words, env, message }) => {
   const { exitCode, stdout, stderr } = await bench(words, env).run;

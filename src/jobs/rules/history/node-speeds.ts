@@ -13,7 +13,7 @@ export interface NodeSpeed {
   readonly variance: number;
   /** The slowness that the two nodes' `core_speed` gave when this estimate began. */
   readonly claimed: number;
-  /** Meshwork has sent it a command since it was last compared. */
+  /** Automatic routing has sent the node a command since the node was last compared. */
   readonly isUnchecked: boolean;
   /** The seconds that a timing run may cost. */
   readonly allowanceS: number;

@@ -11,7 +11,7 @@ export interface RunLoad {
   readonly coreUse: CoreUse;
   /** The threads of other work when the job was placed. */
   readonly threadsBefore: number;
-  /** Those of them that were not of this origin's jobs. */
+  /** The part of `threadsBefore` that was not of this origin's jobs. */
   readonly foreignThreads: number;
   /**
    * No other job was seen on the node, so a rise of its load is this job's. Never true of a cluster,
