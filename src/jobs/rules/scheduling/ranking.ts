@@ -1,6 +1,7 @@
 // Orders the nodes that can take a job, and says what has put one behind a node with a worse estimate.
 import { pick, type Random } from '../../../util/index.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
+import { isSaturated } from './run-load.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';
 
 export interface Scored {
@@ -13,8 +14,11 @@ export interface Scored {
  * exact.
  */
 export const TIE_SHARE = 0.1;
-/** An overloaded node also yields to one that is later only by about the cost of sending. */
-const YIELDED_S = 0.5;
+/** The estimate for a node whose threads wait for cores is less exact still. */
+const SATURATED_TIE_SHARE = 0.25;
+/** An overloaded node yields although sending takes up to this long, or the run a moment longer. */
+const YIELDED_SENDING_S = 2;
+const YIELDED_RUN_S = 0.2;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
@@ -104,8 +108,10 @@ function withoutYielding(soonestFirst: readonly Scored[], self: Candidate): read
   const calm = soonestFirst.find((item) => !isOverloaded(item));
   if (calm === undefined) return soonestFirst;
 
-  const isAboutAsLate = ({ score }: Scored): boolean =>
-    calm.score.finishS <= score.finishS * (1 + TIE_SHARE) + YIELDED_S;
+  const { finishS, syncS, rttS } = calm.score;
+  const calmS = finishS - Math.min(syncS + rttS, YIELDED_SENDING_S) - YIELDED_RUN_S;
+  const isAboutAsLate = ({ node, score }: Scored): boolean =>
+    calmS <= score.finishS * (1 + (isSaturated(node) ? SATURATED_TIE_SHARE : TIE_SHARE));
   const yields = (item: Scored): boolean =>
     isSpared(item, self) || (isOverloaded(item) && isAboutAsLate(item));
   return soonestFirst.filter((item) => !yields(item));

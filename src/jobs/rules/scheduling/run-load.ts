@@ -46,6 +46,9 @@ const LAGGING_SAMPLES = 2;
 const busyCoresOf = ({ facts, load }: Candidate): number =>
   (facts.cores * (load?.cpu_percent ?? 0)) / 100;
 
+export const isSaturated = (node: Candidate): boolean =>
+  busyCoresOf(node) >= SATURATED_SHARE * node.facts.cores;
+
 /**
  * How many threads want a core of the node. Its jobs are part of its measured load, so the two are
  * not added.
@@ -54,8 +57,7 @@ export function busyThreadsOf(node: Candidate): number {
   const { cores } = node.facts;
   const ofJobs = Math.max(committedSlots(node) - node.inFlight, node.ownThreads);
   // A job that has just started is not measured yet.
-  if (busyCoresOf(node) < SATURATED_SHARE * cores)
-    return Math.max(busyCoresOf(node), Math.min(ofJobs, cores));
+  if (!isSaturated(node)) return Math.max(busyCoresOf(node), Math.min(ofJobs, cores));
   return Math.min(Math.max(cores, ofJobs, node.load?.load_1m ?? 0), THREADS_PER_CORE_MAX * cores);
 }
 
@@ -90,7 +92,7 @@ export function withSample(run: RunLoad, node: Candidate): RunLoad {
   const busyCores = busyCoresOf(node);
   const assumed = run.foreignThreads + node.ownThreads - meanThreadsOf(run);
   const atLeast = busyThreadsOf(node) - threadsOn(run.cores, run.coreUse);
-  const atMost = busyCores < SATURATED_SHARE * run.cores ? busyCores : Infinity;
+  const atMost = isSaturated(node) ? Infinity : busyCores;
   return {
     ...counted,
     otherThreadsSum: run.otherThreadsSum + Math.min(Math.max(assumed, atLeast, 0), atMost),

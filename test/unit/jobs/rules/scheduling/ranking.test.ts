@@ -170,6 +170,12 @@ describe('the order', () => {
   const OVERLOADED = { overloaded: true, memory_percent: 85 };
   const large = (load: Partial<Load>) => candidate('large', { facts: { cores: 64 }, load });
 
+  test('an overloaded node yields a short command to an equal one, although sending takes longer', () => {
+    const nodes = [self({ load: OVERLOADED }), candidate('calm', { node: { rttMs: 200 } })];
+    const short = { ...expected('heavy'), hereS: 0.02, bytesTo: () => 1000 };
+    expect(rank(nodes, self(), short, seededRandom(1))[0]?.node.name).toBe('calm');
+  });
+
   test('an overloaded node yields to an equal one', () => {
     expect(order([self({ load: OVERLOADED }), candidate('calm')])).toEqual(['calm', 'here']);
   });
