@@ -7,7 +7,7 @@ import { type NodeId, RecentMap } from '../../../util/index.ts';
 
 export const NODES_MAX = 256;
 
-/** Slownesses are natural logarithms of ratios here, and variances are theirs. */
+/** A slowness is the natural logarithm of a core's time there divided by its time here. */
 export interface NodeSpeed {
   readonly slowness: number;
   readonly variance: number;
