@@ -2,6 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { waitForDiskClock } from '../../src/platform/files/disk-clock.ts';
 import { barePath, MACHINE_TOOLS, PROFILE_FOR_OWN_NODE } from '../fixtures/bare-machine.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
@@ -53,6 +54,12 @@ function project(files: Files): string {
   return root;
 }
 
+/** An edit within the same tick of the disk's clock as a build would be none, also to make. */
+async function edit(cwd: string, files: Files): Promise<void> {
+  await waitForDiskClock(Date.now() + 1, join(mesh.folder('clock'), 'probe'));
+  writeTree(cwd, files);
+}
+
 /** @returns the exit code of meshwork */
 async function runOn(node: Node, cwd: string, line: string): Promise<number | null> {
   const words = ['run', '--on', node, '--', line];
@@ -82,7 +89,7 @@ describe.skipIf(lacks('Linux') || cargo === null)('cargo, with a macro in each h
     });
     shell(cwd, 'cargo generate-lockfile');
     await runOn('tower', cwd, 'cargo build');
-    writeTree(cwd, crateSaying('second'));
+    await edit(cwd, crateSaying('second'));
     shell(cwd, 'cargo build');
 
     await runOn('tower', cwd, 'cargo build --release');
@@ -90,10 +97,10 @@ describe.skipIf(lacks('Linux') || cargo === null)('cargo, with a macro in each h
     await runOn('tower', cwd, 'make docs');
     const afterIdle = shell(cwd, 'target/debug/p');
 
-    writeTree(cwd, crateSaying('third'));
+    await edit(cwd, crateSaying('third'));
     await runOn('tower', cwd, 'cargo build');
     const fetched = shell(cwd, 'target/debug/p');
-    writeTree(cwd, crateSaying('fourth'));
+    await edit(cwd, crateSaying('fourth'));
     const compiled = shell(cwd, 'cargo build 2>&1').match(/(?<=Compiling )\w+/g);
     return { afterRelease, afterIdle, fetched, compiled, builtHere: shell(cwd, 'target/debug/p') };
   });
@@ -131,12 +138,12 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, with a header in
       ...saying('old'),
     });
     shell(cwd, 'cmake -B build -DCMAKE_BUILD_TYPE=Debug; cmake --build build');
-    writeTree(cwd, saying('new'));
+    await edit(cwd, saying('new'));
     const code = await runOn('tower', cwd, BUILD);
     const fetched = { code, prints: shell(cwd, 'build/p; cat build/said.txt') };
     const namingTower = shell(cwd, `grep -rIl ${homeOf('tower')} build || true`);
 
-    writeTree(cwd, saying('newer'));
+    await edit(cwd, saying('newer'));
     const builtHere = shell(cwd, `(${BUILD}) >&2; build/p; grep BUILD_TYPE: build/CMakeCache.txt`);
     return { fetched, namingTower, builtHere };
   });
@@ -166,7 +173,7 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, never configured
     });
     await runOn('older', cwd, 'cmake -B build && cmake --build build');
     const tested = shell(cwd, 'cd build; ctest 2>&1');
-    writeTree(cwd, { 'input.txt': 'second' });
+    await edit(cwd, { 'input.txt': 'second' });
     await runOn('older', cwd, 'cmake --build build');
     return { tested, input: shell(cwd, 'cat build/input.txt || true') };
   });
@@ -198,7 +205,7 @@ page:
   async function testedOn(node: Node): Promise<string> {
     const cwd = project(PROGRAM);
     shell(cwd, 'make');
-    writeTree(cwd, saying('new'));
+    await edit(cwd, saying('new'));
     await runOn(node, cwd, 'make test');
     return cwd;
   }
@@ -226,7 +233,7 @@ page:
 
     it('does not replace a program by an older one, although a fetch has dated it back', async () => {
       const cwd = await testedOn('older');
-      writeTree(cwd, saying('newest'));
+      await edit(cwd, saying('newest'));
       await runOn('newer', cwd, 'make test');
       const words = ['run', '--on', 'newer', '--out', 'build/p', '--', 'make'];
       await mesh.node('here').must(words, { cwd, env: envHere() });
@@ -265,7 +272,7 @@ page:
       const cwd = project({ ...PROGRAM, Makefile });
       await runOn('newer', cwd, 'make');
       shell(cwd, 'make');
-      writeTree(cwd, saying('new'));
+      await edit(cwd, saying('new'));
       await runOn('newer', cwd, 'make');
       expect(await runOn('newer', cwd, 'make')).toBe(125);
     });
@@ -273,7 +280,7 @@ page:
     const triedThrice = sharedRun(async () => {
       const cwd = project(PROGRAM);
       shell(cwd, 'make');
-      writeTree(cwd, saying('new'));
+      await edit(cwd, saying('new'));
       const first = await runOn('newer', cwd, 'make app');
       const again = await runOn('newer', cwd, 'make app');
       shell(cwd, 'make');

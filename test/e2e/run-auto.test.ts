@@ -102,7 +102,8 @@ describe('a heavy command', () => {
       nodes.some(({ status }) => status === 'overloaded'),
     );
     await until('the other node is the best', async () => (await explained()).includes('> tower'));
-    const running = auto('make', { cwd });
+    // Held changes would bring a second try, but a line that appends to a file must not run twice.
+    const running = auto('make >> log.txt', { cwd });
     await until('the command has written', () => existsSync(join(gate, 'began')));
     desk.setFacts({});
     writeFileSync(join(cwd, 'a.txt'), 'here\n');
