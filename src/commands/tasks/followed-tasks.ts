@@ -56,8 +56,8 @@ export interface TaskContext {
 function readerOf(program: string, invocation: Invocation): StepReader | undefined {
   const script = MANAGERS.includes(program) ? scriptCallOf(program, invocation.args) : null;
   // The walk has followed the scripts of the package in which its line began.
-  if (script !== null)
-    return script.isOfOtherPackage || !invocation.onlyRunsOthers ? stepsOfManager : undefined;
+  const isUnread = invocation.mayCallUnreadScript === true || !invocation.onlyRunsOthers;
+  if (script !== null) return isUnread ? stepsOfManager : undefined;
   const format = TASK_TOOLS.get(program)?.format;
   return format && READERS[format];
 }
@@ -130,7 +130,7 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
     {
       env,
       scripts,
-      scriptsAt: (at, name) => (at === directory ? scripts(name) : null),
+      scriptsAt: (at, name) => (at === directory ? scripts(name) : undefined),
       isClassedBySetting: (name, args) => matchClass(lists.settings, name, args) !== null,
     },
   );

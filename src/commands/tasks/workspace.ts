@@ -1,11 +1,13 @@
 // Lists the packages of a JavaScript workspace.
-import { join, relative } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { isSettled } from '../../platform/files/disk-clock.ts';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
+import { outputOf } from '../../platform/run-program.ts';
 import { MIB, RecentMap } from '../../util/index.ts';
 import { fitsGlob, isGlob } from '../rules/task-globs.ts';
+import { wordsIn } from '../rules/word-lists.ts';
 import {
   jsonOf,
   readData,
@@ -20,11 +22,13 @@ import {
 
 /** A workspace that takes more folders to search is not read. */
 const FOLDERS_MAX = 4096;
-/** How far below a package others are looked for. All its sources would take too long. */
-const NESTING_MAX = 2;
+const SEARCH_MS_MAX = 5000;
 const FILES_KEPT_MAX = 1024;
 const KEPT_BYTES_MAX = 16 * 1024;
-const MANIFESTS = new Set(['package.json', 'project.json']);
+/** The part of a glob from its first `**` on. */
+const FROM_ANY_DEPTH = /(?:^|\/)[^/]*\*\*.*/;
+/** A glob that leads upwards, or into hidden folders at any depth. */
+const BEYOND_SEARCH = /\.\.|\*\*.*\/\./;
 const DEPENDENCY_KEYS = [
   'dependencies',
   'devDependencies',
@@ -98,27 +102,10 @@ export async function findWorkspace({ folder, reader }: Place): Promise<Workspac
 
     const [root, ...below] = await searchFolders(here, globs);
     if (root === undefined) return null;
-    const isOpen = globs.some((glob) => !glob.startsWith('!') && glob.includes('**'));
-    const searched = new Set([root, ...below].map((one) => one.folder));
-    const recorded = isOpen ? await foldersInLockfile({ folder: here, reader }) : [];
-    const missed = recorded.filter((one) => !searched.has(one));
-    if (missed.length > FOLDERS_MAX) return null;
-
-    const places = [...below, ...(await Promise.all(missed.map(listed)))];
-    const packages = places.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
+    const packages = below.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
     return { root: await packageIn(root), packages: await Promise.all(packages) };
   }
   return null;
-}
-
-/** pnpm records the folders of all packages, also of those that lie too deep to be searched for. */
-async function foldersInLockfile({ folder, reader }: Place): Promise<string[]> {
-  const text = (await reader.text(join(folder, 'pnpm-lock.yaml'))) ?? '';
-  return text
-    .split(/\n(?=\w)/)
-    .filter((section) => section.startsWith('importers:'))
-    .flatMap((section) => [...section.matchAll(/^ {2}'?([^\s':][^\n':]*)'?:/gm)])
-    .map(([, path = '']) => join(folder, path));
 }
 
 export async function workspaceGlobs({ folder, reader }: Place): Promise<string[]> {
@@ -142,36 +129,54 @@ export function isPackageOf(root: string, globs: readonly string[], place: Liste
 /** The root, and the folders below it that the globs may mean. Empty if they can't be listed. */
 export async function searchFolders(root: string, globs: readonly string[]): Promise<Listed[]> {
   const wanted = globs.filter((glob) => !glob.startsWith('!'));
-  if (!wanted.every((glob) => isGlob(glob) && !glob.includes('..'))) return [];
+  if (!wanted.every((glob) => isGlob(glob) && !BEYOND_SEARCH.test(glob))) return [];
 
+  const starts = wanted.map((glob) => glob.replace(FROM_ANY_DEPTH, ''));
   let foldersLeft = FOLDERS_MAX;
-  const search = async (path: string, levelsLeft: number): Promise<Listed[]> => {
+  const search = async (path: string): Promise<Listed[]> => {
     foldersLeft -= 1;
     if (foldersLeft < 0) return [];
     const here = await listed(join(root, path));
-    const isPackage = path !== '' && here.names.some((name) => MANIFESTS.has(name));
-
-    const levels = isPackage ? NESTING_MAX : levelsLeft;
-    const isWorthSearching = (name: string): boolean =>
-      levels === Infinity ? !name.startsWith('.') : levels > 0 && !/\.|^src$/.test(name);
     const below = here.names
       .filter((name) => name !== 'node_modules')
-      .map((name) => (path === '' ? name : `${path}/${name}`))
-      .filter((one) => wanted.some((glob) => leadsTo(glob, one, isWorthSearching)));
-    return [here, ...(await Promise.all(below.map((one) => search(one, levels - 1)))).flat()];
+      .map((name) => join(path, name))
+      .filter((one) => starts.some((glob) => leadsTo(glob, one)));
+    return [here, ...(await Promise.all(below.map(search))).flat()];
   };
-  const found = await search('', Infinity);
-  return foldersLeft < 0 ? [] : found;
+  const near = await search('');
+
+  const openStarts = starts.filter((start, at) => start !== wanted[at]);
+  const nearFolders = near.map(({ folder }) => folder);
+  const deep = await foldersWithManifests(
+    nearFolders.filter((one) => openStarts.some((glob) => fitsGlob(glob, relative(root, one)))),
+  );
+  if (deep === null || deep.length > foldersLeft) return [];
+  const others = deep.filter((one) => !nearFolders.includes(one));
+  return [...near, ...(await Promise.all(others.map(listed)))];
 }
 
-/** Whether a path may fit a glob, or lie above one that does. */
-function leadsTo(glob: string, path: string, isWorthSearching: (name: string) => boolean): boolean {
-  const names = path.split('/');
-  const parts = glob.split('/').slice(0, names.length);
-  const openAt = parts.indexOf('**');
-  if (openAt < 0) return parts.length === names.length && fitsGlob(parts.join('/'), path);
-  const start = parts.slice(0, openAt + 1).join('/');
-  return isWorthSearching(names.at(-1) ?? '') && fitsGlob(start, path);
+/** Whether a path fits a glob without `**`, or lies above one that does. */
+const leadsTo = (glob: string, path: string): boolean =>
+  fitsGlob(glob.split('/').slice(0, path.split('/').length).join('/'), path);
+
+/**
+ * Searches at any depth; null if that fails. A package may lie among the sources of another, and
+ * listing all of those folder by folder would take too long.
+ */
+async function foldersWithManifests(starts: readonly string[]): Promise<string[] | null> {
+  if (starts.length === 0) return [];
+  const skipped = wordsIn('( -name node_modules -o -name .* ) -prune');
+  const printed = wordsIn('( -name package.json -o -name project.json ) -print0');
+  const output = await outputOf({
+    file: 'find',
+    args: ['-L', ...starts, '-mindepth', '1', ...skipped, '-o', ...printed],
+    env: { PATH: '/usr/bin:/bin' },
+    timeoutMs: SEARCH_MS_MAX,
+    outputBytesMax: MIB,
+    isUrgent: true,
+  });
+  if (output === null) return null;
+  return [...new Set(output.split('\0').slice(0, -1).map(dirname))].toSorted();
 }
 
 /** The innermost package that holds a folder. */

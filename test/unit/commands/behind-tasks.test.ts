@@ -1,3 +1,4 @@
+import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
 import { examineTasks } from '../../../src/commands/index.ts';
@@ -251,16 +252,52 @@ describe('a workspace of nx with a plugin of its own', () => {
   });
 });
 
-describe('a workspace of pnpm with a package deep within another', () => {
+describe('a workspace with packages deep within another', () => {
   const root = project({
-    'pnpm-workspace.yaml': 'packages: [packages/**]',
-    'pnpm-lock.yaml':
-      'importers:\n\n  .: {}\n\n  packages/a: {}\n\n  packages/a/src/db:\n    dependencies: {}\n',
-    'package.json': {},
-    'packages/a/package.json': { name: 'a', scripts: { test: 'jest' } },
-    'packages/a/src/db/package.json': { name: 'db', scripts: { test: 'psql -f reset.sql' } },
+    'package.json': { workspaces: ['packages/**'] },
+    'nx.json': {},
+    'packages/a/package.json': { name: 'a', scripts: { test: 'jest', lint: 'eslint .' } },
+    'packages/a/src/v1.2/x/db/package.json': { name: 'db', scripts: { test: 'psql -f a.sql' } },
+    'packages/a/src/e/project.json': { name: 'e', targets: { lint: { command: 'git push' } } },
+    'packages/a/node_modules/b/package.json': { name: 'b', scripts: { lint: 'git push' } },
   });
-  expectVerdicts(root, { leaves: 'pnpm -F a test', stays: 'pnpm -r test' });
+  expectVerdicts(root, {
+    leaves: 'npm test -w a; npm run lint --workspaces; nx lint a',
+    stays: `npm test --workspaces; pnpm -r test; yarn workspaces run test; bun run --filter '*' test
+      nx run-many -t lint`,
+  });
+});
+
+// Only GNU's find takes a circle for a fault.
+describe.runIf(process.platform === 'linux')('a workspace whose folders lead in a circle', () => {
+  const root = project({
+    'package.json': { workspaces: ['packages/**'] },
+    'packages/a/package.json': { name: 'a', scripts: { test: 'jest' } },
+  });
+  beforeAll(() => symlinkSync('..', join(root(), 'packages/a/src')));
+  expectVerdicts(root, { 'needs evidence': 'npm test --workspaces' });
+});
+
+describe('a script that is named like a tool, behind `cd`', () => {
+  const scripts = { lint: 'cd ../b && yarn eslint', build: 'cd ../b && yarn tsc' };
+  const root = project({
+    'package.json': { workspaces: ['*'] },
+    'a/package.json': { name: 'a', scripts },
+    'a/lint.sh': scripts.lint,
+    'a/Makefile': `lint:\n\t${scripts.lint}\n`,
+    'b/package.json': { name: 'b', scripts: { eslint: 'eslint . && git push' } },
+  });
+  expectVerdicts(root, {
+    leaves: 'pnpm -F a build; cd a && yarn build',
+    stays: 'pnpm -F a lint; cd a && yarn lint; cd a && ./lint.sh; make -C a lint',
+  });
+});
+
+describe('the wildcard of concurrently', () => {
+  const root = project({
+    'package.json': { scripts: { 'test:unit': 'jest', 'test:db:fill': 'psql -f a.sql' } },
+  });
+  expectVerdicts(root, { leaves: "conc 'npm:test:u*'", stays: "conc 'npm:test:*'" });
 });
 
 describe('a project whose package.json nests too deeply to be parsed', () => {

@@ -150,6 +150,13 @@ it.each(
   expect(await findingsOf(line)).toMatchObject({ evidence: { kind: 'known' }, unknown: null });
 });
 
+it.each(
+  lines(`prek auto-update; prek autoupdate; uvx pre-commit autoupdate; pre-commit install
+    pre-commit install-hooks; pre-commit init-templatedir a; pre-commit clean; pre-commit gc`),
+)('`%s` is no check', async (line) => {
+  expect(['none', 'acts']).toContain((await findingsOf(line)).evidence.kind);
+});
+
 it.each(lines('npx prisma generate; npm run client'))(
   '`%s` alone is run for what it installs, and is no known work',
   async (line) => {

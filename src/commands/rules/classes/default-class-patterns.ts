@@ -465,7 +465,8 @@ const other =
   list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
   asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
   uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm
-  cmake -P, jupyter nbconvert --execute, prisma generate`);
+  cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
+  pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`);
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;
 

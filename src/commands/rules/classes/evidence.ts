@@ -57,8 +57,9 @@ export function isNamedWork(
   if (invocation.classByArguments === KNOWN_BY_COMMANDS) return true;
   if (tasks !== null) return tasks.every((task) => isKnownTask(canonicalName(name), task));
 
-  // In `hatch run lint`, the inner program may be a task.
-  const script = scriptCallOf(name, args)?.name ?? (hasOwnSearchPath ? name : '');
+  // In `hatch run lint`, the inner program may be a task, unless the lists know better.
+  const mayBeTask = hasOwnSearchPath && matchClass(builtInPatterns, name, args)?.class !== 'other';
+  const script = scriptCallOf(name, args)?.name ?? (mayBeTask ? name : '');
   return namesCheckOrBuild(script) || classifyInvocation(invocation, lists)?.class === 'heavy';
 }
 

@@ -74,6 +74,8 @@ export interface Invocation {
   readonly hasOwnSearchPath: boolean;
   /** The commands that it runs decide the class, as with `env`. */
   readonly onlyRunsOthers: boolean;
+  /** It calls a script of a folder whose scripts the walk does not know, or else a program. */
+  readonly mayCallUnreadScript?: boolean;
   /**
    * A class that follows from its arguments or its script's name, rather than from the class lists.
    */
@@ -161,10 +163,10 @@ export interface WalkContext {
   /** Returns the text of a script in package.json of the working directory. */
   readonly scripts: (name: string) => string | null;
   /**
-   * Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Without it, only script
-   * names are used.
+   * Like `scripts`, for a directory that `cd` chose (see `directoryAt`). Undefined if its scripts
+   * have not been read. Then only script names are used.
    */
-  readonly scriptsAt?: (directory: string, name: string) => string | null;
+  readonly scriptsAt?: (directory: string, name: string) => string | null | undefined;
   readonly env?: Readonly<Record<string, string>>;
   /**
    * Whether a setting decides the class of the command, so that its package script need not be
@@ -438,7 +440,9 @@ class Walker implements Walk {
   private addInvocation(
     argv: Argv,
     scope: Scope,
-    found: Partial<Pick<Invocation, 'onlyRunsOthers' | 'classByArguments'>> = {},
+    found: Partial<
+      Pick<Invocation, 'onlyRunsOthers' | 'classByArguments' | 'mayCallUnreadScript'>
+    > = {},
     hereDoc: string | null = null,
   ): void {
     const isSearchedFor = argv[0]?.text.includes('/') !== true && !scope.isPathUnknown;
@@ -449,6 +453,7 @@ class Walker implements Walk {
       onPath: isSearchedFor && !scope.hasOwnSearchPath,
       hasOwnSearchPath: isSearchedFor && scope.hasOwnSearchPath,
       onlyRunsOthers: found.onlyRunsOthers ?? false,
+      mayCallUnreadScript: found.mayCallUnreadScript ?? false,
       classByArguments: found.classByArguments ?? null,
       via: scope.via,
       scripts: scope.runningScripts,
@@ -495,7 +500,7 @@ class Walker implements Walk {
       return this.addInvocation(argv, scope);
 
     const text = this.scriptText(call, scope);
-    if (text !== null) {
+    if (typeof text === 'string') {
       this.addInvocation(argv, scope, { onlyRunsOthers: true });
       return this.followScript(call, text, scope);
     }
@@ -507,7 +512,10 @@ class Walker implements Walk {
     }
 
     // No such script is known. A word like `jest` may then be an executable of node_modules.
-    this.addInvocation(argv, scope, { onlyRunsOthers: call.mayBeExecutable });
+    this.addInvocation(argv, scope, {
+      onlyRunsOthers: call.mayBeExecutable,
+      mayCallUnreadScript: text === undefined,
+    });
     const inner = { ...deeper(scope), hasOwnSearchPath: true, via: scope.via ?? call.label };
     return this.followArgv([literal(call.name), ...call.args], inner, NO_INPUT);
   }
@@ -530,7 +538,7 @@ class Walker implements Walk {
       this.scriptText({ ...call, name: `post${call.name}` }, scope),
     ];
 
-    for (const line of lines.filter((one) => one !== null)) {
+    for (const line of lines.filter((one) => typeof one === 'string')) {
       if (this.scriptsLeft <= 0 || this.stopsAtLimit(inner)) {
         this.hasHitLimit = true;
         return;
@@ -540,11 +548,12 @@ class Walker implements Walk {
     }
   }
 
-  private scriptText(call: ScriptCall, scope: Scope): string | null {
-    if (call.isOfOtherPackage) return null;
+  /** Null if there is no such script, and undefined if that is not known. */
+  private scriptText(call: ScriptCall, scope: Scope): string | null | undefined {
+    if (call.isOfOtherPackage) return undefined;
     if (scope.directory === null) return this.context.scripts(call.name);
-    if (scope.directory.startsWith(UNKNOWN_DIRECTORY)) return null;
-    return this.context.scriptsAt?.(scope.directory, call.name) ?? null;
+    if (scope.directory.startsWith(UNKNOWN_DIRECTORY)) return undefined;
+    return this.context.scriptsAt?.(scope.directory, call.name);
   }
 }
 

@@ -107,8 +107,12 @@ const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
   ...inner,
 });
 
-/** concurrently takes `npm:lint` for `npm run lint`. */
-const SCRIPT_IN_SHORT = /^(p?npm|yarn|bun):/;
+/** concurrently takes `npm:lint` for `npm run lint`. Its `*` also fits several parts of a name. */
+const withScriptInFull = (line: string): string =>
+  line.replace(
+    /^(p?npm|yarn|bun):(\S*)/,
+    (_, manager: string, name: string) => `${manager} run ${name.replace('*', '**')}`,
+  );
 
 /** Null if the program is not in the table of wrappers, or if it runs no command that counts. */
 function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCommands | null {
@@ -128,7 +132,7 @@ function unwrapListedWrapper(name: string, args: readonly CommandArg[]): InnerCo
 
   return onlyRunning({
     argvs: argv.length === 0 ? [] : [command],
-    lines: lines.map((line) => line.replace(SCRIPT_IN_SHORT, '$1 run ')),
+    lines: lines.map(withScriptInFull),
     launcher: hasOwnSearchPath ? key : null,
     assignsPath: bringsTools || assigned.includes('PATH'),
     classByArguments: runsTasks ? classOfTask(key, argv[0]?.text ?? '') : null,

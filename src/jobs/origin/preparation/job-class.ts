@@ -65,9 +65,10 @@ export async function classifyInProject(
 
   const askedFolders = new Set<string>();
   const scriptsByFolder = new Map<string, Readonly<Record<string, string>>>();
-  const scriptIn = (folder: string, name: string): string | null => {
+  const scriptIn = (folder: string, name: string): string | null | undefined => {
     askedFolders.add(folder);
-    return lookupIn(scriptsByFolder.get(folder) ?? {})(name);
+    const scripts = scriptsByFolder.get(folder);
+    return scripts && lookupIn(scripts)(name);
   };
   const variables = { ...environment, ...env };
   const knownCalls = new Set<string>();
@@ -79,7 +80,7 @@ export async function classifyInProject(
       ...found,
       isAttended: terminal !== null && env['CI'] === undefined,
       env: variables,
-      scripts: (name) => scriptIn(cwd, name),
+      scripts: (name) => scriptIn(cwd, name) ?? null,
       scriptsAt: (folder, name) => scriptIn(directoryFrom(cwd, folder), name),
       isKnownByCommands: (call) => knownCalls.size > 0 && knownCalls.has(keyOf(call)),
     });
