@@ -6,6 +6,9 @@ import { join, relative } from 'node:path';
 
 /** How many of the test files that took longest are listed after a long run. */
 const SLOWEST_SHOWN = 20;
+/** How many failed tests are named again at the end of a run, and how much of each one's error. */
+const FAILED_SHOWN = 12;
+const ERROR_CHARS_MAX = 160;
 /** With more files at once, the ports and the process table of one machine get crowded. */
 const WORKERS_MAX = 8;
 
@@ -25,6 +28,19 @@ function printSlowest(files) {
   console.log('The test files that took longest:');
   for (const { name, seconds } of slowest)
     console.log(`${seconds.toFixed(0).padStart(5)} s  ${name}`);
+}
+
+/** The end of a log is often all that is kept of it, so the failed tests are named there, too. */
+function printFailed(files) {
+  const failed = files.flatMap(({ name, assertionResults }) =>
+    assertionResults
+      .filter(({ status }) => status === 'failed')
+      .map((test) => ({ ...test, file: relative('.', name) })),
+  );
+  for (const { file, title, failureMessages } of failed.slice(0, FAILED_SHOWN)) {
+    const [firstLine] = (failureMessages[0] ?? '').split('\n');
+    console.log(`! ${file}: ${title}\n  ${firstLine.slice(0, ERROR_CHARS_MAX)}`);
+  }
 }
 
 export class Steps {
@@ -91,6 +107,7 @@ export class Steps {
       readFileSync(report, 'utf8'),
     );
     if (showsSlowest) printSlowest(testResults);
+    printFailed(testResults);
     this.passed += numPassedTests;
     // Vitest can fail outside of any test: in a setup, or by an error that nobody handled.
     if (!isGood) this.#noteFailure(title, Math.max(numFailedTests, 1));
