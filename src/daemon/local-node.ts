@@ -219,6 +219,8 @@ export class LocalNode {
     return {
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         this.#requireRoomForJob();
+        // The network may be back since the last check, and then the job waits for links.
+        if (spec.batch === undefined) this.#services.mesh().checkAddresses();
         const specHere = this.#withCwdHere(parent?.job ?? null, spec);
         return originJobs.submit(specHere, streams, onEvent, parent, environment);
       },

@@ -28,7 +28,6 @@ const SAMPLE_MS = 1000;
  * millisecond.
  */
 const MEASUREMENT_AGE_MS_MAX = 100;
-const SAMPLES_PER_ADDRESS_CHECK = 5;
 /** A clock that jumps by more than this between two samples means that the machine slept. */
 const SLEPT_MS = 10_000;
 
@@ -51,7 +50,6 @@ export class OwnLoad {
   #stopSampling: (() => void) | null = null;
   #lastWallMs = Date.now();
   #lastMonotonicMs = nowMs();
-  #samples = 0;
   #measured: Measured | null = null;
 
   constructor(options: OwnLoadOptions) {
@@ -193,13 +191,11 @@ export class OwnLoad {
     this.#lastWallMs = wallMs;
     this.#lastMonotonicMs = monotonicMs;
     if (gapMs > SLEPT_MS) mesh().woke();
+    mesh().watchNetwork();
 
     this.reportLoad();
     origin.sampleLoads();
     this.#history.note(this.load(), wallMs);
     this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
-
-    this.#samples += 1;
-    if (this.#samples % SAMPLES_PER_ADDRESS_CHECK === 0) mesh().checkAddresses();
   }
 }

@@ -10,6 +10,11 @@ import { KnownAddresses } from './known-addresses.ts';
 import { isOwnHost } from './own-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
+import { waitUpTo } from '../platform/pause.ts';
+
+/** A link that is in doubt has this long to answer a ping, before another one is tried. */
+const ANSWER_MS = 500;
+const REPLACED = 'replaced by another link of the same node';
 
 /** A linked peer. */
 export interface Peer {
@@ -91,6 +96,8 @@ interface Entry {
   readonly peer: Peer;
   readonly link: PeerLink;
   heardAtMs: number;
+  /** Whether `#dialIfSilent` waits for its answer. */
+  isInDoubt: boolean;
 }
 
 /**
@@ -105,12 +112,12 @@ export class LinkTable {
   /** By `targetOf` their addresses. */
   readonly #staticPeers = new Map<string, StaticPeer>();
   readonly #stop = new AbortController();
+  /** For each target, what calls off its dials. It is kept until one of them has succeeded. */
+  readonly #callOffs = new Map<string, AbortController>();
   #timer: NodeJS.Timeout | undefined;
   #lastLinkNumber = 0;
 
   constructor(options: LinkTableOptions) {
-    // Each target that is being dialled has a listener.
-    setMaxListeners(0, this.#stop.signal);
     this.#options = options;
     this.#schedule = new DialSchedule(options.random);
   }
@@ -143,6 +150,18 @@ export class LinkTable {
     this.#setDialTimer();
   }
 
+  /** A member has announced itself by mDNS. Dials it at once, unless it has a link that answers. */
+  announced(id: NodeId, address: Address): void {
+    if (!this.#schedule.has(id)) return this.want(id, [address]);
+
+    const addresses = this.#changeAddresses(id, () => this.#knownAddresses.learn(id, [address]));
+    this.#dialBeside(id, this.#schedule.announced(id, addresses, nowMs()));
+    this.#setDialTimer();
+
+    const entry = this.#links.get(id);
+    if (entry !== undefined) void this.#dialIfSilent(entry);
+  }
+
   /**
    * Adds the addresses of a node's record without dialling. After a restart, they let this node
    * reach a peer that always dialled first.
@@ -172,6 +191,7 @@ export class LinkTable {
    */
   unwant(id: NodeId): void {
     this.#schedule.unwant(id);
+    this.#callOffDials(id);
     for (const [key, { address, owner }] of this.#staticPeers)
       if (owner === id) this.#dialStatic(key, address);
     this.#setDialTimer();
@@ -209,6 +229,34 @@ export class LinkTable {
     this.#setDialTimer();
   }
 
+  /** Dials each node once more whose dial hangs. */
+  overtakeDials(): void {
+    for (const key of this.#callOffs.keys())
+      this.#dialBeside(key, this.#schedule.overtake(key, nowMs()));
+  }
+
+  /** Ends the links at addresses that this machine has lost. Where ssh hides the address, tries. */
+  closeAt(lostHosts: readonly string[]): void {
+    for (const entry of this.#links.values()) {
+      const { link } = entry;
+      if (link.localHost === null) void this.#dialIfSilent(entry);
+      else if (lostHosts.includes(link.localHost)) link.close('its address here is gone');
+    }
+  }
+
+  /** The peer may have moved. Its link stays until a new one replaces it, since it may be slow. */
+  async #dialIfSilent(entry: Entry): Promise<void> {
+    const { id } = entry.peer;
+    if (entry.isInDoubt) return;
+    entry.isInDoubt = true;
+    const isLost = (await isSilent(entry.link)) && this.#links.get(id) === entry;
+    entry.isInDoubt = false;
+    if (!isLost || !this.#schedule.mayHurry(id, nowMs())) return;
+
+    this.#dialBeside(id, this.addressesOf(id));
+    entry.link.askForAnswer(() => this.#callOffDials(id));
+  }
+
   /** Asks a node for a sign of life: pings it, or dials it at once if it has no link. */
   probe(id: NodeId): void {
     const entry = this.#links.get(id);
@@ -229,10 +277,22 @@ export class LinkTable {
     if (existing !== undefined) {
       const quietMs = nowMs() - existing.heardAtMs;
       const choice = chooseLink(this.#options.self, link.peer, existing.link, quietMs, link);
-      if (choice === 'existing') return link.close('another link of the same nodes stays');
-      this.#drop(existing, 'replaced by another link of the same node');
+      if (choice === 'existing') return void this.#replaceIfSilent(existing, link);
+      this.#drop(existing, REPLACED);
     }
     this.#register(link);
+  }
+
+  /** The peer may have dialled because it has lost the existing link, which only it can know yet. */
+  async #replaceIfSilent(existing: Entry, link: PeerLink): Promise<void> {
+    let hasEnded = false;
+    void link.ended.then(() => (hasEnded = true));
+    const isSameRun = link.peerIncarnation === existing.link.peerIncarnation;
+    if (!isSameRun || !(await isSilent(existing.link)) || hasEnded)
+      return link.close('another link of the same nodes stays');
+
+    this.#drop(existing, REPLACED);
+    this.accept(link);
   }
 
   /**
@@ -241,7 +301,7 @@ export class LinkTable {
    */
   async reach(id: NodeId, addresses: readonly Address[]): Promise<DialResult> {
     this.close(id, 'linked anew');
-    return this.#dialTarget(id, id, addresses);
+    return this.#dialTarget(id, addresses, this.#stop.signal);
   }
 
   close(id: NodeId, reason: string): void {
@@ -255,13 +315,15 @@ export class LinkTable {
 
   stop(reason: string): void {
     this.#stop.abort();
+    for (const key of this.#callOffs.keys()) this.#callOffDials(key);
     clearTimeout(this.#timer);
     this.closeAll(reason);
   }
 
   #register(link: PeerLink): void {
     const { peer: id, remoteAddress: address, dialledByUs, protocol } = link;
-    const entry: Entry = { peer: peerOver(link, ++this.#lastLinkNumber), link, heardAtMs: nowMs() };
+    const peer = peerOver(link, ++this.#lastLinkNumber);
+    const entry: Entry = { peer, link, heardAtMs: nowMs(), isInDoubt: false };
     this.#links.set(id, entry);
     this.#knownAddresses.linked(id, address, dialledByUs);
     this.#schedule.linked(id);
@@ -311,29 +373,56 @@ export class LinkTable {
 
   #dialDue(): void {
     for (const { key, addresses } of this.#schedule.takeDue(nowMs())) {
-      const expected = this.#staticPeers.has(key) ? null : (key as NodeId);
-      if (expected !== null && this.#links.has(expected)) this.#schedule.linked(key);
-      else void this.#dialTarget(key, expected, addresses);
+      if (this.#links.has(key as NodeId)) this.#schedule.linked(key);
+      else void this.#dialInTurn(key, addresses);
     }
     this.#setDialTimer();
   }
 
+  async #dialInTurn(key: string, addresses: readonly Address[]): Promise<void> {
+    const callOff = this.#callOffOf(key);
+    const dialled = await this.#dialTarget(key, addresses, callOff);
+    if (dialled.ok || callOff.aborted) return;
+    this.#schedule.failed(key, nowMs());
+    this.#setDialTimer();
+  }
+
+  /** Dials outside of the schedule, whose back-off goes on as it was. */
+  #dialBeside(key: string, addresses: readonly Address[]): void {
+    if (addresses.length > 0 && !this.#stop.signal.aborted)
+      void this.#dialTarget(key, addresses, this.#callOffOf(key));
+  }
+
+  #callOffOf(key: string): AbortSignal {
+    const callOff = this.#callOffs.get(key) ?? new AbortController();
+    this.#callOffs.set(key, callOff);
+    // Each dial under way has a listener.
+    setMaxListeners(0, callOff.signal);
+    return callOff.signal;
+  }
+
+  #callOffDials(key: string): void {
+    this.#callOffs.get(key)?.abort();
+    this.#callOffs.delete(key);
+  }
+
   /**
    * Tries the addresses of one target, and takes the link of the first that answers.
-   * @param key the peer's id, or `targetOf` a `--peer` address
-   * @param expected the peer that must answer; null accepts every member
+   * @param key the peer's id, or `targetOf` a `--peer` address, at which every member may answer
    */
   async #dialTarget(
     key: string,
-    expected: NodeId | null,
     addresses: readonly Address[],
+    stopped: AbortSignal,
   ): Promise<DialResult> {
+    const expected = this.#staticPeers.has(key) ? null : (key as NodeId);
     const failures: FailedDial[] = [];
     const winner = await raceDials({
       addresses,
-      stopped: this.#stop.signal,
+      stopped,
       dial: (address, signal) => this.#options.dial(address, expected, signal),
       onWon: (address, link) => {
+        this.#callOffDials(key);
         this.#options.onDialled(key, address, null);
         this.#onDialAnswered(key, address, link);
       },
@@ -345,11 +434,7 @@ export class LinkTable {
           this.#options.onRefused(expected);
       },
     });
-    if (winner !== null) return ok(winner);
-
-    this.#schedule.failed(key, nowMs());
-    this.#setDialTimer();
-    return err(failures.map(({ failure }) => failure.message));
+    return winner === null ? err(failures.map(({ failure }) => failure.message)) : ok(winner);
   }
 
   #reportFailure(key: string, expected: NodeId | null, failure: DialFailure): void {
@@ -401,6 +486,13 @@ export class LinkTable {
  * The key of a `--peer` address as a dial target. All other targets have a node id as their key.
  */
 export const targetOf = (address: Address): string => `address ${formatHostPort(address)}`;
+
+/** Pings, and tells whether nothing has come within ANSWER_MS. */
+async function isSilent(link: PeerLink): Promise<boolean> {
+  const { heardAtMs } = link;
+  await waitUpTo(new Promise<void>((resolve) => link.askForAnswer(resolve)), ANSWER_MS);
+  return link.heardAtMs === heardAtMs;
+}
 
 function peerOver(link: PeerLink, number: number): Peer {
   const { protocol, ownPaths, homes, remoteAddress } = link;

@@ -39,11 +39,10 @@ import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
-import { advertisedAddresses } from './own-addresses.ts';
+import { advertisedAddresses, dialableHosts } from './own-addresses.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
-import { formatHostPort } from '../settings/config-schema.ts';
 import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machine-loop.ts';
 import type { Home } from '../settings/home-paths.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
@@ -54,6 +53,11 @@ import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
  * than a second.
  */
 const FIRST_LINKS_MS = 5000;
+/**
+ * How long to wait for links after a sleep or a change of addresses. Wi-Fi may have yet to connect,
+ * and NetworkManager keeps the route of an unplugged cable for 6 s.
+ */
+const MOVE_MS = 10_000;
 
 export interface MeshOptions {
   readonly home: Home;
@@ -106,10 +110,7 @@ export class Mesh {
   readonly diagnostics = new PeerDiagnostics();
   readonly obstacles = new LinkObstacles();
   readonly missingLinks: MissingLinks;
-  /**
-   * By this time, links should exist to all members that were up when this node started or joined.
-   */
-  readonly settledAtMs = nowMs() + FIRST_LINKS_MS;
+  readonly #startedAtMs = nowMs();
   readonly #options: MeshOptions;
   readonly #membership: Membership;
   readonly #membershipLoop: RunningMachine<MembershipInput>;
@@ -117,8 +118,9 @@ export class Mesh {
   #port: number;
   #discoveryState: DiscoveryState = { kind: 'off' };
   #facts: Facts | null = null;
-  /** The addresses that the members were last told, as one text. */
-  #announcedAddresses = '';
+  /** The addresses of this machine at the last check. */
+  #ownHosts = dialableHosts();
+  #movedAtMs = Number.NEGATIVE_INFINITY;
 
   private constructor(options: MeshOptions) {
     const { home, log, loop, random, meshId } = options;
@@ -240,6 +242,11 @@ export class Mesh {
     }
   }
 
+  /** By this time, links should exist to all members that were up when this node started or moved. */
+  get settledAtMs(): number {
+    return Math.max(this.#startedAtMs + FIRST_LINKS_MS, this.#movedAtMs + MOVE_MS);
+  }
+
   get trust(): TrustSet {
     return this.roster.machine.trust;
   }
@@ -320,18 +327,26 @@ export class Mesh {
   factsChanged(facts: Facts): void {
     this.#facts = facts;
     this.doubles.noteAddresses(this.addresses);
-    this.#announcedAddresses = this.addresses.map(formatHostPort).join();
     this.#membershipLoop.post({ kind: 'local_changed', facts, addresses: this.addresses });
   }
 
   /**
-   * If the addresses of this machine have changed, tells the members and dials those that are not
-   * linked.
+   * If the addresses of this machine have changed, ends the links at lost ones, tells the members
+   * and dials those that are not linked.
    */
   checkAddresses(): void {
-    if (this.#facts === null) return;
-    const present = this.addresses.map(formatHostPort).join();
-    if (present !== this.#announcedAddresses) this.#networkChanged();
+    const before = this.#ownHosts;
+    this.#ownHosts = dialableHosts();
+    if (this.#ownHosts.join() === before.join()) return;
+
+    this.links.closeAt(before.filter((host) => !this.#ownHosts.includes(host)));
+    this.#networkChanged();
+  }
+
+  /** Call this each second. After a move, a dial may hang on a route that is gone by now. */
+  watchNetwork(): void {
+    this.checkAddresses();
+    if (nowMs() < this.#movedAtMs + MOVE_MS) this.links.overtakeDials();
   }
 
   loadSampled(load: Load): void {
@@ -347,6 +362,7 @@ export class Mesh {
   }
 
   #networkChanged(): void {
+    this.#movedAtMs = nowMs();
     if (this.#facts !== null) this.factsChanged(this.#facts);
     this.links.dialAllNow();
     this.#options.discovery?.refresh();
@@ -407,14 +423,11 @@ export class Mesh {
     });
   }
 
-  /**
-   * Dials a discovered member unless it is linked. Machines that are no members are only listed as
-   * nearby.
-   */
+  /** Dials a discovered member. Machines that are no members are only listed as nearby. */
   #onHint(hint: PeerHint): void {
     if (hint.claimedId === this.identity.nodeId) return void this.doubles.search.lookAt(hint);
     const claimed = hint.claimedId as NodeId;
-    if (this.trust.members.has(claimed)) this.links.want(claimed, [hint]);
+    if (this.trust.members.has(claimed)) this.links.announced(claimed, hint);
     else this.nearby.add(hint, nowMs());
   }
 

@@ -17,6 +17,13 @@ export const localAddresses = () =>
     addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
   );
 
+/** Those that others can dial. Link-local IPv6 needs a zone that only this machine knows. */
+const dialableAddresses = () =>
+  localAddresses().filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
+
+/** Node.js lists no address of an interface that has lost its carrier. */
+export const dialableHosts = (): string[] => dialableAddresses().map(({ address }) => address);
+
 export const localIpv4Test = (): ((host: string) => boolean) =>
   subnetTest(localAddresses().filter(({ family }) => family === 'IPv4'));
 
@@ -42,9 +49,7 @@ export const isOwnHost = (host: string): boolean =>
  */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
   if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
-  const hosts = localAddresses()
-    // Link-local IPv6 needs a zone that only this machine knows.
-    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
+  const hosts = dialableAddresses()
     .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
     // Physical interfaces come first, and among equals IPv4 comes before IPv6.
     .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))

@@ -30,7 +30,7 @@ export interface DiscoveryOptions {
 /**
  * Finds other nodes by multicast DNS (RFC 6762, 6763) in a worker thread, which it restarts if it
  * dies or hangs. After construction, no method throws or rejects. The hints of one announcement
- * come in the order in which to dial them. An unchanged announcement is reported again after 30 s
+ * come in the order in which to dial them. An unchanged announcement is reported again after 2 s
  * at the earliest.
  */
 export class Discovery {

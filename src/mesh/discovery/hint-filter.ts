@@ -17,10 +17,10 @@ export const FORWARDED_PER_SECOND_MAX = 20;
 export const FORWARDED_BURST_MAX = 100;
 export const ADDRESSES_MAX = 4;
 /**
- * An unchanged announcement is passed on again if it is heard after this time: the node is still
- * there.
+ * An unchanged announcement is passed on again if it is heard after this time: the node may have
+ * been away meanwhile.
  */
-export const REPEAT_MS = 30_000;
+export const REPEAT_MS = 2000;
 
 /** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
 export interface MdnsAnswer {

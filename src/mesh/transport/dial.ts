@@ -29,7 +29,7 @@ import {
   failureOfStatus,
 } from './dial-failures.ts';
 import { knockOf } from './knock.ts';
-import { remoteAddressOf } from './remote-address.ts';
+import { localHostOf, remoteAddressOf } from './remote-address.ts';
 import {
   avoidsProtocol,
   HANDSHAKE_MS,
@@ -391,7 +391,8 @@ async function exchangeHello(
   const { mesh } = local.hello();
   // Read now, since a closed connection has no address.
   const remoteAddress = remoteOf(dial, connection.socket);
-  const facts = { key: connection.key, dialledByUs: true, remoteAddress, linkState };
+  const localHost = localHostOf(connection.socket);
+  const facts = { key: connection.key, dialledByUs: true, remoteAddress, localHost, linkState };
 
   return new Promise((resolve) => {
     const settle = (outcome: Dialled<PeerSocketLink>): void => {

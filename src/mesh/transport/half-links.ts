@@ -157,12 +157,13 @@ export class HalfLinks {
       if (isUp) peerLimits.linkDown(key.peer);
       else this.#awaitingBulk.delete(id);
     };
-    const { remoteAddress } = inbound;
+    const { remoteAddress, localHost } = inbound;
     const link = new PeerSocketLink(socket, {
       key,
       hello,
       dialledByUs: false,
       remoteAddress,
+      localHost,
       linkState,
       onClosed,
     });

@@ -1,7 +1,7 @@
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { Ticket } from './admission-gate.ts';
-import { remoteAddressOf } from './remote-address.ts';
+import { localHostOf, remoteAddressOf } from './remote-address.ts';
 import { HANDSHAKE_MS, type PeerKey } from './tls-peer.ts';
 import { LINGER_MS } from './web-socket.ts';
 import { deadline } from '../../platform/pause.ts';
@@ -12,6 +12,7 @@ import { deadline } from '../../platform/pause.ts';
  */
 export class InboundConnection {
   readonly remoteAddress: string;
+  readonly localHost: string | null;
   /**
    * The key that TLS has proved, trusted or not. Null before that, and without a usable
    * certificate.
@@ -26,6 +27,7 @@ export class InboundConnection {
   constructor(raw: Socket, ticket: Ticket, onTimeout: () => void) {
     this.#raw = raw;
     this.remoteAddress = remoteAddressOf(raw);
+    this.localHost = localHostOf(raw);
     this.#ticket = ticket;
     this.#timer = deadline(() => {
       onTimeout();

@@ -31,6 +31,8 @@ export interface PeerLink {
    * dialled by ssh.
    */
   readonly remoteAddress: string;
+  /** The address of this machine at which the link ends; null if this node dialled by ssh. */
+  readonly localHost: string | null;
   /** When the last message, ping or pong came, on the monotonic clock. */
   readonly heardAtMs: number;
   readonly speed: LinkSpeed;

@@ -50,6 +50,7 @@ export interface LinkFacts {
   readonly hello: Hello;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
+  readonly localHost: string | null;
   readonly linkState: LinkState;
   /** Called before the attached handlers. */
   readonly onClosed?: () => void;
@@ -78,6 +79,7 @@ export class PeerSocketLink implements PeerLink {
   readonly homes: Hello['homes'];
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
+  readonly localHost: string | null;
   readonly #facts: LinkFacts;
   readonly #control: WebSocket;
   #bulk: WebSocket | null = null;
@@ -116,6 +118,7 @@ export class PeerSocketLink implements PeerLink {
     this.homes = facts.hello.homes;
     this.dialledByUs = facts.dialledByUs;
     this.remoteAddress = facts.remoteAddress;
+    this.localHost = facts.localHost;
     this.#control = control;
     this.#stopChecking = every(facts.linkState.keepalive.pingMs, () => this.#checkSilence());
     this.#listenTo(control, 'control');

@@ -1,4 +1,4 @@
-// The address of a connection's other end: as people read it, and as limits count it.
+// The addresses of a connection's ends: as people read them, and as limits count them.
 import { isIP, type Socket } from 'node:net';
 import { formatHostPort } from '../../settings/config-schema.ts';
 
@@ -14,6 +14,9 @@ export const remoteAddressOf = ({
   remotePort = 0,
 }: Pick<Socket, 'remoteAddress' | 'remotePort'>): string =>
   formatHostPort({ host: normaliseHost(remoteAddress), port: remotePort });
+
+export const localHostOf = ({ localAddress }: Socket): string | null =>
+  localAddress === undefined ? null : normaliseHost(localAddress);
 
 const LINK_LOCAL = /^fe[89ab]/i;
 const IPV6_GROUPS = 8;

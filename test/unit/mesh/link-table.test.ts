@@ -11,12 +11,14 @@ import type {
   PeerLink,
   PeerLinkHandlers,
 } from '../../../src/mesh/transport/link-interface.ts';
+import { HURRIES_BURST } from '../../../src/mesh/rules/membership/dialling.ts';
 import { ADDRESSES_MAX } from '../../../src/protocol/mesh/membership.ts';
 import { PROTOCOLS } from '../../../src/protocol/version.ts';
 
 const A = 'a'.repeat(52) as NodeId;
 const B = 'b'.repeat(52) as NodeId;
 const C = 'c'.repeat(52) as NodeId;
+const HERE = '10.9.9.1';
 const AT_B: Address = { host: '10.9.9.2', port: 2 };
 const AT_B_TOO: Address = { host: '10.9.9.3', port: 2 };
 
@@ -27,12 +29,15 @@ class FakeLink implements PeerLink {
   readonly protocol = PROTOCOLS.newest;
   readonly ownPaths = true;
   readonly remoteAddress = '10.9.9.2:40000';
+  readonly localHost: string | null = HERE;
   closedWith: string | null = null;
+  isAnswering = true;
   other: FakeLink | null = null;
   readonly peer: NodeId;
   readonly peerIncarnation: number;
   readonly dialledByUs: boolean;
   #handlers: PeerLinkHandlers | null = null;
+  readonly #awaitedAnswers: (() => void)[] = [];
 
   constructor(peer: NodeId, peerIncarnation: number, dialledByUs: boolean) {
     this.peer = peer;
@@ -51,13 +56,19 @@ class FakeLink implements PeerLink {
     return true;
   }
 
-  readonly heardAtMs = 0;
+  heardAtMs = 0;
   readonly speed = {};
   readonly peerDaemon = null;
   readonly ended = new Promise<string>(() => undefined);
 
-  askForAnswer(): void {
-    // Doubles are not looked at here.
+  askForAnswer(onAnswer: () => void): void {
+    this.#awaitedAnswers.push(onAnswer);
+    if (this.isAnswering) queueMicrotask(() => this.answer());
+  }
+
+  answer(): void {
+    this.heardAtMs += 1;
+    for (const onAnswer of this.#awaitedAnswers.splice(0)) onAnswer();
   }
 
   ping(): void {
@@ -416,6 +427,137 @@ describe('the link table', () => {
     expect(events).toEqual([]);
     expect(dials).toEqual([]);
     expect(late.closedWith).toBe('going down');
+  });
+});
+
+describe('a machine that moves', () => {
+  const UNREACHABLE: DialFailure = { kind: 'unreachable', message: 'no route' };
+  const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+
+  /** A wants B, on a clock that only `pass` moves. */
+  function wantingB(dial: Dial) {
+    vi.useFakeTimers();
+    const signals: AbortSignal[] = [];
+    const node = newTable(A, (address, expected, signal) => {
+      signals.push(signal);
+      return dial(address, expected, signal);
+    });
+    onTestFinished(() => {
+      node.table.stop('test');
+      vi.useRealTimers();
+    });
+    node.table.want(B, [AT_B]);
+    return { ...node, signals };
+  }
+
+  function linkedWithB() {
+    const node = wantingB(never);
+    const link = pairOfLinks(A, B).atDialler;
+    node.table.accept(link);
+    return { ...node, link };
+  }
+
+  /** The dials have failed for so long that their pauses are the longest. */
+  async function missingB() {
+    const node = wantingB(() => Promise.resolve(err(UNREACHABLE)));
+    await pass(120_000);
+    await vi.advanceTimersToNextTimerAsync();
+    node.dials.length = 0;
+    return node;
+  }
+
+  test('a link whose own address is gone is dialled anew at once', async () => {
+    const { table, dials } = linkedWithB();
+    table.closeAt([HERE]);
+    await pass(10);
+    expect(dials).toHaveLength(1);
+  });
+
+  test('a link outlasts the loss of another address', async () => {
+    const { table, link } = linkedWithB();
+    table.closeAt(['172.17.0.1']);
+    await pass(1000);
+    expect(link.closedWith).toBeNull();
+  });
+
+  test('a silent link through ssh is dialled anew after a change of addresses', async () => {
+    const { table, link, dials } = linkedWithB();
+    Object.assign(link, { localHost: null, isAnswering: false });
+    table.closeAt([HERE]);
+    await pass(1000);
+    expect(dials).toHaveLength(1);
+  });
+
+  test('a link that answers no ping gives way to a new one, although the smaller id dialled it', async () => {
+    const { table, link, events } = linkedWithB();
+    link.isAnswering = false;
+    table.accept(pairOfLinks(B, A).atListener);
+    await pass(1000);
+    expect(events.slice(1)).toEqual([
+      'down b: replaced by another link of the same node',
+      'up b 1',
+    ]);
+  });
+
+  test('a missing member that announces its old address is dialled at once', async () => {
+    const { table, dials } = await missingB();
+    table.announced(B, AT_B);
+    await pass(10);
+    expect(dials).toHaveLength(1);
+  });
+
+  test.each([
+    ['one address', () => AT_B],
+    ['ever new ports', (count: number) => ({ ...AT_B, port: 100 + count })],
+  ])('a member that keeps announcing %s in vain is dialled only a few times', async (_, at) => {
+    const { table, signals } = await missingB();
+    signals.length = 0;
+    for (let count = 0; count < 90; count++) {
+      table.announced(B, at(count));
+      await pass(100);
+    }
+    // The addresses of one dial share a signal.
+    expect(new Set(signals).size).toBeLessThanOrEqual(HURRIES_BURST);
+  });
+
+  test('an announcement does not wait for a dial that hangs', async () => {
+    const { table, dials } = wantingB(never);
+    await pass(2000);
+    table.announced(B, AT_B);
+    expect(dials).toHaveLength(2);
+  });
+
+  test('a dial that hangs is called off when a later one succeeds', async () => {
+    const answers = [never, () => Promise.resolve(ok(pairOfLinks(A, B).atDialler))];
+    const { table, signals } = wantingB((...dial) => (answers.shift() ?? never)(...dial));
+    await pass(2000);
+    table.overtakeDials();
+    await pass(10);
+    expect(signals[0]?.aborted).toBe(true);
+  });
+
+  test('a member that announces itself is not dialled while its link answers', async () => {
+    const { table, dials } = linkedWithB();
+    table.announced(B, AT_B_TOO);
+    await pass(1000);
+    expect(dials).toEqual([]);
+  });
+
+  test('a member that announces itself is dialled if its link is silent', async () => {
+    const { table, link, dials } = linkedWithB();
+    link.isAnswering = false;
+    table.announced(B, AT_B_TOO);
+    await pass(1000);
+    expect(dials).toContain('10.9.9.3 b');
+  });
+
+  test('a link that was only slow to answer is not replaced', async () => {
+    const { table, link, signals } = linkedWithB();
+    link.isAnswering = false;
+    table.announced(B, AT_B);
+    await pass(1000);
+    link.answer();
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
   });
 });
 

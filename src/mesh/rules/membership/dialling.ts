@@ -1,6 +1,6 @@
 // When a node dials another, and which link it keeps if both have dialled.
 import type { DialAddress } from '../../../protocol/mesh/membership.ts';
-import { MS_PER_SECOND, type NodeId, type Random } from '../../../util/index.ts';
+import { MS_PER_SECOND, type NodeId, type Random, TokenBucket } from '../../../util/index.ts';
 import { isSameAddress } from './address-order.ts';
 
 const DIAL_BACKOFF_MIN_MS = 250;
@@ -8,13 +8,19 @@ const DIAL_BACKOFF_MAX_MS = 30 * MS_PER_SECOND;
 const BACKOFF_DOUBLINGS_MAX = 20;
 export const DIAL_TARGETS_MAX = 2048;
 export const DIALS_UNDER_WAY_MAX = 32;
+/** On a LAN, a dial that has taken this long has lost packets. */
+const HANGING_MS = 0.9 * MS_PER_SECOND;
+/** Anybody can announce a member by mDNS, so announcements cause only so many dials of it. */
+export const HURRIES_BURST = 5;
+export const HURRIES_PER_SECOND = 0.1;
 
 interface Target {
   addresses: readonly DialAddress[];
   failures: number;
   state: 'waiting' | 'dialling' | 'linked';
-  /** When to dial the target next. It counts only in the state `waiting`. */
+  /** When to dial the target next; in the state `dialling`, when its newest dial began. */
   atMs: number;
+  hurries?: TokenBucket;
 }
 
 /**
@@ -43,8 +49,43 @@ export class DialSchedule {
     const hasNewAddresses =
       target?.state === 'waiting' && !sameAddresses(target.addresses, addresses);
     if (target === undefined || hasNewAddresses)
-      this.#targets.set(key, { addresses, failures: 0, state: 'waiting', atMs: nowMs });
+      this.#targets.set(key, { ...target, addresses, failures: 0, state: 'waiting', atMs: nowMs });
     else target.addresses = addresses;
+  }
+
+  /**
+   * A known target has announced itself, so its wait ends. Its failures still count: if it can't be
+   * reached, the next wait is as long as before.
+   * @returns the addresses to dial beside a dial that hangs, as `overtake` does
+   */
+  announced(key: string, addresses: readonly DialAddress[], nowMs: number): DialAddress[] {
+    const target = this.#targets.get(key);
+    if (target === undefined) return [];
+    target.addresses = addresses;
+
+    const isWaiting = target.state === 'waiting' && target.atMs > nowMs;
+    if (!(isWaiting || hangs(target, nowMs)) || !this.mayHurry(key, nowMs)) return [];
+    if (isWaiting) target.atMs = nowMs;
+    return this.overtake(key, nowMs);
+  }
+
+  /** Whether a dial may be made out of turn. If so, it is counted. */
+  mayHurry(key: string, nowMs: number): boolean {
+    const target = this.#targets.get(key);
+    if (target === undefined) return false;
+    target.hurries ??= new TokenBucket(HURRIES_PER_SECOND, HURRIES_BURST, nowMs);
+    return target.hurries.take(nowMs);
+  }
+
+  /**
+   * The addresses to dial beside a dial that hangs; none if there is no such dial. ssh is slow in
+   * any case, and is left out. The caller reports no failure of these.
+   */
+  overtake(key: string, nowMs: number): DialAddress[] {
+    const target = this.#targets.get(key);
+    if (target === undefined || !hangs(target, nowMs)) return [];
+    target.atMs = nowMs;
+    return target.addresses.filter(({ ssh }) => ssh !== true);
   }
 
   unwant(key: string): void {
@@ -95,7 +136,10 @@ export class DialSchedule {
    */
   takeDue(nowMs: number): { key: string; addresses: readonly DialAddress[] }[] {
     const due = this.#nextInLine().filter(([, { atMs }]) => atMs <= nowMs);
-    for (const [, target] of due) target.state = 'dialling';
+    for (const [, target] of due) {
+      target.state = 'dialling';
+      target.atMs = nowMs;
+    }
     return due.map(([key, { addresses }]) => ({ key, addresses }));
   }
 
@@ -131,6 +175,9 @@ export function dialBackoffMs(failures: number, jitter: number): number {
   const step = Math.min(DIAL_BACKOFF_MAX_MS, DIAL_BACKOFF_MIN_MS * 2 ** doublings);
   return Math.round(step * (0.5 + jitter / 2));
 }
+
+const hangs = ({ state, atMs }: Target, nowMs: number): boolean =>
+  state === 'dialling' && nowMs - atMs >= HANGING_MS;
 
 const sameAddresses = (a: readonly DialAddress[], b: readonly DialAddress[]): boolean =>
   a.length === b.length && a.every((one, i) => isSameAddress(one, b[i]));
