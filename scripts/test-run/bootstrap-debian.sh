@@ -1,5 +1,5 @@
 #!/bin/sh
-# Puts the /usr and /etc of a small Debian 13 into a folder, from the mirror that this machine's apt uses.
+# Puts a small Debian 13 into a folder, from the mirror that this machine's apt uses.
 # usage: bootstrap-debian.sh FOLDER PACKAGE...
 set -eu
 umask 022
@@ -40,8 +40,10 @@ unshare --mount debootstrap --variant=minbase --include="$(echo "$*" | tr ' ' ,)
 }
 
 cd "$folder"
-mv system/usr system/etc .
-rm -r system log usr/share/doc usr/share/locale usr/share/man
+mv system/* .
+rm -r system log dev/* usr/share/doc usr/share/locale usr/share/man var/cache/apt/* var/lib/apt/lists/*
+# Several machines are made of this system, so it has the identity of none.
+rm -f etc/machine-id var/lib/dbus/machine-id etc/ssh/ssh_host_*
 # The machine is to reach no registry.
 rm -f etc/resolv.conf
 echo '127.0.0.1 localhost' >etc/hosts

@@ -84,5 +84,24 @@ export const DEBIAN_TOOLS = {
   ],
 };
 
-/** A whole system with these packages, for test/fixtures/debian-13.ts. */
-export const DEBIAN_13 = { debian13: ['g++', 'make', 'git', 'distcc', 'rust-coreutils'] };
+/** A whole system with these packages. */
+export const DEBIAN_13 = {
+  debian13: [
+    // For test/fixtures/debian-13.ts.
+    'g++',
+    'make',
+    'git',
+    'distcc',
+    'rust-coreutils',
+    // For test/fixtures/booted-machine.ts.
+    'systemd-sysv',
+    'dbus',
+    'dbus-user-session',
+    'libpam-systemd',
+    'polkitd',
+    'openssh-server',
+    'avahi-daemon',
+    'procps',
+    'sudo',
+  ],
+};

@@ -104,7 +104,7 @@ const RUNS_NO_LINES =
   /^test\/(agents|architecture|unit\/(\w+\/rules|commands|agents|(jobs|sync)\/origin))\//;
 /** A test that imports one of these needs root on Linux. */
 const FIXTURES_OF_ROOT =
-  'same-line|foreign-peer|netns|lan-pair|virtual-link|container-builder|container-rig|mac-on-lan';
+  'same-line|foreign-peer|netns|lan-pair|virtual-link|container-builder|container-rig|mac-on-lan|booted-\\w+';
 const FIXTURES_OF_LINUX = `${FIXTURES_OF_ROOT}|unlike-machines|docker-stand-in|discovery-probe`;
 /** Only tests that are skipped on macOS use what these have of Linux. */
 const PARTLY_OF_LINUX = /^test\/(fixtures\/(ssh-machine|slurm)|unit\/processes\/runner\/rig)\.ts$/;
