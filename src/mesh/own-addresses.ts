@@ -1,20 +1,15 @@
 // The addresses of this machine, and those of them that this node announces.
 import { networkInterfaces } from 'node:os';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
-import { isLoopback, subnetTest } from './discovery/interfaces.ts';
+import { isLoopback, kindOfInterface, rankOfKind, subnetTest } from './discovery/interfaces.ts';
 import type { Address } from './transport/link-interface.ts';
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
-/**
- * Interfaces of containers, virtual machines and tunnels. Few other machines reach them, so they
- * come last.
- */
-const VIRTUAL_INTERFACE = /^(docker|br-|veth|virbr|cni|flannel|podman|lxc|vmnet|utun)/;
 
 /** The addresses of all interfaces of this machine, each with its interface's name and kind. */
 export const localAddresses = () =>
   Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
-    addresses.map((one) => ({ ...one, name, isVirtual: VIRTUAL_INTERFACE.test(name) })),
+    addresses.map((one) => ({ ...one, name, kind: kindOfInterface(name, one.mac) })),
   );
 
 /** Those that others can dial. Link-local IPv6 needs a zone that only this machine knows. */
@@ -33,7 +28,7 @@ export const localIpv4Test = (): ((host: string) => boolean) =>
  */
 export function physicalAddresses(): string {
   const physical = localAddresses().filter(
-    ({ isVirtual, family }) => !isVirtual && family === 'IPv4',
+    ({ kind, family }) => kind === 'physical' && family === 'IPv4',
   );
   return physical.map(({ address }) => address).join();
 }
@@ -52,7 +47,7 @@ export function advertisedAddresses(listenHost: string, port: number): Address[]
   const hosts = dialableAddresses()
     .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
     // Physical interfaces come first, and among equals IPv4 comes before IPv6.
-    .sort((a, b) => Number(a.isVirtual) - Number(b.isVirtual) || a.family.localeCompare(b.family))
+    .sort((a, b) => rankOfKind(a.kind) - rankOfKind(b.kind) || a.family.localeCompare(b.family))
     .map(({ address }) => address);
   return (hosts.length > 0 ? hosts : ['127.0.0.1'])
     .slice(0, ADDRESSES_MAX)

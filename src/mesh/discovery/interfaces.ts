@@ -3,8 +3,22 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 
 /** Machines with many containers have dozens of interfaces. The real ones come first. */
 export const INTERFACES_MAX = 16;
-const VIRTUAL =
-  /^(docker|br-|veth|virbr|cni|flannel|cali|vmnet|vboxnet|utun|tun|tap|wg|tailscale|zt)/;
+const OF_GUESTS = /^(docker|br-|veth|virbr|cni|flannel|cali|podman|lxc|vmnet|vboxnet)/;
+/** Tunnels that carry Ethernet have a hardware address, so only their names tell. */
+const ETHERNET_TUNNEL = /^(tap|zt)/;
+/** The hardware address that Node.js gives for loopback and for all other tunnels. */
+export const NO_HARDWARE = '00:00:00:00:00:00';
+
+/** `guests` are containers and virtual machines. More machines reach the earlier kinds. */
+const INTERFACE_KINDS = ['physical', 'tunnel', 'guests'] as const;
+type InterfaceKind = (typeof INTERFACE_KINDS)[number];
+
+export function kindOfInterface(name: string, mac: string | undefined): InterfaceKind {
+  if (OF_GUESTS.test(name)) return 'guests';
+  return mac === NO_HARDWARE || ETHERNET_TUNNEL.test(name) ? 'tunnel' : 'physical';
+}
+
+export const rankOfKind = (kind: InterfaceKind): number => INTERFACE_KINDS.indexOf(kind);
 
 export interface LanInterface {
   readonly name: string;
@@ -27,7 +41,8 @@ export function listInterfaces(all: Interfaces = networkInterfaces()): LanInterf
   const found = Object.entries(all).flatMap(
     ([name, infos = []]) => toLanInterface(name, infos) ?? [],
   );
-  const rank = (lan: LanInterface): number => (VIRTUAL.test(lan.name) ? 1 : 0);
+  const rank = ({ name }: LanInterface): number =>
+    rankOfKind(kindOfInterface(name, all[name]?.[0]?.mac));
   return found.sort((a, b) => rank(a) - rank(b)).slice(0, INTERFACES_MAX);
 }
 

@@ -2,18 +2,19 @@
 import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { OwnAddress, Route } from '../../protocol/mesh/link-causes.ts';
-import { prefixBitsOf, subnetTest } from '../discovery/interfaces.ts';
+import { NO_HARDWARE, prefixBitsOf, subnetTest } from '../discovery/interfaces.ts';
 import { localAddresses } from '../own-addresses.ts';
 
 type LocalAddress = ReturnType<typeof localAddresses>[number];
 
-/** The hardware address that Node.js gives for loopback and for tunnels. */
-const NO_HARDWARE = '00:00:00:00:00:00';
-
 export const ownAddresses = (): OwnAddress[] =>
   localAddresses()
     .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
-    .map((one) => ({ host: one.address, subnet: subnetOf(one), isVirtual: one.isVirtual }));
+    .map((one) => ({
+      host: one.address,
+      subnet: subnetOf(one),
+      isVirtual: one.kind !== 'physical',
+    }));
 
 function subnetOf(local: LocalAddress): string | null {
   if (local.family !== 'IPv4') return null;
@@ -32,8 +33,9 @@ export function lansOf(host: string): string[] {
 /** Asks the system how it would send to an IP address. Nothing is sent. */
 export async function routeTo(host: string, port: number): Promise<Route> {
   const source = await sourceAddressFor(host, port);
-  const via = localAddresses().find(({ address }) => address === source)?.name ?? source;
-  return { lans: lansOf(host), via };
+  const local = localAddresses().find(({ address }) => address === source);
+  const route = { lans: lansOf(host), via: local?.name ?? source };
+  return local?.kind === 'tunnel' ? { ...route, isTunnel: true } : route;
 }
 
 /**

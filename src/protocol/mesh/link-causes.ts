@@ -31,6 +31,8 @@ export interface Route {
   readonly lans: readonly string[];
   /** The interface that the system chooses; null if it has no route. */
   readonly via: string | null;
+  /** Present only if that interface is a tunnel, such as a VPN's. */
+  readonly isTunnel?: true;
 }
 
 /**

@@ -141,7 +141,7 @@ function hasItsMachineRefused(dials: readonly FailedDial[]): boolean {
  * the member finds it from anywhere.
  */
 function signOfLostAddresses(own: OwnNetwork, { dials, hasMoved, isOnThisMachine }: LinkEvidence) {
-  if (isOnThisMachine || hasMoved === false || dials.some(({ isSsh }) => isSsh)) return null;
+  if (isOnThisMachine || hasMoved === false || dials.some(isTunnelled)) return null;
   if (hasMoved === true) return 'moved';
   if (!dials.some(isOnLan)) return 'other subnet';
   return own.mdns === 'failed' ? 'no mDNS' : null;
@@ -166,9 +166,12 @@ function hasOnlyIpv6({ addresses }: OwnNetwork): boolean {
 
 const IPV4 = /^\d+(\.\d+){3}$/;
 
-/** A host name or ssh may lead over IPv6. Before the first dial has ended, nothing is known. */
+/** A host name or a tunnel may lead over IPv6. Before the first dial has ended, nothing is known. */
 const allNeedIpv4 = (dials: readonly FailedDial[]): boolean =>
-  dials.length > 0 && dials.every(({ host, isSsh }) => !isSsh && IPV4.test(host));
+  dials.length > 0 && dials.every((dial) => !isTunnelled(dial) && IPV4.test(dial.host));
+
+/** ssh and a VPN lead to the member from any network. */
+const isTunnelled = ({ isSsh, route }: FailedDial): boolean => isSsh || route?.isTunnel === true;
 
 function diversionOf({ host, route }: FailedDial): LinkCause | null {
   const { lans = [], via = null } = route ?? {};

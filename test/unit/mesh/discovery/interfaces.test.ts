@@ -3,6 +3,7 @@ import type { NetworkInterfaceInfo } from 'node:os';
 import {
   INTERFACES_MAX,
   isLoopback,
+  kindOfInterface,
   listInterfaces,
 } from '../../../../src/mesh/discovery/interfaces.ts';
 
@@ -29,6 +30,17 @@ const ipv6 = (address: string): NetworkInterfaceInfo => ({
 
 const keyOf = (info: NetworkInterfaceInfo): string | undefined =>
   listInterfaces({ eth0: [info] })[0]?.key;
+
+it.each([
+  { name: 'eth0', mac: '02:00:00:00:00:01', kind: 'physical' },
+  { name: 'docker0', mac: '02:00:00:00:00:01', kind: 'guests' },
+  { name: 'tap0', mac: '02:00:00:00:00:01', kind: 'tunnel' },
+  { name: 'tun0', mac: '00:00:00:00:00:00', kind: 'tunnel' },
+  { name: 'utun4', mac: '00:00:00:00:00:00', kind: 'tunnel' },
+  { name: 'office', mac: '00:00:00:00:00:00', kind: 'tunnel' },
+])('the interface $name with the hardware address $mac is of the kind $kind', (row) => {
+  expect(kindOfInterface(row.name, row.mac)).toBe(row.kind);
+});
 
 describe('listInterfaces', () => {
   it('listInterfaces takes what has an IPv4 address and is not loopback, real ones first', () => {

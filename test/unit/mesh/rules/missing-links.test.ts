@@ -25,6 +25,7 @@ const NO_HOST = { ...TIMEOUT, kind: 'unreachable', isNoRoute: true };
 const NO_NETWORK = { ...TIMEOUT, kind: 'unreachable', route: { lans: [], via: null } };
 const BY_GATEWAY = { ...TIMEOUT, route: { lans: [], via: 'en0' } };
 const BY_VPN = { ...NO_HOST, route: { lans: ['en0'], via: 'utun4' } };
+const BY_TUNNEL: FailedDial = { ...TIMEOUT, route: { lans: [], via: 'wg0', isTunnel: true } };
 
 const SILENT: LinkEvidence = {
   isOnThisMachine: false,
@@ -184,6 +185,22 @@ test.each<Row>([
   {
     when: 'ssh would find it anywhere',
     member: { hasMoved: true, dials: [{ ...TIMEOUT, isSsh: true, route: null }] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'a tunnel would find it anywhere',
+    member: { hasMoved: true, dials: [BY_TUNNEL] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'a new daemon knows it only behind a tunnel',
+    member: { hasMoved: null, dials: [BY_TUNNEL] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'a tunnel carries IPv4 over a network with only IPv6',
+    own: { addresses: [IPV6] },
+    member: { dials: [NO_NETWORK, BY_TUNNEL] },
     cause: ASLEEP,
   },
 
