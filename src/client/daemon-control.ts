@@ -29,7 +29,7 @@ import { ensureHome } from '../settings/ensure-home.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 
 // The CLI may not import src/settings, so it gets these from here.
-export { mergedFlags, settingsOfEnv } from '../settings/daemon-flags.ts';
+export { mergedFlags, optionsIn, settingsOfEnv } from '../settings/daemon-flags.ts';
 export { type Home, isDefaultHome, resolveHome } from '../settings/home-paths.ts';
 
 /**

@@ -7,7 +7,7 @@ import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
 import { cgroupsProblem } from '../processes/index.ts';
 import type { DialAnswer, DoctorReport, PeerFindings } from '../protocol/doctor.ts';
-import type { Config } from '../settings/config-schema.ts';
+import { type Config, formatHostPort } from '../settings/config-schema.ts';
 import type { NodeServices } from './node-services.ts';
 
 /** The hash is taken when the daemon starts, because an upgrade may replace the program later. */
@@ -69,6 +69,7 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
     ...(mesh.obstacles.isRestarting(id) ? { restarting: true as const } : {}),
     reachable: link !== null,
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
+    addresses: links.addressesOf(id).map(formatHostPort),
     dials,
     ...(isFirstDial || missingLinks.awaitsTestimony(id) ? { dialling: true as const } : {}),
     cause,

@@ -43,6 +43,8 @@ export interface PeerFindings {
   readonly reachable: boolean;
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
+  /** Where it is dialled, also addresses that it had earlier. Older daemons don't tell. */
+  readonly addresses?: readonly string[];
   readonly dials: readonly DialAnswer[];
   /**
    * Present only if the peer has no link, and evidence of the cause is still to come: the end of a

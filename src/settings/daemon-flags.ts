@@ -76,7 +76,7 @@ export function mergedFlags(earlier: readonly string[], later: readonly string[]
 }
 
 /** Groups words into options, each with its value if it takes one. */
-function optionsIn(words: readonly string[]): string[][] {
+export function optionsIn(words: readonly string[]): string[][] {
   const unread = [...words];
   const options: string[][] = [];
   while (unread.length > 0) {

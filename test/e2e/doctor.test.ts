@@ -107,6 +107,7 @@ const withAttic = step(async () => {
   await seesTwoNodes(desk);
   return {
     checksAtDesk: read(await desk.run(['--json', 'doctor'])).checks,
+    checksAtAttic: read(await attic.run(['--json', 'doctor'])).checks,
     faultsAtDesk: await faults(desk),
     faultsAtAttic: await faults(attic),
   };
@@ -137,11 +138,12 @@ test('`doctor` names limits that are too low', async () => {
 });
 
 test('`doctor` names an address of --peer at which nobody listens', async () => {
-  expect((await withAttic()).faultsAtAttic).toContainEqual(
-    like(
-      new RegExp(`^attic: peer address: 127.0.0.1:${closedPort}, given by --peer.*nobody listens`),
-    ),
-  );
+  const { checksAtAttic } = await withAttic();
+  expect(checksAtAttic.find(({ name }) => name === 'peer address')).toMatchObject({
+    ok: true,
+    found: like(new RegExp(`^127.0.0.1:${closedPort}, given by --peer.*nobody listens`)),
+    remedy: like(new RegExp(`^meshwork restart --no-peer 127.0.0.1:${closedPort}`)),
+  });
 });
 
 /** From here on `desk` and `laptop` are a mesh without faults. A test that makes one there mends it. */

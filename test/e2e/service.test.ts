@@ -167,9 +167,22 @@ describe.each([
     expect(slotsAfter).toBe(LATER_SLOTS);
   });
 
+  const peerRemoved = step(async () => {
+    await must('restart', '--peer', '127.0.0.1:1');
+    const before = readFileSync(await unitFile(), 'utf8');
+    await must('restart', '--no-peer', '127.0.0.1:1');
+    return { before, after: readFileSync(await unitFile(), 'utf8') };
+  });
+
+  it('the service forgets an address of --peer by --no-peer', async () => {
+    const { before, after } = await peerRemoved();
+    expect(before).toContain('--peer');
+    expect(after).not.toContain('--peer');
+  });
+
   const killed = step(async () => {
     const { job } = await takenOver();
-    const { pidAfter: killedPid } = await restarted();
+    const killedPid = (await pid()) as number;
     await run('kill', '-KILL', String(killedPid));
     await until(
       'another daemon runs',

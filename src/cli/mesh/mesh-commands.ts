@@ -117,12 +117,17 @@ function addLeaveCommand(program: CliCommand): void {
 }
 
 function addRestartCommand(program: CliCommand): void {
+  const noPeer = new Option('--no-peer <address>', 'remove an address that --peer has given');
+  // Commander would store its values as those of `--peer`.
+  noPeer.negate = false;
+
   addDaemonFlags(
     program.subcommand(
       'restart',
       "restart this node's daemon with its earlier flags and those given here; jobs run on meanwhile",
     ),
   )
+    .addOption(noPeer.argParser(collect))
     .example(INSTALL_LINE)
     .runs(restartCommand);
 }

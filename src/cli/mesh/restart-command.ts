@@ -8,7 +8,15 @@ import {
 } from '../../client/daemon-control.ts';
 import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
 import { printAnswer, printError } from '../output/print.ts';
-import { checkUpFlags, daemonFlagsOf, flagWords, type UpOptions, withFlags } from './up-flags.ts';
+import {
+  changesFlags,
+  checkUpFlags,
+  daemonFlagsOf,
+  flagWords,
+  requireGivenPeers,
+  type UpOptions,
+  withFlags,
+} from './up-flags.ts';
 import { keepName } from '../../client/kept-name.ts';
 import { noteWishOfRestart } from '../../client/network-wish.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
@@ -70,8 +78,10 @@ export async function restartDaemon(
 
   const { handedOver, isSupervised } = await withApi(context.connect, async (oldApi) => {
     await checkSettings(context.home, daemonFlagsOf(options));
+    if (options.noPeer !== undefined)
+      requireGivenPeers(options.noPeer, await oldApi.call('settings', {}));
     const isOfService = service !== null && (await service.host.state()).pid === oldApi.daemon.pid;
-    const hasNewFlags = flagWords(options).length > 0;
+    const hasNewFlags = changesFlags(options);
     if (isOfService) {
       if (hasNewFlags) service.requireOwnFile();
       service.requireDiskSpace();
@@ -109,7 +119,7 @@ async function startAgain(
   try {
     return await start(withFlags(earlierFlags, options));
   } catch (error) {
-    if (!(error instanceof MeshError) || flagWords(options).length === 0) throw error;
+    if (!(error instanceof MeshError) || !changesFlags(options)) throw error;
     beforeFallback?.();
     (await start(earlierFlags)).close();
     throw new MeshError(

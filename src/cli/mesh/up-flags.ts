@@ -1,7 +1,7 @@
 // Checks the options of `meshwork up`, and compares them with the settings of a daemon that already
 // runs.
 import { MeshError, NODE_NAME_CHARS_MAX, splitAtEquals } from '../../util/index.ts';
-import { mergedFlags } from '../../client/daemon-control.ts';
+import { mergedFlags, optionsIn } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
 
 const DEFAULT_PORT = ':47470';
@@ -13,6 +13,8 @@ export interface UpOptions {
   readonly name?: string;
   readonly listen?: string;
   readonly peer?: readonly string[];
+  /** Only `restart` has it. */
+  readonly noPeer?: readonly string[];
   readonly mdns?: boolean;
   readonly slots?: string;
   readonly label?: readonly string[];
@@ -73,7 +75,34 @@ export function flagWords({ name, listen, peer, mdns, slots, label }: UpOptions)
  * `mergedFlags`.
  */
 export const withFlags = (earlier: readonly string[], options: UpOptions): string[] =>
-  mergedFlags(earlier, flagWords(options));
+  mergedFlags(withoutPeers(earlier, options.noPeer ?? []), flagWords(options));
+
+export const changesFlags = (options: UpOptions): boolean =>
+  flagWords(options).length > 0 || options.noPeer !== undefined;
+
+const isSamePeer = (one: string, other: string): boolean =>
+  one === other || `${one}${DEFAULT_PORT}` === other || one === `${other}${DEFAULT_PORT}`;
+
+function withoutPeers(flags: readonly string[], addresses: readonly string[]): string[] {
+  const isRemoved = ([flag, value = '']: readonly string[]): boolean =>
+    flag === '--peer' && addresses.some((address) => isSamePeer(address, value));
+  return optionsIn(flags)
+    .filter((option) => !isRemoved(option))
+    .flat();
+}
+
+/** @throws MeshError `bad_argument` unless the daemon has each of the addresses from `--peer` */
+export function requireGivenPeers(
+  addresses: readonly string[],
+  { flags = [], peers }: SettingsReport,
+): void {
+  const other = addresses.find((one) => withoutPeers(flags, [one]).length === flags.length);
+  if (other === undefined) return;
+  const why = peers.some((peer) => isSamePeer(peer, other))
+    ? 'it comes from `peers` in config.toml or from MESHWORK_PEERS, so remove it there'
+    : `the daemon has no such peer (it has ${peers.join(', ') || 'none'})`;
+  throw new MeshError('bad_argument', `--no-peer ${other}: ${why}; nothing was changed`);
+}
 
 /** Adds the default port to an address if the daemon lists the address with it. */
 const withPort = <T extends string | undefined>(asked: T, listed: readonly string[]): T | string =>

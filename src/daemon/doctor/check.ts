@@ -18,7 +18,7 @@ export const pass = (name: string, found: string): Finding => ({
 });
 
 /** A finding that is no fault, but has a remedy that is worth applying. */
-export const advice = (name: string, found: string, remedy: string): Finding => ({
+export const advice = (name: string, found: string, remedy: string | null): Finding => ({
   name,
   ok: true,
   found,

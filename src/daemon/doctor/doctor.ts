@@ -19,7 +19,12 @@ import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.t
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { costlyFindings } from './costly-commands.ts';
-import { localNetworkFinding, multicastFinding, portFinding } from './network.ts';
+import {
+  localNetworkFinding,
+  multicastFinding,
+  portFinding,
+  unansweredFindings,
+} from './network.ts';
 import { peerChecks } from './peers.ts';
 import {
   auditFinding,
@@ -87,7 +92,7 @@ async function machineFindings(
     ['local network', () => report && localNetworkFinding(report)],
     ['runner', () => report && runnerFinding(report)],
     ['names', () => report && nameFindings(report)],
-    ['peers', () => report && unansweredFindings(report)],
+    ['peers', () => report && unansweredFindings(report, config)],
     ['own paths', () => (config.exec.launcher === '' ? ownPathFinding(home, report) : null)],
     ['cluster', () => clusterFinding(home, config.exec)],
     ['control groups', () => controlGroupFinding(report)],
@@ -151,15 +156,6 @@ function failedCheck(name: string, error: unknown): Finding {
   const why = messageOf(fileFault(error, name) ?? error);
   return fault(name, `could not be looked at: ${why}`, commandIn(why));
 }
-
-/** Reports a fault for each address of `--peer` at which no member of the mesh answers. */
-const unansweredFindings = ({ unanswered }: DoctorReport): readonly Finding[] =>
-  unanswered.map(({ address, message }) =>
-    fault(
-      'peer address',
-      `${address}, given by --peer or \`peers\` in config.toml, leads to no node of this mesh: ${message}`,
-    ),
-  );
 
 const runnerFinding = ({ runner }: DoctorReport): Finding =>
   runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));

@@ -1,14 +1,14 @@
-// `doctor`'s checks of this machine's network: its port, mDNS, and the permission of macOS.
+// `doctor`'s checks of this machine's network: its port, mDNS, `--peer`, and the permission of macOS.
 import { tryConnect } from '../../platform/try-connect.ts';
-import { cliCommand } from '../../util/index.ts';
-import type { DoctorReport } from '../../protocol/doctor.ts';
-import { DEFAULT_PORT } from '../../settings/config-schema.ts';
+import { cliCommand, quoteWord } from '../../util/index.ts';
+import type { DialAnswer, DoctorReport } from '../../protocol/doctor.ts';
+import { type Config, DEFAULT_PORT, formatHostPort } from '../../settings/config-schema.ts';
 import { isDenied, networkFaultOf } from '../../mesh/rules/missing-links/cause.ts';
 import {
   explainNetworkFault,
   explainOwnDenial,
 } from '../../mesh/rules/missing-links/cause-texts.ts';
-import { fault, type Finding, pass } from './check.ts';
+import { advice, fault, type Finding, pass } from './check.ts';
 
 const ANSWER_MS_MAX = 10_000;
 const ANY_HOST = /^(0\.0\.0\.0|::|\*|)$/;
@@ -75,4 +75,30 @@ export function localNetworkFinding({ network }: DoctorReport): Finding | null {
   if (network === undefined || !isDenied(network)) return null;
   const { text, remedy } = explainOwnDenial(network);
   return fault('local network', text, remedy);
+}
+
+/**
+ * Reports each address of `--peer` at which no member of the mesh answers.
+ * @param config the settings without the daemon's flags
+ */
+export function unansweredFindings(report: DoctorReport, config: Pick<Config, 'peers'>): Finding[] {
+  return report.unanswered.map((answer) => {
+    const { address, message } = answer;
+    const isOfFile = config.peers.map(formatHostPort).includes(address);
+    const found = `${address}, given by ${isOfFile ? '`peers` in config.toml' : '--peer'}, leads to no node of this mesh: ${message}`;
+    const remedy = isOfFile ? null : cliCommand(`restart --no-peer ${quoteWord(address)}`);
+    return isLinkedOtherwise(answer, report)
+      ? advice('peer address', `${found}. No link needs it, so it can be removed`, remedy)
+      : fault('peer address', found, remedy);
+  });
+}
+
+/** An address that no member is known to have had may be meant for any of them. */
+function isLinkedOtherwise({ address, kind }: DialAnswer, { peers }: DoctorReport): boolean {
+  // The node of another mesh answers there, and `--peer` can't make it a member.
+  if (kind === 'untrusted') return false;
+  const present = peers.filter(({ state }) => state !== 'left');
+  const owners = present.filter(({ addresses = [] }) => addresses.includes(address));
+  const meant = owners.length > 0 ? owners : present;
+  return meant.length > 0 && meant.every(({ reachable }) => reachable);
 }

@@ -3,6 +3,7 @@ import {
   conflictingFlags,
   daemonFlagsOf,
   flagWords,
+  requireGivenPeers,
   type UpOptions,
   withFlags,
 } from '../../../../src/cli/mesh/up-flags.ts';
@@ -130,4 +131,20 @@ test('flags become settings', () => {
 
 test.each(['novalue', '=v'])('the label %j is refused', (label) => {
   expect(() => daemonFlagsOf({ label: [label] })).toThrow(/KEY=VALUE/);
+});
+
+test.each<[string, UpOptions, string]>([
+  ['--peer a:1 --slots 2 --peer b:1', { noPeer: ['a:1'] }, '--slots 2 --peer b:1'],
+  ['--no-mdns --peer a', { noPeer: ['a:47470'] }, '--no-mdns'],
+  ['--peer a:47470 --name a', { noPeer: ['a'] }, '--name a'],
+  ['--peer a:1', { noPeer: ['a:1'], peer: ['b:1'] }, '--peer b:1'],
+])('a restart of a daemon with `%s` by %j leaves `%s`', (earlier, options, later) => {
+  expect(withFlags(earlier.split(' '), options).join(' ')).toBe(later);
+});
+
+test.each([
+  { address: '10.0.0.2:1', why: /comes from `peers` in config.toml/ },
+  { address: '10.0.0.3:1', why: /no such peer \(it has 10.0.0.2:1\)/ },
+])('--no-peer refuses $address, which no --peer has given', ({ address, why }) => {
+  expect(() => requireGivenPeers([address], OF_LIVE_DAEMON)).toThrow(why);
 });

@@ -4,7 +4,11 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import { reportAfterDials } from '../../../../src/client/link-reports.ts';
 import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
-import { multicastFinding, portFinding } from '../../../../src/daemon/doctor/network.ts';
+import {
+  multicastFinding,
+  portFinding,
+  unansweredFindings,
+} from '../../../../src/daemon/doctor/network.ts';
 import { peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
 import type { ExplainReport } from '../../../../src/protocol/control-reports.ts';
@@ -215,3 +219,33 @@ test.runIf(thorough)(
     expect(await finding).toMatchObject({ ok: true });
   },
 );
+
+describe('an address of --peer that does not answer', () => {
+  const address = '10.0.0.2:47470';
+  const asleep = { ...PEER, reachable: false };
+  const reportOf = (peers: readonly PeerFindings[], kind = 'timeout'): DoctorReport =>
+    ({ peers, unanswered: [{ address, kind, message: '' }] }) as unknown as DoctorReport;
+
+  test.each([
+    { when: 'all nodes are linked', report: reportOf([PEER]), ok: true },
+    {
+      when: 'its node is linked, and another sleeps',
+      report: reportOf([{ ...PEER, addresses: [address] }, asleep]),
+      ok: true,
+    },
+    { when: 'it may be meant for a missing node', report: reportOf([PEER, asleep]), ok: false },
+    { when: 'the mesh has no other node', report: reportOf([]), ok: false },
+    { when: 'another mesh has it', report: reportOf([PEER], 'untrusted'), ok: false },
+  ])('a failing address of --peer is well if $when: $ok', ({ report, ok }) => {
+    expect(unansweredFindings(report, { peers: [] })).toMatchObject([
+      { ok, remedy: expect.stringContaining(`restart --no-peer ${address}`) },
+    ]);
+  });
+
+  test('--no-peer is not advised for an address of config.toml', () => {
+    const peers = [{ host: '10.0.0.2', port: 47470 }];
+    expect(unansweredFindings(reportOf([PEER]), { peers })).toMatchObject([
+      { found: expect.stringContaining('config.toml'), remedy: null },
+    ]);
+  });
+});
