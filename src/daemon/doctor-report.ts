@@ -23,6 +23,7 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
   const self = services.self();
   const { discovery, trust } = mesh;
   const others = [...trust.members.keys()].filter((id) => id !== self);
+  mesh.missingLinks.askForSignsOfLife();
 
   return {
     id: self,
@@ -60,6 +61,7 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
   const dials = diagnostics.answersOf(id);
   const cause = missingLinks.causeOf(id);
   const isFirstDial = (dials.length === 0 && links.isDialling(id)) || cause?.kind === 'dialling';
+  const awaitsAnswers = missingLinks.awaitsTestimony(id) || missingLinks.awaitsSignOfLife(id);
 
   return {
     id,
@@ -71,7 +73,7 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     addresses: links.addressesOf(id).map(formatHostPort),
     dials,
-    ...(isFirstDial || missingLinks.awaitsTestimony(id) ? { dialling: true as const } : {}),
+    ...(isFirstDial || awaitsAnswers ? { dialling: true as const } : {}),
     cause,
     local_network: missingLinks.localNetworkOf(id),
     refused: mesh.refusalOf(id),

@@ -136,7 +136,7 @@ export class Mesh {
     this.doubles = this.#newDoubleGuard();
     this.transport = this.#newTransport(incarnation);
     this.links = this.#newLinkTable();
-    this.missingLinks = new MissingLinks(this, self, () => options.discovery?.refresh());
+    this.missingLinks = new MissingLinks(this, self, options.discovery);
     this.#addressSaver = new AddressSaver(home.members, () => this.#addressesOfMembers(), log);
 
     this.#membership = new Membership({
@@ -214,7 +214,7 @@ export class Mesh {
       onRefused: (peer) => this.#dialRefused(peer),
       onDialled: (target, address, failure) => {
         this.diagnostics.dialled(target, address, failure);
-        this.missingLinks.dialled(failure);
+        this.missingLinks.dialled(target, address, failure);
       },
       onAddressesChanged: () => this.#addressSaver.changed(),
     });
@@ -426,6 +426,7 @@ export class Mesh {
   /** Dials a discovered member. Machines that are no members are only listed as nearby. */
   #onHint(hint: PeerHint): void {
     if (hint.claimedId === this.identity.nodeId) return void this.doubles.search.lookAt(hint);
+    this.missingLinks.heardByMdns(hint);
     const claimed = hint.claimedId as NodeId;
     if (this.trust.members.has(claimed)) this.links.announced(claimed, hint);
     else this.nearby.add(hint, nowMs());

@@ -2,7 +2,7 @@
 // signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
-import { type Logger, MeshError, type NodeId, cliCommand } from '../util/index.ts';
+import { type Logger, MeshError, type NodeId, cliCommand, openPortAdvice } from '../util/index.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
@@ -23,7 +23,7 @@ import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
 import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
-import { formatHostPort } from '../settings/config-schema.ts';
+import { DEFAULT_PORT, formatHostPort } from '../settings/config-schema.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 
 const PLAIN_ROLES: readonly Role[] = ['submit', 'run'];
@@ -227,7 +227,7 @@ export async function joinMesh(
     if (answered.error.kind === 'revoked') throw keyRevoked();
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
-  throw inviterUnreachable(failures);
+  throw inviterUnreachable(failures, token);
 }
 
 function keyRevoked(): MeshError {
@@ -236,10 +236,10 @@ function keyRevoked(): MeshError {
   return new MeshError('not_permitted', text);
 }
 
-function inviterUnreachable(failures: readonly string[]): MeshError {
+function inviterUnreachable(failures: readonly string[], { addresses }: InviteToken): MeshError {
   const tried = failures.length > 0 ? failures.join('; ') : 'the token names no address';
-  const remedy =
-    'Is it up, and is its port open? Another address can be given with --peer HOST:PORT';
+  const opening = openPortAdvice(addresses[0]?.port ?? DEFAULT_PORT);
+  const remedy = `Is it up, and is its port open? There, ${opening}. Another address can be given with --peer HOST:PORT`;
   const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
   return new MeshError('node_unreachable', text);
 }

@@ -48,7 +48,7 @@ export interface PeerFindings {
   readonly dials: readonly DialAnswer[];
   /**
    * Present only if the peer has no link, and evidence of the cause is still to come: the end of a
-   * first dial, or the answers of other members.
+   * first dial, or the answers of other members or of its machine.
    */
   readonly dialling?: true;
   /** Why the peer has no link; null if it has one. Older daemons don't tell. */

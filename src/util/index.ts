@@ -10,6 +10,7 @@ export * from './assert.ts';
 export * from './byte-text.ts';
 export * from './errors.ts';
 export * from './escape.ts';
+export * from './firewall-advice.ts';
 export * from './head-and-tail.ts';
 export * from './ids.ts';
 export * from './json.ts';

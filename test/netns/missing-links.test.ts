@@ -13,6 +13,7 @@ import { writeScript } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
 const PORT = 47_470;
+const SOON = { timeout: 60_000 };
 const MAC = { os: 'darwin' };
 const BLOCKS_INCOMING = `input tcp dport ${PORT} drop`;
 /** As macOS does it: dials fail with EHOSTUNREACH, and links still come in. */
@@ -188,6 +189,33 @@ describe.skipIf(lacks('nft'))('two Macs and a builder', () => {
       found: like(/It may be asleep, .*\. builder can't reach it either$/),
       remedy: null,
     });
+  });
+});
+
+describe.skipIf(lacks('nft'))('two machines with firewalls', () => {
+  async function startWith(rule: string) {
+    const { lan, machine } = await startRoom(['desk', 'tower']);
+    const [desk, tower] = [machine('desk'), machine('tower')];
+    for (const one of [desk, tower]) await one.setFirewall(rule);
+    await desk.type('meshwork restart');
+    const found = async () => (await desk.check('tower', 'link'))?.found;
+    return { lan, tower, found };
+  }
+
+  it('a node that answers mDNS is said to be behind a firewall, until it sleeps', async () => {
+    // A reset ends the dials at once, where a drop would take seconds.
+    const { lan, tower, found } = await startWith(`input tcp dport ${PORT} reject with tcp reset`);
+    await expect.poll(found, SOON).toMatch(/answers mDNS.* firewall .*ufw allow 47470\/tcp/);
+
+    lan.setCable(tower.host, false);
+    await expect.poll(found, SOON).not.toMatch(/firewall/);
+  });
+
+  it('a machine that rejects dials and mDNS, as firewalld does, is said to be behind a firewall', async () => {
+    const { found } = await startWith(
+      'input iif eth0 meta l4proto { tcp, udp } reject with icmp type admin-prohibited',
+    );
+    await expect.poll(found, SOON).toMatch(/rejects the dials: a firewall /);
   });
 });
 

@@ -1,6 +1,12 @@
 // The steps that `meshwork add` takes both for a new machine and for a member that it updates.
 import { once } from 'node:events';
-import { MeshError, messageOf, type NodeId, MS_PER_SECOND } from '../../util/index.ts';
+import {
+  MeshError,
+  messageOf,
+  type NodeId,
+  MS_PER_SECOND,
+  openPortAdvice,
+} from '../../util/index.ts';
 import type { SshDestination } from '../../platform/ssh.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { remoteNode, type RemoteNode } from './remote-node.ts';
@@ -99,18 +105,19 @@ export async function link(
   const addresses = await waitForStatus(api, id, (node) =>
     node.addresses.length > 0 ? node.addresses : null,
   );
+  const opening = `There, ${openPortAdvice(addresses[0]?.split(':').at(-1) ?? 'PORT')}`;
 
   const { address } = await api
     .call('reach', { node: id as NodeId, peers: [...addresses, sshUrl] })
     .catch((error: unknown) => {
-      const text = `${host} is a member, but no link to it stands: ${messageOf(error)}. Open its port, or let \`ssh -o BatchMode=yes ${host} true\` work with the settings in ~/.ssh/config alone`;
+      const text = `${host} is a member, but no link to it stands: ${messageOf(error)}. Open its port, or let \`ssh -o BatchMode=yes ${host} true\` work with the settings in ~/.ssh/config alone. ${opening}`;
       throw new MeshError('node_unreachable', text, error);
     });
 
   await waitForStatus(api, id, ({ reachable }) => reachable || null);
   say(
     address === sshUrl
-      ? `linked through ssh, since its port cannot be reached`
+      ? `linked through ssh, since its port cannot be reached. ${opening}`
       : `linked at ${address}`,
   );
   return address;

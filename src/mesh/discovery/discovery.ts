@@ -66,6 +66,11 @@ export class Discovery {
     this.#post({ t: 'refresh' });
   }
 
+  /** Queries for others once, and reports each answer, also an unchanged one. */
+  query(): void {
+    this.#post({ t: 'query' });
+  }
+
   async stop(): Promise<void> {
     if (this.#isStopped) return;
     this.#isStopped = true;

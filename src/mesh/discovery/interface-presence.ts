@@ -150,6 +150,11 @@ export class InterfacePresence {
     if (this.#options.schedule.isDue(performance.now())) this.#query();
   }
 
+  /** Queries outside of the schedule. */
+  queryOnce(): void {
+    if (!this.#isClosed) this.#browser?.update();
+  }
+
   /** @param saysGoodbye false leaves the node announced, as when only the socket is replaced */
   async close({ saysGoodbye }: { readonly saysGoodbye: boolean }): Promise<void> {
     if (this.#isClosed) return;

@@ -24,4 +24,4 @@ export const fromThreadSchema = z.discriminatedUnion('t', [
 ]);
 export type FromThread = z.infer<typeof fromThreadSchema>;
 
-export type ToThread = { readonly t: 'ping' | 'refresh' | 'stop' };
+export type ToThread = { readonly t: 'ping' | 'refresh' | 'query' | 'stop' };

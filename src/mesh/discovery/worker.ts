@@ -27,7 +27,7 @@ const post = (message: FromThread): void => messagePort.postMessage(message);
 // The announcement needs no validation, since the daemon and this thread come from the same build.
 const announcement = workerData as Announcement;
 const { nodeId, onlyHost } = announcement;
-const filter = new HintFilter(performance.now());
+let filter = new HintFilter(performance.now());
 const gate = new DatagramGate(nodeId, performance.now(), (source) =>
   lans.some(({ addresses }) => addresses.includes(source)),
 );
@@ -51,6 +51,11 @@ function refresh(): void {
     schedules.clear();
     updateInterfaces(() => true);
   }, REFRESH_MS);
+}
+
+function query(): void {
+  filter = new HintFilter(performance.now());
+  for (const presence of presences.values()) presence.queryOnce();
 }
 
 function stop(): void {
@@ -142,7 +147,7 @@ function reportDropped(): void {
   droppedPackets = 0;
 }
 
-const handlers = { ping: () => post({ t: 'pong' }), refresh, stop };
+const handlers = { ping: () => post({ t: 'pong' }), refresh, query, stop };
 messagePort.on('message', ({ t }: ToThread) => handlers[t]());
 if (onlyHost !== null && isLoopback(onlyHost))
   post({ t: 'notice', text: `not announced: nobody else can reach ${onlyHost}` });

@@ -5,11 +5,14 @@
 // on what they say of their own dials. In a whole mesh, heartbeats carry neither list.
 import type { NodeId } from '../../util/index.ts';
 import type { DialAnswer } from '../../protocol/doctor.ts';
-import type { LinkCause, OwnNetwork } from '../../protocol/mesh/link-causes.ts';
+import type { LinkCause, OwnNetwork, SignOfLife } from '../../protocol/mesh/link-causes.ts';
 import { type MemberMessageOf, MISSING_MAX } from '../../protocol/mesh/membership.ts';
 import { SIGHTINGS_PROTOCOL } from '../../protocol/version.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { isNeighbour } from '../../platform/system/linux.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';
-import type { DiscoveryState } from '../discovery/discovery-interface.ts';
+import type { DiscoveryState, PeerHint } from '../discovery/discovery-interface.ts';
+import type { Discovery } from '../discovery/discovery.ts';
 import { isOwnHost } from '../own-addresses.ts';
 import type { LinkObstacles } from '../link-obstacles.ts';
 import type { LinkTable, Peer } from '../link-table.ts';
@@ -28,6 +31,7 @@ import type { TrustSet } from '../rules/trust/trust-set.ts';
 import type { Address, DialFailure } from '../transport/link-interface.ts';
 import type { WebSocketTransport } from '../transport/peer-transport.ts';
 import { lansOf, ownAddresses } from './own-routes.ts';
+import { SignsOfLife } from './signs-of-life.ts';
 import { TrialDial, type TrialTarget } from './trial-dial.ts';
 
 type Heartbeat = MemberMessageOf<'member.heartbeat'>;
@@ -53,14 +57,15 @@ export class MissingLinks {
   /** What each linked peer has said in its last heartbeat. */
   readonly #reports = new Map<NodeId, LinkReport>();
   readonly #trial: TrialDial;
-  readonly #refreshMdns: () => void;
+  readonly #signs = new SignsOfLife();
+  readonly #mdns: Discovery | null;
   /** mDNS has been refreshed since a link was last made. */
   #isMdnsFresh = true;
 
-  constructor(mesh: ObservedMesh, self: NodeId, refreshMdns: () => void) {
+  constructor(mesh: ObservedMesh, self: NodeId, mdns: Discovery | null) {
     this.#mesh = mesh;
     this.#self = self;
-    this.#refreshMdns = refreshMdns;
+    this.#mdns = mdns;
     this.#trial = new TrialDial(({ id, address }) =>
       mesh.transport.tryDial({ ...address, expectedPeer: id }),
     );
@@ -85,6 +90,22 @@ export class MissingLinks {
   /** Why the member has no link; null if it has one, or has left. */
   causeOf(id: NodeId, own = this.ownNetwork): LinkCause | null {
     return this.#isMissing(id) ? causeOfMissingLink(own, this.#evidenceOf(id)) : null;
+  }
+
+  /** Asks the missing members on this network whether they are awake, by mDNS and by a dial. */
+  askForSignsOfLife(): void {
+    const asked = this.#askedFor.filter((id) => this.#isOnLan(id));
+    if (asked.length === 0 || !this.#signs.begin(nowMs())) return;
+    this.#mdns?.query();
+    for (const id of asked) this.#mesh.links.probe(id);
+  }
+
+  awaitsSignOfLife(id: NodeId): boolean {
+    return this.#signs.isGathering(nowMs()) && this.#isMissing(id) && this.#isOnLan(id);
+  }
+
+  heardByMdns(hint: PeerHint): void {
+    this.#signs.note(signKey(hint.claimedId, hint), 'mDNS', nowMs());
   }
 
   /** Whether a linked member has yet to say if it sees this missing one. */
@@ -121,12 +142,16 @@ export class MissingLinks {
     this.#reports.delete(peer);
   }
 
-  dialled(failure: DialFailure | null): void {
-    if (this.#os !== 'darwin' || failure?.isNoRoute !== true) return;
+  dialled(target: string, address: Address, failure: DialFailure | null): void {
+    if (failure?.isNoRoute !== true) return;
+    // firewalld rejects with the same error that a missing machine causes.
+    if (isNeighbour(address.host)) this.#signs.note(signKey(target, address), 'rejection', nowMs());
+
+    if (this.#os !== 'darwin') return;
     this.#trial.want();
 
     // The permission may have been withdrawn since mDNS last sent, which can be an hour ago.
-    if (!this.#isMdnsFresh) this.#refreshMdns();
+    if (!this.#isMdnsFresh) this.#mdns?.refresh();
     this.#isMdnsFresh = true;
   }
 
@@ -181,7 +206,12 @@ export class MissingLinks {
       isOnThisMachine: allAddresses.length > 0 && remoteAddresses.length === 0,
       farewell: this.#mesh.obstacles.isRestarting(id) ? 'restarting' : stopped,
       isDialled: links.isDialling(id),
-      dials: failedDials(relevantAddresses, diagnostics.answersOf(id), this.#mesh.member(id)),
+      dials: failedDials(
+        relevantAddresses,
+        diagnostics.answersOf(id),
+        this.#mesh.member(id),
+        (address) => this.#signs.at(signKey(id, address), nowMs()),
+      ),
       hasMoved: links.hasMovedSinceLink(id),
       testimonies: this.#testimoniesOn(id),
     };
@@ -222,6 +252,11 @@ export class MissingLinks {
     return this.#mesh.links.peers.filter(({ id }) => this.#isHeard(id));
   }
 
+  #isOnLan(id: NodeId): boolean {
+    const addresses = this.#mesh.links.addressesOf(id);
+    return addresses.some(({ host }) => !isOwnHost(host) && lansOf(host).length > 0);
+  }
+
   #isMissing(id: NodeId): boolean {
     return this.#mesh.links.get(id) === null && this.#mesh.member(id)?.state !== 'left';
   }
@@ -232,10 +267,13 @@ export class MissingLinks {
   }
 }
 
+const signKey = (id: string, address: Address): string => `${id} ${formatHostPort(address)}`;
+
 function failedDials(
   addresses: readonly Address[],
   answers: readonly DialAnswer[],
   member: Member | null,
+  signAt: (address: Address) => SignOfLife | null,
 ): FailedDial[] {
   const announced = new Set(member?.addresses.map(formatHostPort));
   return addresses.flatMap((address) => {
@@ -249,6 +287,7 @@ function failedDials(
       kind: answer.kind,
       isNoRoute: answer.isNoRoute === true,
       route: answer.route ?? null,
+      signOfLife: signAt(address),
     };
   });
 }

@@ -227,3 +227,16 @@ export const pidCount = (): number => Number(readProc('/proc/sys/kernel/pid_max'
 /** The pid namespace of this process, or ''. Pids from another namespace mean nothing here. */
 export const readPidNamespace = (): string =>
   ifThere(() => readlinkSync('/proc/self/ns/pid'), NO_ACCESS) ?? '';
+
+/** The flag of an entry in the ARP table whose machine has answered. */
+const ARP_COMPLETE = 0x2;
+
+/** Whether a machine on the local network has answered for this IPv4 address. False on macOS. */
+export function isNeighbour(host: string): boolean {
+  const entries = readProc('/proc/net/arp')
+    .split('\n')
+    .map((line) => line.split(/\s+/));
+  return entries.some(
+    ([address, , flags]) => address === host && (Number(flags) & ARP_COMPLETE) !== 0,
+  );
+}

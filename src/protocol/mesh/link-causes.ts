@@ -35,6 +35,9 @@ export interface Route {
   readonly isTunnel?: true;
 }
 
+/** The member has answered mDNS just now, or the machine at its address has rejected a dial. */
+export type SignOfLife = 'mDNS' | 'rejection';
+
 /**
  * A `witness` is a member that is linked with both nodes. `unseenBy` are the linked members that
  * have no link to the missing one either.
@@ -54,6 +57,8 @@ export type LinkCause =
   | { readonly kind: 'diverted there' | 'denied there'; readonly witness: string }
   /** `bothWays`: the member has said that its dials fail, too. */
   | { readonly kind: 'firewall'; readonly witness: string; readonly bothWays: boolean }
+  /** A firewall, too, but no witness shows it. */
+  | { readonly kind: 'closed port'; readonly sign: SignOfLife }
   | { readonly kind: 'other network'; readonly witness: string }
   /** The member's daemon does not run. */
   | { readonly kind: 'down' }

@@ -1,5 +1,11 @@
 // Words the causes of missing links, for `doctor`, `status`, `add` and `service install`.
-import { cliCommand, namesOf, quoteWord, unreachable } from '../../../util/index.ts';
+import {
+  cliCommand,
+  namesOf,
+  openPortAdvice,
+  quoteWord,
+  unreachable,
+} from '../../../util/index.ts';
 import type { LinkCause, NetworkFault, OwnNetwork } from '../../../protocol/mesh/link-causes.ts';
 import { isDenied, isIpv6, networkFaultOf } from './cause.ts';
 
@@ -37,7 +43,12 @@ export function explainCause(cause: LinkCause, name: string, own: OwnNetwork): E
         remedy: null,
       };
     case 'firewall':
-      return explainFirewall(cause, own);
+      return explainFirewall(
+        `${awakeText(cause.witness)}. ${cause.bothWays ? 'Neither gets through to the other' : 'No dial gets through'}`,
+        own,
+      );
+    case 'closed port':
+      return explainFirewall(SIGNS_OF_LIFE[cause.sign], own);
     case 'other network':
       return {
         text: `${awakeText(cause.witness)}. But no address of ${name} lies on this machine's network, and none answers. If ssh reaches it, \`${cliCommand('restart --peer ssh://HOST')}\` links through that`,
@@ -162,6 +173,8 @@ const HAS_NOTICE: Readonly<Record<LinkCause['kind'], boolean>> = {
   'denied there': true,
   'diverted there': true,
   firewall: true,
+  // Only `doctor` asks for its signs, so a notice would come and go.
+  'closed port': false,
   'other network': true,
   down: false,
   'no address': false,
@@ -186,6 +199,10 @@ const LOST_SIGNS: Readonly<Record<CauseOf<'not found'>['sign'], string>> = {
     "This machine's address has changed since their last link, and mDNS has not found it since",
   'other subnet': "None of its known addresses lies on this machine's network",
   'no mDNS': 'Its address may have changed, and mDNS does not work here',
+};
+const SIGNS_OF_LIFE: Readonly<Record<CauseOf<'closed port'>['sign'], string>> = {
+  mDNS: 'It is awake, since it answers mDNS. No dial gets through',
+  rejection: 'The machine at its address is awake, and rejects the dials',
 };
 
 const awakeText = (witness: string): string =>
@@ -227,11 +244,10 @@ function explainDiversion({ host, lan, via }: CauseOf<'diverted'>, own: OwnNetwo
 
 const MAC_FIREWALL = 'sudo /usr/libexec/ApplicationFirewall/socketfilterfw';
 
-function explainFirewall({ witness, bothWays }: CauseOf<'firewall'>, own: OwnNetwork): Explanation {
-  const failing = bothWays ? 'Neither gets through to the other' : 'No dial gets through';
-  const found = `${awakeText(witness)}. ${failing}: a firewall is in the way, on the machines or in the network. It is enough that one of them lets connections in`;
+function explainFirewall(evidence: string, own: OwnNetwork): Explanation {
+  const found = `${evidence}: a firewall is in the way, on the machines or in the network. It is enough that one of them lets connections in`;
   if (own.os !== 'darwin')
-    return { text: `${found}, here to TCP port ${own.listen.port}`, remedy: null };
+    return { text: `${found}. Here, ${openPortAdvice(own.listen.port)}`, remedy: null };
 
   const program = quoteWord(own.program);
   return {

@@ -6,6 +6,7 @@ import type {
   NetworkFault,
   OwnNetwork,
   Route,
+  SignOfLife,
 } from '../../../protocol/mesh/link-causes.ts';
 import type { DialOutcome } from '../../../protocol/mesh/membership.ts';
 
@@ -20,6 +21,7 @@ export interface FailedDial {
   readonly isNoRoute: boolean;
   /** Null for host names, loopback and ssh. */
   readonly route: Route | null;
+  readonly signOfLife: SignOfLife | null;
 }
 
 /** What a linked member says of the missing one. */
@@ -49,7 +51,12 @@ export function causeOfMissingLink(own: OwnNetwork, member: LinkEvidence): LinkC
   if (member.dials.some(({ kind }) => kind === 'untrusted' || kind === 'revoked'))
     return { kind: 'untrusted' };
 
-  return causeHere(own, member) ?? causeInBetween(member) ?? causeThere(own, member);
+  return (
+    causeHere(own, member) ??
+    causeInBetween(member) ??
+    closedPort(own, member) ??
+    causeThere(own, member)
+  );
 }
 
 /** How this node's dials of a member end, in the short form that other members pass on to it. */
@@ -109,6 +116,23 @@ function causeInBetween(member: LinkEvidence): LinkCause | null {
     : { kind: 'other network', witness };
 }
 
+/** The kinds of `DialFailure` that a firewall causes, by dropping or by rejecting. */
+const NOT_LET_IN: readonly string[] = ['timeout', 'unreachable', 'refused'];
+
+/** The cause if the member's machine itself shows that it is awake. */
+function closedPort(own: OwnNetwork, { dials, hasMoved }: LinkEvidence): LinkCause | null {
+  const keptOut = dials.filter((dial) => isOnLan(dial) && NOT_LET_IN.includes(dial.kind));
+  if (keptOut.some(({ signOfLife }) => signOfLife === 'mDNS'))
+    return { kind: 'closed port', sign: 'mDNS' };
+
+  // After a move another machine may reject in the member's place, and a Mac may reject by itself.
+  if (hasMoved === true || own.os === 'darwin') return null;
+  const isRejected = keptOut.some(
+    (dial) => dial.signOfLife === 'rejection' && !isOutdated(dial, dials),
+  );
+  return isRejected ? { kind: 'closed port', sign: 'rejection' } : null;
+}
+
 function causeThere(own: OwnNetwork, member: LinkEvidence): LinkCause {
   const { dials, farewell, isDialled } = member;
   if (farewell === 'stopped') return { kind: 'down' };
@@ -125,15 +149,12 @@ function causeThere(own: OwnNetwork, member: LinkEvidence): LinkCause {
   return { kind: 'silent', unseenBy: unseenBy(member), mayBeDenied };
 }
 
-/**
- * Whether a refusal has come from the member's own machine. If the member has announced an address
- * on this LAN, another machine may have got its earlier ones.
- */
-function hasItsMachineRefused(dials: readonly FailedDial[]): boolean {
-  const isAnnouncedOnLan = dials.some((dial) => dial.isAnnounced && isOnLan(dial));
-  const isOutdated = (dial: FailedDial): boolean =>
-    isAnnouncedOnLan && !dial.isAnnounced && isOnLan(dial);
-  return dials.some((dial) => dial.kind === 'refused' && !isOutdated(dial));
+const hasItsMachineRefused = (dials: readonly FailedDial[]): boolean =>
+  dials.some((dial) => dial.kind === 'refused' && !isOutdated(dial, dials));
+
+/** If the member has announced an address on this LAN, another machine may have its earlier ones. */
+function isOutdated(dial: FailedDial, all: readonly FailedDial[]): boolean {
+  return !dial.isAnnounced && isOnLan(dial) && all.some((one) => one.isAnnounced && isOnLan(one));
 }
 
 /**

@@ -19,6 +19,7 @@ const TIMEOUT: FailedDial = {
   kind: 'timeout',
   isNoRoute: false,
   route: { lans: ['en0'], via: 'en0' },
+  signOfLife: null,
 };
 const REFUSED = { ...TIMEOUT, kind: 'refused' };
 const NO_HOST = { ...TIMEOUT, kind: 'unreachable', isNoRoute: true };
@@ -26,6 +27,8 @@ const NO_NETWORK = { ...TIMEOUT, kind: 'unreachable', route: { lans: [], via: nu
 const BY_GATEWAY = { ...TIMEOUT, route: { lans: [], via: 'en0' } };
 const BY_VPN = { ...NO_HOST, route: { lans: ['en0'], via: 'utun4' } };
 const BY_TUNNEL: FailedDial = { ...TIMEOUT, route: { lans: [], via: 'wg0', isTunnel: true } };
+const ANSWERS: FailedDial = { ...TIMEOUT, signOfLife: 'mDNS' };
+const REJECTS: FailedDial = { ...NO_HOST, signOfLife: 'rejection' };
 
 const SILENT: LinkEvidence = {
   isOnThisMachine: false,
@@ -234,6 +237,37 @@ test.each<Row>([
   },
 
   {
+    when: 'it answers mDNS',
+    member: { dials: [ANSWERS] },
+    cause: { kind: 'closed port', sign: 'mDNS' },
+  },
+  {
+    when: 'it has stopped, but answers mDNS again and refuses',
+    member: { farewell: 'stopped', dials: [{ ...ANSWERS, kind: 'refused' }] },
+    cause: { kind: 'closed port', sign: 'mDNS' },
+  },
+  {
+    when: 'it answers mDNS, and a dial gets through but fails',
+    member: { dials: [{ ...ANSWERS, kind: 'other' }] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'its machine rejects',
+    member: { dials: [REJECTS] },
+    cause: { kind: 'closed port', sign: 'rejection' },
+  },
+  {
+    when: 'another machine rejects at its earlier address',
+    member: { dials: [{ ...REJECTS, host: '10.0.0.9', isAnnounced: false }, TIMEOUT] },
+    cause: ASLEEP,
+  },
+  {
+    when: 'a machine of another network rejects at its address',
+    member: { hasMoved: true, dials: [REJECTS] },
+    cause: { kind: 'not found', sign: 'moved' },
+  },
+
+  {
     when: 'this Mac can dial no linked node',
     own: DENIED_MAC,
     member: { dials: [NO_HOST] },
@@ -292,4 +326,11 @@ test('a member that sleeps gets no notice', () => {
 test('a node that listens on loopback does not advise its address to another machine', () => {
   const own = { ...ON_LAN, listen: { host: '127.0.0.1', port: 47470 } };
   expect(explainCause({ kind: 'not found', sign: 'moved' }, 'laptop', own).remedy).toBeNull();
+});
+
+test('a firewall on Linux comes with the lines for ufw and firewalld, and the real port', () => {
+  const own = { ...ON_LAN, listen: { host: '0.0.0.0', port: 5000 } };
+  expect(explainCause({ kind: 'closed port', sign: 'mDNS' }, 'laptop', own).text).toMatch(
+    /`sudo ufw allow 5000\/tcp`.*`sudo firewall-cmd --add-port=5000\/tcp /,
+  );
 });
