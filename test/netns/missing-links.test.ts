@@ -195,7 +195,8 @@ describe.skipIf(lacks('nft'))('two Macs and a builder', () => {
 describe.skipIf(lacks('nft'))('two machines with firewalls', () => {
   async function startWith(rule: string) {
     const { lan, machine } = await startRoom(['desk', 'tower']);
-    const [desk, tower] = [machine('desk'), machine('tower')];
+    const desk = machine('desk');
+    const tower = machine('tower');
     for (const one of [desk, tower]) await one.setFirewall(rule);
     await desk.type('meshwork restart');
     const found = async () => (await desk.check('tower', 'link'))?.found;
