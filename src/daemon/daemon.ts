@@ -208,7 +208,9 @@ function chooseName(config: Config, home: Home, hostName: string): string {
 /** Finds the account that runs commands, its login environment, and a probe for its tools. */
 async function examineAccount(config: Config, home: Home, log: Logger) {
   const user = await resolveExecUser(config.exec.user, process.env);
-  const captureLogin = () => captureLoginEnvironment({ user, daemonEnv: process.env });
+  const isForCluster = config.exec.launcher !== '';
+  const captureLogin = () =>
+    captureLoginEnvironment({ user, daemonEnv: process.env, isForCluster });
   const login = await captureLogin();
   if (login.warning !== null) log.warn('the login environment', { warning: login.warning });
 

@@ -22,7 +22,8 @@ const MAY_TOUCH: Record<string, string> = {
     platform/files/descriptors processes/spawn processes/terminal processes/terminal-keys`,
   'the system, and the account that runs commands': `platform/process-table platform/system/* platform/run-program platform/machine/cgroup
     platform/machine/hardware platform/machine/listening-ports platform/machine/load
-    platform/machine/login-environment platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
+    platform/machine/login-environment platform/machine/login-variables platform/machine/exec-user platform/machine/system-probe jobs/origin/sent-environment`,
+  'the service of this node': 'client/system-service platform/service/*',
   'the package that runs': 'client/program-folder',
   'the current directory, for fronts only': 'platform/files/current-folder',
   'what the files of this table name': 'platform/files/if-there',

@@ -1,4 +1,5 @@
 // Builds the environment variables of a command, for jobs of other nodes and for jobs of this node.
+import { withSession } from '../../platform/machine/login-variables.ts';
 import type { LoginEnvironment } from '../../platform/machine/machine-interface.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import {
@@ -10,7 +11,7 @@ import type { AttemptSpec, ClientEnvironment } from '../../protocol/jobs/job-spe
 import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { JobId, Variables } from '../../util/index.ts';
-import { withUsableLocales } from '../rules/environment/locales.ts';
+import { withoutLocale, withUsableLocales } from '../rules/environment/locales.ts';
 import { systemPathsIn } from '../rules/environment/named-paths.ts';
 
 /** Which variables a submitter may set: names, possibly with a * at the end, or * alone for all. */
@@ -34,12 +35,15 @@ interface JobPlace {
  * that this machine lacks is replaced by one that it has.
  */
 export function jobEnvironment(
-  login: Pick<LoginEnvironment, 'env' | 'locales'>,
+  login: Pick<LoginEnvironment, 'env' | 'locales' | 'runtimeFolder'>,
   spec: Pick<AttemptSpec, 'env' | 'odd_env' | 'path_first' | 'named_locales'>,
   place: JobPlace,
   rules: EnvironmentRules,
 ): Record<string, string> {
-  const env: Record<string, string> = { ...login.env };
+  // An LC_ALL or LC_NUMERIC of this machine would win over the submitter's LANG.
+  const bringsLocale = 'LANG' in spec.env && maySet('LANG', rules);
+  const ofLogin = withSession(login);
+  const env: Record<string, string> = { ...(bringsLocale ? withoutLocale(ofLogin) : ofLogin) };
   if (spec.path_first !== undefined && maySet('PATH', rules)) {
     env['PATH'] = [...new Set([...spec.path_first, ...(env['PATH'] ?? '').split(':')])].join(':');
   }

@@ -2,6 +2,7 @@
 import type { ThisNode } from '../../mesh/index.ts';
 import { type Container, runningContainers } from '../../platform/container-engines.ts';
 import { realPathOrNull } from '../../platform/files/user-files.ts';
+import { withSession } from '../../platform/machine/login-variables.ts';
 import {
   CONTAINER_NAME_CHARS_MAX,
   CONTAINERS_MAX,
@@ -36,7 +37,10 @@ export async function findContainers(
   if (tie === null) return err('it has no record of that job');
 
   const ask = async (engine: Engine): Promise<Result<FoundContainer[], string>> => {
-    const running = await runningContainers(engine, { env: node.login.env, user: node.user });
+    const running = await runningContainers(engine, {
+      env: withSession(node.login),
+      user: node.user,
+    });
     if (!running.ok) return running;
     const own = running.value.filter((container) => tie(container) !== null);
     return ok(own.map((container) => described(engine, container, tie(container) === 'tree')));

@@ -1,11 +1,12 @@
 import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
-import { basename } from 'node:path';
+import { basename, join } from 'node:path';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
 import type { ExecUser } from './exec-user.ts';
+import { hasAccountsHome, pamVariables, withSession } from './login-variables.ts';
 import type { LoginEnvironment } from './machine-interface.ts';
 import { pathDirectories } from './path-scan.ts';
 import { splitAtEquals } from '../../util/index.ts';
@@ -33,6 +34,10 @@ interface LoginOptions {
   readonly user: ExecUser;
   readonly daemonEnv: Readonly<Record<string, string | undefined>>;
   readonly timeoutMs?: number;
+  /** Commands run on other hosts, which lack the runtime folder of this one. */
+  readonly isForCluster?: boolean;
+  /** The folder that has `etc` and `run`: `/` except in tests. */
+  readonly root?: string;
 }
 
 /**
@@ -44,23 +49,28 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   const shell = await usableShell(user.shell);
   const daemonPath = user.own ? (options.daemonEnv['PATH'] ?? '') : '';
   const locales = await listLocales(joinPaths(daemonPath, DEFAULT_PATH));
+  const isLoginOfMachine = system.hasAccountFiles && hasAccountsHome(options.daemonEnv);
+  const root = options.root ?? (isLoginOfMachine ? '/' : null);
+  const hasSession = root !== null && options.isForCluster !== true;
+  const runtimeFolder = hasSession ? join(root, 'run/user', String(user.uid)) : undefined;
   const minimal: Record<string, string> = {
+    PATH: DEFAULT_PATH,
+    LANG: options.daemonEnv['LANG'] ?? defaultLocaleAmong(locales),
+    ...(root === null ? {} : pamVariables(root)),
     HOME: user.home,
     USER: user.name,
     LOGNAME: user.name,
     SHELL: shell,
-    PATH: DEFAULT_PATH,
-    LANG: options.daemonEnv['LANG'] ?? defaultLocaleAmong(locales),
   };
 
-  const login = await runLoginShell(shell, minimal, options);
+  const login = await runLoginShell(shell, withSession({ env: minimal, runtimeFolder }), options);
 
   // nvm and Homebrew may set PATH in interactive shells only, such as the one where the user typed
   // `meshwork up`. So the daemon's PATH, from that shell, is appended: at the end, where it can't
   // shadow other tools.
   const PATH = joinPaths(login.env['PATH'] ?? DEFAULT_PATH, daemonPath);
   const env = { ...login.env, HOME: user.home, PATH };
-  return { env, home: user.home, user: user.name, warning: login.warning, locales };
+  return { env, home: user.home, user: user.name, warning: login.warning, locales, runtimeFolder };
 }
 
 /** macOS 13 has no C.UTF-8. */

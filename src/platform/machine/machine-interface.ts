@@ -27,4 +27,6 @@ export interface LoginEnvironment {
   readonly warning: string | null;
   /** What `locale -a` lists; empty on a machine without that program. */
   readonly locales?: readonly string[];
+  /** Where logind keeps the account's runtime folder, if jobs are to get it: see `withSession`. */
+  readonly runtimeFolder?: string | undefined;
 }

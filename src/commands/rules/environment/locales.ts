@@ -10,6 +10,11 @@ const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
 
 export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
 
+export const withoutLocale = (env: Variables): Variables =>
+  Object.fromEntries(
+    Object.entries(env).filter(([name]) => !isLocaleVariable(name) && name !== 'LANGUAGE'),
+  );
+
 /**
  * Spells a locale as `locale -a` of glibc does (`en_US.utf8`). glibc accepts any spelling of the
  * character set.

@@ -21,6 +21,18 @@ const environmentWith = (env: Record<string, string>, mode: Rules['mode'], envAl
   jobEnvironment(login, { env }, PLACE, { mode, env_allow: envAllow });
 
 describe('the environment of a job of another node', () => {
+  test.each([
+    ["a submitter's LANG replaces the whole locale of the node's login", { LANG: 'C' }, false],
+    ["a job without a LANG keeps the locale of the node's login", {}, true],
+  ])('%s', (_, env, isKept) => {
+    const locale = { LANG: 'de_DE.UTF-8', LC_ALL: 'de_DE.UTF-8', LANGUAGE: 'de' };
+    const found = jobEnvironment({ env: locale }, { env }, PLACE, {
+      mode: 'shell',
+      env_allow: ['*'],
+    });
+    expect(found).toEqual({ ...(isKept ? locale : env), MESHWORK_JOB_ID: JOB });
+  });
+
   test('where a list of commands decides, `*` lets no variable pass that could change what they run', () => {
     const env = environmentWith({ ...hijacks, LANG: 'C', LC_ALL: 'C', CI: '1' }, 'commands', ['*']);
     expect(env).toEqual({ ...login.env, LANG: 'C', LC_ALL: 'C', CI: '1', MESHWORK_JOB_ID: JOB });

@@ -1,4 +1,4 @@
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import {
@@ -11,6 +11,11 @@ import {
   captureLoginEnvironment,
   joinPaths,
 } from '../../../../src/platform/machine/login-environment.ts';
+import {
+  hasAccountsHome,
+  pamVariables,
+  withSession,
+} from '../../../../src/platform/machine/login-variables.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -149,6 +154,79 @@ describe('the login environment', () => {
 
   it('the login environment joins paths without duplicates and without relative entries', () => {
     expect(joinPaths('/a:.:/b', '/b::/c:bin')).toBe('/a:/b:/c');
+  });
+});
+
+describe('what PAM gives a login', () => {
+  const { uid } = currentUser(process.env);
+  const RUNTIME = `run/user/${uid}`;
+
+  async function loginAt(files: Record<string, string>, isForCluster = false) {
+    const root = folder();
+    writeTree(root, files);
+    const user = userWith(root, '/bin/sh');
+    const options = { user, daemonEnv: {}, timeoutMs: 60_000, root, isForCluster };
+    return { root, login: await captureLoginEnvironment(options) };
+  }
+
+  // These are the values that a login by ssh has on Debian 13.
+  it.each([
+    ['  export A="two words"', { A: 'two words' }],
+    ["A='single'", { A: 'single' }],
+    ['# A=x', {}],
+    ['A="a # b"', { A: 'a ' }],
+    ['A=$HOME/x', { A: '$HOME/x' }],
+    ['A="a"b"c"', { A: 'a"b"c' }],
+    ['A=x"y"', { A: 'x"y"' }],
+    ['A=one\\\ntwo', { A: 'onetwo' }],
+    ['A=\nB=a=b', { A: '', B: 'a=b' }],
+    ['A = x\nB-2=x', {}],
+    ['A=gone\nA', {}],
+  ])('%j in /etc/environment is read as pam_env reads it', (text, variables) => {
+    const root = folder();
+    writeTree(root, { 'etc/environment': `${text}\n` });
+    expect(pamVariables(root)).toEqual(variables);
+  });
+
+  it('a profile sees /etc/environment and the runtime folder, and has the last word', async () => {
+    const { root, login } = await loginAt({
+      'etc/environment': 'KEPT=system\nCHANGED=system\n',
+      [`${RUNTIME}/bus`]: '',
+      '.profile': 'export CHANGED="$CHANGED:$XDG_RUNTIME_DIR"',
+    });
+    expect(login.env).toMatchObject({ KEPT: 'system', CHANGED: `system:${join(root, RUNTIME)}` });
+  });
+
+  it('/etc/default/locale wins over /etc/environment', async () => {
+    const { login } = await loginAt({
+      'etc/environment': 'LANG=C',
+      'etc/default/locale': 'LANG=POSIX',
+    });
+    expect(login.env['LANG']).toBe('POSIX');
+  });
+
+  it('a job gets the runtime folder and the bus that have come since the daemon started', async () => {
+    const { root, login } = await loginAt({});
+    writeTree(root, { [`${RUNTIME}/bus`]: '' });
+    expect(withSession(login)).toMatchObject({
+      XDG_RUNTIME_DIR: join(root, RUNTIME),
+      DBUS_SESSION_BUS_ADDRESS: `unix:path=${join(root, RUNTIME, 'bus')}`,
+    });
+  });
+
+  it('a job gets no runtime folder that has gone since the daemon started', async () => {
+    const { root, login } = await loginAt({ [`${RUNTIME}/bus`]: '' });
+    rmSync(join(root, RUNTIME), { recursive: true });
+    expect(Object.values(withSession(login)).join(' ')).not.toContain(join(root, RUNTIME));
+  });
+
+  it('the commands of a cluster get no runtime folder of this host', async () => {
+    const { login } = await loginAt({ [`${RUNTIME}/bus`]: '' }, true);
+    expect(withSession(login)).not.toHaveProperty('XDG_RUNTIME_DIR');
+  });
+
+  it("a daemon with another HOME than its account's, as in tests, stands apart from the machine", () => {
+    expect(hasAccountsHome({ HOME: folder() })).toBe(false);
   });
 });
 
