@@ -89,7 +89,8 @@ export class Launchd implements ServiceHost {
   async state(): Promise<ServiceState> {
     const output = outputOnSuccess(await launchctl('print', this.#target)) ?? '';
     const pid = /^\s*pid = (\d+)$/m.exec(output)?.[1];
-    return { enabled: existsSync(this.file), pid: pid === undefined ? null : Number(pid) };
+    const enabled = existsSync(this.file) && !(await this.#isDisabled());
+    return { enabled, pid: pid === undefined ? null : Number(pid) };
   }
 
   startsAtBoot(): Promise<boolean> {
@@ -101,6 +102,13 @@ export class Launchd implements ServiceHost {
    */
   requestStartAtBoot(): Promise<null> {
     return Promise.resolve(null);
+  }
+
+  /** As by `launchctl disable`. Earlier versions of macOS print `true` for `disabled`. */
+  async #isDisabled(): Promise<boolean> {
+    const listed = outputOnSuccess(await launchctl('print-disabled', this.#domain)) ?? '';
+    const label = basename(this.#target);
+    return ['disabled', 'true'].some((word) => listed.includes(`"${label}" => ${word}`));
   }
 
   async #isLoaded(): Promise<boolean> {

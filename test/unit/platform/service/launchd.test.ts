@@ -46,8 +46,8 @@ function macWith(...lines: readonly string[]) {
 }
 
 /** A Mac on which the service's file is written, and the service enabled. */
-async function macWithService() {
-  const mac = macWith();
+async function macWithService(...lines: readonly string[]) {
+  const mac = macWith(...lines);
   const file = join(mac.home, 'Library/LaunchAgents/meshwork.plist');
   mkdirSync(dirname(file), { recursive: true });
   writeFileSync(file, '');
@@ -94,6 +94,16 @@ it('an agent of launchd that is stopped stays enabled', async () => {
   const { service } = await macWithRunningService();
   await service.stop();
   expect(await service.state()).toEqual({ enabled: true, pid: null });
+});
+
+it.each([
+  ['"meshwork" => disabled', false],
+  ['"meshwork" => true', false],
+  ['"meshwork" => enabled', true],
+  ['"meshwork-1f" => disabled', true],
+])('whether an agent is enabled follows the line %s of launchd', async (line, enabled) => {
+  const { service } = await macWithService(`[ $1 != print-disabled ] || echo '${line}'`);
+  expect(await service.state()).toMatchObject({ enabled });
 });
 
 it('an agent of launchd that is removed leaves no file', async () => {
