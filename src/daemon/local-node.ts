@@ -160,6 +160,7 @@ export class LocalNode {
     return {
       status: () => this.#status(),
       doctor: () => doctorReportOf(this.#services),
+      upkeep: ({ node }) => this.#services.jobs.askForUpkeep(node),
       settings: () => ({ ...loadReporter.settings(), ...startedWith }),
       upgrade: ({ node, step }) => upgrades.send(node, step),
       upgrade_ended: (end) =>

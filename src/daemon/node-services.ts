@@ -59,6 +59,7 @@ import { settleDataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
 import { nodeViews, unseenMembers } from './node-views.ts';
 import type { ServerAccess } from '../commands/index.ts';
+import { upkeepOf } from './upkeep.ts';
 import { OwnLoad } from './own-load.ts';
 import { timingsOfConfig } from '../settings/config-schema.ts';
 import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
@@ -212,6 +213,7 @@ export function buildServices(
     store,
     backPorts: new BackPortsFile({ ...node, store }),
     askForContainers: (...question) => later().jobs.askForContainers(...question),
+    askForUpkeep: (id) => later().jobs.askForUpkeep(id),
     busyShareOf: (job) => later().executorJobs.memory.busyShareOf(job),
   });
   const explain = new ExplainService(origin, basis, originJobs.send);
@@ -241,6 +243,7 @@ export function buildServices(
     runnerHost,
     attempts,
     onContainersAsked,
+    upkeep: () => upkeepOf(later()),
   });
   const toolSearch = new ToolSearch({ ...node, origin, jobs }, TOOL_RULES);
 

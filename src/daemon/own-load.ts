@@ -42,8 +42,8 @@ interface Measured {
  * jobs run.
  */
 export class OwnLoad {
+  readonly wakeLock: WakeLock;
   readonly #options: OwnLoadOptions;
-  readonly #wakeLock: WakeLock;
   readonly #history: LoadHistory;
   #detected: DetectedFacts | null = null;
   #facts: Facts | null = null;
@@ -54,7 +54,7 @@ export class OwnLoad {
 
   constructor(options: OwnLoadOptions) {
     this.#options = options;
-    this.#wakeLock = new WakeLock({ log: options.log });
+    this.wakeLock = new WakeLock({ log: options.log });
     this.#history = new LoadHistory(options.home.loadHistory, options.log);
   }
 
@@ -66,7 +66,7 @@ export class OwnLoad {
   stop(): void {
     this.#stopSampling?.();
     this.#history.write();
-    this.#wakeLock.keepAwake(false);
+    this.wakeLock.keepAwake(false);
   }
 
   setDetected(facts: DetectedFacts): void {
@@ -196,6 +196,6 @@ export class OwnLoad {
     this.reportLoad();
     origin.sampleLoads();
     this.#history.note(this.load(), wallMs);
-    this.#wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
+    this.wakeLock.keepAwake(config.share.keep_awake && executor.worksForOthers);
   }
 }

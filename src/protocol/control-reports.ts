@@ -5,6 +5,7 @@ import type { ArchName, OsName } from './mesh/facts.ts';
 import type { CheckReport } from './sync/check.ts';
 import type { Changes } from './sync/changes.ts';
 import type { PartWrites } from './sync/part-writes.ts';
+import type { Upkeep } from './mesh/upkeep.ts';
 import type { DoctorReport } from './doctor.ts';
 import type { LoadHistoryReport, LogRead } from './jobs/job-query.ts';
 import type { NodeAway, JobPort, JobRecord } from './jobs/job-record.ts';
@@ -428,6 +429,7 @@ export interface ApiResults {
   readonly status: StatusReport;
   readonly settings: SettingsReport;
   readonly doctor: DoctorReport;
+  readonly upkeep: Upkeep;
   readonly environment: { readonly taken: true };
   readonly submit: RunObject;
   readonly explain: ExplainReport;

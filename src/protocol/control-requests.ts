@@ -67,6 +67,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('status', {}),
   request('settings', {}),
   request('doctor', {}),
+  request('upkeep', { node: nodeIdSchema }),
   /**
    * The client's environment, for its later jobs. Without it (earlier releases) they get a login
    * environment.

@@ -32,7 +32,8 @@ export interface ProtocolRange {
  * - 8: an executor tells which containers an attempt has left, and lists their ports. A tree
  *   tells whether it has changed. An install step says whether it is the project's own. pnpm's
  *   record of an install travels.
- * - 9: a node's load tells the speed of a core, and when the node wants to be kept free.
+ * - 9: a node's load tells the speed of a core, and when the node wants to be kept free. A node
+ *   answers the question `upkeep`.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 9 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */

@@ -174,6 +174,17 @@ test('`doctor` finds a mesh well without its revoked node', async () => {
   );
 });
 
+test('`doctor` says of a peer without a service what ends it, which is no fault', async () => {
+  await withAtticRevoked();
+  expect(read(await desk.run(['--json', 'doctor'])).checks).toContainEqual({
+    name: 'service',
+    node: 'laptop',
+    ok: true,
+    found: like(/^none: a reboot ends the node.*`meshwork service install`/),
+    remedy: null,
+  });
+});
+
 const NO_GIT = { PATH: '/nowhere' };
 test.each([
   [

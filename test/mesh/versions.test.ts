@@ -149,6 +149,11 @@ describe.runIf(HAS_RELEASE)('a node of the released version', () => {
     expect(await checksAt('fresh')).toContainEqual(expect.objectContaining(olderPeer));
   });
 
+  it('a node of the released version is not asked for its service by `doctor`', async () => {
+    const untold = { name: 'service', node: 'old', ok: true, found: 'is not told by its release' };
+    expect(await checksAt('fresh')).toContainEqual(expect.objectContaining(untold));
+  });
+
   it('a node of the released version is linked again after a restart of the node of this build', async () => {
     await mesh.node('fresh').down();
     await mesh.node('fresh').up();

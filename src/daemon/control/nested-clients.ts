@@ -21,6 +21,7 @@ export interface NestedJobs {
 const QUERY_METHODS = [
   'status',
   'doctor',
+  'upkeep',
   'environment',
   'explain',
   'classify',

@@ -34,6 +34,7 @@ import {
   settingsFindings,
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
+import { upkeepChecks } from './upkeep.ts';
 import { platformChecks } from './platforms.ts';
 import { MISSING, textIn } from '../../platform/files/if-there.ts';
 import { holderOf } from '../../settings/daemon-lock.ts';
@@ -120,6 +121,7 @@ async function meshChecks(
   return [
     ...doubleChecks(report),
     ...(await peerChecks(api, report)),
+    ...(await upkeepChecks(api, report)),
     ...(await orFault('platform', platformChecks(api, home.config))),
     ...(await orFault('builds', buildChecks(api))),
   ];

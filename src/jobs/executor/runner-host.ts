@@ -59,6 +59,11 @@ export class RunnerHost {
     await this.#connect();
   }
 
+  /** Null while the runner is being started again. */
+  get pid(): number | null {
+    return this.#runner?.pid ?? null;
+  }
+
   /** The runner, once any replacement is over; null while one that has died is started again. */
   async settledRunner(): Promise<Runner | null> {
     await this.#replacement;

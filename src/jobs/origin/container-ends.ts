@@ -11,9 +11,18 @@ import {
   START_WORDS_MAX,
 } from '../../protocol/jobs/containers.ts';
 import { endedByItself } from '../../protocol/jobs/jobs.ts';
-import { type AttemptKey, escapeControls, type JobId, type NodeId } from '../../util/index.ts';
+import {
+  type AttemptKey,
+  cliCommand,
+  escapeControls,
+  type JobId,
+  messageOf,
+  type NodeId,
+} from '../../util/index.ts';
 import type { Followed } from '../containers/followed-containers.ts';
 import { mayRunInForegroundOf, namesOfContainers, runOnNotice } from '../rules/containers.ts';
+import { explainMissingGroups } from '../rules/missing-groups.ts';
+import { hasFailedByItself } from '../rules/tries/first-try.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import type { SharedState } from './shared-state.ts';
@@ -67,13 +76,43 @@ export function followContainers(
   const mayHaveUsedThem = ended.duration_ms >= CONTAINER_START_MS_MIN && !active.spec.batch;
   const record = shared.followed.of(active.job);
   if (!isSeenToUseThem && !mayHaveUsedThem && record === undefined) return null;
-  // Containers of this machine need no follower, so they matter only if their command was ended.
-  if (place.node === shared.self() && endedByItself(ended.outcome)) return null;
 
   const search = containerSearchOf(shared, active, place.node);
   if (search === null) return null;
+  // Containers of this machine need no follower, so they matter only if their command was ended.
+  if (place.node === shared.self() && endedByItself(ended.outcome)) {
+    const mayBeRefused = isSeenToUseThem && hasFailedByItself(ended.outcome);
+    return mayBeRefused ? noticesOnOwnEngine(shared, result, search) : null;
+  }
   if (record !== undefined) return replaceFollower(shared, record, result, search);
   return followNew(shared, active, result, search);
+}
+
+async function noticesOnOwnEngine(
+  shared: SharedState,
+  result: EndedResult,
+  search: ContainerSearch,
+): Promise<string[]> {
+  const found = await shared.askForContainers(result.place.node, result.ended, search);
+  return found.ok ? [] : noticesOnGroups(shared, result);
+}
+
+/** For a command whose engine does not answer meshwork either, which a missing group can explain. */
+async function noticesOnGroups(
+  { askForUpkeep, self, log }: SharedState,
+  { place, ended }: EndedResult,
+): Promise<string[]> {
+  if (!hasFailedByItself(ended.outcome)) return [];
+  try {
+    const restart = place.node === self() ? cliCommand('restart') : 'meshwork restart';
+    const lack = explainMissingGroups(await askForUpkeep(place.node), restart);
+    return lack === null
+      ? []
+      : [escapeControls(`on ${place.name}, ${lack.text}: \`${lack.remedy}\``)];
+  } catch (error) {
+    log.debug('a node does not tell its groups', { node: place.name, error: messageOf(error) });
+    return [];
+  }
 }
 
 async function replaceFollower(
@@ -129,7 +168,7 @@ async function followNew(
   if (!found.ok) {
     const why = `${name} can't tell whether a container runs on: ${escapeControls(found.error)}`;
     shared.log.warn(why, { job: active.job });
-    return endedByItself(result.ended.outcome) ? [] : [why];
+    return endedByItself(result.ended.outcome) ? noticesOnGroups(shared, result) : [why];
   }
 
   shared.followed.noteDoubt(node, root, false);

@@ -4,6 +4,7 @@ import type { OriginPorts, PortService } from '../../ports/index.ts';
 import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
+import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import type { FirstCopies, JobEnds, JobStarts, Project } from '../../sync/index.ts';
 import type { AttemptKey, JobId, NodeId, Result } from '../../util/index.ts';
 import type { FollowedContainers } from '../containers/followed-containers.ts';
@@ -86,6 +87,7 @@ export interface OriginServiceOptions extends ThisNode {
     key: AttemptKey,
     search: ContainerSearch,
   ) => Promise<Result<FoundContainer[], string>>;
+  readonly askForUpkeep: (node: NodeId) => Promise<Upkeep>;
   /** Knows where commands have passed. */
   readonly track: Pick<
     TrackStore,

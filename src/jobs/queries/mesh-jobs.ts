@@ -12,6 +12,7 @@ import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/contai
 import { findContainers } from '../containers/container-finder.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
+import { type Upkeep, UPKEEP_PROTOCOL } from '../../protocol/mesh/upkeep.ts';
 import type { PlainQuestion, QueryMessage } from '../../protocol/jobs/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
@@ -38,6 +39,7 @@ const CONTAINERS_MS_MAX = 20_000;
 const TREE_ROOT_MS_MAX = 10_000;
 /** The first protocol version that has the `tree_root` question. */
 const TREE_ROOT_PROTOCOL = 5;
+const UPKEEP_MS_MAX = 20_000;
 
 export type MeshJobsOptions = Omit<
   LocalJobsOptions & JobAnswersOptions,
@@ -176,6 +178,21 @@ export class MeshJobs {
     const answer = await this.questions.ask(node, question, CONTAINERS_MS_MAX);
     if (answer.kind === 'containers') return ok(answer.containers);
     return err(answer.kind === 'error' ? answer.message : 'it answered something else');
+  }
+
+  /** @throws MeshError, with `protocol_mismatch` if the node's release does not tell */
+  async askForUpkeep(node: NodeId): Promise<Upkeep> {
+    const { self, link, upkeep } = this.#options;
+    if (node === self()) return upkeep();
+    const protocol = link(node)?.protocol;
+    if (protocol === undefined) throw new MeshError('job_unreachable', 'it has no link');
+    if (protocol < UPKEEP_PROTOCOL)
+      throw new MeshError('protocol_mismatch', 'its release cannot be asked');
+
+    const answer = await this.questions.ask(node, { kind: 'upkeep' }, UPKEEP_MS_MAX);
+    if (answer.kind === 'error') throw errorOf(answer);
+    if (answer.kind !== 'upkeep') throw new MeshError('refused', 'it answered something else');
+    return answer.upkeep;
   }
 
   receive(from: NodeId, message: QueryMessage): void {

@@ -15,6 +15,7 @@ import type {
   ReadQuestion,
 } from '../../protocol/jobs/job-query.ts';
 import type { UpgradeStep } from '../../protocol/mesh/upgrade.ts';
+import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import type { ExecutorFiles } from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { findContainers, type FindingNode } from '../containers/container-finder.ts';
@@ -64,6 +65,7 @@ export interface JobAnswersOptions extends ThisNode, Pick<FindingNode, 'attempts
   };
   readonly drain: { answer(from: NodeId, question: DrainQuestion): JobAnswer };
   readonly upgrades: { answer(from: NodeId, step: UpgradeStep): JobAnswer };
+  readonly upkeep: () => Promise<Upkeep>;
 }
 
 type Ask = Extract<QueryMessage, { t: 'query.ask' }>;
@@ -126,7 +128,7 @@ export class PeerAnswers {
       return errorAnswer('limit', `one node reads at most ${READS_PER_PEER_MAX} outputs at once`);
     }
     const isRateLimited =
-      ['list', 'watch', 'stranded', 'tools', 'only_copies'].includes(question.kind) ||
+      ['list', 'watch', 'stranded', 'tools', 'only_copies', 'upkeep'].includes(question.kind) ||
       (question.kind === 'find' && !isJobId(question.prefix));
     if (!isRateLimited) return null;
     const rateLimit =
@@ -181,6 +183,8 @@ export class PeerAnswers {
         if (!found.ok) return errorAnswer('io', found.error);
         return { kind: 'containers', containers: found.value };
       }
+      case 'upkeep':
+        return { kind: 'upkeep', upkeep: await this.#options.upkeep() };
       case 'steer':
         return this.#options.localSteering.answer(from, question);
       case 'upgrade':

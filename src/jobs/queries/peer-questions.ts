@@ -32,8 +32,8 @@ export const isNoAnswer = (answer: JobAnswer): answer is NoAnswer => 'isNoAnswer
 /**
  * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as
  * `job_unreachable`. If a link is lost and the next one comes within a second, open queries are
- * sent again, as that does no harm. The exceptions are `read` (its stream is gone), `steer` and
- * `upgrade`.
+ * sent again, as that does no harm. The exceptions are `read` (its stream is gone), `steer`,
+ * `upgrade` and `upkeep`.
  */
 export class PeerQuestions {
   readonly #node: ThisNode;
@@ -131,8 +131,11 @@ export class PeerQuestions {
 
   #mayWaitForLink({ node, question }: Asked): boolean {
     // The stream of a `read` ends with its link. And the next link may be one of an earlier
-    // release, which must not get `steer` or `upgrade`.
-    return !['read', 'steer', 'upgrade'].includes(question.kind) && this.#awaitedLinks.has(node);
+    // release, which must not get the others.
+    return (
+      !['read', 'steer', 'upgrade', 'upkeep'].includes(question.kind) &&
+      this.#awaitedLinks.has(node)
+    );
   }
 
   #stopAwaitingLink(node: NodeId): void {

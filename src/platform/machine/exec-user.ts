@@ -4,6 +4,7 @@ import { MeshError } from '../../util/index.ts';
 import { ownAccount } from '../own-account.ts';
 import { outputOf } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
+import { readText } from './cgroup.ts';
 import { findExecutable } from './path-scan.ts';
 
 export interface ExecUser {
@@ -79,6 +80,19 @@ export async function resolveExecUser(
     );
   }
   return { ...entry, groups, own: false };
+}
+
+/** The groups that a new login of the account would get; none if the system does not know it. */
+export async function accountGroups(account: string): Promise<{ id: number; name: string }[]> {
+  const [, listed = ''] = (await runLookup('/usr/bin/id', [account]))?.split(' groups=') ?? [];
+  const groups = [...listed.matchAll(/(\d+)\(([^)]+)\)/g)];
+  return groups.map(([, id, name = '']) => ({ id: Number(id), name }));
+}
+
+/** The groups that a process has on Linux, with its primary one; null if it is gone. */
+export function groupsOfProcess(pid: number): number[] | null {
+  const lines = readText(`/proc/${pid}`, 'status').match(/^(?:Gid|Groups):.*$/gm);
+  return lines?.join(' ').match(/\d+/g)?.map(Number) ?? null;
 }
 
 type AccountEntry = Omit<ExecUser, 'groups' | 'own'>;

@@ -1,6 +1,7 @@
 import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import type { Readable, Writable } from 'node:stream';
 import { type Logger, messageOf } from '../../util/index.ts';
+import { outputOnSuccess, runProgram, whyFailed } from '../run-program.ts';
 import type { System } from '../system/system-interface.ts';
 import { system } from '../system/this-system.ts';
 import { nowMs } from '../machine-loop.ts';
@@ -11,6 +12,7 @@ import { nowMs } from '../machine-loop.ts';
  */
 const RETRY_MS = 600_000;
 const REASON_CHARS_MAX = 500;
+const TRIAL_MS_MAX = 10_000;
 
 export interface WakeLockOptions {
   readonly log: Logger;
@@ -44,6 +46,18 @@ export class WakeLock {
     } else if (this.#child === null && this.#nowMs() >= this.#notBeforeMs) {
       this.#start();
     }
+  }
+
+  /** Takes the lock for a moment. If that works, the next job need not wait out an earlier failure. */
+  async whyRefused(): Promise<string | null> {
+    const { words = system.keepAwakeCommand, path = process.env['PATH'] } = this.#options;
+    const [file, ...args] = [...words, 'true'];
+    const env = { PATH: path };
+    const end = await runProgram({ file, args, env, timeoutMs: TRIAL_MS_MAX, isUrgent: true });
+    if (outputOnSuccess(end) === null) return whyFailed(file, end);
+
+    this.#notBeforeMs = Number.NEGATIVE_INFINITY;
+    return null;
   }
 
   #start(): void {

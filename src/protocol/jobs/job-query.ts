@@ -18,6 +18,7 @@ import { steeredSchema, steeringSchema } from './steering.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../streams/stream-mux.ts';
 import { nodeIdSchema } from '../mesh/trust.ts';
 import { upgradeAnswerSchema, upgradeStepSchema } from '../mesh/upgrade.ts';
+import { upkeepSchema } from '../mesh/upkeep.ts';
 
 export const JOBS_LISTED_MAX = 500;
 /** The first protocol version that has the question `tools`. */
@@ -125,6 +126,8 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('containers'), ...attemptShape, search: containerSearchSchema }),
   /** Sent by an admin, since version 4. Answered by `upgrade`. */
   z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
+  /** Since version 9. Answered by `upkeep`. */
+  z.object({ kind: z.literal('upkeep') }),
 ]);
 export type JobQuestion = z.infer<typeof jobQuestionSchema>;
 export type ReadQuestion = Extract<JobQuestion, { kind: 'read' }>;
@@ -136,7 +139,7 @@ export type PlainQuestion = Exclude<
   JobQuestion,
   | DrainQuestion
   | { kind: 'read' | 'steer' | 'forget' | 'only_copies' | 'tools' | 'tree_root' | 'upgrade' }
-  | { kind: 'containers' }
+  | { kind: 'containers' | 'upkeep' }
 >;
 
 /**
@@ -181,6 +184,7 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
     containers: z.array(foundContainerSchema).max(CONTAINERS_MAX),
   }),
   upgradeAnswerSchema,
+  z.object({ kind: z.literal('upkeep'), upkeep: upkeepSchema }),
   z.object({
     kind: z.literal('error'),
     code: z.string().max(64),

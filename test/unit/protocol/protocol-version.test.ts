@@ -89,6 +89,7 @@ const LATER_METHODS = new Set<unknown>([
   'split_offer',
   'environment',
   'doctor',
+  'upkeep',
   'signal',
   'leave_as_copy',
   'promote',
@@ -120,6 +121,7 @@ const LATER_QUESTIONS = new Set<unknown>([
   'watch',
   'upgrade',
   'containers',
+  'upkeep',
 ]);
 /** Later reasons for a refusal, which answer only requests with a later field. */
 const LATER_REASONS = new Set<unknown>(['locked']);

@@ -92,6 +92,7 @@ class FakeNode implements OriginJobs, LocalOutput {
       ...node,
       own,
       attempts: { records: { get: () => undefined } },
+      upkeep: () => Promise.reject(new Error('no test asks for the upkeep')),
       onContainersAsked: () => undefined,
       executorJobs: { forget: () => Promise.resolve() },
       projects: {

@@ -91,3 +91,21 @@ describe('a machine', () => {
     lock.keepAwake(false);
   });
 });
+
+describe('a trial of the wake lock', () => {
+  it('a trial of the wake lock says why it is refused', async () => {
+    const { lock } = machine('linux', 'systemd-inhibit', 'echo Access denied >&2; exit 1');
+    expect(await lock.whyRefused()).toBe('Access denied');
+  });
+
+  it('after a trial that has worked, the wake lock is taken despite an earlier refusal', async () => {
+    const onlyTrials = 'case "$*" in *true) ;; *) exit 1 ;; esac';
+    const { lock, warnings, seen } = machine('linux', 'systemd-inhibit', onlyTrials);
+    lock.keepAwake(true);
+    await vi.waitFor(() => expect(warnings).toHaveLength(1), WAIT);
+    await lock.whyRefused();
+    lock.keepAwake(true);
+    await vi.waitFor(() => expect(seen()).toHaveLength(3), WAIT);
+    lock.keepAwake(false);
+  });
+});

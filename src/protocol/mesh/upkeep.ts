@@ -1,0 +1,31 @@
+// What keeps a node working when nobody attends to its machine. A node finds it out when it is asked.
+import { z } from 'zod';
+
+/** The first protocol version that has the question `upkeep`. */
+export const UPKEEP_PROTOCOL = 9;
+export const UPKEEP_TEXT_CHARS_MAX = 500;
+export const MISSING_GROUPS_MAX = 16;
+
+const text = z.string().max(UPKEEP_TEXT_CHARS_MAX);
+
+export const upkeepSchema = z.object({
+  /** The account of the daemon. */
+  account: text,
+  /** What starts and ends the daemon. */
+  life: z.enum([
+    'from_boot',
+    'from_login_at_screen',
+    'not_lingering',
+    'not_enabled',
+    'killed_at_logout',
+    'by_hand',
+    'by_hand_until_logout',
+  ]),
+  /** The groups that the account of the jobs has now, and the jobs lack. */
+  missing_groups: z.array(text).max(MISSING_GROUPS_MAX),
+  /** The uid of the `systemd --user` that starts the daemon without these groups, or null. */
+  outdated_manager: z.int().nonnegative().nullable(),
+  /** Why the lock against sleep is refused; null unless the machine may then fall asleep. */
+  sleep_refusal: text.nullable(),
+});
+export type Upkeep = z.infer<typeof upkeepSchema>;
