@@ -81,6 +81,17 @@ describe('placement over real daemons', () => {
     expect(countBy(ends.map(({ executed_on: on }) => on ?? '?'))).toEqual({ a: 4, b: 4, c: 4 });
   });
 
+  it('an overloaded node that is not kept free yields to an equal one', async () => {
+    const env = { MESHWORK_OVERLOADED_KEEP_FREE: 'never' };
+    const mesh = await TestMesh.start(['busy', 'calm'], {
+      facts: { busy: { cpu_percent: 99 } },
+      env: { busy: env, calm: env },
+    });
+    onTestFinished(() => mesh.stop());
+    const end = await runJob(mesh.node('busy'), lineSpec('true', { cwd: mesh.folder('up') }));
+    expect(end.executed_on).toBe('calm');
+  });
+
   const rush = `${ORIGINS} origins × ${JOBS_PER_ORIGIN} jobs at once`;
 
   /** Each job writes the times of its start and its end to a file of its own. */
