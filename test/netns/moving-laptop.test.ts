@@ -67,6 +67,9 @@ it.skipIf(lacks('nft'))(
     await until('the link is gone', async () => (await rowOf(a, b))?.reachable === false);
 
     lan.setCable(lan.host(0), true);
+    await until('the kernel reports the carrier', async () =>
+      (await lan.execOk(lan.host(0), ['ip', 'link', 'show', 'eth0'])).includes('state UP'),
+    );
 
     expect((await runJob(a, jobSpec('true', 'b'))).reason).toBe('exited');
   },

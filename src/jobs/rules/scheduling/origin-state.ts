@@ -35,8 +35,8 @@ export interface OriginOptions {
   readonly nodes: () => readonly NodeView[];
   readonly unseen?: () => readonly UnseenMember[];
   /**
-   * The time by which a starting node should have its first links. Until then, a job that no node
-   * can take waits.
+   * The time by which a node that has started or moved should have its links. Until then, a job
+   * that no node can take waits.
    */
   readonly settledAtMs?: () => number;
   readonly rules: ToolRules;

@@ -127,8 +127,8 @@ export class QueueWatch {
   }
 
   /**
-   * Whether a node may still turn up that can take the job, because this node has just started and
-   * lacks links.
+   * Whether a node may still turn up that can take the job, because this node has just started or
+   * moved, and lacks links. While it was away, it has taken all others for dead.
    */
   mayChangeWithLinks({ code, rejected }: Impossible, nowMs: number): boolean {
     const { settledAtMs } = this.#shared.options;
@@ -136,7 +136,9 @@ export class QueueWatch {
 
     const unseen = new Set(this.#shared.unseen().map(({ id }) => id));
     if (code === 'unknown_node') return unseen.size > 0;
-    return rejected.some(({ id, isTemporary }) => isTemporary || unseen.has(id));
+    const mayBeBack = (node: Rejection): boolean =>
+      isOnlyAway(node) && this.#shared.nodeView(node.id)?.state === 'dead';
+    return rejected.some((node) => node.isTemporary || unseen.has(node.id) || mayBeBack(node));
   }
 
   #maySoonBePlaceable(job: OriginJob, placement: Impossible, nowMs: number): boolean {
@@ -160,11 +162,11 @@ export class QueueWatch {
   }
 
   /** A node's restart is timed from the loss of its link, so a batch waits only once. */
-  #mayBeRestarting({ id, reasons }: Rejection, nowMs: number): boolean {
+  #mayBeRestarting(node: Rejection, nowMs: number): boolean {
+    const { id } = node;
     const { restoreMs, impossibleMs } = this.#shared.timings;
     const lostAtMs = this.#linkLostAtMs.get(id);
-    const isOnlyAway = reasons.every(({ code }) => code === 'state' || code === 'unreachable');
-    if (lostAtMs === undefined || !isOnlyAway) return false;
+    if (lostAtMs === undefined || !isOnlyAway(node)) return false;
 
     const awayMs = nowMs - lostAtMs;
     if (awayMs >= restoreMs) return false;
@@ -196,6 +198,9 @@ export class QueueWatch {
     this.#shared.refuse(group, 'refused', message, nowMs);
   }
 }
+
+const isOnlyAway = ({ reasons }: Rejection): boolean =>
+  reasons.every(({ code }) => code === 'state' || code === 'unreachable');
 
 /**
  * Whether a group has waited long although a node might take its items singly. If the group is

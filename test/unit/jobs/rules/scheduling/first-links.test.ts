@@ -29,6 +29,22 @@ class YoungWorld {
 
 const onNode = (node: string): Partial<PlacementRequest> => ({ target: { kind: 'node', node } });
 
+describe('a moment after this machine has moved', () => {
+  function resultFor(state: 'dead' | 'left') {
+    const young = new YoungWorld();
+    young.hear(candidate('beta', { node: { state, reachable: false } }));
+    return young.world.result(young.submit(1, onNode('beta')));
+  }
+
+  test('just after a move, a job waits for a member that was declared dead meanwhile', () => {
+    expect(resultFor('dead')).toBeUndefined();
+  });
+
+  test('just after a move, a job does not wait for a member that has left', () => {
+    expect(resultFor('left')).toMatchObject({ kind: 'refused' });
+  });
+});
+
 describe('a moment after this node has started', () => {
   test.each([
     ['names a member that is not linked yet', onNode('beta')],
