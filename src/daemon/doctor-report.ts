@@ -5,7 +5,6 @@ import { permissionAdvice } from '../mesh/rules/missing-links/cause-texts.ts';
 import { adminsOf } from '../mesh/rules/trust/trust-set.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { programHash } from '../platform/program-hash.ts';
-import { cgroupsProblem } from '../processes/index.ts';
 import type { DialAnswer, DoctorReport, PeerFindings } from '../protocol/doctor.ts';
 import { type Config, formatHostPort } from '../settings/config-schema.ts';
 import type { NodeServices } from './node-services.ts';
@@ -18,7 +17,7 @@ const STARTED_PROGRAM = programHash();
  * no problem.
  */
 export function doctorReportOf(services: NodeServices): DoctorReport {
-  const { name: ownName, config, login, audit, views, executorJobs } = services;
+  const { name: ownName, config, login, audit, views, executorJobs, runnerHost } = services;
   const mesh = services.mesh();
   const self = services.self();
   const { discovery, trust } = mesh;
@@ -33,7 +32,8 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
     mdns: { state: discovery.kind, message: discovery.kind === 'failed' ? discovery.message : '' },
     own_paths: views.problem,
     runner: executorJobs.notice,
-    control_groups: config.exec.contain === 'auto' ? cgroupsProblem() : 'exec.contain is "off"',
+    earlier_runner: runnerHost.notice,
+    control_groups: config.exec.contain === 'auto' ? runnerHost.controlGroupsProblem : 'exec.contain is "off"',
     login: login.warning,
     admins: adminsOf(trust).map((id) => (id === self ? ownName : mesh.nameOf(id))),
     doubles: mesh.doubles.findings,

@@ -344,6 +344,7 @@ export class LocalNode {
       ofLoss,
       loadReporter.notice,
       executorJobs.notice,
+      this.#services.runnerHost.notice,
     ];
     const own = candidates.filter((notice) => notice !== null);
     return [...own, ...originJobs.notices];

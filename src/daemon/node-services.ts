@@ -169,7 +169,7 @@ export function buildServices(
   const loadReporter = new OwnLoad({ ...node, origin, executor, isDrained });
   const ask: PeerQuestions['ask'] = (...question) => later().jobs.questions.ask(...question);
   const drain = new DrainControl({ ...node, origin, loadReporter, ask });
-  const upgrades = new UpgradeControl({ ...node, ask });
+  const upgrades = new UpgradeControl({ ...node, ask, runnerHost });
 
   const syncThread = newSyncThread(setup);
   const { files } = syncThread;

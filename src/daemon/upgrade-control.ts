@@ -26,7 +26,7 @@ import {
 } from '../protocol/mesh/upgrade.ts';
 import { holderOf } from '../settings/daemon-lock.ts';
 import { AuditedRefusals, requireAdmin, type ThisNode } from '../mesh/index.ts';
-import { errorAnswer, errorOf, type PeerQuestions } from '../jobs/index.ts';
+import { errorAnswer, errorOf, type PeerQuestions, type RunnerHost } from '../jobs/index.ts';
 import * as program from '../client/program-folder.ts';
 import { limitsOn } from './upgrade-limits.ts';
 
@@ -41,6 +41,7 @@ const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
 export interface UpgradeControlOptions extends ThisNode {
   readonly ask: PeerQuestions['ask'];
   readonly runnerPath: string;
+  readonly runnerHost: Pick<RunnerHost, 'notice'>;
 }
 
 /**
@@ -123,7 +124,8 @@ export class UpgradeControl {
       if (whyManaged !== null) throw new MeshError('daemon_start_failed', `it ${whyManaged}`);
       await this.#requireProof();
     }
-    this.#record(end);
+    const { notice } = this.#node.runnerHost;
+    this.#record(notice === null ? end : { ...end, message: `${end.message}; ${notice}` });
     return {};
   }
 

@@ -195,16 +195,26 @@ const OF_A_JOB = /^(.*?)\/meshwork-[0-9a-f]{12}\/[^/]+(?:\/|$)/;
 export const baseGroupName = (home: string): string =>
   `meshwork-${hash('sha256', home, 'hex').slice(0, HASH_CHARS)}`;
 
-/** Folder of this process's own cgroup v2 group; null if it can't be found. */
-export const ownGroup = (): string | null =>
+/** Folder of a process's cgroup v2 group; null if it can't be found. */
+const groupOfProcess = (pid: number | 'self'): string | null =>
   ifThere(
     () =>
       groupFolder(
         readFileSync('/proc/self/mountinfo', 'utf8'),
-        readFileSync('/proc/self/cgroup', 'utf8'),
+        readFileSync(`/proc/${pid}/cgroup`, 'utf8'),
       ),
     NO_ACCESS,
   );
+
+export const ownGroup = (): string | null => groupOfProcess('self');
+
+/** Whether a runner has this process's cgroup. That it enters a job's for a moment does not count. */
+export function sharesControlGroup(runnerPid: number): boolean {
+  const [own, other] = [ownGroup(), groupOfProcess(runnerPid)].map(
+    (folder) => outsideJobs(folder ?? '') ?? folder,
+  );
+  return own === other;
+}
 
 /**
  * Finds a process's cgroup v2 folder, given its /proc files `mountinfo` (proc(5)) and `cgroup`
@@ -224,12 +234,13 @@ export function groupFolder(mountinfo: string, cgroupText: string): string | nul
 }
 
 /**
- * A message for the user on why this process can't create cgroups for commands; null if cgroups are
+ * A message for the user on why a runner can't create cgroups for commands; null if cgroups are
  * usable.
+ * @param runnerPid if none is given, the answer holds for a runner that this process would start
  */
-export function cgroupsProblem(): string | null {
+export function cgroupsProblem(runnerPid?: number): string | null {
   if (!system.hasNamespaces) return 'only Linux has them';
-  const own = ownGroup();
+  const own = groupOfProcess(runnerPid ?? 'self');
   if (own === null) return 'cgroup v2 is not mounted';
   try {
     for (const place of [own, path.join(own, PROCESS_LIST_FILE)]) accessSync(place, constants.W_OK);

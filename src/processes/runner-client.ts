@@ -85,8 +85,11 @@ export type KeptAttempt =
  */
 export type Runner = Omit<
   RunnerClient,
-  'pid' | 'isOutdated' | 'isIdle' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
+  'pid' | 'isOutdated' | 'difference' | 'isIdle' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
 >;
+
+/** What a runner has kept from an earlier daemon, and a runner of this daemon would not have. */
+export type RunnerDifference = 'login or service' | 'groups';
 
 export interface ClientOptions {
   /** Absolute, in MESHWORK_HOME. The runner's lock, key, journal and output logs lie beside it. */
@@ -121,8 +124,9 @@ type ConnectionState = 'alive' | 'closing' | 'closed' | 'dying' | 'dead';
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: KeptAttempt[] = [];
-  /** True for a runner that a daemon of another build has started. */
+  /** True for a runner that is of another build, or has a `difference`. */
   isOutdated = false;
+  difference: RunnerDifference | null = null;
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
   readonly #options: ClientOptions;

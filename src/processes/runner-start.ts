@@ -7,7 +7,9 @@ import { BUILD, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
-import { type ClientOptions, RunnerClient } from './runner-client.ts';
+import { readProc } from '../platform/system/proc-files.ts';
+import { sharesControlGroup } from './control-groups.ts';
+import { type ClientOptions, RunnerClient, type RunnerDifference } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
 
 /** Linux allows 107 bytes in `sun_path`, macOS 103. */
@@ -83,7 +85,9 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
   runner.kill('SIGCONT');
   try {
     const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
-    client.isOutdated = !keyOf(options).startsWith(`${BUILD} `);
+    const [build, , launchdJob] = keyOf(options).split(' ');
+    client.difference = differenceOf(runner.pid, launchdJob);
+    client.isOutdated = build !== BUILD || client.difference !== null;
     return client;
   } catch (error) {
     options.log.warn('the runner of an earlier daemon is of no use: ending it', {
@@ -94,6 +98,24 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
     return null;
   }
 }
+
+/**
+ * Jobs inherit from the runner what it has inherited from the daemon that started it. The control
+ * group decides whether they end with a login, and launchd's job whether they have the keychain.
+ * @param launchdJob undefined for a runner of a release that did not note it
+ */
+function differenceOf(pid: number, launchdJob: string | undefined): RunnerDifference | null {
+  const hasOtherJob = launchdJob !== undefined && launchdJob !== ownLaunchdJob();
+  if (hasOtherJob || !sharesControlGroup(pid)) return 'login or service';
+  return accountGroupsOf(pid) === accountGroupsOf('self') ? null : 'groups';
+}
+
+/** Empty on macOS, which looks groups up when they are needed. */
+const accountGroupsOf = (pid: number | 'self'): string =>
+  readProc(`/proc/${pid}/status`).match(/^(Gid|Groups):.*$/gm)?.join() ?? '';
+
+/** launchd gives a service its label in this variable. Other processes have `0`, or nothing. */
+const ownLaunchdJob = (): string => encodeURIComponent(process.env['XPC_SERVICE_NAME'] ?? '0');
 
 async function end(runner: WatchedProcess): Promise<void> {
   runner.kill('SIGTERM');
@@ -118,7 +140,7 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const child = spawn(process.execPath, args, {
     cwd: '/',
     detached: true,
-    env,
+    env: { ...env, LAUNCHD_JOB: ownLaunchdJob() },
     stdio: ['ignore', 'ignore', logFd],
   });
   closeSync(logFd);

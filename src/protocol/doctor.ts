@@ -86,6 +86,8 @@ export interface DoctorReport {
   readonly own_paths: string | null;
   readonly control_groups: string | null;
   readonly runner: string | null;
+  /** What jobs keep from an earlier daemon for now, which is no fault. Older daemons omit it. */
+  readonly earlier_runner?: string | null;
   /** What was wrong with the login environment when the daemon started. */
   readonly login: string | null;
   readonly admins: readonly string[];

@@ -39,15 +39,21 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
     },
   );
   const { daemon } = api;
-  api.close();
+  const notices = await runnerNotices(api).finally(() => api.close());
   for (const notice of await keepName(context.home, options.name)) printError(notice);
 
   const ran = jobs === 0 ? 'no job was running' : `${countOf(jobs, 'job')} ran on meanwhile`;
   printAnswer(
     context,
-    { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs },
-    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`],
+    { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs, notices },
+    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`, ...notices.map((notice) => `! ${notice}`)],
   );
+}
+
+/** Says so if jobs don't get the login, service or groups of the new daemon yet. */
+export async function runnerNotices(api: ApiClient): Promise<string[]> {
+  const { earlier_runner: notice } = await api.call('doctor', {});
+  return notice == null ? [] : [notice];
 }
 
 /**

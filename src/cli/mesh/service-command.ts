@@ -19,7 +19,7 @@ import {
   withApi,
 } from '../command-context.ts';
 import { printAnswer } from '../output/print.ts';
-import { handOver, type HandOver } from './restart-command.ts';
+import { handOver, type HandOver, runnerNotices } from './restart-command.ts';
 
 /** A command such as `up` starts the daemon in the background. */
 type StartedBy = 'the service' | 'a command' | 'a terminal or supervisor';
@@ -202,11 +202,12 @@ async function finishInstall(
   const bootRefusal = await service.host.requestStartAtBoot();
   const startsAt = await service.startsAt();
 
-  const ofLinks = await withApi(context.connect, linkNotices).catch((error: unknown) => [
-    `the links could not be checked: ${messageOf(error)}`,
-  ]);
+  const ofDaemon = await withApi(context.connect, async (api) => [
+    ...(await linkNotices(api)),
+    ...(await runnerNotices(api)),
+  ]).catch((error: unknown) => [`the links could not be checked: ${messageOf(error)}`]);
   const noLingering = `without lingering the daemon starts when you log in and ends when you log out, with its jobs: \`sudo loginctl enable-linger $USER\` lets it start at boot (${bootRefusal})`;
-  const notices = ofLinks.concat(
+  const notices = ofDaemon.concat(
     bootRefusal === null ? [] : noLingering,
     service.upgradeWarning ?? [],
   );
@@ -267,11 +268,13 @@ async function uninstallCommand(
 
   const after = daemonAfterRemoval(restartedPid, startedBy !== null);
   const lines = [`removed the service ${file}: ${after}`];
+  const notices = restartedPid === null ? [] : await withApi(context.connect, runnerNotices);
+  lines.push(...notices.map((notice) => `! ${notice}`));
   if (lingers)
     lines.push(
       'lingering stays on for other services of yours; `loginctl disable-linger` turns it off',
     );
-  printAnswer(context, { removed: true, file, daemon_pid: restartedPid }, lines);
+  printAnswer(context, { removed: true, file, daemon_pid: restartedPid, notices }, lines);
 }
 
 async function statusCommand(context: CliContext): Promise<void> {

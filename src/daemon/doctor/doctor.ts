@@ -159,8 +159,10 @@ function failedCheck(name: string, error: unknown): Finding {
   return fault(name, `could not be looked at: ${why}`, commandIn(why));
 }
 
-const runnerFinding = ({ runner }: DoctorReport): Finding =>
-  runner === null ? pass('runner', 'answers') : fault('runner', runner, commandIn(runner));
+const runnerFinding = ({ runner, earlier_runner: earlier }: DoctorReport): Finding =>
+  runner === null
+    ? pass('runner', earlier ?? 'answers')
+    : fault('runner', runner, commandIn(runner));
 
 const doubleChecks = ({ doubles = [] }: DoctorReport): readonly Check[] =>
   doubles.map(({ name, found, remedy }) => checkOf(name, fault('identity', found, remedy)));

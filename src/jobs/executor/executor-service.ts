@@ -39,7 +39,7 @@ import { checkSlotRequest } from './slot-checks.ts';
 
 /** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
-/** How often it is checked whether a runner of another release has become idle. */
+/** How often it is checked whether an outdated runner has become idle. */
 const RUNNER_RENEWAL_MS = 5000;
 /** How long the jobs of an origin that leaves may take to end. */
 const FORGET_MS_MAX = 15_000;
@@ -278,7 +278,7 @@ export class ExecutorService {
     await this.#options.attempts.close();
   }
 
-  /** Has an idle runner of another release replaced, and waits until there is a runner again. */
+  /** Has an outdated runner replaced if it is idle, and waits until there is a runner again. */
   async #renewRunner(): Promise<void> {
     const { executor, runnerHost, attempts } = this.#options;
     const jobs = (): Set<JobId> => new Set(attempts.records.find(ANY_JOB).map(({ job }) => job));

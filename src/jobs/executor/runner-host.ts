@@ -1,6 +1,7 @@
 import type { ProcessRow } from '../../platform/system/system-interface.ts';
 import { system } from '../../platform/system/this-system.ts';
 import {
+  cgroupsProblem,
   findProcessOf,
   type Runner,
   type RunnerClient,
@@ -23,7 +24,7 @@ export interface RunnerHostOptions extends ThisNode {
 
 /**
  * Starts the runner (the separate process that owns all commands), restarts it if it dies, and
- * replaces one that has outlived an upgrade.
+ * replaces one that is not as this daemon would start it, as after an upgrade or `service install`.
  */
 export class RunnerHost {
   readonly #options: RunnerHostOptions;
@@ -70,12 +71,36 @@ export class RunnerHost {
     return this.#runner;
   }
 
-  /** Whether the runner is of another release, and would be replaced if it were idle. */
+  /** Why commands get no control groups; null if they do. */
+  get controlGroupsProblem(): string | null {
+    return cgroupsProblem(this.#runner?.pid);
+  }
+
+  /** Tells the user that jobs keep a runner with a `difference` from being replaced; else null. */
+  get notice(): string | null {
+    const runner = this.#runner;
+    if (runner?.difference == null || (runner.isIdle && !this.#hasLeftover)) return null;
+
+    const until = this.#hasLeftover
+      ? `process ${this.#leftover?.pid}, which a job has left, has ended and no job runs`
+      : 'no job runs';
+    const state =
+      runner.difference === 'groups'
+        ? 'have the groups that the account had then'
+        : 'belong to the login or service that started it, and may end with that';
+    return `jobs still run in the runner of an earlier daemon, so they ${state}. That holds for new jobs too, until ${until}`;
+  }
+
+  get #hasLeftover(): boolean {
+    return this.#leftover !== undefined && system.mayBeAlive(this.#leftover);
+  }
+
+  /** Whether the runner is outdated, and would be replaced if it were idle. */
   get isDueForReplacement(): boolean {
     if (this.#runner?.isOutdated !== true || this.#outgoing !== null) return false;
     // An upgrade that fails its proof goes back, and needs the old runner then.
     if (this.#options.isUpgrading()) return false;
-    return this.#leftover === undefined || !system.mayBeAlive(this.#leftover);
+    return !this.#hasLeftover;
   }
 
   /**
@@ -98,7 +123,7 @@ export class RunnerHost {
     this.#leftover = await findProcessOf(jobs);
     if (this.#leftover !== undefined || runner !== this.#runner || !runner.isIdle) return;
 
-    this.#options.log.info('the idle runner of another release is replaced', { pid: runner.pid });
+    this.#options.log.info('the idle runner of an earlier daemon is replaced', { pid: runner.pid });
     this.#runner = null;
     await runner.close();
     await this.#replaceRunner(runner.instance);

@@ -1,8 +1,9 @@
-/** A real runner of one build, under the host of a daemon of another. */
-import { readFileSync, writeFileSync } from 'node:fs';
+/** A real runner of one build, under the host of a later daemon. */
+import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { RunnerHost } from '../../../../src/jobs/executor/runner-host.ts';
+import { ownGroup } from '../../../../src/processes/control-groups.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { DEFAULT_TIMINGS } from '../../../../src/protocol/timings.ts';
 import { homeAt } from '../../../../src/settings/home-paths.ts';
@@ -37,8 +38,28 @@ async function hostAfter(
   onTestFinished(() => host.stop().finally(usual.close));
   await host.start();
   host.replaceIfOutdated(() => jobs);
-  return { earlier, runner: await host.settledRunner() };
+  return { earlier, runner: await host.settledRunner(), notice: host.notice };
 }
+
+const withAttempt: Use = async (old) => {
+  const { job, started } = run(old, 'exec sleep 600');
+  await started;
+  return job;
+};
+
+/** From now on this process is a service of launchd, as far as its variables tell. */
+function becomeServiceOfLaunchd(): void {
+  vi.stubEnv('XPC_SERVICE_NAME', 'meshwork');
+  onTestFinished(() => void vi.unstubAllEnvs());
+}
+
+const andThen =
+  (change: (old: RunnerClient) => void, use?: Use): Use =>
+  async (old) => {
+    const job = (await use?.(old)) ?? '';
+    change(old);
+    return job;
+  };
 
 describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   it('an idle runner of another release is replaced by one with the same instance', async () => {
@@ -48,12 +69,7 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   });
 
   it('a runner of another release stays while it has an attempt', async () => {
-    const use: Use = async (old) => {
-      const { job, started } = run(old, 'exec sleep 600');
-      await started;
-      return job;
-    };
-    const { earlier, runner } = await hostAfter('0.9.0+abc', { use });
+    const { earlier, runner } = await hostAfter('0.9.0+abc', { use: withAttempt });
     expect(runner).toMatchObject({ pid: earlier.pid, isOutdated: true });
   });
 
@@ -72,6 +88,34 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   it('a runner of another release stays while the upgrade may still go back', async () => {
     const { earlier, runner } = await hostAfter('0.9.0+abc', { isUpgrading: true });
     expect(runner).toMatchObject({ pid: earlier.pid });
+  });
+
+  it.skipIf(lacks('control groups'))('an idle runner in another control group is replaced', async () => {
+    const login = join(ownGroup() ?? '', `login-${process.pid}`);
+    mkdirSync(login);
+    onTestFinished(() => rmdirSync(login));
+    const use = andThen(({ pid }) => writeFileSync(join(login, 'cgroup.procs'), String(pid)));
+    const { earlier, runner } = await hostAfter(BUILD, { use });
+    expect(runner).not.toMatchObject({ pid: earlier.pid });
+  });
+
+  it.skipIf(lacks('root'))('an idle runner that lacks a new group of the account is replaced', async () => {
+    const groups = process.getgroups?.() ?? [];
+    onTestFinished(() => process.setgroups?.(groups));
+    const use = andThen(() => process.setgroups?.([...groups, 4711]));
+    const { earlier, runner } = await hostAfter(BUILD, { use });
+    expect(runner).not.toMatchObject({ pid: earlier.pid });
+  });
+
+  it('an idle runner that was started outside of the service of launchd is replaced', async () => {
+    const { earlier, runner } = await hostAfter(BUILD, { use: andThen(becomeServiceOfLaunchd) });
+    expect(runner).not.toMatchObject({ pid: earlier.pid });
+  });
+
+  it('the user is told of jobs that keep a runner outside of the service', async () => {
+    const use = andThen(becomeServiceOfLaunchd, withAttempt);
+    const { notice } = await hostAfter(BUILD, { use });
+    expect(notice).toMatch(/^jobs still run in the runner of an earlier daemon.*until no job runs$/);
   });
 
   it('an idle runner of this build stays', async () => {
