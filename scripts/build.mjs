@@ -252,6 +252,8 @@ for (const name of CAUGHT_IN_PATH) {
   await cp('src/split/catchers/former-catcher.sh', `dist/${CATCHERS_FOLDER}/${name}/${name}`);
   await chmod(`dist/${CATCHERS_FOLDER}/${name}/${name}`, 0o755);
 }
+await cp('src/platform/service/find-node.sh', 'dist/find-node.sh');
+await chmod('dist/find-node.sh', 0o644);
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));
 
 // The binaries of all platforms are taken, so that one package serves every machine.

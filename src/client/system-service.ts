@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
+import { lastingNode } from '../platform/service/lasting-node.ts';
 import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
 import type {
@@ -233,8 +234,13 @@ export class SystemService {
   /** Warns if the service will break when a version of Node.js is removed; else null. */
   get upgradeWarning(): string | null {
     const node = stablePath(process.execPath);
-    if (!isVersionedPath(node)) return null;
+    if (this.#looksForNode || !isVersionedPath(node)) return null;
     return `the service runs ${node}: after you remove that version of Node.js, \`${cliCommand('up')}\` gives it the one in use`;
+  }
+
+  /** A service of launchd is Node.js itself, since macOS gives its permissions to that program. */
+  get #looksForNode(): boolean {
+    return this.host.manager === 'systemd';
   }
 
   async #writeAndLoad(text: string, record: ServiceRecord): Promise<void> {
@@ -269,10 +275,9 @@ export class SystemService {
 
   /** @throws MeshError `bad_argument` if a word or variable has a control character */
   #commandOf({ flags, env, path }: ServiceRecord, cliPath: string): ServiceCommand {
-    const words = [
-      stablePath(process.execPath),
-      ...daemonArguments(stablePath(cliPath), this.#home, flags),
-    ];
+    const program = stablePath(cliPath);
+    const node = this.#looksForNode ? lastingNode(program) : [stablePath(process.execPath)];
+    const words = [...node, ...daemonArguments(program, this.#home, flags)];
     const variables = {
       PATH: stableSearchPath(path),
       [MALLOC_ARENAS.name]: MALLOC_ARENAS.value,

@@ -17,6 +17,7 @@ import {
   runProgram,
   whyFailed,
 } from '../platform/run-program.ts';
+import { lastingNode } from '../platform/service/lasting-node.ts';
 import type { JobAnswer } from '../protocol/jobs/job-query.ts';
 import {
   type UpgradeEnd,
@@ -263,7 +264,8 @@ export class UpgradeControl {
   #startInstaller(id: string, by: NodeId, packed: Buffer): void {
     const { home, log } = this.#node;
     const words = [this.#cliPath, '--home', home.path, 'upgrade', '--install', `${id}:${by}`];
-    const installer = spawn(process.execPath, words, {
+    const [file, ...nodeWords] = lastingNode(this.#cliPath);
+    const installer = spawn(file, [...nodeWords, ...words], {
       cwd: '/',
       detached: true,
       stdio: ['pipe', 'ignore', 'ignore'],

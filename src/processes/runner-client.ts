@@ -124,7 +124,7 @@ type ConnectionState = 'alive' | 'closing' | 'closed' | 'dying' | 'dead';
 export class RunnerClient {
   /** Attempts of earlier daemons. Pass each to `adopt` or `cancel`. */
   readonly kept: KeptAttempt[] = [];
-  /** True for a runner that is of another build, or has a `difference`. */
+  /** True for a runner that has another build or Node.js, or has a `difference`. */
   isOutdated = false;
   difference: RunnerDifference | null = null;
   readonly #frames: FrameSocket;

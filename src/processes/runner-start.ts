@@ -8,6 +8,7 @@ import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { readProc } from '../platform/system/proc-files.ts';
+import { system } from '../platform/system/this-system.ts';
 import { sharesControlGroup } from './control-groups.ts';
 import { type ClientOptions, RunnerClient, type RunnerDifference } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
@@ -87,7 +88,8 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
     const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
     const [build, , launchdJob] = keyOf(options).split(' ');
     client.difference = differenceOf(runner.pid, launchdJob);
-    client.isOutdated = build !== BUILD || client.difference !== null;
+    const hasOwnNode = system.commandLineOf(runner.pid).startsWith(`${process.execPath} `);
+    client.isOutdated = build !== BUILD || !hasOwnNode || client.difference !== null;
     return client;
   } catch (error) {
     options.log.warn('the runner of an earlier daemon is of no use: ending it', {

@@ -7,6 +7,7 @@ import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
 import { copyPackage, requireWholePackage } from '../../client/program-folder.ts';
 import { homeAt } from '../../client/home-paths.ts';
+import { launcherOf } from './launcher.ts';
 import type { SshSession } from './ssh-session.ts';
 import type { MachineSurvey } from './survey/machine-survey.ts';
 
@@ -16,6 +17,8 @@ export type RemoteNode = ReturnType<typeof remoteNode>;
 export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey) {
   const lib = `${survey.home}/.local/lib/meshwork`;
   const bin = `${survey.home}/.local/bin/meshwork`;
+  const cli = `${lib}/dist/cli.js`;
+  const node = survey.node ?? 'node';
   const unpackFolder = quote(`${lib}.new`);
 
   /**
@@ -26,12 +29,15 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     ssh.mustRun(what, `${fillScript(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
 
   /**
-   * Runs a meshwork command on the machine.
+   * Runs a meshwork command on the machine. It does without the launcher, since one of an earlier
+   * release may name a Node.js that is gone.
    * @returns its JSON output
    * @throws MeshError with its error code
    */
   async function command(words: readonly string[], input = ''): Promise<unknown> {
-    const script = `exec ${[bin, '--json', ...words].map(quote).join(' ')}`;
+    const { meshworkHome } = survey;
+    const setHome = meshworkHome === '' ? '' : `export MESHWORK_HOME=${quote(meshworkHome)}; `;
+    const script = `${setHome}exec ${[node, cli, '--json', ...words].map(quote).join(' ')}`;
     const { code, stdout, stderr } = await ssh.run(script, { input });
     const answer = parseJson(stdout) ?? null;
     if (code === 0 && answer !== null) return answer;
@@ -60,7 +66,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     },
     /** Has the copied package run a small job with files, on scratch nodes of its own. */
     async proveUnpacked(): Promise<void> {
-      const words = [survey.node ?? 'node', `${lib}.new/dist/cli.js`, 'upgrade', '--prove'];
+      const words = [node, `${lib}.new/dist/cli.js`, 'upgrade', '--prove'];
       await ssh.mustRun(
         'running a small job with the new build',
         `exec ${words.map(quote).join(' ')}`,
@@ -71,7 +77,7 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
      * Puts the copied package in place of an earlier one, which is kept until `forgetOld` or
      * `restoreOld`.
      */
-    install: () => runInstallScript('installing', `put_in_place ${quote(launcherOf(lib, survey))}`),
+    install: () => runInstallScript('installing', `put_in_place ${quote(launcherOf(cli, survey))}`),
     /**
      * Tells the machine's node which folders `add` has made, so that `uninstall` there removes
      * them.
@@ -108,20 +114,4 @@ function packOwnPackage(cliPath: string, folder: string) {
   // another package.
   const env = { COPYFILE_DISABLE: '1' };
   return execa('tar', ['-czf', '-', '-C', folder, '.'], { env, buffer: false, reject: false });
-}
-
-/**
- * The launcher script `meshwork`. It also works without Node.js in the PATH or MESHWORK_HOME, as
- * with `ssh HOST`.
- */
-function launcherOf(lib: string, { node: nodeJsPath, meshworkHome }: MachineSurvey): string {
-  return [
-    '# Made by `meshwork add`.',
-    `node=${quote(nodeJsPath ?? 'node')}; [ -x "$node" ] || node=node`,
-    ...(meshworkHome === ''
-      ? []
-      : [`[ -n "$MESHWORK_HOME" ] || MESHWORK_HOME=${quote(meshworkHome)}; export MESHWORK_HOME`]),
-    `exec "$node" ${quote(`${lib}/dist/cli.js`)} "$@"`,
-    '',
-  ].join('\n');
 }

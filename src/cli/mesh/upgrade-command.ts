@@ -24,7 +24,8 @@ import {
 import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { printAnswer } from '../output/print.ts';
+import { printAnswer, printError } from '../output/print.ts';
+import { renewLauncher } from '../add/launcher.ts';
 import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
 
 /**
@@ -68,11 +69,21 @@ export function addUpgradeCommand(program: CliCommand): void {
     .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
     .runs(async (context, nodes: string[], { install, prove }: InternalOptions) => {
-      if (prove === true) return (await import('./build-proof.ts')).proveBuild(context.cliPath);
+      if (prove === true) return finishAsNewBuild(context);
       return install === undefined
         ? upgradeCommand(context, nodes)
         : installUpgrade(context, install);
     });
+}
+
+/** The installer is of the earlier build, so this is the only step that the new one takes. */
+async function finishAsNewBuild({ cliPath }: CliContext): Promise<void> {
+  await (await import('./build-proof.ts')).proveBuild(cliPath);
+  try {
+    renewLauncher();
+  } catch (error) {
+    printError(`the launcher stays as it was: ${messageOf(error)}`);
+  }
 }
 
 /**

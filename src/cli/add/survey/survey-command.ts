@@ -1,6 +1,7 @@
 // Puts the survey's script and its programs into one command, since the other machine has no files
 // of meshwork yet.
 import { fillScript, NODE_VERSION_MIN, quoted } from '../../../util/index.ts';
+import FIND_NODE from '../../../platform/service/find-node.sh' with { type: 'text' };
 import { quote } from '../../argument-bytes.ts';
 import IS_NEW_ENOUGH from './is-new-enough.program.cjs' with { type: 'text' };
 import IS_PACKAGE from './is-package.program.cjs' with { type: 'text' };
@@ -14,6 +15,7 @@ import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
  */
 export function surveyCommand(): string {
   const script = fillScript(SURVEY_SCRIPT, {
+    findNode: quoted(fillScript(FIND_NODE)),
     isNewEnough: quoted(IS_NEW_ENOUGH),
     isPackage: quoted(IS_PACKAGE),
     readBuild: quoted(READ_BUILD),

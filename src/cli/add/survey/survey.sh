@@ -1,5 +1,6 @@
 # shellcheck shell=sh
 # Runs as a child of a login shell. Each line of the report has a prefix, since profiles may print, too.
+find_node=@findNode@
 is_new_enough=@isNewEnough@
 is_package=@isPackage@
 read_build=@readBuild@
@@ -10,14 +11,9 @@ say machine "$(uname -m)"
 say home "$HOME"
 say free "$(df -Pk "$HOME" | awk 'END { print $4 }')"
 say path ":$PATH:"
-# A login shell may not find what installers such as nvm have put there, since only interactive shells start those.
-for node in "$(command -v node)" /usr/local/bin/node /opt/homebrew/bin/node "$HOME"/.volta/bin/node "$HOME"/.local/bin/node \
-  "$HOME"/.nvm/versions/node/*/bin/node "$HOME"/.local/share/fnm/node-versions/*/installation/bin/node \
-  "$HOME/Library/Application Support"/fnm/node-versions/*/installation/bin/node "$HOME"/.fnm/node-versions/*/installation/bin/node; do
-  [ -x "$node" ] || continue
-  say version "$("$node" --version)"
-  if "$node" -e "$is_new_enough" @nodeVersionMin@; then say node "$node"; break; fi
-done
+node=$(sh -c "$find_node" sh -e "$is_new_enough" @nodeVersionMin@)
+say node "$node"
+say version "$("${node:-$(sh -c "$find_node" sh --version)}" --version 2>/dev/null)"
 case "$(uname -s)" in Darwin) data="$HOME/Library/Application Support" ;; *) data="${XDG_DATA_HOME:-$HOME/.local/share}" ;; esac
 say meshwork_home "$MESHWORK_HOME"
 mesh="${MESHWORK_HOME:-$data/meshwork}"
