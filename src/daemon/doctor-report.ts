@@ -33,7 +33,8 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
     own_paths: views.problem,
     runner: executorJobs.notice,
     earlier_runner: runnerHost.notice,
-    control_groups: config.exec.contain === 'auto' ? runnerHost.controlGroupsProblem : 'exec.contain is "off"',
+    control_groups:
+      config.exec.contain === 'auto' ? runnerHost.controlGroupsProblem : 'exec.contain is "off"',
     login: login.warning,
     admins: adminsOf(trust).map((id) => (id === self ? ownName : mesh.nameOf(id))),
     doubles: mesh.doubles.findings,

@@ -85,7 +85,15 @@ export type KeptAttempt =
  */
 export type Runner = Omit<
   RunnerClient,
-  'pid' | 'isOutdated' | 'difference' | 'isIdle' | 'authenticate' | 'refuse' | 'onDied' | 'release' | 'close'
+  | 'pid'
+  | 'isOutdated'
+  | 'difference'
+  | 'isIdle'
+  | 'authenticate'
+  | 'refuse'
+  | 'onDied'
+  | 'release'
+  | 'close'
 >;
 
 /** What a runner has kept from an earlier daemon, and a runner of this daemon would not have. */

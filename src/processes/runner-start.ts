@@ -114,7 +114,9 @@ function differenceOf(pid: number, launchdJob: string | undefined): RunnerDiffer
 
 /** Empty on macOS, which looks groups up when they are needed. */
 const accountGroupsOf = (pid: number | 'self'): string =>
-  readProc(`/proc/${pid}/status`).match(/^(Gid|Groups):.*$/gm)?.join() ?? '';
+  readProc(`/proc/${pid}/status`)
+    .match(/^(Gid|Groups):.*$/gm)
+    ?.join() ?? '';
 
 /** launchd gives a service its label in this variable. Other processes have `0`, or nothing. */
 const ownLaunchdJob = (): string => encodeURIComponent(process.env['XPC_SERVICE_NAME'] ?? '0');

@@ -45,8 +45,17 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
   const ran = jobs === 0 ? 'no job was running' : `${countOf(jobs, 'job')} ran on meanwhile`;
   printAnswer(
     context,
-    { restarted: true, daemon_pid: daemon.pid, version: daemon.version, jobs_running: jobs, notices },
-    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`, ...notices.map((notice) => `! ${notice}`)],
+    {
+      restarted: true,
+      daemon_pid: daemon.pid,
+      version: daemon.version,
+      jobs_running: jobs,
+      notices,
+    },
+    [
+      `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
+      ...notices.map((notice) => `! ${notice}`),
+    ],
   );
 }
 

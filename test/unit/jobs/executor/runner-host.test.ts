@@ -3,14 +3,14 @@ import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { RunnerHost } from '../../../../src/jobs/executor/runner-host.ts';
-import { ownGroup } from '../../../../src/processes/control-groups.ts';
+import { cgroupsProblem, ownGroup } from '../../../../src/processes/control-groups.ts';
 import type { RunnerClient } from '../../../../src/processes/runner-client.ts';
 import { DEFAULT_TIMINGS } from '../../../../src/protocol/timings.ts';
 import { homeAt } from '../../../../src/settings/home-paths.ts';
 import { BUILD } from '../../../../src/util/index.ts';
-import { lacks } from '../../../fixtures/needs.ts';
+import { isLacking, lacks } from '../../../fixtures/needs.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
-import { makeRig, run } from '../../processes/runner/rig.ts';
+import { makeRig, newJob, run } from '../../processes/runner/rig.ts';
 
 /** Does something with the runner before the host finds it, and returns the id of its job. */
 type Use = (old: RunnerClient) => Promise<string>;
@@ -41,6 +41,9 @@ async function hostAfter(
   return { earlier, runner: await host.settledRunner(), notice: host.notice };
 }
 
+const lacksControlGroups = (): boolean =>
+  isLacking('control groups', cgroupsProblem() === null ? null : 'run the tests as root');
+
 const withAttempt: Use = async (old) => {
   const { job, started } = run(old, 'exec sleep 600');
   await started;
@@ -56,7 +59,7 @@ function becomeServiceOfLaunchd(): void {
 const andThen =
   (change: (old: RunnerClient) => void, use?: Use): Use =>
   async (old) => {
-    const job = (await use?.(old)) ?? '';
+    const job = (await use?.(old)) ?? newJob();
     change(old);
     return job;
   };
@@ -90,22 +93,28 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
     expect(runner).toMatchObject({ pid: earlier.pid });
   });
 
-  it.skipIf(lacks('control groups'))('an idle runner in another control group is replaced', async () => {
-    const login = join(ownGroup() ?? '', `login-${process.pid}`);
-    mkdirSync(login);
-    onTestFinished(() => rmdirSync(login));
-    const use = andThen(({ pid }) => writeFileSync(join(login, 'cgroup.procs'), String(pid)));
-    const { earlier, runner } = await hostAfter(BUILD, { use });
-    expect(runner).not.toMatchObject({ pid: earlier.pid });
-  });
+  it.skipIf(lacksControlGroups())(
+    'an idle runner in another control group is replaced',
+    async () => {
+      const login = join(ownGroup() ?? '', `login-${process.pid}`);
+      mkdirSync(login);
+      onTestFinished(() => rmdirSync(login));
+      const use = andThen(({ pid }) => writeFileSync(join(login, 'cgroup.procs'), String(pid)));
+      const { earlier, runner } = await hostAfter(BUILD, { use });
+      expect(runner).not.toMatchObject({ pid: earlier.pid });
+    },
+  );
 
-  it.skipIf(lacks('root'))('an idle runner that lacks a new group of the account is replaced', async () => {
-    const groups = process.getgroups?.() ?? [];
-    onTestFinished(() => process.setgroups?.(groups));
-    const use = andThen(() => process.setgroups?.([...groups, 4711]));
-    const { earlier, runner } = await hostAfter(BUILD, { use });
-    expect(runner).not.toMatchObject({ pid: earlier.pid });
-  });
+  it.skipIf(lacks('root'))(
+    'an idle runner that lacks a new group of the account is replaced',
+    async () => {
+      const groups = process.getgroups?.() ?? [];
+      onTestFinished(() => process.setgroups?.(groups));
+      const use = andThen(() => process.setgroups?.([...groups, 4711]));
+      const { earlier, runner } = await hostAfter(BUILD, { use });
+      expect(runner).not.toMatchObject({ pid: earlier.pid });
+    },
+  );
 
   it('an idle runner that was started outside of the service of launchd is replaced', async () => {
     const { earlier, runner } = await hostAfter(BUILD, { use: andThen(becomeServiceOfLaunchd) });
@@ -115,7 +124,9 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   it('the user is told of jobs that keep a runner outside of the service', async () => {
     const use = andThen(becomeServiceOfLaunchd, withAttempt);
     const { notice } = await hostAfter(BUILD, { use });
-    expect(notice).toMatch(/^jobs still run in the runner of an earlier daemon.*until no job runs$/);
+    expect(notice).toMatch(
+      /^jobs still run in the runner of an earlier daemon.*until no job runs$/,
+    );
   });
 
   it('an idle runner of this build stays', async () => {
