@@ -2,6 +2,7 @@ import { spawn, type ChildProcess } from 'node:child_process';
 import {
   appendFileSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -9,10 +10,11 @@ import {
   rmSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { copyPackage } from '../../src/client/program-folder.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
 import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { CLI, isAlive, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
@@ -29,7 +31,10 @@ function machineAndNode({ alone }: { readonly alone: boolean }) {
   const made = {} as { box: SshMachine; desk: TestNode; mesh: TestMesh };
   beforeAll(async () => {
     const folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-box-')));
-    made.box = await SshMachine.start(folder, { alone, env: SETTINGS });
+    made.box = await SshMachine.start(folder, {
+      alone,
+      env: { ...SETTINGS, PATH: `${join(folder, 'tools')}:${barePath}` },
+    });
     made.mesh = await TestMesh.start(['desk'], { env: { desk: { PATH: made.box.path } } });
     made.desk = made.mesh.node('desk');
   });
@@ -340,16 +345,84 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
 
 describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
   const made = machineAndNode({ alone: false });
+  const step = stepsInOrder();
 
-  it('`add` offers to send checks to a node of another platform, and notes a yes', async () => {
+  const addedAtTerminal = step(async () => {
     const { box, desk } = made;
     desk.setFacts({ os: OTHER_OS });
     await desk.sees('its other system', ({ nodes }) => nodes[0]?.['os'] === OTHER_OS);
 
     const env = { PATH: box.path };
-    const { code } = await atTerminal(desk, ['add', 'box'], [['[y/N]', 'y\r']], { env });
-    const settings = readFileSync(join(desk.home, 'config.toml'), 'utf8');
-    expect({ code, settings }).toEqual({ code: 0, settings: '[route]\nos = "any"\n' });
+    const { code } = await atTerminal(desk, ['add', '--no-service', 'box'], [['[y/N]', 'y\r']], {
+      env,
+    });
+    return { code, settings: readFileSync(join(desk.home, 'config.toml'), 'utf8') };
+  });
+
+  it('`add` offers to send checks to a node of another platform, and notes a yes', async () => {
+    expect(await addedAtTerminal()).toEqual({ code: 0, settings: '[route]\nos = "any"\n' });
+  });
+
+  describe.skipIf(lacks('Linux'))('the service', () => {
+    const giveTool = (name: string, line: string): void =>
+      void writeScript(join(made.box.folder, 'tools', name), line);
+
+    /** Runs `add`, and tells what it has printed, and whether that has left a unit. */
+    async function addWith(...flags: readonly string[]) {
+      const { code, stdout } = await made.desk.run(['add', ...flags, 'box']);
+      const hasUnit = existsSync(join(made.box.home, '.config/systemd/user/meshwork.service'));
+      return { code, said: stdout.toString(), hasUnit };
+    }
+    const withoutUnitBut = (notice: RegExp) => ({
+      code: 0,
+      said: expect.stringMatching(notice) as string,
+      hasUnit: false,
+    });
+
+    const withoutSystemd = step(() => {
+      giveTool('systemctl', 'echo Failed to connect to bus >&2; exit 1');
+      return addWith('--service');
+    });
+
+    it('`add --service` says why a machine without systemd gets no service', async () => {
+      expect(await withoutSystemd()).toEqual(withoutUnitBut(/got no service.*bus.*crontab/));
+    });
+
+    const withoutFlag = step(() => {
+      const state = join(made.box.folder, 'systemd');
+      mkdirSync(state);
+      const mock = `'${process.execPath}' '${resolve('test/fixtures/mock-systemctl.mjs')}'`;
+      giveTool('systemctl', `MOCK_SYSTEMD='${state}' exec ${mock} "$@"`);
+      giveTool('loginctl', 'echo Access denied >&2; exit 1');
+      return addWith();
+    });
+
+    it('`add` without a terminal installs no service, and says when the node ends', async () => {
+      expect(await withoutFlag()).toEqual(
+        withoutUnitBut(/ends with the next reboot: `meshwork .*add --service box`/),
+      );
+    });
+
+    const withoutLingering = step(() => addWith('--service'));
+
+    it('`add --service` installs no service that would end at logout', async () => {
+      expect(await withoutLingering()).toEqual(
+        withoutUnitBut(/got no service.*`sudo loginctl enable-linger /),
+      );
+    });
+
+    const afterYes = step(async () => {
+      giveTool('loginctl', 'echo Linger=yes');
+      const env = { PATH: made.box.path };
+      await atTerminal(made.desk, ['add', 'box'], [['[y/N]', 'y\r']], { env });
+      const line = '~/.local/bin/meshwork service status --json';
+      const { stdout } = await startProgram('ssh', ['box', line], { env }).done;
+      return JSON.parse(stdout.toString()) as unknown;
+    });
+
+    it('`add` gives a member the service after a yes at the terminal', async () => {
+      expect(await afterYes()).toMatchObject({ running: true, starts_at: 'boot' });
+    });
   });
 });
 

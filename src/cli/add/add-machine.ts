@@ -7,11 +7,12 @@ import { type MachineSurvey, surveyMachine } from './survey/machine-survey.ts';
 import { undoAfter, UndoSteps } from './undo-steps.ts';
 import type { Addition, AddOptions, AddResult, StepsResult } from './shared-steps.ts';
 import { addNewMember } from './new-member.ts';
+import { offerService } from './offer-service.ts';
 import { updateMember } from './update-member.ts';
 
 const TOKEN_MS = 10 * MINUTE_MS;
 
-type Caller = Pick<Addition, 'api' | 'cliPath' | 'sshKey' | 'say' | 'stop'>;
+type Caller = Pick<Addition, 'api' | 'cliPath' | 'sshKey' | 'say' | 'ask' | 'stop'>;
 
 /**
  * Makes a machine that ssh reaches a node of this mesh, or updates a member. If a step fails, all
@@ -36,11 +37,12 @@ export async function addMachine(
       throw await undoAfter(error, { host, stop, undo });
     },
   );
+  const tell = (text: string): void => caller.say(`${host}: ${text}`);
   const say = (text: string): void => {
     stop.throwIfAborted();
-    caller.say(`${host}: ${text}`);
+    tell(text);
   };
-  const addition: Addition = { ...caller, ssh, to, host, options, before, say, undo };
+  const addition: Addition = { ...caller, ssh, target, to, host, options, before, say, undo };
 
   try {
     const { remote, ...added } = await addOrUpdate(token, addition).catch(
@@ -52,8 +54,9 @@ export async function addMachine(
 
     // From here on nothing is undone, so the earlier version is not needed any more.
     ssh.ignoreAbort();
-    await remote?.forgetOld();
-    return added;
+    if (added.change !== 'none') await remote.forgetOld();
+    const ask: Addition['ask'] = async (question) => !stop.aborted && caller.ask(question);
+    return await offerService(remote, added, { ...addition, say: tell, ask });
   } finally {
     ssh.close();
   }

@@ -41,7 +41,7 @@ export async function addNewMember(
   // prefixed with its name.
   const itsNotices = joined.notices.map((notice) => `${host} says: ${notice}`);
   const denials = await unlessAborted(stop, denialNotices(api, id));
-  const notices = [...itsNotices, ...denials, ...hintsAfterAdding(survey, host, needsAgent)];
+  const notices = [...itsNotices, ...denials, ...hintsAfterAdding(survey, needsAgent)];
   return { remote, change: 'added', node: id, name, host, address, notices };
 }
 
@@ -115,15 +115,12 @@ async function undoJoin(remote: RemoteNode, id: string, { api, before }: Additio
   await remote.command(['leave', '--force']);
 }
 
-function hintsAfterAdding(survey: MachineSurvey, host: string, needsAgent: boolean): string[] {
+function hintsAfterAdding(survey: MachineSurvey, needsAgent: boolean): string[] {
   const hints: string[] = [];
   if (needsAgent)
     hints.push(
       'this link needs your ssh agent, which a daemon that starts with this machine does not have: give it a key of its own with `--link-key`, see "Links through ssh" in docs/reference/commands.md',
     );
-  hints.push(
-    `after a reboot its daemon has to be started; \`ssh ${host} '~/.local/bin/meshwork service install'\` has it start with the machine`,
-  );
   if (!survey.findsLocalBin)
     hints.push('there the command is ~/.local/bin/meshwork: that folder is not in its PATH');
   return hints;

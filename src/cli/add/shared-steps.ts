@@ -25,6 +25,8 @@ export interface AddOptions {
   readonly name?: string;
   readonly sshOption?: readonly string[];
   readonly linkKey?: boolean;
+  /** Undefined if neither `--service` nor `--no-service` is given. */
+  readonly service?: boolean;
 }
 
 export interface AddResult {
@@ -38,12 +40,13 @@ export interface AddResult {
   readonly host: string;
   /** The address that its link uses: `HOST:PORT`, or `ssh://…` if its port cannot be reached. */
   readonly address: string;
+  readonly installed_service: boolean;
   readonly notices: readonly string[];
 }
 
-export type StepsResult = AddResult & {
-  /** The machine, which still keeps its earlier version; null if none was replaced. */
-  readonly remote: RemoteNode | null;
+export type StepsResult = Omit<AddResult, 'installed_service'> & {
+  /** The machine. Unless `change` is `none`, it still keeps its earlier version. */
+  readonly remote: RemoteNode;
 };
 
 /** One run of `add`, once ssh has logged in. */
@@ -53,6 +56,8 @@ export interface Addition {
   /** Where this node keeps its key for links through ssh. */
   readonly sshKey: string;
   readonly ssh: SshSession;
+  /** The machine as the user has named it. */
+  readonly target: string;
   readonly to: SshDestination;
   readonly host: string;
   readonly options: AddOptions;
@@ -60,6 +65,8 @@ export interface Addition {
   readonly before: StatusReport;
   /** Tells the user of a step that is done. Throws instead once `stop` is aborted. */
   readonly say: (text: string) => void;
+  /** Asks the user for a yes. False if nobody can be asked. */
+  readonly ask: (question: string) => Promise<boolean>;
   /**
    * When aborted, the step in progress ends and all steps are undone. Its reason is the error for
    * the user.

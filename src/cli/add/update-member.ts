@@ -9,6 +9,7 @@ import { buildOf } from '../../client/program-folder.ts';
 import type { MachineSurvey } from './survey/machine-survey.ts';
 import {
   type Addition,
+  type AddResult,
   allowLinkKey,
   install,
   link,
@@ -36,7 +37,7 @@ export async function updateMember(
   const member = requireMember(status.local_node, before, host);
 
   const hasThisBuild = survey.installed?.hash === ownBuild.hash;
-  if (!hasThisBuild) await replaceBuild(remote, survey, running, addition);
+  const ofRestart = hasThisBuild ? [] : await replaceBuild(remote, survey, running, addition);
   if (options.linkKey === true) await allowLinkKey(addition);
   await remote.noteMadeFolders();
 
@@ -47,9 +48,8 @@ export async function updateMember(
   const denials = await unlessAborted(stop, denialNotices(api, member.id));
 
   const { id: node, name } = member;
-  const notices = [...denials, ...nameNotices(name, addition)];
-  if (hasThisBuild) return { remote: null, change: 'none', node, name, host, address, notices };
-  return { remote, change: 'updated', node, name, host, address, notices };
+  const notices = [...ofRestart, ...denials, ...nameNotices(name, addition)];
+  return { remote, change: hasThisBuild ? 'none' : 'updated', node, name, host, address, notices };
 }
 
 async function startStoppedNode(
@@ -69,20 +69,24 @@ function requireMember(id: string, { nodes }: StatusReport, host: string): NodeR
   throw new MeshError('already_in_mesh', text);
 }
 
-/** @param running the status of its daemon before `add`; null if that was down */
+/**
+ * @param running the status of its daemon before `add`; null if that was down
+ * @returns the notices of the restart
+ */
 async function replaceBuild(
   remote: RemoteNode,
   survey: MachineSurvey,
   running: StatusReport | null,
   addition: Addition,
-): Promise<void> {
-  const { undo, say } = addition;
+): Promise<string[]> {
+  const { host, undo, say } = addition;
   // This is undone last, since the earlier version must be back in place for the restart.
   if (running !== null) undo.addAsLast('its node', () => remote.restartOld(ownNameIn(running)));
 
   await install(survey, addition);
-  await remote.command(['restart']);
+  const { notices } = (await remote.command(['restart'])) as Pick<AddResult, 'notices'>;
   say('restarted its node, and its jobs ran on');
+  return notices.map((notice) => `${host} says: ${notice}`);
 }
 
 /** `--name` does not rename a member. */

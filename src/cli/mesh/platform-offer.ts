@@ -2,11 +2,10 @@
 import { saveAnyOs } from '../../client/daemon-control.ts';
 import { platformOf, platformsOfMesh, takesJobs } from '../../client/other-platforms.ts';
 import type { NodeReport } from '../../client/types.ts';
-import { system } from '../../platform/system/this-system.ts';
 import { escapeControls, messageOf, namesOf } from '../../util/index.ts';
 import { type CliContext, withApi } from '../command-context.ts';
 import { printError, printLine } from '../output/print.ts';
-import { saysYes } from '../output/questions.ts';
+import { canAsk, saysYes } from '../output/questions.ts';
 
 const SETTING = '[route] os = "any"';
 
@@ -23,8 +22,7 @@ export async function offerOtherPlatforms(
   context: CliContext,
   added: string | null,
 ): Promise<void> {
-  const hasTerminal = [process.stdin, process.stdout, process.stderr].every(({ isTTY }) => isTTY);
-  if (context.json || !hasTerminal || !system.isInForeground()) return;
+  if (!canAsk(context.json)) return;
   await offer(context, added).catch((error: unknown) => printError(messageOf(error)));
 }
 

@@ -1,5 +1,6 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
 // daemon.
+import { Option } from 'commander';
 import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
 import {
   checkSettings,
@@ -10,6 +11,8 @@ import {
 import { linkNotices } from '../../client/link-reports.ts';
 import { noteWishOfFailedCommand, noteWishOfService } from '../../client/network-wish.ts';
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
+import { killsAtLogout, ownerOfProcess } from '../../platform/machine/logind.ts';
+import { ownAccount } from '../../platform/own-account.ts';
 import { quote } from '../argument-bytes.ts';
 import {
   askDaemon,
@@ -30,6 +33,15 @@ type Installed = { readonly changed: boolean; readonly jobs: number };
 interface InstallOptions {
   readonly system?: boolean;
   readonly force?: boolean;
+  /** Refuses a service that would end at logout, since a daemon without one mostly lasts longer. */
+  readonly lasting?: boolean;
+}
+
+/** What `add` asks of the other machine, which runs the same build by then. */
+export interface Outlook {
+  /** Null if a service or a supervisor of the user's looks after the daemon. */
+  readonly ends_with: 'logout' | 'reboot' | null;
+  readonly can_install: boolean;
 }
 
 export function addServiceCommand(program: CliCommand): void {
@@ -46,6 +58,7 @@ export function addServiceCommand(program: CliCommand): void {
       'install it for the whole machine: the daemon runs as root; only root may do this',
     )
     .option('--force', 'replace a unit that was changed by hand')
+    .addOption(new Option('--lasting', 'internal: given by `add`').hideHelp())
     .example('meshwork service install')
     .runs(installCommand);
   service
@@ -57,8 +70,13 @@ export function addServiceCommand(program: CliCommand): void {
     .subcommand('status', 'show whether the service is installed, enabled and running', {
       isDefault: true,
     })
+    .addOption(new Option('--outlook', 'internal: given by `add`').hideHelp())
     .example('meshwork service status --json')
-    .runs(statusCommand);
+    .runs(async (context, { outlook }: { readonly outlook?: boolean }) =>
+      outlook === true
+        ? printAnswer(context, await outlookOf(context), [])
+        : statusCommand(context),
+    );
 }
 
 /**
@@ -67,7 +85,7 @@ export function addServiceCommand(program: CliCommand): void {
  */
 async function installCommand(
   context: CliContext,
-  { system = false, force = false }: InstallOptions,
+  { system = false, force = false, lasting = false }: InstallOptions,
 ): Promise<void> {
   await noteWishOfService(context.home);
   const service = new SystemService(context.home, system ? 'system' : 'user');
@@ -83,6 +101,8 @@ async function installCommand(
     throw new MeshError('refused', `${text}. End it there, then install the service`);
   }
 
+  if (lasting) await requireLingering(service);
+
   const wasInstalled = service.isInstalled;
   const isCurrent =
     wasInstalled && service.isCurrent({ cliPath: context.cliPath, path: searchPath() });
@@ -97,6 +117,14 @@ async function installCommand(
   const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
   const jobs = handedOver?.jobs_running ?? 0;
   await finishInstall(context, service, summary, { changed: true, jobs });
+}
+
+async function requireLingering(service: SystemService): Promise<void> {
+  const refusal = await service.host.requestStartAtBoot();
+  if (refusal === null) return;
+  const text = `lingering was refused (${refusal.replace(/\.$/, '')}), and without it a service ends at logout`;
+  const remedy = `Run \`sudo loginctl enable-linger ${quote(ownAccount().name)}\` there, then \`add\` with \`--service\` here`;
+  throw new MeshError('refused', `${text}. ${remedy}`);
 }
 
 const searchPath = (): string => process.env['PATH'] ?? '';
@@ -269,6 +297,8 @@ async function uninstallCommand(
   const after = daemonAfterRemoval(restartedPid, startedBy !== null);
   const lines = [`removed the service ${file}: ${after}`];
   const notices = restartedPid === null ? [] : await withApi(context.connect, runnerNotices);
+  if (restartedPid !== null && (await isLoginKilled()))
+    notices.push('this machine ends the daemon and its jobs when you log out');
   lines.push(...notices.map((notice) => `! ${notice}`));
   if (lingers)
     lines.push(
@@ -276,6 +306,31 @@ async function uninstallCommand(
     );
   printAnswer(context, { removed: true, file, daemon_pid: restartedPid, notices }, lines);
 }
+
+async function outlookOf(context: CliContext): Promise<Outlook> {
+  const service = new SystemService(context.home);
+  const canInstall = (await service.host.whyUnusable()) === null;
+  return { ends_with: await endOfDaemon(context, service), can_install: canInstall };
+}
+
+async function endOfDaemon(
+  context: CliContext,
+  service: SystemService,
+): Promise<Outlook['ends_with']> {
+  const { host } = service;
+  const startedBy = await whoStartedDaemon(context, service);
+  if (startedBy === 'a terminal or supervisor') return null;
+  if (startedBy === 'the service') {
+    // A Mac's service belongs to the login at its screen, and can have no other.
+    if (host.manager === 'systemd' && !(await host.startsAtBoot())) return 'logout';
+    return (await host.state()).enabled ? null : 'reboot';
+  }
+  return (await isLoginKilled()) ? 'logout' : 'reboot';
+}
+
+/** Whether a daemon that this process starts without the service is killed at logout. */
+const isLoginKilled = async (): Promise<boolean> =>
+  ownerOfProcess() === 'login' && killsAtLogout(ownAccount().name);
 
 async function statusCommand(context: CliContext): Promise<void> {
   const service = new SystemService(context.home);

@@ -13,6 +13,7 @@ import {
 import { onSignal } from '../run/exit-code.ts';
 import { reportFailure } from '../run/own-failures.ts';
 import { nameAndId, printAnswer } from '../output/print.ts';
+import { canAsk, saysYes } from '../output/questions.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import type { AddOptions, AddResult } from '../add/shared-steps.ts';
 import { offerOtherPlatforms } from './platform-offer.ts';
@@ -26,6 +27,11 @@ export function addAddCommand(program: CliCommand): void {
     .argument('<[user@]host>', 'as ssh takes it, or ssh://[USER@]HOST[:PORT]')
     .option('--name <name>', "the new node's name; default: its host's")
     .option(
+      '--service',
+      'install the service that starts the node with its machine; default: ask at a terminal',
+    )
+    .option('--no-service', 'do not install that service, and do not ask')
+    .option(
       '--link-key',
       'give the daemon a key of its own for links through ssh, which may do nothing else there: for one that starts without your ssh agent',
     )
@@ -34,7 +40,7 @@ export function addAddCommand(program: CliCommand): void {
       'a word for ssh before the host, such as -p2222; may be repeated',
       collect,
     )
-    .example('meshwork add ada@tower')
+    .example('meshwork add --service ada@tower')
     .runs(addCommand);
 }
 
@@ -45,6 +51,8 @@ export function addAddCommand(program: CliCommand): void {
 async function addCommand(context: CliContext, host: string, options: AddOptions): Promise<number> {
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);
+  const ask = async (question: string): Promise<boolean> =>
+    canAsk(context.json) && saysYes(question);
   const stop = new AbortController();
   const { cliPath, home } = context;
 
@@ -55,7 +63,7 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
       stoppedBy = onSignal((signal) =>
         stop.abort(new MeshError('cancelled', `ended by ${signal}`)),
       );
-      const caller = { api, cliPath, sshKey: home.sshKey, say, stop: stop.signal };
+      const caller = { api, cliPath, sshKey: home.sshKey, say, ask, stop: stop.signal };
       return addMachine(host, options, caller);
     });
   } catch (error) {
@@ -70,11 +78,12 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   return 0;
 }
 
-function addedText({ change, name, node }: AddResult): string {
+function addedText({ change, name, node, installed_service: hasNewService }: AddResult): string {
   const who = nameAndId(name, node);
   if (change === 'added') return `added ${who}`;
   if (change === 'updated') return `updated ${who}: it runs the meshwork of this machine`;
-  return `${who} is in this mesh already, and runs the meshwork of this machine: nothing was changed`;
+  const changed = hasNewService ? 'it has got its service' : 'nothing was changed';
+  return `${who} is in this mesh already, and runs the meshwork of this machine: ${changed}`;
 }
 
 export function addLinkCommand(program: CliCommand): void {

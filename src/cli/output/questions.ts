@@ -1,5 +1,6 @@
 // Asks the person at the terminal before a command changes something.
 import { once } from 'node:events';
+import { system } from '../../platform/system/this-system.ts';
 import { MeshError } from '../../util/index.ts';
 
 /**
@@ -7,6 +8,12 @@ import { MeshError } from '../../util/index.ts';
  * unfinished.
  */
 const ABORTED = '\x03';
+
+/** Whether a person sits at the terminal, so that an offer does not hold up a script. */
+export function canAsk(json: boolean): boolean {
+  const hasTerminal = [process.stdin, process.stdout, process.stderr].every(({ isTTY }) => isTTY);
+  return !json && hasTerminal && system.isInForeground();
+}
 
 /** Asks the person at the terminal once. */
 export async function saysYes(question: string): Promise<boolean> {
