@@ -399,7 +399,7 @@ describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
 
     it('`add` without a terminal installs no service, and says when the node ends', async () => {
       expect(await withoutFlag()).toEqual(
-        withoutUnitBut(/ends with the next reboot: `meshwork .*add --service box`/),
+        withoutUnitBut(/ends with the next reboot: `meshwork add --service box/),
       );
     });
 
