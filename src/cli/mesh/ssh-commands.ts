@@ -18,6 +18,9 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import type { AddOptions, AddResult } from '../add/shared-steps.ts';
 import { offerOtherPlatforms } from './platform-offer.ts';
 
+/** A script can have a terminal that nobody watches, as with `ssh -t`. */
+const ANSWER_MS_MAX = 60_000;
+
 export function addAddCommand(program: CliCommand): void {
   program
     .subcommand(
@@ -52,7 +55,7 @@ async function addCommand(context: CliContext, host: string, options: AddOptions
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);
   const ask = async (question: string): Promise<boolean> =>
-    canAsk(context.json) && saysYes(question);
+    canAsk(context.json) && saysYes(question, AbortSignal.timeout(ANSWER_MS_MAX));
   const stop = new AbortController();
   const { cliPath, home } = context;
 

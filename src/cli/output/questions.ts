@@ -15,17 +15,21 @@ export function canAsk(json: boolean): boolean {
   return !json && hasTerminal && system.isInForeground();
 }
 
-/** Asks the person at the terminal once. */
-export async function saysYes(question: string): Promise<boolean> {
+/**
+ * Asks the person at the terminal once.
+ * @param signal ends the wait, which counts as a no
+ */
+export async function saysYes(question: string, signal?: AbortSignal): Promise<boolean> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {
     // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
     // prompt. Both mean no.
     const closed = once(lines, 'close').then(() => ABORTED);
-    const answer = await Promise.race([lines.question(`${question} [y/N] `), closed]).catch(
-      () => ABORTED,
-    );
+    const answer = await Promise.race([
+      lines.question(`${question} [y/N] `, { signal }),
+      closed,
+    ]).catch(() => ABORTED);
     if (answer === ABORTED) process.stderr.write('\n');
     return /^y(?:es)?$/i.test(answer.trim());
   } finally {
