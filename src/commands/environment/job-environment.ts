@@ -79,9 +79,9 @@ export function environmentHere(
   return { ...env, PWD: submitter['PWD'] ?? place.cwd, ...meshworkVariables(place) };
 }
 
-/** Tells an origin which variables of its own login it need not send. */
+/** Tells an origin which variables of its own login it need not send. Its locale it must send. */
 export const loginNamesOf = ({ env }: Pick<LoginEnvironment, 'env'>): string[] =>
-  Object.keys(env)
+  Object.keys(withoutLocale(env))
     .filter((name) => name.length <= VARIABLE_CHARS_MAX)
     .slice(0, LOGIN_NAMES_MAX);
 

@@ -307,11 +307,12 @@ export class EnvironmentFilter {
 
   #filter(
     projectPaths: readonly string[],
-    request: Omit<Submitter, 'login' | 'roots' | 'topNames'>,
+    request: Omit<Submitter, 'login' | 'ofPam' | 'roots' | 'topNames'>,
   ): PassedOn {
     const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
     const topNames = new Set(readdirSync('/'));
-    return filterEnv({ ...request, roots, login: this.#options.login.env, topNames });
+    const { env: login, ofPam } = this.#options.login;
+    return filterEnv({ ...request, roots, login, ofPam, topNames });
   }
 
   /** Which secrets the user lets travel with this project, or why that can't be read. */

@@ -53,10 +53,11 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   const root = options.root ?? (isLoginOfMachine ? '/' : null);
   const hasSession = root !== null && options.isForCluster !== true;
   const runtimeFolder = hasSession ? join(root, 'run/user', String(user.uid)) : undefined;
+  const fromFiles = root === null ? {} : pamVariables(root);
   const minimal: Record<string, string> = {
     PATH: DEFAULT_PATH,
     LANG: options.daemonEnv['LANG'] ?? defaultLocaleAmong(locales),
-    ...(root === null ? {} : pamVariables(root)),
+    ...fromFiles,
     HOME: user.home,
     USER: user.name,
     LOGNAME: user.name,
@@ -70,7 +71,11 @@ export async function captureLoginEnvironment(options: LoginOptions): Promise<Lo
   // shadow other tools.
   const PATH = joinPaths(login.env['PATH'] ?? DEFAULT_PATH, daemonPath);
   const env = { ...login.env, HOME: user.home, PATH };
-  return { env, home: user.home, user: user.name, warning: login.warning, locales, runtimeFolder };
+  const ofPam = Object.keys(fromFiles).filter(
+    (name) => name !== 'PATH' && login.env[name] === fromFiles[name],
+  );
+  const { warning } = login;
+  return { env, home: user.home, user: user.name, warning, locales, ofPam, runtimeFolder };
 }
 
 /** macOS 13 has no C.UTF-8. */

@@ -27,6 +27,8 @@ export interface LoginEnvironment {
   readonly warning: string | null;
   /** What `locale -a` lists; empty on a machine without that program. */
   readonly locales?: readonly string[];
+  /** The names in `env` whose values come from PAM's files, such as /etc/environment; never PATH. */
+  readonly ofPam?: readonly string[];
   /** Where logind keeps the account's runtime folder, if jobs are to get it: see `withSession`. */
   readonly runtimeFolder?: string | undefined;
 }

@@ -40,6 +40,8 @@ export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
   /** What a login shell sets at the submitter's node. */
   readonly login: Readonly<Record<string, string>>;
+  /** The names in `login` that come from /etc/environment and the like, and not from a profile. */
+  readonly ofPam?: readonly string[] | undefined;
   /**
    * The variables that the executor's login sets, which win over those of `login`. Absent if its
    * release does not tell. Such a release also takes no `env_if_found`.
@@ -117,7 +119,7 @@ interface Verdict {
  * "Environment of a command").
  */
 export function filterEnv(given: Submitter): PassedOn {
-  const submitter = { ...given, variables: withoutServers(given.variables) };
+  const submitter = { ...given, variables: withoutServers(given.variables), login: loginOf(given) };
   const { named, roots } = submitter;
 
   const beforeLimits = variablesToJudge(submitter).map((variable) =>
@@ -141,6 +143,15 @@ export function filterEnv(given: Submitter): PassedOn {
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
   };
+}
+
+/**
+ * A variable of /etc/environment counts as one of the login only if the executor has its own. Else it
+ * is sent as one of the shell is: jobs on a node without a proxy may depend on that of their origin.
+ */
+function loginOf({ login, ofPam = [], loginThere = [] }: Submitter): Variables {
+  const counts = (name: string): boolean => !ofPam.includes(name) || loginThere.includes(name);
+  return Object.fromEntries(Object.entries(login).filter(([name]) => counts(name)));
 }
 
 /** Those of the login come last, so that they give way if there is no room for all. */

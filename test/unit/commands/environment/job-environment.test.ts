@@ -3,6 +3,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import {
   environmentHere,
   jobEnvironment,
+  loginNamesOf,
 } from '../../../../src/commands/environment/job-environment.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
@@ -31,6 +32,10 @@ describe('the environment of a job of another node', () => {
       env_allow: ['*'],
     });
     expect(found).toEqual({ ...(isKept ? locale : env), MESHWORK_JOB_ID: JOB });
+  });
+
+  test("a node does not keep an origin from sending the LANGUAGE that replaces the node's", () => {
+    expect(loginNamesOf({ env: { LANGUAGE: 'de', EDITOR: 'vi' } })).toEqual(['EDITOR']);
   });
 
   test('where a list of commands decides, `*` lets no variable pass that could change what they run', () => {

@@ -39,6 +39,7 @@ describe('the login environment', () => {
     });
     const login = await captureLoginEnvironment({
       user: userWith(home, '/bin/sh'),
+      root: folder(),
       daemonEnv: { SECRET: 's', PATH: `/usr/bin:/opt/more/bin`, LANG: 'C.UTF-8' },
       timeoutMs: 60_000,
     });
@@ -77,6 +78,7 @@ describe('the login environment', () => {
     );
     const login = await captureLoginEnvironment({
       user: userWith(home, shell),
+      root: folder(),
       daemonEnv: {},
       timeoutMs: 60_000,
     });
@@ -104,6 +106,7 @@ describe('the login environment', () => {
       writeTree(home, files);
       const login = await captureLoginEnvironment({
         user: userWith(home, shell),
+        root: folder(),
         daemonEnv: {},
         timeoutMs: 60_000,
       });
@@ -122,6 +125,7 @@ describe('the login environment', () => {
       const shell = writeScript(join(home, 'shell'), line);
       const login = await captureLoginEnvironment({
         user: userWith(home, shell),
+        root: folder(),
         daemonEnv: { PATH: '/opt/x:/usr/bin' },
         timeoutMs,
       });
@@ -137,6 +141,7 @@ describe('the login environment', () => {
     async (shell) => {
       const login = await captureLoginEnvironment({
         user: userWith('/nonexistent', shell),
+        root: folder(),
         daemonEnv: {},
         timeoutMs: 60_000,
       });
@@ -148,7 +153,11 @@ describe('the login environment', () => {
   it('the login environment gives another user nothing of the PATH of the daemon', async () => {
     const home = folder();
     const user = { ...userWith(home, '/bin/sh'), own: false };
-    const login = await captureLoginEnvironment({ user, daemonEnv: { PATH: '/root/bin' } });
+    const login = await captureLoginEnvironment({
+      user,
+      root: folder(),
+      daemonEnv: { PATH: '/root/bin' },
+    });
     expect(login.env['PATH']).not.toContain('/root/bin');
   });
 
@@ -195,6 +204,14 @@ describe('what PAM gives a login', () => {
       '.profile': 'export CHANGED="$CHANGED:$XDG_RUNTIME_DIR"',
     });
     expect(login.env).toMatchObject({ KEPT: 'system', CHANGED: `system:${join(root, RUNTIME)}` });
+  });
+
+  it('a variable counts as one of PAM only if no profile has changed it, and PATH never does', async () => {
+    const { login } = await loginAt({
+      'etc/environment': 'KEPT=system\nCHANGED=system\nPATH=/usr/bin:/bin\n',
+      '.profile': 'export CHANGED=profile PATH=/usr/bin:/bin',
+    });
+    expect(login.ofPam).toEqual(['KEPT']);
   });
 
   it('/etc/default/locale wins over /etc/environment', async () => {

@@ -43,6 +43,14 @@ describe('what goes to another node', () => {
     });
   });
 
+  test.each([
+    ['is sent to a node that has none', [], true],
+    ["gives way to the node's own", ['https_proxy'], false],
+  ])('a proxy of /etc/environment %s', (_, loginThere, isSent) => {
+    const login = { https_proxy: 'http://proxy.example:3128' };
+    expect(sent(login, { login, ofPam: ['https_proxy'], loginThere })).toEqual(isSent ? login : {});
+  });
+
   test('a variable that a login shell sets is sent if somebody decided so', () => {
     const more = {
       login: { NPM_TOKEN: 'x', MODE: 'slow' },
