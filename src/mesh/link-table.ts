@@ -285,10 +285,8 @@ export class LinkTable {
 
   /** The peer may have dialled because it has lost the existing link, which only it can know yet. */
   async #replaceIfSilent(existing: Entry, link: PeerLink): Promise<void> {
-    let hasEnded = false;
-    void link.ended.then(() => (hasEnded = true));
     const isSameRun = link.peerIncarnation === existing.link.peerIncarnation;
-    if (!isSameRun || !(await isSilent(existing.link)) || hasEnded)
+    if (!isSameRun || !(await answersOnlyOn(link, existing.link)))
       return link.close('another link of the same nodes stays');
 
     this.#drop(existing, REPLACED);
@@ -492,6 +490,12 @@ async function isSilent(link: PeerLink): Promise<boolean> {
   const { heardAtMs } = link;
   await waitUpTo(new Promise<void>((resolve) => link.askForAnswer(resolve)), ANSWER_MS);
   return link.heardAtMs === heardAtMs;
+}
+
+/** A peer that has merely stalled is silent on both links, and later answers on both. */
+async function answersOnlyOn(link: PeerLink, other: PeerLink): Promise<boolean> {
+  const { heardAtMs } = other;
+  return (await isSilent(other)) && !(await isSilent(link)) && other.heardAtMs === heardAtMs;
 }
 
 function peerOver(link: PeerLink, number: number): Peer {

@@ -499,6 +499,29 @@ describe('a machine that moves', () => {
     ]);
   });
 
+  test('a node that stalls while both dial keeps the link of the smaller id', async () => {
+    const { table, link } = linkedWithB();
+    const second = pairOfLinks(B, A).atListener;
+    link.isAnswering = false;
+    second.isAnswering = false;
+    table.accept(second);
+    await pass(2000);
+    expect(link.closedWith).toBeNull();
+  });
+
+  test('a link stays if its stalled node answers on both links in the end', async () => {
+    const { table, link } = linkedWithB();
+    const second = pairOfLinks(B, A).atListener;
+    link.isAnswering = false;
+    second.isAnswering = false;
+    table.accept(second);
+    await pass(700);
+    link.answer();
+    second.answer();
+    await pass(2000);
+    expect(link.closedWith).toBeNull();
+  });
+
   test('a missing member that announces its old address is dialled at once', async () => {
     const { table, dials } = await missingB();
     table.announced(B, AT_B);
