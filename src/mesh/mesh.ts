@@ -119,7 +119,7 @@ export class Mesh {
   #discoveryState: DiscoveryState = { kind: 'off' };
   #facts: Facts | null = null;
   /** The addresses of this machine at the last check. */
-  #ownHosts = dialableHosts();
+  #ownHosts = dialableHosts() ?? [];
   #movedAtMs = Number.NEGATIVE_INFINITY;
 
   private constructor(options: MeshOptions) {
@@ -336,7 +336,7 @@ export class Mesh {
    */
   checkAddresses(): void {
     const before = this.#ownHosts;
-    this.#ownHosts = dialableHosts();
+    this.#ownHosts = dialableHosts() ?? before;
     if (this.#ownHosts.join() === before.join()) return;
 
     this.links.closeAt(before.filter((host) => !this.#ownHosts.includes(host)));

@@ -1,5 +1,6 @@
 // The addresses of this machine, and those of them that this node announces.
 import { networkInterfaces } from 'node:os';
+import { ifThere } from '../platform/files/if-there.ts';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
 import { isLoopback, kindOfInterface, rankOfKind, subnetTest } from './discovery/interfaces.ts';
 import type { Address } from './transport/link-interface.ts';
@@ -16,8 +17,12 @@ export const localAddresses = () =>
 const dialableAddresses = () =>
   localAddresses().filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
 
-/** Node.js lists no address of an interface that has lost its carrier. */
-export const dialableHosts = (): string[] => dialableAddresses().map(({ address }) => address);
+/**
+ * Node.js lists no address of an interface that has lost its carrier.
+ * @returns null if the system refuses the list, as in a sandbox or without a free file descriptor
+ */
+export const dialableHosts = (): string[] | null =>
+  ifThere(() => dialableAddresses().map(({ address }) => address), ['ERR_SYSTEM_ERROR']);
 
 export const localIpv4Test = (): ((host: string) => boolean) =>
   subnetTest(localAddresses().filter(({ family }) => family === 'IPv4'));
