@@ -29,7 +29,11 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
     name: ownName,
     program: STARTED_PROGRAM,
     listen: mesh.listening,
-    mdns: { state: discovery.kind, message: discovery.kind === 'failed' ? discovery.message : '' },
+    mdns: {
+      state: discovery.kind,
+      message: discovery.kind === 'failed' ? discovery.message : '',
+      blocked: discovery.kind === 'failed' && discovery.isBlocked === true,
+    },
     own_paths: views.problem,
     runner: executorJobs.notice,
     earlier_runner: runnerHost.notice,

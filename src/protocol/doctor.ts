@@ -81,6 +81,8 @@ export interface DoctorReport {
   readonly mdns: {
     readonly state: 'off' | 'starting' | 'running' | 'failed';
     readonly message: string;
+    /** Not even this node's own packets come back. Older daemons don't tell. */
+    readonly blocked?: boolean;
   };
   /** Why projects of other nodes can't be shown at their own paths; null if they can. */
   readonly own_paths: string | null;

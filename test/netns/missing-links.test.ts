@@ -200,7 +200,7 @@ describe.skipIf(lacks('nft'))('two machines with firewalls', () => {
     for (const one of [desk, tower]) await one.setFirewall(rule);
     await desk.type('meshwork restart');
     const found = async () => (await desk.check('tower', 'link'))?.found;
-    return { lan, tower, found };
+    return { lan, desk, tower, found };
   }
 
   it('a node that answers mDNS is said to be behind a firewall, until it sleeps', async () => {
@@ -213,10 +213,12 @@ describe.skipIf(lacks('nft'))('two machines with firewalls', () => {
   });
 
   it('a machine that rejects dials and mDNS, as firewalld does, is said to be behind a firewall', async () => {
-    const { found } = await startWith(
+    const { desk, found } = await startWith(
       'input iif eth0 meta l4proto { tcp, udp } reject with icmp type admin-prohibited',
     );
     await expect.poll(found, SOON).toMatch(/rejects the dials: a firewall /);
+    const multicast = async () => (await desk.check('desk', 'multicast'))?.found;
+    await expect.poll(multicast, SOON).toContain('--add-service=mdns');
   });
 });
 
@@ -242,6 +244,11 @@ it('a machine without a network is told that it is offline, and is advised nothi
   lan.setCable(laptop.host, false);
 
   await laptop.notice(/^no link to desk\. This machine is offline/);
+  // The link is closed a moment before mDNS has looked at the interfaces again.
+  await until('mDNS fails', async () => {
+    const { mdns } = await laptop.node.call('doctor', {});
+    return mdns.state === 'failed';
+  });
   const offline = { ok: false, found: like(/This machine is offline/), remedy: null };
   const checks = await laptop.doctor();
   expect(checks.filter(({ name }) => name === 'multicast' || name === 'link')).toMatchObject([

@@ -1,6 +1,6 @@
 // `doctor`'s checks of this machine's network: its port, mDNS, `--peer`, and the permission of macOS.
 import { tryConnect } from '../../platform/try-connect.ts';
-import { cliCommand, quoteWord } from '../../util/index.ts';
+import { cliCommand, OPEN_MDNS_ADVICE, quoteWord } from '../../util/index.ts';
 import type { DialAnswer, DoctorReport } from '../../protocol/doctor.ts';
 import { type Config, DEFAULT_PORT, formatHostPort } from '../../settings/config-schema.ts';
 import { isDenied, networkFaultOf } from '../../mesh/rules/missing-links/cause.ts';
@@ -63,8 +63,11 @@ function networkFaultFinding({ network }: DoctorReport): Finding | null {
   return needsNoRemedy ? pass(MULTICAST, text) : fault(MULTICAST, text, remedy);
 }
 
-function failedMdnsFinding({ mdns, peers }: DoctorReport): Finding {
+function failedMdnsFinding({ mdns, network, peers }: DoctorReport): Finding {
   const found = `mDNS does not work (${mdns.message}): nodes are found by known addresses and --peer alone`;
+  if (network?.os === 'linux' && mdns.blocked === true)
+    return fault(MULTICAST, `${found}. If a firewall here is the cause, ${OPEN_MDNS_ADVICE}`);
+
   // Turning mDNS off brings no member back, and ends the search for it on all networks.
   const isAnyMissing = peers.some(({ state, reachable }) => state !== 'left' && !reachable);
   return fault(MULTICAST, found, isAnyMissing ? null : cliCommand('restart --no-mdns'));

@@ -21,8 +21,14 @@ export interface Announcement {
 
 export type DiscoveryState =
   | { readonly kind: 'off' | 'starting' | 'running' }
-  /** `isNoRoute`: the system refuses to send multicast, with EHOSTUNREACH. */
-  | { readonly kind: 'failed'; readonly message: string; readonly isNoRoute?: true };
+  | {
+      readonly kind: 'failed';
+      readonly message: string;
+      /** The system refuses to send multicast, with EHOSTUNREACH. */
+      readonly isNoRoute?: true;
+      /** Not even this node's own packets come back. */
+      readonly isBlocked?: true;
+    };
 
 export interface DiscoveryHandlers {
   readonly onHint: (hint: PeerHint) => void;

@@ -153,7 +153,8 @@ export class Discovery {
         return this.#setState({ kind: 'running' });
       case 'failed': {
         const route = message.isNoRoute === true ? { isNoRoute: true as const } : {};
-        return this.#setState({ kind: 'failed', message: message.message, ...route });
+        const block = message.isBlocked === true ? { isBlocked: true as const } : {};
+        return this.#setState({ kind: 'failed', message: message.message, ...route, ...block });
       }
       case 'notice':
         return this.#log.warn(`mdns: ${message.text}`);

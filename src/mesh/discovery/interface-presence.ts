@@ -27,7 +27,7 @@ const GOODBYE_MS_MAX = 500;
 
 type PresenceState =
   | { readonly kind: 'opening' | 'up' }
-  | { readonly kind: 'failed'; readonly message: string };
+  | { readonly kind: 'failed'; readonly message: string; readonly isBlocked?: true };
 
 interface PresenceOptions {
   readonly lan: LanInterface;
@@ -117,8 +117,8 @@ export class InterfacePresence {
   }
 
   state(): PresenceState {
-    const failed = (why: string): PresenceState => ({
-      kind: 'failed',
+    const failed = (why: string) => ({
+      kind: 'failed' as const,
       message: `${this.#options.lan.name}: ${why}`,
     });
     if (this.#fatalError !== null) return failed(this.#fatalError);
@@ -127,7 +127,7 @@ export class InterfacePresence {
     const hearsNothing = !this.#hasReceived || this.#unechoedQueries > UNECHOED_QUERIES_MAX;
     if (this.#isSettled && hearsNothing) {
       const warning = this.#warning === null ? '' : ` (${this.#warning})`;
-      return failed(`multicast seems to be blocked${warning}`);
+      return { ...failed(`multicast seems to be blocked${warning}`), isBlocked: true };
     }
     return { kind: this.#hasReceived ? 'up' : 'opening' };
   }

@@ -11,7 +11,12 @@ const text = z.string().max(MESSAGE_CHARS_MAX);
 export const fromThreadSchema = z.discriminatedUnion('t', [
   z.strictObject({ t: z.literal('pong') }),
   z.strictObject({ t: z.literal('running') }),
-  z.strictObject({ t: z.literal('failed'), message: text, isNoRoute: z.boolean().optional() }),
+  z.strictObject({
+    t: z.literal('failed'),
+    message: text,
+    isNoRoute: z.boolean().optional(),
+    isBlocked: z.boolean().optional(),
+  }),
   z.strictObject({ t: z.literal('notice'), text }),
   z.strictObject({
     t: z.literal('hint'),

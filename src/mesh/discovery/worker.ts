@@ -132,9 +132,10 @@ function reportState(): void {
   const reasons = states.flatMap((state) => (state.kind === 'failed' ? state.message : []));
   const why = reasons.join('; ') || 'no network interface with an IPv4 address is up';
   const isNoRoute = [...presences.values()].some((presence) => presence.isNoRoute);
+  const isBlocked = states.some((one) => one.kind === 'failed' && one.isBlocked === true);
   const state: FromThread = isUp
     ? { t: 'running' }
-    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), isNoRoute };
+    : { t: 'failed', message: why.slice(0, MESSAGE_CHARS_MAX), isNoRoute, isBlocked };
 
   if (JSON.stringify(state) !== reportedState) post(state);
   reportedState = JSON.stringify(state);

@@ -181,6 +181,15 @@ test('mDNS that does not work is a fault', () => {
   });
 });
 
+test('mDNS that a firewall of Linux keeps out is to be let in, and not turned off', () => {
+  const mdns = { state: 'failed', message: '', blocked: true };
+  const report = { mdns, network: ON_LAN, peers: [PEER] } as unknown as DoctorReport;
+  expect(multicastFinding(report)).toMatchObject({
+    found: expect.stringContaining('sudo firewall-cmd --add-service=mdns') as string,
+    remedy: null,
+  });
+});
+
 test.each([
   {
     when: 'all members are linked',
