@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { spawn } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { closeSync, openSync, readFileSync, statSync } from 'node:fs';
 import { connect, type Socket } from 'node:net';
 import path from 'node:path';
@@ -8,7 +9,6 @@ import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { readProc } from '../platform/system/proc-files.ts';
-import { system } from '../platform/system/this-system.ts';
 import { sharesControlGroup } from './control-groups.ts';
 import { type ClientOptions, RunnerClient, type RunnerDifference } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
@@ -29,6 +29,7 @@ const CONNECT_RETRY_MS = 5;
  */
 const END_DEADLINE_MS = 8000;
 const LOG_BYTES_MAX = 1024 * 1024;
+const HASH_CHARS = 12;
 /**
  * The runner's memory is mostly short-lived. A small young generation saves 12 MB under load
  * (measured).
@@ -86,10 +87,9 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
   runner.kill('SIGCONT');
   try {
     const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
-    const [build, , launchdJob] = keyOf(options).split(' ');
+    const [build, , launchdJob, nodeJs] = keyOf(options).split(' ');
     client.difference = differenceOf(runner.pid, launchdJob);
-    const hasOwnNode = system.commandLineOf(runner.pid).startsWith(`${process.execPath} `);
-    client.isOutdated = build !== BUILD || !hasOwnNode || client.difference !== null;
+    client.isOutdated = build !== BUILD || nodeJs !== ownNodeJs() || client.difference !== null;
     return client;
   } catch (error) {
     options.log.warn('the runner of an earlier daemon is of no use: ending it', {
@@ -118,8 +118,13 @@ const accountGroupsOf = (pid: number | 'self'): string =>
     .match(/^(Gid|Groups):.*$/gm)
     ?.join() ?? '';
 
+/** The runner's key has room only for short words. */
+const shortHash = (text: string): string => hash('sha256', text, 'hex').slice(0, HASH_CHARS);
+
 /** launchd gives a service its label in this variable. Other processes have `0`, or nothing. */
-const ownLaunchdJob = (): string => encodeURIComponent(process.env['XPC_SERVICE_NAME'] ?? '0');
+const ownLaunchdJob = (): string => shortHash(process.env['XPC_SERVICE_NAME'] ?? '0');
+
+const ownNodeJs = (): string => shortHash(process.execPath);
 
 async function end(runner: WatchedProcess): Promise<void> {
   runner.kill('SIGTERM');
@@ -144,7 +149,7 @@ async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const child = spawn(process.execPath, args, {
     cwd: '/',
     detached: true,
-    env: { ...env, LAUNCHD_JOB: ownLaunchdJob() },
+    env: { ...env, STARTED_BY: `${ownLaunchdJob()} ${ownNodeJs()}` },
     stdio: ['ignore', 'ignore', logFd],
   });
   closeSync(logFd);
