@@ -121,6 +121,14 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
     expect(runner).not.toMatchObject({ pid: earlier.pid });
   });
 
+  it('an idle runner of another Node.js is replaced', async () => {
+    const { execPath } = process;
+    onTestFinished(() => void (process.execPath = execPath));
+    const use = andThen(() => void (process.execPath = `/.${execPath}`));
+    const { earlier, runner } = await hostAfter(BUILD, { use });
+    expect(runner).not.toMatchObject({ pid: earlier.pid });
+  });
+
   it('the user is told of jobs that keep a runner outside of the service', async () => {
     const use = andThen(becomeServiceOfLaunchd, withAttempt);
     const { notice } = await hostAfter(BUILD, { use });
