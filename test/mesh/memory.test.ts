@@ -47,7 +47,7 @@ it(
     const probeFolder = temporaryFolder();
     const env = {
       MESHWORK_JOBS_KEEP_MAX: String(KEPT_JOBS),
-      NODE_OPTIONS: `--require "${resolve('test/fixtures/heap-probe.cjs')}"`,
+      NODE_OPTIONS: `--expose-gc --require "${resolve('test/fixtures/heap-probe.cjs')}"`,
       HEAP_PROBE_FOLDER: probeFolder,
     };
     const mesh = await TestMesh.start(['origin', 'executor'], { env: { origin: env } });
