@@ -9,17 +9,26 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { VERSION } from '../../src/util/index.ts';
 import { lockHolder } from '../../src/platform/storage/instance-lock.ts';
 import { CLI, PATIENT, type Ran, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, SEVENTH_RELEASE, SIXTH_RELEASE } from '../fixtures/other-builds.ts';
+import {
+  buildAt,
+  EIGHTH_RELEASE,
+  hasCommit,
+  SEVENTH_RELEASE,
+  SIXTH_RELEASE,
+} from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { someOf } from '../fixtures/soak.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
-const RELEASES = [
+const EARLIER = [
   { version: '1.2.0', commit: SIXTH_RELEASE },
   { version: '1.3.0', commit: SEVENTH_RELEASE },
-].filter(({ commit }) => hasCommit(commit));
+];
+const PREVIOUS = { version: '1.4.0', commit: EIGHTH_RELEASE };
+const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [
   { from: 'desk', to: 'tower' },

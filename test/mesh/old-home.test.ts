@@ -7,6 +7,7 @@ import { CLI, processesAt, TestMesh, type StatusJson, type TestNode } from '../f
 import { until } from '../fixtures/until.ts';
 import {
   buildAt,
+  EIGHTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   hasCommit,
@@ -26,8 +27,9 @@ const EARLIER = [
   FOURTH_RELEASE,
   FIFTH_RELEASE,
   SIXTH_RELEASE,
+  SEVENTH_RELEASE,
 ];
-const RELEASES = [...someOf(EARLIER, 4), SEVENTH_RELEASE].filter(hasCommit);
+const RELEASES = [...someOf(EARLIER, 4), EIGHTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:

@@ -1,6 +1,6 @@
 /**
- * Takes a Mac and its builder from release 1.3.0 to this build by the steps of docs/upgrading.md,
- * while a job and a detached container of the real docker run. 1.3.0 follows no container.
+ * Takes a Mac and its builder from an earlier release to this build by the steps of
+ * docs/upgrading.md, while a job and a detached container of the real docker run.
  */
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,7 +9,7 @@ import { VERSION } from '../../src/util/index.ts';
 import { findEngines, IMAGE } from '../fixtures/container-builder.ts';
 import { ContainerRig } from '../fixtures/container-rig.ts';
 import { CLI } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, SEVENTH_RELEASE } from '../fixtures/other-builds.ts';
+import { buildAt, EIGHTH_RELEASE, hasCommit, SEVENTH_RELEASE } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
@@ -19,6 +19,12 @@ const SERVER = `docker run -d --name web -p ${PORT}:80 -v "$PWD":/app --stop-sig
 const STARTED_AT = "docker inspect --format '{{.State.Running}} {{.State.StartedAt}}' web";
 const LONG_JOB = 'echo begun; until [ -e gate ]; do sleep 0.1; done; echo made > made; echo ended';
 
+const RELEASES = [
+  { version: '1.3.0', commit: SEVENTH_RELEASE, followsContainers: false },
+  { version: '1.4.0', commit: EIGHTH_RELEASE, followsContainers: true },
+].filter(({ commit }) => hasCommit(commit));
+type Release = (typeof RELEASES)[number];
+
 const engines = findEngines();
 
 const textAt = (project: string, name: string): string => readFileSync(join(project, name), 'utf8');
@@ -27,11 +33,11 @@ const textAt = (project: string, name: string): string => readFileSync(join(proj
 const installIn = (home: string, packed: string): string =>
   realpathSync(install(packed, join(home, '.local')));
 
-async function startOldMesh(): Promise<ContainerRig> {
+async function startOldMesh(commit: string): Promise<ContainerRig> {
   if (engines === null) throw new Error('this machine has no container engines');
   const rig = new ContainerRig();
   onTestFinished(() => rig.stop());
-  const release = packageOf(buildAt(SEVENTH_RELEASE).cli);
+  const release = packageOf(buildAt(commit).cli);
   await rig.start(engines, (home) => installIn(home, release));
   return rig;
 }
@@ -44,12 +50,12 @@ async function upgradeBoth(rig: ContainerRig) {
   return upgrade;
 }
 
-const upgradeUnderWork = sharedRun(async () => {
-  const rig = await startOldMesh();
+async function upgradeFrom({ commit, followsContainers }: Release) {
+  const rig = await startOldMesh(commit);
   const site = rig.project({ 'index.html': 'hello\n', notes: 'first\n', '.gitignore': '*.db\n' });
   const edit = ['run', '--on', 'builder', '--', 'echo second > notes'];
   const edited = (await rig.desk.json(edit, { cwd: site })) as { job_id: string };
-  await rig.desk.must(['run', '--', SERVER], { cwd: site });
+  const started = await rig.meshwork(site, 'run', '--', SERVER);
   const containerBefore = await rig.onBuilder(STARTED_AT);
   await rig.onBuilder("docker exec web sh -c 'echo data > /app/app.db'");
 
@@ -67,44 +73,47 @@ const upgradeUnderWork = sharedRun(async () => {
   await rig.desk.must(['undo', edited.job_id], { cwd: site });
   const notes = [notesBeforeUndo, textAt(site, 'notes')];
 
-  const next = await rig.meshwork(site, 'run', '--', 'docker ps');
+  const finder = followsContainers ? started : await rig.meshwork(site, 'run', '--', 'docker ps');
   const written = await rig.onBuilder('docker exec web cat /app/app.db');
   writeFileSync(join(site, 'index.html'), 'edited\n');
   await until('the container serves the edit', async () => (await rig.fetch(PORT)) === 'edited\n');
   const containerAfter = await rig.onBuilder(STARTED_AT);
 
-  await rig.desk.must(['cancel', /cancel (\w+)/.exec(next.stderr)?.[1] ?? '']);
+  await rig.desk.must(['cancel', /cancel (\w+)/.exec(finder.stderr)?.[1] ?? '']);
   const runningAtEnd = await rig.onBuilder('docker ps --quiet');
   return { upgrade, longJob, notes, written, containerBefore, containerAfter, runningAtEnd };
-});
+}
 
-describe.runIf(engines !== null && hasCommit(SEVENTH_RELEASE))('an upgrade from 1.3.0', () => {
-  it('`upgrade` takes a builder with a container from 1.3.0 to this version', async () => {
+describe.runIf(engines !== null).each(RELEASES)('an upgrade from $version', (release) => {
+  const upgradeUnderWork = sharedRun(() => upgradeFrom(release));
+
+  it('`upgrade` takes a builder with a container from an earlier release to this version', async () => {
+    const jobs = release.followsContainers ? '2 jobs' : '1 job';
     expect((await upgradeUnderWork()).upgrade).toMatchObject({
       code: 0,
-      stdout: `builder went from version 1.3.0 to ${VERSION}; 1 job ran on\n`,
+      stdout: `builder went from version ${release.version} to ${VERSION}; ${jobs} ran on\n`,
     });
   });
 
-  it('a job that began under 1.3.0 ends with its output and its file', async () => {
+  it('a job that began under an earlier release ends with its output and its file', async () => {
     const { longJob } = await upgradeUnderWork();
     expect(longJob).toEqual({ code: 0, stdout: 'begun\nended\n', made: 'made\n' });
   });
 
-  it('`undo` takes back a job of 1.3.0', async () => {
+  it('`undo` takes back a job of an earlier release', async () => {
     expect((await upgradeUnderWork()).notes).toEqual(['second\n', 'first\n']);
   });
 
-  it('a container that 1.3.0 has started runs through the upgrade', async () => {
+  it('a container that an earlier release has started runs through the upgrade', async () => {
     const { containerBefore, containerAfter } = await upgradeUnderWork();
     expect(containerAfter).toBe(containerBefore);
   });
 
-  it('a container of 1.3.0 keeps the file that it wrote before the upgrade', async () => {
+  it('a container of an earlier release keeps the file that it wrote before the upgrade', async () => {
     expect((await upgradeUnderWork()).written).toBe('data\n');
   });
 
-  it('`cancel` stops a container of 1.3.0 once a command has found it', async () => {
+  it('`cancel` stops a container of an earlier release', async () => {
     expect((await upgradeUnderWork()).runningAtEnd).toBe('');
   });
 });
