@@ -27,6 +27,7 @@ import {
   describesMachine,
   fitsOnePlatform,
   isAgentCredential,
+  isOfEngineHere,
   loginFitsOnePlatform,
   looksSecret,
   mayBeUserSet,
@@ -196,6 +197,7 @@ function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | nul
   const isTooMuch = value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name);
   if (decision === 'send') return isTooMuch ? 'tooMuch' : null;
 
+  if (isOfEngineHere(name, submitter.variables)) return 'unlisted';
   if (describesMachine(name) || isProxyOnThisMachine(name, value))
     return seemsSetForCommand(variable, submitter) ? 'ofMachine' : 'unlisted';
   if (looksSecret(name, value))

@@ -45,6 +45,14 @@ const INSTALLED_HERE = [
   '*_VISIBLE_DEVICES DOCKER_HOST DOCKER_CONTEXT CONTAINER_HOST BUILDKIT_HOST',
 ].join(' ');
 
+/** These name an entry in the settings of this machine's docker or podman. */
+const ENGINE_NAMES = 'DOCKER_CONTEXT CONTAINER_CONNECTION BUILDX_BUILDER';
+const ENGINE_ADDRESSES = 'DOCKER_HOST CONTAINER_HOST BUILDKIT_HOST';
+/** These are right only for the engine at DOCKER_HOST. */
+const OF_DOCKER_HOST = 'DOCKER_TLS_VERIFY DOCKER_CERT_PATH TESTCONTAINERS_*_OVERRIDE';
+const ON_THIRD_MACHINE =
+  /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
+
 /** These name programs that stand in for a compiler, or build for it. */
 const BUILD_HELPERS = 'RUSTC RUSTC_* CARGO_BUILD_RUSTC* CMAKE_*_LAUNCHER CMAKE_GENERATOR';
 
@@ -122,6 +130,17 @@ const isOfInstallation = matcherOf(INSTALLED_HERE);
 /** Whether a variable that a login sets describes its machine. npm's are settings of the user. */
 export const describesLoginMachine = (name: string): boolean =>
   isOfInstallation(name) || (namesToolFolder(name) && !name.startsWith('npm_config_'));
+
+const isEngineName = matcherOf(ENGINE_NAMES);
+const isEngineAddress = matcherOf(ENGINE_ADDRESSES);
+const isOfDockerHost = matcherOf(OF_DOCKER_HOST);
+export const choosesEngine = (name: string): boolean => isEngineName(name) || isEngineAddress(name);
+
+/** Whether a variable leads to a container engine in a way that only this machine knows. */
+export function isOfEngineHere(name: string, variables: Variables): boolean {
+  if (isOfDockerHost(name)) return isOfEngineHere('DOCKER_HOST', variables);
+  return isEngineAddress(name) ? !ON_THIRD_MACHINE.test(variables[name] ?? '') : isEngineName(name);
+}
 
 const namesBuildHelper = matcherOf(BUILD_HELPERS);
 /** A login is written for its own machine, so less of it fits another platform. */

@@ -35,6 +35,25 @@ const sent = (variables: Record<string, string>, more: Partial<Submitter> = {}) 
 };
 
 describe('what goes to another node', () => {
+  test.each<Record<string, string>>([
+    { DOCKER_HOST: 'unix:///Users/me/.colima/default/docker.sock' },
+    { DOCKER_HOST: 'tcp://127.0.0.1:2376', DOCKER_TLS_VERIFY: '1' },
+    { DOCKER_HOST: 'unix:///var/run/docker.sock', TESTCONTAINERS_HOST_OVERRIDE: '192.168.106.2' },
+    { DOCKER_CONTEXT: 'colima', BUILDX_BUILDER: 'colima' },
+    { CONTAINER_HOST: 'ssh://core@localhost:53211/run/podman/podman.sock' },
+    { CONTAINER_CONNECTION: 'podman-machine-default' },
+  ])('%o leads to an engine of this machine, and is not sent', (variables) => {
+    expect(sent(variables)).toEqual({});
+  });
+
+  test.each<Record<string, string>>([
+    { DOCKER_HOST: 'ssh://me@prod' },
+    { DOCKER_HOST: 'tcp://prod:2376', DOCKER_TLS_VERIFY: '1' },
+    { TESTCONTAINERS_RYUK_DISABLED: 'true', DOCKER_BUILDKIT: '1' },
+  ])('%o holds on any node, and is sent', (variables) => {
+    expect(sent(variables)).toEqual(variables);
+  });
+
   test('the variables that are sent are those that the session has beyond the logins of both nodes', () => {
     expect(sent({ MODE: 'fast', LANG: 'C', EDITOR: 'emacs', EMPTY: '' })).toEqual({
       MODE: 'fast',
