@@ -122,6 +122,21 @@ export class FollowedContainers {
     return this.#ensureFollower(tracked);
   }
 
+  /**
+   * Ends the pauses of a node's followers, since its engine answers again. Of the containers that it
+   * has listed, those without a follower are forgotten, so that they are followed like new ones.
+   */
+  noteAnswer(node: NodeId, listed: readonly string[]): void {
+    for (const tracked of this.#records) {
+      if (tracked.node !== node) continue;
+      tracked.shortRuns = 0;
+      if (tracked.job === null && tracked.verb === 'wait')
+        tracked.containers = tracked.containers.filter(({ id }) => !listed.includes(id));
+      if (tracked.containers.length === 0) this.#remove(tracked);
+      else this.#ensureFollower(tracked);
+    }
+  }
+
   /** Notes that the user has cancelled a job. The containers of a follower are to stop then. */
   noteCancelled(job: JobId): void {
     const tracked = this.#trackedBy(job);
@@ -175,6 +190,7 @@ export class FollowedContainers {
   }
 
   #remove(tracked: Tracked): void {
+    clearTimeout(tracked.timer);
     this.#records.delete(tracked);
     this.#write();
   }

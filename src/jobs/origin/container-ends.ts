@@ -172,6 +172,10 @@ async function followNew(
   }
 
   shared.followed.noteDoubt(node, root, false);
+  shared.followed.noteAnswer(
+    node,
+    found.value.map(({ id }) => id),
+  );
   const left = found.value.filter((container) => isLeftBy(shared, active, result, container));
 
   const byEngine = ENGINES.map((engine) => left.filter((one) => one.engine === engine));

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { FollowedContainers } from '../../../src/jobs/containers/followed-containers.ts';
 import type { JobSpec } from '../../../src/protocol/jobs/job-spec.ts';
 import { type JobId, makeJobId, type NodeId } from '../../../src/util/index.ts';
@@ -66,6 +66,27 @@ it.each([
   { where: 'without a link to their node', options: { isLinked: false } },
 ])('a daemon $where submits no follower for containers', ({ options }) => {
   expect(daemonAt(following().jobs, options).commands()).toEqual([]);
+});
+
+describe('once an engine that was away answers', () => {
+  function paused() {
+    const daemon = following();
+    daemon.followed.replace(daemon.last(), null, 0);
+    daemon.followed.replace(daemon.last(), null, 0);
+    return daemon;
+  }
+
+  it('a container that a command has found can be followed anew', () => {
+    const { followed } = paused();
+    followed.noteAnswer(BUILDER, [ID]);
+    expect(followed.has(ID)).toBe(false);
+  });
+
+  it('the other containers get their follower without a pause', () => {
+    const { followed, commands } = paused();
+    followed.noteAnswer(BUILDER, []);
+    expect(commands()).toHaveLength(3);
+  });
 });
 
 it('followers whose engine never answers come ever more rarely, and then no more', () => {
