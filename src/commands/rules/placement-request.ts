@@ -17,7 +17,7 @@ export type JobClass = CommandClass;
 export type MustLeave =
   /** This machine fails a requirement of the job, which counts as naming a node. */
   | 'requirement'
-  /** This machine lacks the container tool that the command runs. */
+  /** This machine lacks the container tool that the command runs, or its engine. */
   | 'containers';
 
 /**
@@ -62,6 +62,8 @@ export interface PlacementRequest {
   readonly innerTools?: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */
   readonly toolsHere: readonly string[];
+  /** The container tools that are here, but whose engine the command needs and would not reach. */
+  readonly bareClientsHere?: readonly string[];
   /** Versions of `tools` that the caller's PATH finds here. For others, this node's facts count. */
   readonly versionsHere?: Readonly<Record<string, string>>;
   /** Tool → version prefix that the project pins (`.nvmrc`, `rust-toolchain.toml`). */

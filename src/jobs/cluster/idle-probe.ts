@@ -20,6 +20,7 @@ export function withoutOwnLoad(own: NodeProbe): NodeProbe {
     refreshManagers: () => own.refreshManagers(),
     lookFor: (names) => own.lookFor(names),
     hasTool: (name) => own.hasTool(name),
+    bareClientsAmong: (tools, variables) => own.bareClientsAmong(tools, variables),
     toolsOf: (names, caller) => own.toolsOf(names, caller),
     sampleLoad: () => ({ ...own.sampleLoad(), ...IDLE }),
   };

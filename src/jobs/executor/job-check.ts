@@ -6,7 +6,12 @@ import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
 import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
-import { drainedReason, missingToolReason, reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
+import {
+  drainedReason,
+  missingEngineReason,
+  missingToolReason,
+  reasonOf,
+} from '../../protocol/jobs/refusal-reasons.ts';
 import {
   bounded,
   err,
@@ -78,7 +83,10 @@ async function checkJobOfPeer(
   const settings = await compareSettings(node, request);
   const directory = await findDirectoryForPeer(node, request);
 
-  const missingTools = missingToolReasons(request, toolsFound);
+  const missingTools = [
+    ...missingToolReasons(request, toolsFound),
+    ...(await missingEngineReasons(node, request)),
+  ];
   const reasons = [...againstPolicy, ...againstLaunch, ...missingTools, ...settings.reasons];
   return resultOf(reasons, directory, { toolsFound, differs: settings.differs });
 }
@@ -146,6 +154,15 @@ function missingToolReasons(request: SlotRequest, toolsFound: readonly string[])
       ? { code: 'capability', text: `has no ${tool} (tool:${tool} is required)` }
       : missingToolReason(tool),
   );
+}
+
+/** A command that the user has placed may be the one that starts the engine. */
+async function missingEngineReasons({ probe }: ThisNode, request: SlotRequest): Promise<Reason[]> {
+  const needed = request.explicit ? requiredTools(request.requires) : wantedTools(request);
+  const bare = await probe.bareClientsAmong(needed, null);
+  // The origin has gone by facts that are outdated.
+  if (bare.length > 0) await probe.lookFor(bare);
+  return bare.map(missingEngineReason);
 }
 
 async function compareSettings(

@@ -1,5 +1,5 @@
 import { existsSync } from 'node:fs';
-import { type Logger, MeshError, messageOf, sharedRuns } from '../../util/index.ts';
+import { type Logger, MeshError, messageOf, sharedRuns, type Variables } from '../../util/index.ts';
 import type { MemoryReading } from '../system/system-interface.ts';
 import { realPathOrNull } from '../files/user-files.ts';
 import { system } from '../system/this-system.ts';
@@ -8,10 +8,12 @@ import {
   ARCH_NAMES,
   OS_NAMES,
   type ArchName,
+  asBareClient,
   type OsName,
   TOOLS_MAX,
 } from '../../protocol/mesh/facts.ts';
 import { CoreSpeed, measureCore } from './core-speed.ts';
+import { clientBehind, EngineCheck } from './engine-check.ts';
 import { type FactsFile, openFactsFile, overrideFacts, overrideLoad } from './facts-file.ts';
 import { detectGpus } from './hardware.ts';
 import { LoadSampler } from './load.ts';
@@ -66,6 +68,7 @@ export class MachineProbe {
   readonly #coreSpeed: CoreSpeed;
   readonly #stopped = new AbortController();
   readonly #versions;
+  readonly #engines = new EngineCheck();
   readonly #sampler = new LoadSampler({
     hasProc: system.hasProc,
     root: '/',
@@ -79,6 +82,8 @@ export class MachineProbe {
   #memory: MemoryReading | null = null;
   #tools: Record<string, string> = {};
   #libraries: Record<string, string> = {};
+  /** Those of `#tools` whose engine did not answer at the last look. */
+  #bareClients: readonly string[] = [];
   #gpus: readonly string[] = [];
   #onBattery = false;
   /** The PATH's stamp at the last scan; null before the first, and '' to have the scan repeated. */
@@ -198,6 +203,26 @@ export class MachineProbe {
   }
 
   /**
+   * Those of the tools that are installed, but whose container engine does not answer now.
+   * @param variables of the caller, which choose client and engine; null for those of the login
+   */
+  async bareClientsAmong(tools: readonly string[], variables: Variables | null): Promise<string[]> {
+    if (this.#factsFile?.current().tools !== undefined) return [];
+    const { user, env: login } = this.#options;
+    const env = (user === null ? variables : null) ?? login;
+
+    const bare: string[] = [];
+    for (const tool of new Set(tools)) {
+      const client = clientBehind(tool);
+      if (client === null) continue;
+      const path = await findExecutable(client, `${env['PATH'] ?? ''}:${this.#searchPath}`);
+      if (path !== null && !(await this.#engines.answers(client, path, { env, user })))
+        bare.push(tool);
+    }
+    return bare;
+  }
+
+  /**
    * Finds the tools that `caller` would run by these names, with versions ('' if unknown). Omits
    * those not found.
    */
@@ -303,6 +328,7 @@ export class MachineProbe {
       if (isFullProbe) this.#forgetTools();
       this.#sampler.refreshLimits();
       this.managers.forget();
+      this.#engines.forget();
       await Promise.all([
         this.#tryOrWarn(() => this.#detectManagedVersions()),
         this.#tryOrWarn(() => this.#detectTools()),
@@ -321,7 +347,10 @@ export class MachineProbe {
   }
 
   /** Scans never overlap, so that each caller goes on only once the versions are known. */
-  readonly #detectTools = sharedRuns(() => this.#scanPath());
+  readonly #detectTools = sharedRuns(async () => {
+    await this.#scanPath();
+    this.#bareClients = await this.bareClientsAmong(Object.keys(this.#tools), null);
+  });
 
   /**
    * Scans the PATH for tools and gets their versions, if a directory of it has changed since the
@@ -368,11 +397,15 @@ export class MachineProbe {
 
   /** The facts that were detected last. Those in the facts file replace them. */
   facts(): DetectedFacts {
+    const usable = Object.entries(this.#tools).map(([name, version]) => [
+      this.#bareClients.includes(name) ? asBareClient(name) : name,
+      version,
+    ]);
     const detected: DetectedFacts = {
       ...this.#platform,
       cores: Math.round(this.#sampler.cores() * 100) / 100,
       memory_bytes: this.#sampler.memoryBytes(),
-      tools: { ...this.#tools, ...this.#libraries },
+      tools: { ...Object.fromEntries(usable), ...this.#libraries },
       labels: { ...this.#options.labels },
       gpus: [...this.#gpus],
       on_battery: this.#onBattery,

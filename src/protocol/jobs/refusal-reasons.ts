@@ -16,6 +16,11 @@ export const missingToolReason = (tool: string): Reason => ({
   tool,
 });
 
+export const missingEngineReason = (tool: string): Reason => ({
+  ...reasonOf('tool_missing', `has ${tool}, but its engine does not answer`),
+  tool,
+});
+
 /**
  * Cuts a list to the REASONS_MAX that a message may carry. The last reason then counts the others.
  */

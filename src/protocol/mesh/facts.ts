@@ -71,5 +71,15 @@ export const loadSchema = z.object(
 );
 export type { Load };
 
+/** A node lists a container tool under this name while the tool's engine does not answer. */
+export const asBareClient = (tool: string): string => `${tool}-client`;
+
+export const hasBareClient = ({ tools }: Pick<Facts, 'tools'>, tool: string): boolean =>
+  Object.hasOwn(tools, asBareClient(tool));
+
+/** Also true for a bare client, whose engine may start at any time. */
+export const hasProgram = (facts: Pick<Facts, 'tools'>, tool: string): boolean =>
+  Object.hasOwn(facts.tools, tool) || hasBareClient(facts, tool);
+
 export const sharePlatform = (one: Facts, other: Facts | null | undefined): boolean =>
   one.os === other?.os && one.arch === other.arch;

@@ -16,6 +16,7 @@ type Files = Readonly<Record<string, string>>;
 const WITHOUT_ENGINE = {
   lookFor: async () => undefined,
   hasTool: async () => false,
+  bareClientsAmong: async () => [],
   facts: () => ({ ...FACTS, tools: {} }),
 } as unknown as NodeProbe;
 

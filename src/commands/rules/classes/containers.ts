@@ -1,8 +1,10 @@
 // Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
 import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import type { Variables } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
+import { choosesEngine } from '../environment/variable-tables.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { itemsBefore, wordSet } from '../word-lists.ts';
 import { FETCHERS } from './class-by-operands.ts';
@@ -17,11 +19,18 @@ const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
   config pull version info wait`);
+/** These subcommands act on this machine's client, or start its engine. */
+const SETS_UP_CLIENT = wordSet('context login logout desktop machine init');
+const CHOOSES_ENGINE = /^(?:-[Hcr]|--(?:host|context|config|connection|url|remote)\b)/;
+const ASKS_CLIENT =
+  /^(?:-v|--version|(?:compose )?(?:\w+ )?--help|help\b.*|(?:compose|buildx) version\b.*|)$/;
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
 /** A program that a command runs, maybe by way of a makefile or a shell script. */
 export interface SeenCall {
   readonly invocation: Invocation;
+  /** Those that the line or its recipe has set for it. */
+  readonly variables?: Variables;
   /** Its makefile or script was read, and what that runs is among the calls, too. */
   readonly isRead?: boolean;
   /** Nothing shows that the goals of its makefile need it (see `Recipes.guessed`). */
@@ -33,6 +42,8 @@ export interface Containers {
   readonly tools: readonly string[];
   /** No branch of its tasks and scripts does without such a tool. */
   readonly isSure: boolean;
+  /** If the client is here, the command stays, whether or not the usual engine answers. */
+  readonly needsOnlyClient: boolean;
   readonly makesImages: boolean;
   /** The words of the calls that may start a container which is no service of compose. */
   readonly startWords: readonly string[];
@@ -52,15 +63,15 @@ export function containersOf(
   lists: ClassLists,
 ): Omit<Containers, 'isSure'> | null {
   if (!calls.some(isContainerCall)) return null;
-  const used = calls
-    .filter((call) => isContainerCall(call) && call.isGuess !== true)
-    .map(({ invocation }) => invocation);
+  const known = calls.filter((call) => isContainerCall(call) && call.isGuess !== true);
+  const used = known.map(({ invocation }) => invocation);
   const ofPath = used.filter(({ argv }) => !argv[0]?.text.includes('/'));
 
   const runsNothingElse = otherWorkOf(calls, lists).length === 0;
   const starts = used.filter((one) => hasWordOf(STARTS_CONTAINER, one));
   return {
     tools: [...new Set(ofPath.map(({ name }) => name))],
+    needsOnlyClient: known.some(setsUpEngine) || used.every(asksClient),
     makesImages: used.some(makesImages),
     startWords: [...new Set(starts.flatMap(({ args }) => args.map(({ text }) => text)))],
     mayPublish: starts.length > 0 || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
@@ -108,6 +119,16 @@ function usesLocalPort({ invocation: { name, args } }: SeenCall): boolean {
   const namesPort = PORT_CLIENTS.has(name) && localPortsInWords(name, words, isServer).length > 0;
   return namesPort || FETCHERS.has(name);
 }
+
+/** Whether the call sets up the client or its engine, or names an engine of its own. */
+function setsUpEngine({ invocation: { args }, variables = {} }: SeenCall): boolean {
+  const first = args[0]?.text ?? '';
+  const namesOne = CHOOSES_ENGINE.test(first) || Object.keys(variables).some(choosesEngine);
+  return namesOne || SETS_UP_CLIENT.has(first);
+}
+
+const asksClient = ({ args }: Invocation): boolean =>
+  ASKS_CLIENT.test(args.map(({ text }) => text).join(' '));
 
 function makesImages({ name, args }: Invocation): boolean {
   const { operands } = operandsOf(name, args);

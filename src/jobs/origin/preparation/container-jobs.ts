@@ -2,6 +2,7 @@
 import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { MustLeave } from '../../../commands/rules/placement-request.ts';
+import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
@@ -38,8 +39,8 @@ export function mustLeaveOf(
   if (routing.mustLeave !== 'containers' || classified.class === 'bound') return routing.mustLeave;
 
   // A recipe may be up to date, so it runs here if it can't go to an engine.
-  const inReach = origin.candidates().filter(({ reachable }) => reachable);
+  const inReach = origin.candidates().filter(({ reachable, isSelf }) => reachable && !isSelf);
   const tools = classified.containers?.tools ?? [];
-  const hasEngine = inReach.some(({ facts }) => tools.some((tool) => tool in facts.tools));
-  return hasEngine && project.reasonOfCommand === null ? 'containers' : undefined;
+  const mayHaveEngine = inReach.some(({ facts }) => tools.some((tool) => hasProgram(facts, tool)));
+  return mayHaveEngine && project.reasonOfCommand === null ? 'containers' : undefined;
 }

@@ -43,6 +43,7 @@ import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
 import {
+  bareClientsOf,
   classifyInProject,
   findToolsHere,
   taskListsOf,
@@ -92,6 +93,8 @@ export interface SubmittedCommand {
 interface Routing {
   /** Why this machine can't run the job; undefined if it can, or if a node is named. */
   readonly mustLeave: MustLeave | undefined;
+  /** See `bareClientsOf`. */
+  readonly bareClients: readonly string[];
   readonly isTooShortToSend: boolean;
   /** The user has named a node, or has required what this machine lacks. */
   readonly isPlacedByUser: boolean;
@@ -242,7 +245,8 @@ async function decideRouting(
 ): Promise<Routing> {
   const { spec, environment } = submitted;
   const variables = environment === null ? null : variablesOf(submitted);
-  const mustLeave = await whyItMustLeave(spec, classified, context.probe, variables);
+  const bareClients = await bareClientsOf(spec, classified, context.probe, variables);
+  const mustLeave = await whyItMustLeave(spec, classified, context.probe, variables, bareClients);
 
   const canRunHere = mustLeave === undefined;
   const isTooShort = canRunHere && (await isTooShortToSend(spec, classified, context));
@@ -251,6 +255,7 @@ async function decideRouting(
 
   return {
     mustLeave,
+    bareClients,
     isTooShortToSend: isTooShort,
     isPlacedByUser: isUserPlaced(job),
     mayLeaveAutomatically: mayLeave,

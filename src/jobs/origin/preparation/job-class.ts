@@ -14,7 +14,7 @@ import {
   classify,
 } from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
-import { isContainerCall } from '../../../commands/rules/classes/containers.ts';
+import { CONTAINER_TOOLS, isContainerCall } from '../../../commands/rules/classes/containers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
@@ -35,6 +35,7 @@ import {
   type JobSpec,
   leavesOnlyIfWorthIt,
 } from '../../../protocol/jobs/job-spec.ts';
+import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
@@ -170,6 +171,19 @@ export async function hasEarnedSlot(
   return [command, lineChecksOf(command).command].some((one) => history.worksLong(cwd, one, form));
 }
 
+/** The container tools that count as missing here, since the job needs their engine in vain. */
+export async function bareClientsOf(
+  spec: JobSpec,
+  { containers }: Classification,
+  probe: NodeProbe,
+  variables: ClientEnvironment | null,
+): Promise<readonly string[]> {
+  if (!isAutomatic(spec) || containers?.needsOnlyClient === true) return [];
+  const tools = [...requiredTools(spec.requires), ...(containers?.tools ?? [])];
+  const clients = tools.filter((tool) => CONTAINER_TOOLS.has(tool));
+  return clients.length === 0 ? [] : probe.bareClientsAmong(clients, variables);
+}
+
 /**
  * Why automatic routing has to find another node for a job; undefined if it need not, or if a node
  * is named.
@@ -181,6 +195,7 @@ export async function whyItMustLeave(
   { containers, tools: typedTools }: Classification,
   probe: NodeProbe,
   variables: ClientEnvironment | null,
+  bareClients: readonly string[] = [],
 ): Promise<MustLeave | undefined> {
   if (!isAutomatic(spec)) return undefined;
 
@@ -192,7 +207,7 @@ export async function whyItMustLeave(
 
   const facts = probe.facts();
   const isHere = (tool: string): boolean =>
-    found.includes(tool) || Object.hasOwn(facts.tools, tool);
+    !bareClients.includes(tool) && (found.includes(tool) || hasProgram(facts, tool));
   // Without a load, the memory that is free at present is not looked at.
   const load = null;
   const unmetRequirements = requirementReasons(spec.requires, facts, load, isHere);
@@ -231,7 +246,9 @@ export async function classOf(
   const reader = new SmallFileReader();
   const classified = await classifyInProject(spec, sources.lists, environment, reader);
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
-  const mustLeave = await whyItMustLeave(spec, classified, sources.probe, LOGIN_ENVIRONMENT);
+  const { probe } = sources;
+  const bareClients = await bareClientsOf(spec, classified, probe, environment);
+  const mustLeave = await whyItMustLeave(spec, classified, probe, LOGIN_ENVIRONMENT, bareClients);
 
   const jobClass = classified.class;
   const needsSlot = classified.mayBeHeavy || (await hasEarnedSlot(spec, classified, sources));
@@ -240,8 +257,7 @@ export async function classOf(
     when === 'if it cannot run here' || (when === 'if overloaded' && !isOverloaded && !needsSlot);
   const belongsHere = when === 'never' || (isLight && !hasRequirements(spec.requires));
   // Only a job can hold a lock, or tell of a fault in the project's settings or of a missing engine.
-  const needsJob =
-    locks.length > 0 || settingsFault !== null || mayMissEngine(classified, sources.probe);
+  const needsJob = locks.length > 0 || settingsFault !== null || mayMissEngine(classified, probe);
 
   return {
     class: jobClass,

@@ -146,6 +146,7 @@ async function requestForPlacement(
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
     mustLeave: mustLeaveOf(command, project, context),
+    ...(routing.bareClients.length > 0 && { bareClientsHere: routing.bareClients }),
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),

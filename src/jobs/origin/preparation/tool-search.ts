@@ -9,6 +9,7 @@ import { nowMs } from '../../../platform/machine-loop.ts';
 import { waitUntil } from '../../../platform/pause.ts';
 import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/jobs/job-query.ts';
 import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
+import { hasBareClient } from '../../../protocol/mesh/facts.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
 import type { PeerQuestions } from '../../queries/peer-questions.ts';
 import type { Origin } from '../../rules/scheduling/origin.ts';
@@ -47,7 +48,7 @@ export class ToolSearch {
    * be sent the job.
    */
   async askNodesThatLackTools(request: PlacementRequest, batch: string | undefined): Promise<void> {
-    const { origin, random } = this.#options;
+    const { origin, random, factsOfNode } = this.#options;
     const required = requiredTools(request.requires);
     const names = [...request.tools, ...required].filter(
       (name) => name.length > 0 && name.length <= TOOL_CHARS_MAX,
@@ -60,8 +61,13 @@ export class ToolSearch {
       code === 'tool_missing' ||
       code === 'tool_version' ||
       (code === 'capability' && mayCapabilityBeTool);
+    // Once a node has an engine again, its platform no longer speaks against it.
+    const mayHaveEngineNow = (id: NodeId): boolean =>
+      request.mustLeave !== undefined &&
+      names.some((name) => hasBareClient(factsOfNode(id) ?? { tools: {} }, name));
     const searches = placement.rejected
-      .filter(({ id, reasons }) => reasons.every(isAboutTools) && this.#canBeAsked(id))
+      .filter(({ id, reasons }) => reasons.every(isAboutTools) || mayHaveEngineNow(id))
+      .filter(({ id }) => this.#canBeAsked(id))
       .map(({ id }) => this.#searchOncePerBatch(id, names.slice(0, TOOLS_WANTED_MAX), batch));
 
     const hasOtherNode =

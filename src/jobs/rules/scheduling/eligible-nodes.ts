@@ -16,7 +16,7 @@ import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { formatDuration, MS_PER_SECOND } from '../../../util/index.ts';
 import { type Candidate, freeSlots } from './candidate.ts';
-import { type Assessment, reasonsOf } from './node-objections.ts';
+import { type Assessment, hasPrograms, reasonsOf } from './node-objections.ts';
 import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 
@@ -89,12 +89,16 @@ function chosenByRule(nodes: readonly Candidate[], why: string, againstOthers: s
   return { nodes, explanation: byRule(why), othersStayOut: reasonOf('other', againstOthers) };
 }
 
-/** A container command whose tool this node lacks leaves only if another node has that tool. */
-function hasToLeave({ mustLeave }: PlacementRequest, assessed: readonly Assessment[]): boolean {
-  if (mustLeave !== 'containers') return mustLeave !== undefined;
-  return assessed.some(
-    ({ node, missingTools }) => !node.isSelf && node.state !== 'left' && missingTools.length === 0,
-  );
+/**
+ * A container command whose tool this node lacks leaves only if another node has that tool. If no
+ * engine answers at all, a client that is here says so itself.
+ */
+function hasToLeave(request: PlacementRequest, assessed: readonly Assessment[]): boolean {
+  if (request.mustLeave !== 'containers') return request.mustLeave !== undefined;
+  const others = assessed.filter(({ node }) => !node.isSelf && node.state !== 'left');
+  return request.bareClientsHere === undefined
+    ? others.some(hasPrograms)
+    : others.some(({ missingTools }) => missingTools.length === 0);
 }
 
 function staysAsShort(

@@ -1,6 +1,7 @@
 // One step of placement: collects the reasons why a node can't or shouldn't run a job.
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
+import { hasBareClient } from '../../../protocol/mesh/facts.ts';
 import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import {
@@ -79,6 +80,7 @@ export function assessNode(
   const missingTools = missingToolReasons(
     request,
     (tool) => spared.includes(tool) || hasTool(tool),
+    (tool) => isBareClient(node, request, tool),
   );
 
   // An executor's refusal repeats the reasons that follow from its facts, so duplicates are
@@ -152,7 +154,9 @@ function imagesReasons(
   const holderName = (imageHolder ?? context.unseen?.find(({ id }) => id === imagesAt))?.name;
   if (holderName === undefined || imagesAt === node.id || node.isSelf) return [];
   if (imageHolder !== undefined) {
-    const hasTool = toolCheck(imageHolder, request, context);
+    const hasToolNow = toolCheck(imageHolder, request, context);
+    const hasTool = (tool: string): boolean =>
+      hasToolNow(tool) || hasBareClient(imageHolder.facts, tool);
     const againstHolder = [
       ...requirementReasons(request.requires, imageHolder.facts, null, hasTool),
       ...missingToolReasons(request, hasTool),
@@ -177,6 +181,8 @@ function toolCheck(
   context: PlacementContext,
 ): (tool: string) => boolean {
   return (tool) => {
+    // On a named node, the command may start the engine, or need none.
+    if (isBareClient(node, request, tool)) return !isAutomatic(request);
     if (listsTool(node, tool)) return true;
     if (node.isSelf) return request.toolsHere.includes(tool);
     return (
@@ -185,7 +191,15 @@ function toolCheck(
   };
 }
 
+/** This node's facts are about the engine of its login, and the caller may mean another. */
+const isBareClient = (node: Candidate, request: PlacementRequest, tool: string): boolean =>
+  node.isSelf ? request.bareClientsHere?.includes(tool) === true : hasBareClient(node.facts, tool);
+
 const listsTool = (node: Candidate, tool: string): boolean => Object.hasOwn(node.facts.tools, tool);
+
+/** Whether the node has the command's programs, even if their container engine does not answer. */
+export const hasPrograms = ({ node, missingTools }: Assessment): boolean =>
+  missingTools.every(({ tool = '' }) => hasBareClient(node.facts, tool));
 
 export const reasonsOf = (item: Assessment): Reason[] => [
   ...item.exclusions,

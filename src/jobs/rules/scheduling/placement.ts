@@ -9,6 +9,7 @@ import { findMissingCopies } from './missing-copies.ts';
 import {
   type Assessment,
   assessNode,
+  hasPrograms,
   NO_LINK,
   type PlacementContext,
   reasonsOf,
@@ -210,8 +211,8 @@ function placeAutomatically(
   };
 }
 
-const hasCapabilities = ({ exclusions, missingTools }: Assessment): boolean =>
-  missingTools.length === 0 && exclusions.every(({ code }) => code !== 'capability');
+const hasCapabilities = (item: Assessment): boolean =>
+  hasPrograms(item) && item.exclusions.every(({ code }) => code !== 'capability');
 
 const UNSEEN_REASONS: readonly Reason[] = [
   reasonOf('state', 'is known, but nothing was heard of it since this node started, or for a day'),

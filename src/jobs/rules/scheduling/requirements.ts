@@ -2,7 +2,11 @@
 // what is unmet.
 import { formatSize, splitAtEquals } from '../../../util/index.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
-import { missingToolReason, reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import {
+  missingEngineReason,
+  missingToolReason,
+  reasonOf,
+} from '../../../protocol/jobs/refusal-reasons.ts';
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
 import type { Requirements } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
@@ -133,10 +137,11 @@ export function platformReasons(
 export function missingToolReasons(
   request: PlacementRequest,
   hasTool: (tool: string) => boolean,
+  isBareClient: (tool: string) => boolean = () => false,
 ): Reason[] {
   return request.tools
     .filter((tool) => !hasTool(tool) && !request.requires.capabilities.includes(`tool:${tool}`))
-    .map(missingToolReason);
+    .map((tool) => (isBareClient(tool) ? missingEngineReason(tool) : missingToolReason(tool)));
 }
 
 /**

@@ -40,7 +40,11 @@ function rig({
     drain: { isDrained: drained },
     config: configSchema.parse({ exec: { accept, env_allow: envAllow } }),
     directories: { resolve: () => ((looks += 1), Promise.resolve({ ok: true, cwd: '/secret' })) },
-    probe: { findTool: () => ((looks += 1), Promise.resolve(null)), facts: () => ({ tools: {} }) },
+    probe: {
+      findTool: () => ((looks += 1), Promise.resolve(null)),
+      facts: () => ({ tools: {} }),
+      bareClientsAmong: async () => [],
+    },
     login: { env: {} },
   } as unknown as JobCheckContext;
   const check = (from: NodeId, variables?: string[]) =>

@@ -67,6 +67,7 @@ beforeAll(() => {
     Makefile: MAKEFILE,
     justfile: JUSTFILE,
     'sub/a.txt': '',
+    'prod/Makefile': 'export DOCKER_HOST = ssh://prod\nlogs:\n\tdocker logs app\n',
     'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
     'scripts/db': '#!/bin/sh\ndocker compose exec db psql\n',
     'scripts/either.sh': 'if command -v podman; then podman run a; else docker run a; fi\n',
@@ -79,12 +80,14 @@ const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
 const ENGINES = ['docker', 'docker-compose', 'podman'];
 
 /** A machine with these engines and all other tools, in a mesh whose builder has docker. */
-function machineWith(engines: readonly string[]): PreparationContext {
+function machineWith(engines: readonly string[], { isClosed = false } = {}): PreparationContext {
   const probe = {
     refreshManagers: async () => undefined,
     lookFor: async () => undefined,
     managers: new InstalledVersions({}, '/', async () => ''),
     hasTool: async (tool: string) => engines.includes(tool) || !ENGINES.includes(tool),
+    bareClientsAmong: async (tools: readonly string[]) =>
+      tools.filter((tool) => isClosed && engines.includes(tool)),
     facts: () => FACTS,
   } as unknown as NodeProbe;
   const builder = candidate('builder', { facts: { tools: { docker: '27.0' } } });
@@ -187,6 +190,41 @@ describe('a command that calls docker', () => {
     const placement = await placementOf('make test', { ...machineWith([]), lists: lists.value });
 
     expect(placement.mustLeave).toBeUndefined();
+  });
+});
+
+describe('a machine whose engine is closed', () => {
+  const closed = machineWith(['docker', 'docker-compose'], { isClosed: true });
+
+  it.each([
+    'make test',
+    'docker-compose up -d',
+    'docker compose -f x.yml up',
+    'docker --version && docker run app --help',
+  ])('`%s` leaves it', async (line) => {
+    expect((await placementOf(line, closed)).mustLeave).toBe('containers');
+  });
+
+  it.each([
+    'docker --version',
+    'docker compose version',
+    'docker compose up --help',
+    'docker context ls',
+    'docker login',
+    'docker desktop start && docker compose up -d',
+    'open -a Docker && docker ps',
+    'docker -H ssh://prod ps',
+    'docker --context prod ps',
+    'DOCKER_HOST=ssh://prod docker ps',
+    'cd prod && make logs',
+  ])('`%s` stays on it', async (line) => {
+    expect((await placementOf(line, closed)).mustLeave).toBeUndefined();
+  });
+
+  it('does not meet `--need tool:docker`', async () => {
+    const requires = { ...specOf('').requires, capabilities: ['tool:docker'] };
+
+    expect((await placementOf('pytest', closed, { requires })).mustLeave).toBe('requirement');
   });
 });
 

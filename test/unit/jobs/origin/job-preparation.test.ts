@@ -48,6 +48,7 @@ const probe = {
   lookFor: async () => undefined,
   managers: new InstalledVersions({}, '/', () => Promise.resolve('')),
   hasTool: (tool: string) => Promise.resolve(tool !== 'cargo'),
+  bareClientsAmong: async () => [],
   facts: () => FACTS,
 } as unknown as NodeProbe;
 const evidence = (cwd: string): CwdEvidence => ({

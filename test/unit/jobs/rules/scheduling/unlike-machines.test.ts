@@ -120,6 +120,30 @@ describe('a container command whose tool this machine lacks', () => {
     });
   });
 
+  const CLOSED = { facts: { tools: { 'docker-client': '27.0' } } };
+  const withClosedEngines = [self({ facts: MAC }), linux('builder', CLOSED)];
+
+  test('a container command does not go elsewhere while the engine with the images is away', () => {
+    expect(withImagesOnBuilder(CLOSED).nodes).toEqual([]);
+  });
+
+  test('if no engine answers, a client that is here gets the command', () => {
+    const closedHere = { ...asked, toolsHere: ['docker'], bareClientsHere: ['docker'] };
+    expect(decide(closedHere, {}, withClosedEngines).nodes).toEqual(['here']);
+  });
+
+  test('if no engine answers and no client is here, the refusal says so', () => {
+    expect(decide(asked, {}, withClosedEngines)).toEqual({
+      nodes: [],
+      text: expect.stringContaining('has docker, but its engine does not answer'),
+    });
+  });
+
+  test('a named node gets the command although its engine does not answer', () => {
+    const named = { ...DOCKER, target: { kind: 'node', node: 'builder' } } as const;
+    expect(decide(named, {}, withClosedEngines).nodes).toEqual(['builder']);
+  });
+
   test.each<{ when: string; builder: Overrides }>([
     { when: 'has left', builder: { node: { state: 'left' } } },
     { when: 'lacks the tool', builder: { facts: { tools: {} } } },
