@@ -51,7 +51,7 @@ export {
 export { programsChosen } from './tools/chosen-programs.ts';
 export { callsOf } from './tools/followed-calls.ts';
 export { lookupIn, readPins, readScripts } from './tools/project-files.ts';
-export { surelyCallsContainerTool } from './tools/sure-calls.ts';
+export { doesOnlyManageContainers, surelyCallsContainerTool } from './tools/sure-calls.ts';
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';

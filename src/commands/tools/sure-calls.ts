@@ -4,7 +4,8 @@ import { homedir } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
-import { CONTAINER_TOOLS, isContainerCall } from '../rules/classes/containers.ts';
+import { CONTAINER_TOOLS, containersOf, isContainerCall } from '../rules/classes/containers.ts';
+import { isChange, type NamedFile } from '../rules/line-needs.ts';
 import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
 import { type Invocation, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
 import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
@@ -29,6 +30,19 @@ export async function surelyCallsContainerTool(
 
   const sure = await new Search(reader, env, lists).sureCallsOf(line, { cwd, inherited: {} });
   return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
+}
+
+/**
+ * A task such as `make stop` may put up with a failure of docker, but it does nothing without it.
+ * @param files those that the line itself names
+ */
+export function doesOnlyManageContainers(
+  calls: readonly ToolCall[],
+  files: readonly NamedFile[],
+  lists: ClassLists,
+): boolean {
+  const changesFiles = files.some(isChange) || calls.some(({ changes = [] }) => changes.length > 0);
+  return !changesFiles && containersOf(calls, lists)?.onlyManages === true;
 }
 
 const isTypedContainerCall = (invocation: Invocation): boolean =>

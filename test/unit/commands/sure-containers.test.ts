@@ -112,7 +112,11 @@ const MAY_NOT_CALL = [
   'docker run i || { ./load; exit; }',
   'docker info >/dev/null 2>&1 && docker run i; ./load',
   'while [ -n "$D" ]; do docker run i; done',
-  'for i in $IMAGES; do docker pull $i; done',
+  'for i in $IMAGES; do docker run $i; done',
+  'if ! docker run i; then ./load; fi',
+  'if docker ps | grep -q i; then exit 1; fi; ./load',
+  'docker rm -f i 2>/dev/null || true; ./load',
+  'docker rm -f i 2>/dev/null || true; rm -r out',
   '[ -n "$D" ] && docker run i || true; ./load',
   'docker compose up 2>/dev/null || true; ./load',
   'unused() { docker run i; }; ./load',
@@ -144,6 +148,11 @@ const SURELY_CALL = [
   'if docker info; then docker run i; else echo none; exit 1; fi',
   'if docker compose ls; then C="docker compose"; elif type podman; then C=podman; else exit 1; fi; $C up',
   'docker compose down || true',
+  'if ! docker run i; then echo failed; exit 1; fi',
+  'if docker run i; then echo passed; else echo failed; exit 1; fi',
+  'if [ -z "$D" ]; then echo usage; exit 1; else docker run i; fi',
+  'if [ "$1" = --help ]; then echo usage; exit 0; fi; docker run i',
+  'while getopts h o; do case $o in h) echo usage; exit 0;; esac; done; docker run i',
 ];
 
 describe.each([
@@ -198,6 +207,17 @@ it.each([
   const scripts = { test: 'docker run i' };
 
   expect(await leaves(line, { 'package.json': JSON.stringify({ scripts }) })).toBe(true);
+});
+
+const STOP = 'docker stop i 2>/dev/null || true; docker rm i 2>/dev/null || true';
+
+it.each(['make stop', 'npm run stop'])('`%s` leaves if it only ends containers', async (line) => {
+  const files = {
+    Makefile: `stop:\n\t${STOP}\n`,
+    'package.json': JSON.stringify({ scripts: { stop: STOP } }),
+  };
+
+  expect(await leaves(line, files)).toBe(true);
 });
 
 describe('a script with subcommands', () => {

@@ -4,7 +4,7 @@
 import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode } from 'unbash';
 import { wordSet } from '../word-lists.ts';
 import type { Invocation, Step } from './command-walk.ts';
-import { readWord } from './shell-line.ts';
+import { nodesOf, readWord } from './shell-line.ts';
 
 /** The worst that may come of a step. `returns` and `exits` skip what follows, without a failure. */
 type Outcome = 'reaches' | 'goes on' | 'returns' | 'exits';
@@ -19,7 +19,7 @@ interface Wanted {
 
 /** These ask something, so that `&&` after them is a condition, and not just the next step. */
 const QUESTIONS = wordSet('test [ command which type hash grep pgrep cmp diff true false');
-const HELP = wordSet('-h --help');
+const HELP = wordSet('-h --help h help');
 const ERROR_CODE = /^[1-9]\d*$/;
 const NO_OPERATIONS = wordSet('true :');
 /** A word that is one variable, such as `"$task"` or `${1:-help}`. */
@@ -136,13 +136,22 @@ class Ways {
     return step === undefined ? 'goes on' : this.outcomeOf(step);
   }
 
-  /** A call in a condition does not count: in `if docker info`, the line can do without docker. */
+  /**
+   * A call in a condition counts only if the line gives up when it fails. Otherwise, as in
+   * `if docker info`, the line can do without docker.
+   */
   #ofIf(node: If, step: Step): Outcome {
+    const afterFailure = isNegated(node.clause) ? node.then : (node.elif[0] ?? node.else);
+    if (this.#givesUp(afterFailure) && this.#ofPart(step, node.clause) === 'reaches')
+      return 'reaches';
+
+    const isNoWay = this.#givesUp(node.then) || asksForHelp(node.clause);
+    const ofThen = isNoWay ? [] : [this.#ofPart(step, node.then)];
     const ofElifs = step.steps.flatMap((one) =>
       one.node?.type === 'Elif' ? this.#ofPart(one, one.node.then) : [],
     );
     const ofElse = this.#givesUp(node.else) ? [] : [this.#ofPart(step, node.else)];
-    return worstOf([this.#ofPart(step, node.then), ...ofElifs, ...ofElse]);
+    return worstOf([...ofThen, ...ofElifs, ...ofElse]);
   }
 
   #ofCase(node: Case, step: Step): Outcome {
@@ -225,6 +234,12 @@ class Ways {
 }
 
 const nameOf = ({ name }: Command): string => name?.value ?? '';
+
+const isNegated = (condition: SyntaxNode): boolean =>
+  nodesOf(condition).some(({ node }) => node.type === 'Negation');
+
+const asksForHelp = (condition: SyntaxNode): boolean =>
+  nodesOf(condition).some(({ node }) => node.type === 'Word' && node.value === '--help');
 
 /** `|| true` is no other way to do the work. */
 const doesNothing = (node: SyntaxNode): boolean =>

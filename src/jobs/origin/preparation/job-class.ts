@@ -2,6 +2,7 @@
 import {
   callsOf,
   directoryFrom,
+  doesOnlyManageContainers,
   isKnownDespiteDev,
   lookupIn,
   readScripts,
@@ -103,13 +104,9 @@ export async function classifyInProject(
   const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
   if (!calls.some(isContainerCall)) return classified;
 
-  const isContainerToolSure = await surelyCallsContainerTool(
-    classified,
-    cwd,
-    reader,
-    variables,
-    taskLists,
-  );
+  const isContainerToolSure =
+    doesOnlyManageContainers(calls, classified.files, lists) ||
+    (await surelyCallsContainerTool(classified, cwd, reader, variables, taskLists));
   return classifyWithKnownScripts({ calls, isContainerToolSure });
 }
 
