@@ -8,7 +8,7 @@ import { BUILD, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
-import { readProc } from '../platform/system/proc-files.ts';
+import { groupsOfProcess } from '../platform/machine/exec-user.ts';
 import { sharesControlGroup } from './control-groups.ts';
 import { type ClientOptions, RunnerClient, type RunnerDifference } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
@@ -109,14 +109,9 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
 function differenceOf(pid: number, launchdJob: string | undefined): RunnerDifference | null {
   const hasOtherJob = launchdJob !== undefined && launchdJob !== ownLaunchdJob();
   if (hasOtherJob || !sharesControlGroup(pid)) return 'login or service';
-  return accountGroupsOf(pid) === accountGroupsOf('self') ? null : 'groups';
+  // Both are null on macOS, which looks groups up when they are needed.
+  return groupsOfProcess(pid)?.join() === groupsOfProcess(process.pid)?.join() ? null : 'groups';
 }
-
-/** Empty on macOS, which looks groups up when they are needed. */
-const accountGroupsOf = (pid: number | 'self'): string =>
-  readProc(`/proc/${pid}/status`)
-    .match(/^(Gid|Groups):.*$/gm)
-    ?.join() ?? '';
 
 /** The runner's key has room only for short words. */
 const shortHash = (text: string): string => hash('sha256', text, 'hex').slice(0, HASH_CHARS);

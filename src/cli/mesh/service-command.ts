@@ -1,7 +1,7 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
 // daemon.
 import { Option } from 'commander';
-import { MeshError, messageOf, cliCommand, countOf } from '../../util/index.ts';
+import { MeshError, messageOf, cliCommand, countOf, type NodeId } from '../../util/index.ts';
 import {
   checkSettings,
   ensureDaemon,
@@ -13,6 +13,7 @@ import { noteWishOfFailedCommand, noteWishOfService } from '../../client/network
 import { stableSearchPath, SystemService } from '../../client/system-service.ts';
 import { killsAtLogout, ownerOfProcess } from '../../platform/machine/logind.ts';
 import { ownAccount } from '../../platform/own-account.ts';
+import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import { quote } from '../argument-bytes.ts';
 import {
   askDaemon,
@@ -43,6 +44,17 @@ export interface Outlook {
   readonly ends_with: 'logout' | 'reboot' | null;
   readonly can_install: boolean;
 }
+
+const ENDS_OF_LIVES: Readonly<Record<Upkeep['life'], Outlook['ends_with']>> = {
+  from_boot: null,
+  // A Mac's service belongs to the login at its screen, and can have no other.
+  from_login_at_screen: null,
+  not_lingering: 'logout',
+  killed_at_logout: 'logout',
+  not_enabled: 'reboot',
+  by_hand: 'reboot',
+  by_hand_until_logout: 'reboot',
+};
 
 export function addServiceCommand(program: CliCommand): void {
   const service = program
@@ -317,15 +329,11 @@ async function endOfDaemon(
   context: CliContext,
   service: SystemService,
 ): Promise<Outlook['ends_with']> {
-  const { host } = service;
-  const startedBy = await whoStartedDaemon(context, service);
-  if (startedBy === 'a terminal or supervisor') return null;
-  if (startedBy === 'the service') {
-    // A Mac's service belongs to the login at its screen, and can have no other.
-    if (host.manager === 'systemd' && !(await host.startsAtBoot())) return 'logout';
-    return (await host.state()).enabled ? null : 'reboot';
-  }
-  return (await isLoginKilled()) ? 'logout' : 'reboot';
+  if ((await whoStartedDaemon(context, service)) === 'a terminal or supervisor') return null;
+  const { life } = await withApi(context.connect, async (api) =>
+    api.call('upkeep', { node: (await api.call('status', {})).local_node as NodeId }),
+  );
+  return ENDS_OF_LIVES[life];
 }
 
 /** Whether a daemon that this process starts without the service is killed at logout. */
