@@ -18,13 +18,16 @@ export function copyBuildLine(trees: readonly string[], to: string, path: string
 }
 
 /**
- * Prefixes a shell line with the removal of these paths, so that it happens with the rights of
- * commands.
+ * Prefixes a step's line with the removal of these paths, so that it happens with the rights of
+ * commands. A folder is only emptied, since a container would lose the volume that it mounts there.
+ * But poetry, and maybe a line of the user's, would take an empty folder for an install.
  */
-export function afterRemoving(tree: string, paths: readonly string[], line: string): string {
-  if (paths.length === 0) return line;
+export function afterRemoving(tree: string, paths: readonly string[], step: PrepareStep): string {
+  if (paths.length === 0) return step.run;
   const words = paths.map((path) => wordOf(tree, path));
-  return `rm -rf -- ${words.join(' ')} && {\n${line}\n}`;
+  const needsThemGone = step.tool === 'poetry' || step.is_configured === true;
+  const remove = needsThemGone ? 'rm -rf --' : `${fillScript(FUNCTIONS)}\nempty`;
+  return `${remove} ${words.join(' ')} && {\n${step.run}\n}`;
 }
 
 /**

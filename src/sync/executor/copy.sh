@@ -12,6 +12,16 @@ copy() {
   rm -rf -- "$2"
   return 1
 }
+# Removes all that lies in folders, and any other paths themselves.
+empty() {
+  for place do
+    if [ -d "$place" ] && [ ! -L "$place" ]; then
+      find "$place" -mindepth 1 -maxdepth 1 -exec rm -rf -- {} + || return
+    else
+      rm -f -- "$place" || return
+    fi
+  done
+}
 # Whether two files have the same content, or are both missing.
 same() {
   cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }

@@ -280,7 +280,7 @@ export class Preparation {
     step: PrepareStep,
     stamp: string,
   ): Prepared<Notices> {
-    const ran = await this.#jobs.run(step, afterRemoving(this.#tree, staleFolders, step.run));
+    const ran = await this.#jobs.run(step, afterRemoving(this.#tree, staleFolders, step));
     const fixUpNotices = ran.ok ? await this.#fixUp(step) : [];
 
     const made = step.makes.filter(this.#exists);

@@ -256,7 +256,11 @@ export class ExecutorOperations {
   /** Before an install replaces these folders, saves copies of what commands wrote into them. */
   async beforeInstall(id: string, folders: readonly string[]): Promise<CopiesBeside | null> {
     const tree = this.treeOf(id);
-    return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.beforeInstall(folders));
+    return this.queue.run(tree.id, async () => {
+      const { otherOwners, dependencies } = this.#serverOf(tree);
+      await otherOwners.handBackForInstall(folders);
+      return dependencies.beforeInstall(folders);
+    });
   }
 
   /**

@@ -1,19 +1,25 @@
 // What a container or `sudo` leaves in a tree belongs to another user. Where that is in the way of a
-// round, a container engine hands it back. Root loses nothing by that, but any other user would lose
-// its access. So such a user's paths are only lent for a change, and never for reading: they may be
-// a database's. While a container mounts such a path, it is lent only for the change of a source.
+// round or an install, a container engine hands it back. Root loses nothing by that, but any other
+// user would lose its access. So such a user's paths are only lent for a change, and never for
+// reading: they may be a database's. While a container mounts such a path, it is lent only for the
+// change of a source.
 // A path that can't be handed back does not fail the round: a scan leaves it out, and a write to it
 // reports an error code.
 import { realpathSync, type Stats, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import type { EngineAccount } from '../../platform/container-engines.ts';
+import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { askEngines, changeOwners, type OwnerChange } from '../../platform/hand-back.ts';
+import type { Entry } from '../../protocol/sync/file-entry.ts';
 import { folderOf, isWithin } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
+import type { Found } from '../check/fresh-walk.ts';
 import type { Lender, WantedChange } from '../endpoint/folder-endpoint.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { isOfOtherUser } from '../files/file-content.ts';
 import { emptyTrash } from '../files/remover.ts';
+import { entriesIn } from '../files/tree-folders.ts';
+import { pathSearch } from '../rules/related-maps.ts';
 import { foldersAboveAll, pathsWhere } from '../rules/round/path-states.ts';
 import type { Scan } from '../scan/scan-types.ts';
 import { walkBelow } from './dependency-record.ts';
@@ -23,11 +29,23 @@ const ROOT = 0;
 const STICKY_AND_OTHERS_WRITE = 0o1003;
 const OTHERS_WRITE = 0o003;
 
+const foldersIn = pathSearch<Entry>(({ kind }) => kind === 'folder');
+
+function holdsOnlyFolders(folder: string): boolean {
+  const isEmpty = (): boolean =>
+    entriesIn(folder).every(
+      (one) => one.isDirectory() && holdsOnlyFolders(`${folder}/${one.name.toString('latin1')}`),
+    );
+  return ifThere(isEmpty, NO_ACCESS) === true;
+}
+
 export class OtherOwners implements Lender {
   readonly #tree: Tree;
   readonly #account: EngineAccount;
   /** The paths that could not be had, each with whether a container uses it. */
   readonly #refused = new Map<string, boolean>();
+  /** The folders that were examined as mount points, each with the entry or exclusion that it had. */
+  readonly #examined = new Map<string, unknown>();
   #commands = '';
 
   constructor(tree: Tree, account: EngineAccount) {
@@ -35,30 +53,59 @@ export class OtherOwners implements Lender {
     this.#account = account;
   }
 
-  /** @returns whether anything that a scan could not read has been handed back */
-  async handBackUnreadable({ excluded }: Scan): Promise<boolean> {
-    const leftOut = pathsWhere(excluded, (why) => why === 'unreadable');
-    const closed = this.#notRefused(await this.#rootsClosedPathsIn(leftOut));
-    if (closed.length === 0) return false;
+  /**
+   * Hands back what a scan could not read, and the folders that docker has made to mount volumes on.
+   * @returns whether anything has been handed back
+   */
+  async handBackAfter(scan: Scan): Promise<boolean> {
+    const leftOut = pathsWhere(scan.excluded, (why) => why === 'unreadable');
+    const closed = await this.#rootsPathsIn(leftOut, 'unreadable');
+    return this.#handBack([...closed, ...this.#newMountPoints(scan)]);
+  }
+
+  async handBackForInstall(folders: readonly string[]): Promise<void> {
+    await this.#handBack(await this.#rootsPathsIn(folders, 'folder'));
+  }
+
+  /** Each folder is tried once, so that one which has to stay root's does not slow every command. */
+  #newMountPoints({ entries, excluded }: Scan): string[] {
+    const isNew = (path: string): boolean => {
+      const state = entries.get(path) ?? this.#statOf(path)?.ctimeMs;
+      if (this.#examined.get(path) === state) return false;
+      this.#examined.set(path, state);
+      return true;
+    };
+    const isMountPoint = (path: string): boolean =>
+      this.#otherOwnerOf(path) === ROOT &&
+      this.#otherOwnerOf(folderOf(path)) === null &&
+      holdsOnlyFolders(`${bytesOfText(this.#tree.root)}/${path}`);
+    return [...foldersIn(entries), ...excluded.keys()].filter(isNew).filter(isMountPoint);
+  }
+
+  async #handBack(pathsOfRoot: readonly string[]): Promise<boolean> {
+    const paths = this.#notRefused(pathsOfRoot);
+    if (paths.length === 0) return false;
 
     const { engine, mounted } = await this.#askEngines();
     // A database that runs as root has its folder mounted by itself.
     const ownFolders = new Set([...mounted].filter((path) => this.#otherOwnerOf(path) !== null));
     const aroundOwn = foldersAboveAll(ownFolders);
-    const free = closed.filter((path) => !isWithin(path, ownFolders) && !aroundOwn.has(path));
+    const free = paths.filter((path) => !isWithin(path, ownFolders) && !aroundOwn.has(path));
     await this.#change(engine, 'of_root', free);
-    return this.#noteRefused(closed) < closed.length;
+    return this.#noteRefused(paths) < paths.length;
   }
 
-  async #rootsClosedPathsIn(paths: readonly string[]): Promise<string[]> {
-    const closed: string[] = [];
-    if (paths.length === 0) return closed;
+  /** The topmost paths of that kind which are root's. */
+  async #rootsPathsIn(paths: readonly string[], wanted: Found['kind']): Promise<string[]> {
+    const found: string[] = [];
+    if (paths.length === 0) return found;
 
     await walkBelow(this.#tree.root, paths, ({ path, kind }) => {
-      if (kind === 'unreadable' && this.#otherOwnerOf(path) === ROOT) closed.push(path);
-      return 'go on';
+      if (kind !== wanted || this.#otherOwnerOf(path) !== ROOT) return 'go on';
+      found.push(path);
+      return 'skip';
     });
-    return closed;
+    return found;
   }
 
   async whileLent<T>(

@@ -101,11 +101,11 @@ export class TreeServer {
   readonly endpoint: FolderEndpoint;
   readonly dependencies: TreeDependencies;
   readonly changeList: ChangeList;
+  readonly otherOwners: OtherOwners;
   readonly #tree: Tree;
   readonly #context: ServerContext;
   readonly #git: GitEndpoint;
   readonly #agreed: AgreedRecord;
-  readonly #otherOwners: OtherOwners;
   readonly #scanRequest: ScanRequestFile;
   /** The list of files that was last sent to the origin. */
   #sentList: TreeList | null = null;
@@ -136,9 +136,9 @@ export class TreeServer {
     this.scanner = scannerThere({ root, hashFile });
     const isQuiet = (): boolean => tree.running.length === 0;
     const { owner } = context.trees;
-    this.#otherOwners = new OtherOwners(tree, { env: context.env, user: null });
+    this.otherOwners = new OtherOwners(tree, { env: context.env, user: null });
     this.endpoint = new FolderEndpoint({
-      lender: this.#otherOwners,
+      lender: this.otherOwners,
       side: 'there',
       root,
       privateFolder: meta,
@@ -353,7 +353,7 @@ export class TreeServer {
     if (
       scanned.ok &&
       call.depth !== 'hinted' &&
-      (await this.#otherOwners.handBackUnreadable(scanned.value))
+      (await this.otherOwners.handBackAfter(scanned.value))
     )
       scanned = await this.scanner.scan(rulesOf(call), 'thorough');
     if (!scanned.ok) return err({ code: 'io', message: scanned.error.message });

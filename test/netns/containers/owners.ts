@@ -21,6 +21,16 @@ const COMPOSE = `services:
     command: sh -c 'test -O /data && echo started >> /data/log && sleep 600'
 `;
 
+const PACKAGE = '{ "name": "app", "version": "1.0.0", "dependencies": { "dep": "file:dep" } }';
+const NPM_PROJECT = {
+  '.gitignore': 'node_modules/\ntarget/\n',
+  'package.json': PACKAGE,
+  'package-lock.json': `{ "lockfileVersion": 3, "packages": { "": ${PACKAGE},
+    "dep": { "version": "1.0.0" }, "node_modules/dep": { "resolved": "dep", "link": true } } }`,
+  'dep/package.json': '{ "name": "dep", "version": "1.0.0" }',
+};
+const INSTALL_HERE = 'mkdir -p node_modules && ln -s ../dep node_modules/dep';
+
 const inContainer = (engine: string, line: string, options = ''): string =>
   `${engine} run --rm --network none ${options} -v "$PWD":/src -w /src ${IMAGE} sh -c '${line}'`;
 const uidOf = (...path: string[]): number => statSync(join(...path)).uid;
@@ -93,6 +103,27 @@ export function declareOwners(rig: ContainerRig): void {
     expect(said.stderr).toBe('');
     expect(readFileSync(join(project, 'key'), 'utf8')).toBe('k\n');
     expect(readFileSync(join(project, 'build/sub/b'), 'utf8')).toBe('2\n');
+  });
+
+  it('the folders that docker has made for volumes take an install and a build, and the volumes stay', async () => {
+    const project = rig.project(NPM_PROJECT);
+    const volumes = '-d --name app -v /src/node_modules -v /src/target/cache';
+    await run(project, inContainer('docker', 'sleep 600', volumes));
+    await rig.onBuilder('docker exec app touch node_modules/own target/cache/own');
+    await rig.atDesk(INSTALL_HERE, project);
+
+    await run(project, 'test -L node_modules/dep && touch target/app');
+
+    await rig.onBuilder('docker exec app ls node_modules/own target/cache/own');
+  });
+
+  it('an install replaces the packages that root has installed', async () => {
+    const project = rig.project(NPM_PROJECT);
+    await run(project, 'true');
+    await rig.asRoot('mkdir -p node_modules/old; touch node_modules/old/a', rig.treeOf(project));
+    await rig.atDesk(INSTALL_HERE, project);
+
+    await run(project, 'test -L node_modules/dep');
   });
 
   it('nothing outside of the tree is handed back, through a link or by a second name', async () => {

@@ -472,6 +472,12 @@ describe('an environment of Python', () => {
     expect(lines()).toBe('x\n');
   });
 
+  it('an environment that is made anew keeps its folder, on which a container may have a volume', async () => {
+    put('.venv/log', 'of another folder\n');
+    const installed = await run([{ ...VENV, run: 'test -d .venv && test ! -e .venv/log' }]);
+    expect(installed.ok).toBe(true);
+  });
+
   it('an environment of Python that was made in the tree is brought up to date', async () => {
     await run([VENV]);
     upgradeUv();
