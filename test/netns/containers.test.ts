@@ -2,6 +2,7 @@
 import { afterAll, beforeAll, describe } from 'vitest';
 import { findEngines } from '../fixtures/container-builder.ts';
 import { ContainerRig } from '../fixtures/container-rig.ts';
+import { declareBuilds } from './containers/builds.ts';
 import { declareEngines } from './containers/engines.ts';
 import { declareLasting } from './containers/lasting.ts';
 import { declareOwners } from './containers/owners.ts';
@@ -17,6 +18,7 @@ describe.skipIf(engines === null)('a Mac with a builder that has docker and podm
   afterAll(() => rig.stop());
 
   describe('containers that last', () => declareLasting(rig));
+  describe('the context of a build', () => declareBuilds(rig));
   describe('files of other users', () => declareOwners(rig));
   describe('the way to the engine', () => declareRouting(rig));
   describe('an engine that does not answer', () => declareEngines(rig, engines));

@@ -99,6 +99,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     ...terms,
     ...joinedProductTerms(terms, allTerms),
     scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
+    containerWork: joinedContainerWork(due),
     mayCompress: isWorthCompressing(link),
     protocol: link.protocol,
     kind,
@@ -209,6 +210,15 @@ function joinedScan(scan: ScanRequest, allTerms: readonly TreeTerms[]): ScanRequ
     handedOver,
     typedExclude: joinedExclude(scan.typedExclude),
   };
+}
+
+/** A build that starts gets its files, and one that runs keeps them. */
+function joinedContainerWork({ terms, demands, jobs }: DueRound): TreeTerms['containerWork'] {
+  const builds = (one: Demand | TreeJob): boolean =>
+    (one.terms.containerWork ?? 'other') !== 'other';
+  const starting = demands.find((demand) => demand.starting !== undefined && builds(demand));
+  const isBuildRunning = jobs.some((job) => job.stage === 'running' && builds(job));
+  return starting?.terms.containerWork ?? (isBuildRunning ? 'other' : terms.containerWork);
 }
 
 const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>

@@ -43,6 +43,15 @@ export interface Scans {
   readonly skewMs: number;
 }
 
+/** What a round does with the files of build folders that an image needs. */
+export interface Loan {
+  /** The paths to send. They replace what the node has built earlier. */
+  readonly toSend: readonly string[];
+  /** The copies that have to leave the tree. */
+  readonly toWithdraw: readonly string[];
+  readonly notices: readonly string[];
+}
+
 export interface Compared extends RoundScope {
   /** There was no agreed state with this tree, so nothing merges. */
   readonly lacksAgreedState: boolean;
@@ -55,6 +64,7 @@ export interface Compared extends RoundScope {
    * Whether the agreed state of a path is unknown, after an interrupted round or a restored backup.
    */
   readonly isInDoubt: (path: string) => boolean;
+  readonly loan?: Loan | undefined;
 }
 
 export interface RoundRepositories {

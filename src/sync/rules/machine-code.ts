@@ -3,13 +3,12 @@
 /** How many of a file's first bytes `isMachineCode` needs. */
 export const HEAD_BYTES = 1024;
 
+/** With 32 and 64 bits, in both orders of bytes. */
+const MACH_O = /^(?:\xfe\xed\xfa[\xce\xcf]|[\xce\xcf]\xfa\xed\xfe)/;
+export const isMachO = (head: string): boolean => MACH_O.test(head);
+
 const SIGNATURES: readonly string[] = [
   '\x7fELF',
-  // Mach-O with 32 and 64 bits, in both orders of bytes.
-  '\xfe\xed\xfa\xce',
-  '\xfe\xed\xfa\xcf',
-  '\xce\xfa\xed\xfe',
-  '\xcf\xfa\xed\xfe',
   '!<arch>\n',
   '!<thin>\n',
   // LLVM bitcode, bare and in Apple's wrapper.
@@ -39,6 +38,7 @@ const PE_POINTER_AT = 0x3c;
 export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
     return true;
+  if (isMachO(head)) return true;
   if (FAT_MACH_O.test(head)) return head.charCodeAt(PLATFORM_COUNT_AT) < JAVA_VERSION_MIN;
 
   const peHeaderAt = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);

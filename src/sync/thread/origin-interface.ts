@@ -150,6 +150,8 @@ export interface TreeTerms {
   readonly hasUnfitLibraries?: boolean;
   /** Whether the node's programs start here. Set only for a build on a Linux that the user named. */
   readonly doesBuildRunHere?: boolean | undefined;
+  /** What the job does with containers, if anything. `builds`: it may build an image. */
+  readonly containerWork?: 'only builds' | 'builds' | 'other' | undefined;
   /** The node sees the project at the same path. */
   readonly isOwnPath?: boolean;
   /**

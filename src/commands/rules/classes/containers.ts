@@ -14,6 +14,8 @@ import { classifyInvocation } from './invocation-class.ts';
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
 export const MAKES_IMAGES = wordSet('build buildx bud bake pull load import commit tag up');
+const BUILDS = wordSet('build bud bake up watch');
+const MAKES_CONTAINER = wordSet('run create');
 const STARTS_CONTAINER = wordSet('run start restart');
 const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
@@ -45,6 +47,8 @@ export interface Containers {
   /** If the client is here, the command stays, whether or not the usual engine answers. */
   readonly needsOnlyClient: boolean;
   readonly makesImages: boolean;
+  /** It may build an image from the project's files. Guesses count. */
+  readonly mayBuild: boolean;
   /** The words of the calls that may start a container which is no service of compose. */
   readonly startWords: readonly string[];
   /** It may start a container of any kind, and so publish ports. */
@@ -72,7 +76,8 @@ export function containersOf(
   return {
     tools: [...new Set(ofPath.map(({ name }) => name))],
     needsOnlyClient: known.some(setsUpEngine) || used.every(asksClient),
-    makesImages: used.some(makesImages),
+    makesImages: used.some((one) => hasOwnWordOf(MAKES_IMAGES, one)),
+    mayBuild: calls.some((call) => isContainerCall(call) && mayBuild(call.invocation)),
     startWords: [...new Set(starts.flatMap(({ args }) => args.map(({ text }) => text)))],
     mayPublish: starts.length > 0 || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
     alsoBound: whyAlsoBound(calls, lists),
@@ -130,11 +135,17 @@ function setsUpEngine({ invocation: { args }, variables = {} }: SeenCall): boole
 const asksClient = ({ args }: Invocation): boolean =>
   ASKS_CLIENT.test(args.map(({ text }) => text).join(' '));
 
-function makesImages({ name, args }: Invocation): boolean {
+/** Compose builds an image that is missing before it runs a container of it. */
+function mayBuild(invocation: Invocation): boolean {
+  const isCompose = invocation.argv.some(({ text }) => text.endsWith('compose'));
+  return hasOwnWordOf(BUILDS, invocation) || (isCompose && hasWordOf(MAKES_CONTAINER, invocation));
+}
+
+function hasOwnWordOf(words: ReadonlySet<string>, { name, args }: Invocation): boolean {
   const { operands } = operandsOf(name, args);
   // What follows `run` and `exec` is the command of a container.
   const own = itemsBefore(operands, (word) => word === 'run' || word === 'exec');
-  return own.some((word) => MAKES_IMAGES.has(word));
+  return own.some((word) => words.has(word));
 }
 
 const onlyManages = (invocation: Invocation): boolean =>

@@ -134,7 +134,7 @@ interface Destination {
 /** Says which tree the job's rounds sync, and by which rules. */
 export function treeTermsOf(
   job: LeasedJob,
-  { scan, budget, isLive }: JobProject,
+  { scan, budget, isLive, containers }: JobProject,
   { grant, isOtherPlatform, placeDifference, sending, steps }: Destination,
 ): TreeTerms {
   const { node, nodeName, spec, link } = job;
@@ -152,6 +152,7 @@ export function treeTermsOf(
     isSamePlace: placeDifference === null,
     placeDifference,
     isOwnPath: grant.is_own_path,
+    containerWork: spec.serves === undefined ? containerWorkOf(containers) : 'other',
     budget,
     prepared: leftToNode,
     installed: sentFolderNames,
@@ -159,6 +160,12 @@ export function treeTermsOf(
     tripMs: mayDelayFirstTick ? job.grantedAtMs - job.reservedAtMs : undefined,
     batch: spec.batch,
   };
+}
+
+function containerWorkOf(containers: JobProject['containers']): TreeTerms['containerWork'] {
+  if (containers === null) return undefined;
+  if (!containers.mayBuild) return 'other';
+  return containers.runsNothingElse ? 'only builds' : 'builds';
 }
 
 /** What later rounds need of a job whose tree this round has filled. */

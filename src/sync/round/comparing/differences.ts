@@ -24,6 +24,7 @@ import { type Compared, firstStartMs, type RoundSetup, type Scans } from '../sit
 import type { SyncState } from '../state/sync-state.ts';
 import type { ScanThere } from '../tree-client.ts';
 import { hashChanges, type HashedEndpoint } from './hash-changes.ts';
+import { planLoan } from './lent-builds.ts';
 
 /** The mode of a secret in a tree: only its owner may read it. */
 export const SECRET_MODE = 0o600;
@@ -48,8 +49,12 @@ export async function compareAndMendAgreedState(
   const isInDoubt = snapshotOfDoubts(request, syncState);
   agreeOnEmptyFilesInDoubt(syncState, scans.there);
 
-  const scope = scopeOfScans(request, syncState, scans);
-  if (lacksAgreedState) forgetUnportableBuilds(syncState, scope);
+  const usualScope = scopeOfScans(request, syncState, scans);
+  if (lacksAgreedState) forgetUnportableBuilds(syncState, usualScope);
+  const loan = await planLoan(round, scans, usualScope);
+  const scope = loan
+    ? { ...usualScope, changed: new Set([...usualScope.changed, ...loan.toSend]) }
+    : usualScope;
 
   const hashed = await hashChanges(round, scope, scans.here);
   const { changed, unsteady } = recheckChangesAndMend(
@@ -67,8 +72,14 @@ export async function compareAndMendAgreedState(
     lacksAgreedState,
     unsteady,
     isInDoubt,
+    loan,
   };
 
+  // The version there counts as agreed, so the one here is sent like any edit.
+  for (const path of loan?.toSend ?? []) {
+    syncState.agreed.set(path, compared.there.get(path) ?? NOT_AGREED);
+    for (const { grew } of [hashed.here, hashed.there]) grew.delete(path);
+  }
   for (const path of changedByInstall(request, syncState, scans, compared)) {
     if (request.followsInstall) {
       // The install has ended. Its version counts as agreed, so the one here is sent like any edit.

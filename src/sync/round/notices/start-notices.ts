@@ -61,7 +61,9 @@ export function startNoticesOf(
 function unportableBuildsNewerHere({ states }: Situation): string[] {
   const timesHere = newestUnportable(states, 'here');
   const timesThere = newestUnportable(states, 'there');
-  return pathsWhere(timesHere, (hereUs, folder) => hereUs > (timesThere.get(folder) ?? NEVER_US));
+  const lent = new Set(states.loan?.toSend.map(states.ignoredRootOf));
+  const newer = pathsWhere(timesHere, (us, folder) => us > (timesThere.get(folder) ?? NEVER_US));
+  return newer.filter((folder) => !lent.has(folder));
 }
 
 /** One notice for each cause. */

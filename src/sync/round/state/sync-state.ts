@@ -71,6 +71,8 @@ export interface SyncFacts {
   readonly namedUnreadable?: readonly string[];
   /** The goals of the named builds that have made machine code there which could not come. */
   readonly goalsOfPrograms?: readonly string[];
+  /** The build folders of which the tree may have files that were sent for an image. */
+  readonly lentBuilds?: readonly string[] | undefined;
   /** `sentSecrets` covers all that is agreed. Release 1.1.0 kept no such record. */
   readonly hasRecordOfSecrets?: true;
   /** `workspaces check` explains differences by these terms. Release 1.0.0 stored none. */

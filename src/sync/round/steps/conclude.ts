@@ -90,6 +90,7 @@ async function informStartingJobs(
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
+    ...(situation.states.loan?.notices ?? []),
     ...lateDependencyNotices(round.request, situation.scans.here),
     ...(await outdatedCopyNotices(round, situation)),
   ];

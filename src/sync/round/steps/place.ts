@@ -64,7 +64,10 @@ export async function placeFiles(
   await relinkHere(round.store, beforeRenames.scans.here, placedOn('here', afterRenames, plan));
 
   await clearRemovedThere(round, beforeRenames, plan);
-  const toWithdraw = newlyExcluded(round, beforeRenames);
+  const toWithdraw = new Map([
+    ...newlyExcluded(round, beforeRenames),
+    ...lentCopies(beforeRenames),
+  ]);
   const resultThere = await placeThere(round, afterRenames, { ...decided, plan }, toWithdraw);
 
   await copyPnpmRecords(round, beforeRenames, plan, resultThere.sent);
@@ -169,6 +172,11 @@ function newlyExcluded(round: Round, situation: Situation): Entries {
   return new Map(
     [...agreed].filter(([path, sent]) => isWithin(path, roots) && isUneditedThere(path, sent)),
   );
+}
+
+function lentCopies({ states: { loan, agreed } }: Situation): Entries {
+  const paths = new Set(loan?.toWithdraw);
+  return new Map(paths.size === 0 ? [] : [...agreed].filter(([path]) => paths.has(path)));
 }
 
 function mustLeaveTree(situation: Situation, path: string, whyExcluded: ExclusionReason): boolean {

@@ -34,9 +34,9 @@ const TOOL_FILE =
  */
 const CARGO_FILE = /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/;
 
-function isToolFile({ there }: RoundScope, path: string): boolean {
+export function isToolFile(entries: RoundScope['there'], path: string): boolean {
   const isCargos = (folder: string): boolean =>
-    CARGO_FILE.test(path.slice(folder.length)) && there.has(`${folder}/.fingerprint`);
+    CARGO_FILE.test(path.slice(folder.length)) && entries.has(`${folder}/.fingerprint`);
   return isBuildState(path) || TOOL_FILE.test(path) || foldersAbove(path).some(isCargos);
 }
 
@@ -91,7 +91,7 @@ export function dueFiles(
   return built.flatMap((path) => {
     const entry = scope.there.get(path);
     const sparesConfiguration = !comesWithConfiguration(path);
-    if (entry === undefined || (sparesConfiguration && isToolFile(scope, path))) return [];
+    if (entry === undefined || (sparesConfiguration && isToolFile(scope.there, path))) return [];
 
     const written = isWritten(path, entry, start);
     const isOursOfLaterSources = wasSourceEdited && madeHereUs(path) > startHereUs;

@@ -40,7 +40,8 @@ export function undeliveredPaths({ states, agreed, isPlaced, excludedThere }: Ro
     )
       return false;
     if (!isFileOrLink(mine) && !isFileOrLink(there.get(path))) return false;
-    if (mine !== undefined && unportableRootOf(path, mine) !== undefined) return false;
+    const isUnportable = mine !== undefined && unportableRootOf(path, mine) !== undefined;
+    if (isUnportable && !changed.has(path)) return false;
     return !isWithin(path, ownThere) && !records.staysBehind(path) && !path.endsWith(PNPM_STATE);
   };
 

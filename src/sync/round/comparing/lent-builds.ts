@@ -1,0 +1,174 @@
+// Each machine keeps its own build folders, but an image is built from what lies here, such as a
+// program for Linux in `bin`. So the tree is lent such files for a command that may build an image.
+// It loses them before a command without containers, whose build would take them for its own.
+import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
+import { BODY_BYTES_MAX } from '../../../protocol/sync/tree-calls.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
+import { KIB, MIB } from '../../../util/index.ts';
+import { type ContextUse, contextUseOf, IMAGE_FILE } from '../../patterns/image-contexts.ts';
+import { isMachO } from '../../rules/machine-code.ts';
+import { pathSearch } from '../../rules/related-maps.ts';
+import {
+  type Budget,
+  ignoredFileSetsOf,
+  type RoundScope,
+  setsOverBudget,
+} from '../../rules/round/carried-products.ts';
+import { isToolFile } from '../../rules/round/named-builds.ts';
+import {
+  filesOf,
+  foldersAboveAll,
+  isFileOrLink,
+  isSame,
+  type MaybeEntry,
+  modeOf,
+  pathsWhere,
+  seemsTheSame,
+  timeOf,
+} from '../../rules/round/path-states.ts';
+import { Report } from '../notices/report.ts';
+import type { Loan, RoundSetup, Scans } from '../situation.ts';
+
+/** Most images need nothing of a larger build folder, and would wait for it in vain. */
+const LENT_MAX: Budget = { bytesMax: 256 * MIB, filesMax: 20_000 };
+const IMAGE_FILE_BYTES_MAX = 64 * KIB;
+const IMAGE_FILES_MAX = BODY_BYTES_MAX / IMAGE_FILE_BYTES_MAX;
+const MAGIC_BYTES = 4;
+const EXECUTABLE_BITS = 0o111;
+
+const imageFilesIn = pathSearch<Entry>((_, path) => IMAGE_FILE.test(path));
+
+const isAlike = (one: MaybeEntry, other: MaybeEntry): boolean =>
+  seemsTheSame(one, other) ? modeOf(one) === modeOf(other) : isSame(one, other);
+
+const isCopy = ({ agreed, there }: RoundScope, path: string): boolean =>
+  isFileOrLink(there.get(path)) && isAlike(there.get(path), agreed.get(path));
+
+const rootOf = ({ here, there }: RoundScope, path: string): string =>
+  ignoredRootOfEntry(here.get(path) ?? there.get(path)) ?? '';
+
+/** @returns undefined if nothing is lent */
+export async function planLoan(
+  round: RoundSetup,
+  scans: Scans,
+  scope: RoundScope,
+): Promise<Loan | undefined> {
+  const { containerWork: work, starting, budget } = round.request;
+  if (scope.unportable.size === 0 || budget === null) return undefined;
+  const isStart = starting.length > 0;
+  if (isStart && work !== undefined && work !== 'other') return lend(round, scans, scope);
+
+  const { lentBuilds } = round.syncState.facts;
+  if (lentBuilds === undefined) return undefined;
+  const isLent = (path: string): boolean =>
+    lentBuilds.includes(rootOf(scope, path)) && isCopy(scope, path);
+  if (isStart && work === undefined) {
+    const toWithdraw = builtIn(scope.there, scans, scope).filter(isLent);
+    // They are forgotten only once a scan has shown that they are gone.
+    if (toWithdraw.length === 0) round.syncState.update({ lentBuilds: undefined });
+    return { toSend: [], toWithdraw, notices: [] };
+  }
+
+  // A container may mount the copies. Between commands, a missing program may just be linked anew.
+  const changed = scope.passedOver.filter(isLent);
+  const toSend = changed.filter((path) => isFileOrLink(scope.here.get(path)));
+  const toWithdraw = isStart ? changed.filter((path) => !scope.here.has(path)) : [];
+  return { toSend, toWithdraw, notices: [] };
+}
+
+/** One side's files in build folders, without those that a build tool keeps for itself. */
+function builtIn(entries: Entries, { here, there }: Scans, { unportable }: RoundScope): string[] {
+  const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
+  const built = pathsWhere(
+    entries,
+    (entry) => isFileOrLink(entry) && unportable.has(ignoredRootOfEntry(entry) ?? ''),
+  );
+  return built.filter((path) => !isToolFile(entries, path) && !isWithin(path, excluded));
+}
+
+async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise<Loan> {
+  const { request, syncState } = round;
+  const { here, there, unportable } = scope;
+  const useOf = contextUseOf(await readImageFiles(round, scans));
+  const isLaterThere = (path: string): boolean =>
+    here.has(path) && timeOf(there.get(path)) - scans.skewMs * 1000 > timeOf(here.get(path));
+  const isOutdated = (path: string): boolean =>
+    !isAlike(here.get(path), there.get(path)) && (isCopy(scope, path) || !isLaterThere(path));
+  const isDue = (path: string): boolean =>
+    isOutdated(path) && there.get(path)?.kind !== 'folder' && useOf(path) !== null;
+  const due = builtIn(here, scans, scope).filter(isDue);
+  const wanted = await withoutSweptMacPrograms(round, scope, due, useOf);
+
+  const tooLarge = setsOverBudget(ignoredFileSetsOf(scope, wanted), LENT_MAX);
+  const unsent = new Set(tooLarge.flatMap(({ paths }) => paths));
+  const files = new Set(wanted.filter((path) => !unsent.has(path)));
+  const folders = [...foldersAboveAll([...files])].filter(
+    (folder) => isWithin(folder, unportable) && there.get(folder)?.kind !== 'folder',
+  );
+  const rootsOf = (paths: Iterable<string>): string[] =>
+    [...paths].map((one) => rootOf(scope, one));
+  const lentBuilds = new Set([...(syncState.facts.lentBuilds ?? []), ...rootsOf(files)]);
+  syncState.update({ lentBuilds: [...lentBuilds] });
+
+  const outdated = builtIn(there, scans, scope).filter((one) => !files.has(one) && isOutdated(one));
+  // A command that does more than call the engine may be about to build the node's own anew.
+  const isOwn = (path: string): boolean =>
+    request.containerWork === 'only builds' && !isCopy(scope, path) && useOf(path) !== null;
+  return {
+    toSend: [...folders, ...files],
+    toWithdraw: outdated.filter((path) => isCopy(scope, path)),
+    notices: noticesOf(request.nodeName, [...new Set(rootsOf(unsent))], outdated.filter(isOwn)),
+  };
+}
+
+function noticesOf(node: string, tooLarge: readonly string[], own: readonly string[]): string[] {
+  const report = new Report();
+  const orIgnore = 'or list it in .dockerignore if images do without';
+  report.notifyIfAny(
+    tooLarge,
+    (names) => `too large to be sent for an image: ${names}. Send it with --include, ${orIgnore}`,
+  );
+  report.notifyIfAny(
+    own,
+    (names) =>
+      `an image may get what ${node} has built earlier, and not what is here: ${names}. ` +
+      `Build it anew, ${orIgnore}`,
+  );
+  return [...report.notices];
+}
+
+async function readImageFiles(round: RoundSetup, { here }: Scans): Promise<Map<string, string>> {
+  const paths = imageFilesIn(here.entries).filter(
+    (path) => !here.isDependencyFolder(ignoredRootOfEntry(here.entries.get(path)) ?? ''),
+  );
+  return readHeads(round, here.entries, paths.slice(0, IMAGE_FILES_MAX), IMAGE_FILE_BYTES_MAX);
+}
+
+/** They can't run in an image, and would spoil a build in a container that mounts the project. */
+async function withoutSweptMacPrograms(
+  round: RoundSetup,
+  { here }: RoundScope,
+  paths: readonly string[],
+  useOf: (path: string) => ContextUse,
+): Promise<string[]> {
+  const mayBeCode = (path: string): boolean =>
+    path.endsWith('.o') || ((modeOf(here.get(path)) ?? 0) & EXECUTABLE_BITS) !== 0;
+  const swept = paths.filter((path) => mayBeCode(path) && useOf(path) === 'swept');
+  const heads = await readHeads(round, here, swept.slice(0, LENT_MAX.filesMax), MAGIC_BYTES);
+  return paths.filter((path) => !isMachO(heads.get(path) ?? ''));
+}
+
+async function readHeads(
+  { store }: RoundSetup,
+  entries: Entries,
+  paths: readonly string[],
+  bytesMax: number,
+): Promise<Map<string, string>> {
+  const files = filesOf(entries, paths);
+  const heads = await store.endpoint.read(
+    files.map(({ path, entry }) => ({ path, offset: 0, size: Math.min(entry.size, bytesMax) })),
+  );
+  return new Map(
+    files.map(({ path }, at) => [path, Buffer.from(heads[at] ?? []).toString('latin1')]),
+  );
+}
