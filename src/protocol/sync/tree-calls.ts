@@ -257,6 +257,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     op: z.literal('rename'),
     renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
   }),
+  /** Writes uv's records of built packages with the times of their files there, and pnpm's state. */
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
   /** Since version 8. Writes pnpm's record of an install, or reads it if there is no `text`. */
   z.object({ op: z.literal('pnpm'), path: filePathSchema, text: z.string().optional() }),
