@@ -7,13 +7,15 @@ import { basename } from 'node:path';
 import { RecentMap, systemCodeOf, type Variables } from '../../util/index.ts';
 import type { EngineAccount } from '../container-engines.ts';
 import { realPathOrNull } from '../files/user-files.ts';
-import { outputOnSuccess, type ProgramEnd, runProgram } from '../run-program.ts';
+import { outputOnSuccess, type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 import { readProcAsync } from '../system/proc-files.ts';
 import { system } from '../system/this-system.ts';
 
 const ANSWER_MS_MAX = 3000;
 const CLIENTS_KEPT_MAX = 64;
 const CHOOSES_ENGINE = /^(?:DOCKER|CONTAINER)_/;
+/** A client that can't tell its address is tried only if it misses its context or its engine. */
+const FINDS_NONE = /context.*(?:not found|does not exist)|(?:cannot|failed to) connect/i;
 /** Podman reaches its machine on a Mac by such an address. */
 const PORT_OF_LOCALHOST = /^\w+:\/\/(?:\w+@)?(?:localhost|127\.0\.0\.1):(\d+)/;
 /** A listening socket in /proc/net/unix has the flag __SO_ACCEPTCON: see proc(5). */
@@ -47,7 +49,9 @@ export class EngineCheck {
 
     const ask = (args: readonly string[]): Promise<ProgramEnd> =>
       runProgram({ file: path, args, ...account, timeoutMs: ANSWER_MS_MAX, isUrgent: true });
-    const told = outputOnSuccess(await ask(ADDRESS_QUESTIONS[client])) ?? 'unknown';
+    const asked = await ask(ADDRESS_QUESTIONS[client]);
+    const hasNoAddress = FINDS_NONE.test(whyFailed(client, asked));
+    const told = outputOnSuccess(asked) ?? (hasNoAddress ? '' : 'unknown');
     for (const address of told.match(/.+/g) ?? []) {
       if (!(await mayListen(address))) continue;
       this.#addresses.set(key, address);

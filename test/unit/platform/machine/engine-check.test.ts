@@ -91,6 +91,18 @@ it('a client that works counts, although its socket is not on this machine', asy
   expect(await machine({ code: 0 }).answers()).toBe(true);
 });
 
+it.each([
+  // `colima stop` removes the context that DOCKER_CONTEXT still names.
+  { says: 'context "colima": context not found', answers: false },
+  { says: 'Cannot connect to the Docker daemon', answers: false },
+  { says: 'unknown command', answers: true },
+])('a client that only says $says has an engine: $answers', async ({ says, answers }) => {
+  const path = join(folder(), 'docker');
+  writeScript(path, `echo '${says}' >&2; exit 1`);
+
+  expect(await new EngineCheck().answers('docker', path, { env: {} })).toBe(answers);
+});
+
 it('podman without a machine has no engine', async () => {
   expect(await machine({ client: 'podman' }).answers('')).toBe(false);
 });
