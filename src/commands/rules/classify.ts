@@ -36,6 +36,8 @@ export interface ClassContext extends Pick<
   readonly calls?: readonly SeenCall[];
   /** `Containers.isSure`, if the branches were looked at. */
   readonly isContainerToolSure?: boolean;
+  /** Every branch of its tasks and scripts comes to a call such as `docker compose up`. */
+  readonly isContainerServerSure?: boolean;
 }
 
 export interface Classification extends LineNeeds {
@@ -88,7 +90,9 @@ export function classify(command: Command, context: ClassContext): Classificatio
     invocations: walk.invocations,
     course: walk.course,
     typed: typedOf(walk),
-    servesOrWatches: walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
+    servesOrWatches:
+      context.isContainerServerSure === true ||
+      walk.invocations.some((invocation) => servesOrWatches(invocation, context)),
     coreUse: coreUseByWords(
       working.flatMap((one) => (one.class === 'light' ? [] : one.invocation)),
     ),

@@ -22,12 +22,15 @@ const BACKGROUND = /(?<![&|<>])&(?![&>])/;
  */
 export function isSlotless(
   spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
-  classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches'>,
+  classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches' | 'containers'>,
 ): boolean {
   const { command, terminal, batch, requires, serves } = spec;
   const isJobOfCpOrPorts = serves !== undefined;
   if (isJobOfCpOrPorts) return true;
-  if (batch !== undefined || requires.cpus !== null || requires.memory_bytes !== null) return false;
+  // Each call of an agent is a batch, and its `compose up` must leave a slot for its `down`.
+  const servesContainers = classified.servesOrWatches && classified.containers !== null;
+  if (batch !== undefined && !servesContainers) return false;
+  if (requires.cpus !== null || requires.memory_bytes !== null) return false;
 
   const { invocations } = classified;
   const hasTerminal = terminal !== null;

@@ -7,7 +7,7 @@ import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { CONTAINER_TOOLS, containersOf, isContainerCall } from '../rules/classes/containers.ts';
 import { isChange, type NamedFile } from '../rules/line-needs.ts';
 import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
-import { type Invocation, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
+import { type Invocation, type Step, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
 import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
 import { keyOfTasks, walkTasks } from '../tasks/followed-tasks.ts';
 import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
@@ -19,16 +19,22 @@ const CALLS_MAX = 4096;
 
 type Line = Pick<Walk, 'invocations' | 'course'>;
 
+/** Says which calls of container tools count. */
+type Filter = (call: Invocation, line: Step) => boolean;
+
 export async function surelyCallsContainerTool(
   line: Line,
   cwd: string,
   reader: SmallFileReader,
   env: Variables,
   lists: ClassLists | null = null,
+  counts: Filter = () => true,
 ): Promise<boolean> {
-  if (line.invocations.some(isTypedContainerCall)) return true;
+  if (line.invocations.some((one) => isTypedContainerCall(one) && counts(one, line.course)))
+    return true;
 
-  const sure = await new Search(reader, env, lists).sureCallsOf(line, { cwd, inherited: {} });
+  const search = new Search(reader, env, lists, counts);
+  const sure = await search.sureCallsOf(line, { cwd, inherited: {} });
   return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
 }
 
@@ -52,12 +58,14 @@ class Search {
   readonly #reader: SmallFileReader;
   readonly #env: Variables;
   readonly #lists: ClassLists | null;
+  readonly #counts: Filter;
   /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
   readonly #known = new Map<string, boolean>();
   readonly #tasksRead = new Set<string>();
   #callsLeft = CALLS_MAX;
 
-  constructor(reader: SmallFileReader, env: Variables, lists: ClassLists | null) {
+  constructor(reader: SmallFileReader, env: Variables, lists: ClassLists | null, counts: Filter) {
+    this.#counts = counts;
     this.#lists = lists;
     this.#reader = reader;
     this.#env = env;
@@ -71,7 +79,8 @@ class Search {
       this.#callsLeft -= 1;
 
       const isSure = isContainerCall({ invocation })
-        ? hasSureProgram(course, invocation, (program) => CONTAINER_TOOLS.has(program))
+        ? this.#counts(invocation, course) &&
+          hasSureProgram(course, invocation, (program) => CONTAINER_TOOLS.has(program))
         : await this.#runsSureSource(invocation, start);
       if (isSure) sure.add(invocation);
     }

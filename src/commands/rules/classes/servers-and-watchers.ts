@@ -6,6 +6,7 @@ import { asksForHelpOrVersion } from './class-by-operands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { saysLive } from './names.ts';
 import { builtInPatterns, isListedAmong, matchClass } from './class-lists.ts';
+import { isContainerServer } from './container-servers.ts';
 import { namedTasksOf } from './task-tools.ts';
 
 interface Circumstances {
@@ -21,6 +22,7 @@ export function servesOrWatches(
 ): boolean {
   const { name, args } = invocation;
   if (asksForHelpOrVersion(args) || testsOnceInCi(invocation, env)) return false;
+  if (isContainerServer(invocation)) return true;
 
   const tool = canonicalName(name);
   const script = scriptCallOf(tool, args);

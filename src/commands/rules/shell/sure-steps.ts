@@ -78,6 +78,12 @@ export function hasSureProgram(
   return allFit && new Ways({ isCall: () => false, isAssignment }).outcomeOf(line) === 'reaches';
 }
 
+/** Whether a line waits for a call, which `&` keeps it from. */
+export function waitsFor(call: Invocation, { node, calls, steps }: Step): boolean {
+  if (node?.type === 'Statement' && node.background === true) return false;
+  return calls.includes(call) || steps.some((step) => waitsFor(call, step));
+}
+
 const assignmentsIn = ({ node, steps }: Step): Assignment[] =>
   node?.type === 'Assignment' ? [node] : steps.flatMap(assignmentsIn);
 

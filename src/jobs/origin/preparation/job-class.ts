@@ -16,6 +16,7 @@ import {
 } from '../../../commands/rules/classify.ts';
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { CONTAINER_TOOLS, isContainerCall } from '../../../commands/rules/classes/containers.ts';
+import { isContainerServer } from '../../../commands/rules/classes/container-servers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
@@ -25,6 +26,7 @@ import {
   whenClassLeaves,
 } from '../../../commands/rules/placement-request.ts';
 import type { Invocation } from '../../../commands/rules/shell/command-walk.ts';
+import { waitsFor } from '../../../commands/rules/shell/sure-steps.ts';
 import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { type WorkForm, workFormOf } from '../../../commands/rules/work-form.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
@@ -75,7 +77,7 @@ export async function classifyInProject(
   const variables = { ...environment, ...env };
   const knownCalls = new Set<string>();
   const classifyWithKnownScripts = (
-    found: Pick<ClassContext, 'calls' | 'isContainerToolSure'> = {},
+    found: Pick<ClassContext, 'calls' | 'isContainerToolSure' | 'isContainerServerSure'> = {},
   ): Classification =>
     classify(command, {
       lists,
@@ -104,10 +106,17 @@ export async function classifyInProject(
   const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
   if (!calls.some(isContainerCall)) return classified;
 
+  const search = [classified, cwd, reader, variables, taskLists] as const;
   const isContainerToolSure =
     doesOnlyManageContainers(calls, classified.files, lists) ||
-    (await surelyCallsContainerTool(classified, cwd, reader, variables, taskLists));
-  return classifyWithKnownScripts({ calls, isContainerToolSure });
+    (await surelyCallsContainerTool(...search));
+  const isContainerServerSure =
+    calls.some(({ invocation }) => isContainerServer(invocation)) &&
+    (await surelyCallsContainerTool(
+      ...search,
+      (call, line) => isContainerServer(call) && waitsFor(call, line),
+    ));
+  return classifyWithKnownScripts({ calls, isContainerToolSure, isContainerServerSure });
 }
 
 const keyOf = ({ directory, assigned, argv }: Invocation): string =>

@@ -21,6 +21,14 @@ test.each([
   'npm run dev',
   'make && vite 2>&1 | tee log',
   'tail -f log',
+  'docker compose up',
+  'docker-compose up --build web',
+  'docker --context x compose -f a.yml --profile=dev up --watch',
+  'podman-compose -p app up',
+  'docker compose watch',
+  'docker compose up -d && docker compose logs -f web',
+  'docker logs -tf web',
+  'podman container logs web --follow',
 ])('%s needs no slot', (line) => expect(needsNoSlot(line)).toBe(true));
 
 test.each([
@@ -36,6 +44,18 @@ test.each([
   "sh -c 'until test -e go\ndo :\ndone'",
   'tail -f /dev/null',
   'python3 -m http.server & pytest',
+  'docker compose up -d',
+  'docker compose up -Vd web',
+  'docker compose up --wait',
+  'docker compose up --no-start',
+  'docker compose up --abort-on-container-exit',
+  'docker compose up --exit-code-from=tests',
+  'docker compose up --help',
+  'docker compose -f a.yml logs',
+  'docker compose --profile watch build',
+  'docker compose run app watch',
+  'docker rm -f logs',
+  'docker compose up & pytest',
 ])('%s takes a slot', (line) => expect(needsNoSlot(line)).toBe(false));
 
 const terminal = { columns: 80, rows: 24 };
@@ -50,6 +70,10 @@ test('a shell that is given work takes a slot, even at a terminal', () => {
 
 test('a light item of a batch takes a slot', () => {
   expect(needsNoSlot('ls', { batch: makeJobId(1, new Uint8Array(16)) })).toBe(false);
+});
+
+test('`docker compose up` needs no slot in a batch, which each call of an agent is', () => {
+  expect(needsNoSlot('docker compose up', { batch: makeJobId(1, new Uint8Array(16)) })).toBe(true);
 });
 
 test('a server that reserves cpus takes a slot', () => {
