@@ -17,6 +17,7 @@ export interface Container {
   readonly isDetached: boolean;
   /** The real paths of what it mounts from this machine. */
   readonly mounts: readonly string[];
+  readonly volumes: readonly string[];
   /** The folder of its compose file; null if compose has not made it. */
   readonly composeFolder: string | null;
   /** The TCP ports that it publishes on this machine's localhost. */
@@ -38,7 +39,11 @@ const inspectedSchema = z.object({
   Id: z.string(),
   Name: z.string(),
   State: z.object({ StartedAt: z.string() }),
-  Mounts: z.array(z.object({ Type: z.string(), Source: z.string().optional() })).nullish(),
+  Mounts: z
+    .array(
+      z.object({ Type: z.string(), Source: z.string().optional(), Name: z.string().optional() }),
+    )
+    .nullish(),
   Config: z.object({
     Image: z.string(),
     AttachStdout: z.boolean().optional(),
@@ -86,6 +91,18 @@ export async function runningContainers(
     : err(`${engine} describes its containers in an unknown way`);
 }
 
+/** Whether these volumes are known to have no options, which could bind them to any folder. */
+export async function arePlainVolumes(
+  engine: string,
+  volumes: readonly string[],
+  account: EngineAccount,
+): Promise<boolean> {
+  if (volumes.length === 0) return true;
+  const words = ['volume', 'inspect', '--format', '{{len .Options}}', ...volumes];
+  const counts = await runEngine(engine, words, account);
+  return counts.ok && /^(?:0\n)+$/.test(counts.value);
+}
+
 function containerOf(inspected: z.infer<typeof inspectedSchema>): Container {
   const { Id: id, Name: name, State: state, Mounts: mounts, Config: config } = inspected;
   const bindings = Object.entries(inspected.NetworkSettings?.Ports ?? {})
@@ -102,6 +119,7 @@ function containerOf(inspected: z.infer<typeof inspectedSchema>): Container {
     startedAtMs: Date.parse(state.StartedAt),
     isDetached: isService || (hasDetachOption ?? config.AttachStdout === false),
     mounts: (mounts ?? []).flatMap((mount) => (mount.Type === 'bind' ? (mount.Source ?? []) : [])),
+    volumes: (mounts ?? []).flatMap((mount) => (mount.Type === 'volume' ? (mount.Name ?? []) : [])),
     composeFolder,
     ports: [...new Set(bindings.map(({ HostPort: port }) => Number(port)))],
   };

@@ -33,7 +33,7 @@ export interface ProtocolRange {
  *   tells whether it has changed. An install step says whether it is the project's own. pnpm's
  *   record of an install travels.
  * - 9: a node's load tells the speed of a core, and when the node wants to be kept free. A node
- *   answers the question `upkeep`.
+ *   answers the question `upkeep`, and tells which containers mount nothing of a tree.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 9 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -183,6 +183,7 @@ export const LATER_FIELDS: LaterFields = {
     'job.reserved': ['load.core_speed', 'load.keep_free'],
     'job.refused': ['load.core_speed', 'load.keep_free'],
     'job.slot_free': ['load.core_speed', 'load.keep_free'],
+    'query.answer': ['answer.containers.may_see_tree'],
   },
 };
 

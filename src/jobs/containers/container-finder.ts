@@ -1,6 +1,11 @@
 // The executor's side of containers: asks the engines which containers belong to an attempt.
 import type { ThisNode } from '../../mesh/index.ts';
-import { type Container, runningContainers } from '../../platform/container-engines.ts';
+import {
+  arePlainVolumes,
+  type Container,
+  type EngineAccount,
+  runningContainers,
+} from '../../platform/container-engines.ts';
 import { realPathOrNull } from '../../platform/files/user-files.ts';
 import { withSession } from '../../platform/machine/login-variables.ts';
 import {
@@ -13,15 +18,13 @@ import {
 import { PORTS_MAX } from '../../protocol/jobs/job-spec.ts';
 import type { ExecutorFiles } from '../../sync/index.ts';
 import { type AttemptKey, err, type NodeId, ok, type Result } from '../../util/index.ts';
-import { tieOf } from '../rules/containers.ts';
+import { type AttemptFacts, seesTree, tieOf } from '../rules/containers.ts';
 import type { AttemptRecords } from '../rules/executor/attempt-records.ts';
 
 export interface FindingNode extends Pick<ThisNode, 'home' | 'login' | 'user' | 'launcher'> {
   readonly attempts: { readonly records: Pick<AttemptRecords, 'get'> };
   readonly files: Pick<ExecutorFiles, 'sharedRoot'>;
 }
-
-type Tie = (container: Container) => ReturnType<typeof tieOf>;
 
 /** @returns the running containers of an origin's attempt, or why they are unknown */
 export async function findContainers(
@@ -33,17 +36,25 @@ export async function findContainers(
   // The containers of a cluster's commands run on other hosts.
   if (node.launcher.elsewhere !== null) return ok([]);
 
-  const tie = await tieFor(node, origin, key, search);
-  if (tie === null) return err('it has no record of that job');
+  const attempt = await attemptFactsOf(node, origin, key, search);
+  if (attempt === null) return err('it has no record of that job');
 
+  const account = { env: withSession(node.login), user: node.user };
+  const isOwn = (one: Container): boolean =>
+    search.ids?.includes(one.id) ?? tieOf(one, attempt) !== null;
   const ask = async (engine: Engine): Promise<Result<FoundContainer[], string>> => {
-    const running = await runningContainers(engine, {
-      env: withSession(node.login),
-      user: node.user,
-    });
+    const running = await runningContainers(engine, account);
     if (!running.ok) return running;
-    const own = running.value.filter((container) => tie(container) !== null);
-    return ok(own.map((container) => described(engine, container, tie(container) === 'tree')));
+
+    const own = running.value.filter(isOwn);
+    const apart = await apartFromTree(own, attempt, engine, account);
+    return ok(
+      own.map((one) => ({
+        ...described(engine, one),
+        is_of_tree: tieOf(one, attempt) === 'tree',
+        may_see_tree: !apart.includes(one),
+      })),
+    );
   };
   const answers = await Promise.all(search.engines.map(ask));
   if (!answers.some((answer) => answer.ok)) return answers[0] ?? ok([]);
@@ -54,34 +65,48 @@ export async function findContainers(
   return ok([...byId.values()].slice(0, CONTAINERS_MAX));
 }
 
-async function tieFor(
+const real = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
+
+async function attemptFactsOf(
   { attempts, files, home }: FindingNode,
   origin: NodeId,
   key: AttemptKey,
-  { ids, project, start_words: startWords = [] }: ContainerSearch,
-): Promise<Tie | null> {
+  { project, start_words: startWords = [] }: ContainerSearch,
+): Promise<AttemptFacts | null> {
   const attempt = attempts.records.get(key);
   if (attempt?.from !== origin) return null;
-  if (ids !== undefined) return ({ id }) => (ids.includes(id) ? 'words' : null);
 
-  const real = async (path: string): Promise<string> => (await realPathOrNull(path)) ?? path;
   const tree = project === undefined ? null : await files.sharedRoot(origin, project);
-  const places = {
+  return {
     startedAtMs: attempt.startedAtMs,
     cwd: await real(attempt.cwd),
     tree: tree === null ? null : await real(tree),
     allTrees: await real(home.trees),
     startWords,
   };
-  return (container) => tieOf(container, places);
 }
 
-const described = (engine: Engine, container: Container, isOfTree: boolean): FoundContainer => ({
+/** Those that surely mount nothing of the tree. Older ones mostly have a follower, and are left out. */
+async function apartFromTree(
+  containers: readonly Container[],
+  { tree, startedAtMs }: AttemptFacts,
+  engine: Engine,
+  account: EngineAccount,
+): Promise<Container[]> {
+  if (tree === null) return [];
+
+  const apart: Container[] = [];
+  for (const one of containers.filter((it) => it.startedAtMs >= startedAtMs))
+    if (!seesTree(await Promise.all(one.mounts.map(real)), tree)) apart.push(one);
+  const volumes = apart.flatMap((one) => one.volumes);
+  return (await arePlainVolumes(engine, volumes, account)) ? apart : [];
+}
+
+const described = (engine: Engine, container: Container): Omit<FoundContainer, 'is_of_tree'> => ({
   engine,
   id: container.id,
   name: container.name.slice(0, CONTAINER_NAME_CHARS_MAX),
   age_ms: Date.now() - container.startedAtMs,
   is_detached: container.isDetached,
-  is_of_tree: isOfTree,
   ports: container.ports.slice(0, PORTS_MAX),
 });

@@ -184,15 +184,17 @@ async function followNew(
     if (first === undefined) return [];
     if (node === shared.self()) return [runOnNotice(containers, name, null)];
 
+    const { project, ports } = filesAndPortsOf(shared, active, containers);
     const follower = shared.followed.add({
       node,
       engine: first.engine,
       containers,
-      ...filesAndPortsOf(shared, active),
+      project,
+      ports,
     });
     const ofPorts =
       follower === null ? [] : await whenFollowed(shared, active, follower, node, containers);
-    return [runOnNotice(containers, name, follower), ...ofPorts];
+    return [runOnNotice(containers, name, follower, project !== null), ...ofPorts];
   });
   return (await Promise.all(notices)).flat();
 }
@@ -216,14 +218,16 @@ function isLeftBy(
   });
 }
 
-/** A follower gets the files that the command got, such as those of its `--include`. */
+/** A follower gets the files that the command got, such as those of its `--include`, if a container may see them. */
 function filesAndPortsOf(
   { projects }: SharedState,
   { job, spec: { sync, ports } }: ActiveJob,
+  containers: readonly FoundContainer[],
 ): Pick<Followed, 'project' | 'ports'> {
   const root = projects.projectOf(job)?.root;
   const hasSharedTree = root !== undefined && sync?.returns === true && !sync.clean;
-  return { project: hasSharedTree ? { root, sync } : null, ports };
+  const maySeeIt = containers.some((one) => one.may_see_tree !== false);
+  return { project: hasSharedTree && maySeeIt ? { root, sync } : null, ports };
 }
 
 /** @returns the notices on the containers' ports */

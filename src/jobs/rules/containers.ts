@@ -15,7 +15,7 @@ interface ContainerFacts {
 }
 
 /** All paths are real ones of the executor. */
-interface AttemptFacts {
+export interface AttemptFacts {
   readonly startedAtMs: number;
   readonly cwd: string;
   /** The project's shared tree; null if it has none. */
@@ -42,6 +42,9 @@ export function tieOf(container: ContainerFacts, attempt: AttemptFacts): 'tree' 
       : holdsPath(cwd, composeFolder);
   return mayHaveStartedIt ? 'words' : null;
 }
+
+export const seesTree = (mounts: readonly string[], tree: string): boolean =>
+  mounts.some((mount) => holdsPath(tree, mount) || holdsPath(mount, tree));
 
 const DETACHES = /^(?:-[it]*d[it]*|--detach(?:=true)?|start|restart)$/;
 /** A variable or a substitution that is no mount may stand for any image or container. */
@@ -84,6 +87,7 @@ export function runOnNotice(
   containers: readonly Named[],
   node: string,
   follower: JobId | null,
+  movesFiles = false,
 ): string {
   const [noun, verb, them] =
     containers.length === 1 ? ['container', 'runs', 'it'] : ['containers', 'run', 'them'];
@@ -91,5 +95,6 @@ export function runOnNotice(
   if (follower === null) return `${what}: \`${containers[0]?.engine} stop\` there stops ${them}`;
 
   const cancel = cliCommand(`cancel ${follower}`);
-  return `${what}, and a job keeps files and ports in step: \`${cancel}\` stops ${them}`;
+  const kept = movesFiles ? 'files and ports' : 'ports';
+  return `${what}, and a job keeps ${kept} in step: \`${cancel}\` stops ${them}`;
 }

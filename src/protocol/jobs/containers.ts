@@ -36,6 +36,8 @@ export const foundContainerSchema = z.object({
   is_detached: z.boolean(),
   /** It mounts a part of the attempt's tree, or its compose file lies there. */
   is_of_tree: z.boolean(),
+  /** False if it is known to mount nothing of that tree. */
+  may_see_tree: z.boolean().optional(),
   ports: z.array(portSchema).max(PORTS_MAX),
 });
 export type FoundContainer = z.infer<typeof foundContainerSchema>;

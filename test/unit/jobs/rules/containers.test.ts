@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { mayRunInForegroundOf, tieOf } from '../../../../src/jobs/rules/containers.ts';
+import { mayRunInForegroundOf, seesTree, tieOf } from '../../../../src/jobs/rules/containers.ts';
 
 const ATTEMPT = {
   startedAtMs: 100,
@@ -44,6 +44,15 @@ it.each([
   { what: 'of another compose file', one: { ...NEW, composeFolder: '/srv/x' } },
 ])("a container $what is not the attempt's", ({ one, line = 'run -d postgres' }) => {
   expect(tieOf(one, { ...ATTEMPT, startWords: line.split(' ') })).toBeNull();
+});
+
+it.each([
+  { mount: '/trees/a/app/init.sql', sees: true },
+  { mount: '/trees/a', sees: true },
+  { mount: '/trees/a/app2', sees: false },
+  { mount: '/etc/localtime', sees: false },
+])('a container that mounts $mount sees the tree: $sees', ({ mount, sees }) => {
+  expect(seesTree([mount], ATTEMPT.tree)).toBe(sees);
 });
 
 const ATTACHED = {
