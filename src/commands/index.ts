@@ -57,4 +57,4 @@ export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';
 export { toolsAsCalled } from './tools/tools-as-called.ts';
 export { otherSettings, toolSettings } from './tools/user-settings.ts';
-export { programWithoutView } from './view-needs.ts';
+export { programWithoutView, socketUserOf } from './view-needs.ts';

@@ -1,5 +1,6 @@
 // Finds the programs of a command that don't work in a view.
 import type { ViewNeeds } from '../protocol/sync/tree-session.ts';
+import type { Containers } from './rules/classes/containers.ts';
 import { CONTAINER_CLIENTS, USER_SWITCHERS } from './rules/environment/server-tools.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 
@@ -25,4 +26,16 @@ export function programWithoutView(
     required.find((tool) => USER_SWITCHERS.includes(tool)) ?? own.find(failsInView)?.name;
   const program = certainProgram ?? all.find(failsInView)?.name;
   return program === undefined ? undefined : { program, is_certain: certainProgram !== undefined };
+}
+
+/**
+ * A program that requires docker may hand paths to its socket, as Testcontainers does, and so
+ * bypass the wrappers.
+ */
+export function socketUserOf(
+  required: readonly string[],
+  containers: Containers | null,
+): ViewNeeds['without_view'] {
+  const mayBeOne = required.includes('docker') && containers?.runsNothingElse !== true;
+  return mayBeOne ? { program: 'Testcontainers', is_certain: false } : undefined;
 }

@@ -1,21 +1,24 @@
-// A task that calls a container tool in some branches only stays on a machine without that tool. If
-// it fails there, a notice names the node that has it.
+// A command that is not sure to need a container tool stays on a machine without that tool. If it
+// fails there, a notice names the node that has it.
 import { CONTAINER_TOOLS } from '../../commands/rules/classes/containers.ts';
 import { cliCommand, escapeControls } from '../../util/index.ts';
 import type { Candidate } from '../rules/scheduling/candidate.ts';
 
 /** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
 const OVERLAP_CHARS = 64;
+/** What Testcontainers and other libraries say if they find no socket of docker. */
+const NO_DOCKER_SOCKET =
+  /working container runtime|valid Docker environment|DockerException|rootless Docker|docker\.sock/;
 
 interface MissingTool {
   readonly tool: string;
   /** The name of a node that has it. */
   readonly node: string;
   /** Finds output which suggests that the command has missed it. */
-  readonly complaint: RegExp;
+  readonly complaints: readonly RegExp[];
 }
 
-/** Most failures have other causes, so the output has to name the tool. */
+/** Most failures have other causes, so the output has to complain of the tool. */
 export class MissingEngines {
   readonly #missing: readonly MissingTool[];
   #lastOutput = '';
@@ -29,14 +32,14 @@ export class MissingEngines {
     if (this.#missed !== undefined) return;
     const text = this.#lastOutput + Buffer.from(bytes).toString('latin1');
     this.#lastOutput = text.slice(-OVERLAP_CHARS);
-    this.#missed = this.#missing.find(({ complaint }) => complaint.test(text));
+    this.#missed = this.#missing.find(({ complaints }) => complaints.some((one) => one.test(text)));
   }
 
   /** The notices for the attempt if it has failed. */
   notices(): string[] {
     if (this.#missed === undefined) return [];
     const { tool, node } = this.#missed;
-    const remedy = `\`${cliCommand(`run --on ${node}`)}\` runs the command there`;
+    const remedy = `\`${cliCommand(`run --need tool:${tool}`)}\` (in MCP: requires) runs the command there. To say that once, put these words into the project's script or recipe`;
     return [`this machine has no ${tool}, but ${node} has: ${remedy}`];
   }
 }
@@ -56,7 +59,8 @@ export function missingEnginesOf(
     if (holder === undefined || holders.some(({ isSelf }) => isSelf)) return [];
 
     const complaint = complaintAbout(tool, seenTools.includes(tool));
-    return { tool, node: escapeControls(holder.name), complaint };
+    const complaints = tool === 'docker' ? [complaint, NO_DOCKER_SOCKET] : [complaint];
+    return { tool, node: escapeControls(holder.name), complaints };
   });
   return missing.length === 0 ? undefined : new MissingEngines(missing);
 }

@@ -46,8 +46,8 @@ const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 /** The value for `isUnused` of `releaseTree`. */
 const UNUSED = true;
 const TREES_MAX = 1024;
-/** The trees whose user has been told that podman gets no view, which each `podman ps` would repeat. */
-const TOLD_OF_PODMAN = new RecentMap<string, true>(TREES_MAX);
+/** The trees whose user has been told that an engine gets no view, which each `podman ps` would repeat. */
+const TOLD_OF_ENGINE = new RecentMap<string, true>(TREES_MAX);
 
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
@@ -356,8 +356,9 @@ export class TreeSession {
     if (this.#isClosed) return null;
 
     const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;
-    const isOldNews = viewBlocker === 'podman' && TOLD_OF_PODMAN.has(openedTree.id);
-    if (viewBlocker === 'podman') TOLD_OF_PODMAN.set(openedTree.id, true);
+    const isEngine = viewBlocker === 'podman' || viewBlocker === 'Testcontainers';
+    const isOldNews = isEngine && TOLD_OF_ENGINE.has(openedTree.id);
+    if (isEngine) TOLD_OF_ENGINE.set(openedTree.id, true);
     const hasLostOwnPath = viewBlocker !== null && earlyPlace.isOwnPath && !isOldNews;
     leased.changesSince = changesSince;
     this.#announceReady(cwdInTree.value, {

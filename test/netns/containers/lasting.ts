@@ -23,6 +23,37 @@ const SERVICE = {
   '.gitignore': '*.db\n',
 };
 const SERVES = `-p ${PORT}:80 -v "$PWD":/app --stop-signal KILL ${IMAGE} httpd -f -p 80 -h /app`;
+/** The service has the project's folder only as a label. */
+const DATABASE = `services:
+  db:
+    image: ${IMAGE}
+    command: sh -c 'echo inside > /data/index.html; exec httpd -f -p 80 -h /data'
+    volumes: ['data:/data']
+    ports: ['${PORT}:80']
+    stop_signal: SIGKILL
+volumes:
+  data:
+`;
+const BOUND_VOLUME = `volumes:
+  app:
+    driver_opts: { type: none, o: bind, device: '\${PWD}' }
+`;
+/** As Testcontainers does, this hands a path of the project to the engine's socket. */
+const SOCKET_USER = `const post = (path, body) =>
+  new Promise((resolve, reject) => {
+    const headers = { 'content-type': 'application/json' };
+    require('node:http')
+      .request({ socketPath: '/var/run/docker.sock', method: 'POST', path, headers }, (answer) =>
+        answer.resume().on('end', resolve))
+      .on('error', () => reject(new Error('Could not find a working container runtime strategy')))
+      .end(JSON.stringify(body));
+  });
+const HostConfig = { Binds: [__dirname + '/data:/data'] };
+post('/containers/create?name=suite', { Image: '${IMAGE}', Cmd: ['cp', '/data/in', '/data/out'], HostConfig })
+  .then(() => post('/containers/suite/start'))
+  .then(() => post('/containers/suite/wait'))
+  .then(() => process.stdout.write(require('node:fs').readFileSync('data/out')));
+`;
 
 interface ListedJob {
   readonly job_id: string;
@@ -113,6 +144,71 @@ export function declareLasting(rig: ContainerRig): void {
     up.child.kill('SIGINT');
     await up.done;
     expect(await running()).toEqual([]);
+  });
+
+  describe('`docker compose up` without -d, by an agent', () => {
+    const day = sharedRun(async () => {
+      const project = rig.project(SERVICE);
+      const line = 'docker compose -f compose.yaml up';
+      const up = await rig.bash(project, line, { background: true });
+      await serves('hello\n');
+      const builder = (await rig.builder.status()).nodes.find(({ name }) => name === 'builder');
+
+      await serviceWrites('app.db');
+      await until('the file is home', () => existsSync(join(project, 'app.db')));
+      const { jobs } = (await rig.desk.json(['jobs'])) as { jobs: ListedJob[] };
+
+      ranOn('builder', await rig.bash(project, 'docker compose down'));
+      await rig.desk.run(['wait', up.job_id]);
+      return { builder, whenFileCame: jobs.find(({ job_id: id }) => id === up.job_id) };
+    });
+
+    it('takes no slot', async () => {
+      expect((await day()).builder).toMatchObject({ jobs_running: 1, jobs_slotless: 1 });
+    });
+
+    it("brings the service's files home while it runs", async () => {
+      expect((await day()).whenFileCame).toMatchObject({ state: 'running' });
+    });
+  });
+
+  it('beside a service that mounts nothing of the project, a cut-off change is held', async () => {
+    const project = rig.project({ 'compose.yaml': DATABASE });
+    ranOn('builder', await rig.bash(project, 'docker compose up -d db'));
+    await serves('inside\n');
+    const line = 'echo half > half.txt; echo written; sleep 600';
+    const run = rig.desk.start(['run', '--on', 'builder', '--', line], { cwd: project });
+    await until('the file is written', () => run.stdoutSoFar().length > 0);
+
+    run.child.kill('SIGINT');
+
+    expect((await run.done).stderr.toString()).toContain('meshwork apply');
+    expect(existsSync(join(project, 'half.txt'))).toBe(false);
+  });
+
+  it('a service whose named volume is bound to the project gets edits', async () => {
+    const compose = SERVICE['compose.yaml'].replace('.:/app', 'app:/app') + BOUND_VOLUME;
+    const project = rig.project({ ...SERVICE, 'compose.yaml': compose });
+
+    ranOn('builder', await rig.bash(project, 'docker compose up -d'));
+
+    await editArrives(project, 'edited\n');
+  });
+
+  describe("a suite that uses docker's socket", () => {
+    const day = sharedRun(async () => {
+      const project = rig.project({ 'suite.cjs': SOCKET_USER, 'data/in': 'rows\n' });
+      const run = await rig.bash(project, 'node suite.cjs', { requires: ['tool:docker'] });
+      return { run, atMacsPath: await rig.tryOnBuilder(`test -e '${project}/data'`) };
+    });
+
+    it("mounts the project's files if it requires docker", async () => {
+      expect(ranOn('builder', (await day()).run)).toBe('rows\n');
+    });
+
+    it("has nothing made at the Mac's path on the builder", async () => {
+      expect((await day()).atMacsPath.code).toBe(1);
+    });
   });
 
   it('`cancel` of its job stops a container', async () => {

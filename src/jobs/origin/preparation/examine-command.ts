@@ -6,6 +6,7 @@ import {
   examineTasks,
   programWithoutView,
   type ServerAccess,
+  socketUserOf,
   type TaskFindings,
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
@@ -165,7 +166,9 @@ export async function examineCommand(
 
   const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
   const required = requiredTools(spec.requires);
-  const blocker = programWithoutView(required, directInvocations, directAndNestedInvocations);
+  const blocker =
+    programWithoutView(required, directInvocations, directAndNestedInvocations) ??
+    socketUserOf(required, classified.containers);
   const containers = classified.containers !== null;
 
   const tasks = routing.isFreeToChoose

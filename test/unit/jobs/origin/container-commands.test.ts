@@ -4,7 +4,10 @@ import {
   classListsWith,
   defaultClassLists,
 } from '../../../../src/commands/rules/classes/class-lists.ts';
-import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import {
+  examineCommand,
+  type PreparationContext,
+} from '../../../../src/jobs/origin/preparation/examine-command.ts';
 import { classifyInProject, classOf } from '../../../../src/jobs/origin/preparation/job-class.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
@@ -16,7 +19,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../../fixtures/run-folder.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
-import { candidate, FACTS } from '../rules/scheduling/nodes.ts';
+import { candidate, FACTS, NO_REQUIREMENTS } from '../rules/scheduling/nodes.ts';
 import { NEW_NODE } from './new-node.ts';
 
 const MAKEFILE = `DOCKER ?= docker
@@ -31,6 +34,8 @@ logs:
 \t$(COMPOSE) logs
 down:
 \t$(EITHER) down
+follow: up
+\t$(COMPOSE) logs -f
 nested:
 \t$(MAKE) up
 lint:
@@ -71,8 +76,10 @@ beforeAll(() => {
     'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
     'scripts/db': '#!/bin/sh\ndocker compose exec db psql\n',
     'scripts/either.sh': 'if command -v podman; then podman run a; else docker run a; fi\n',
+    'scripts/do': '#!/bin/sh\ncase $1 in\nup) docker compose up;;\nunit) docker run a;;\nesac\n',
+    'scripts/ci.sh': '#!/bin/sh\ndocker compose up &\npytest\n',
     'scripts/asks.sh': 'command -v docker || echo none\n',
-    'package.json': JSON.stringify({ scripts: { test: 'make test' } }),
+    'package.json': JSON.stringify({ scripts: { test: 'make test', stack: 'docker compose up' } }),
   });
 });
 
@@ -255,4 +262,37 @@ it.each([
   const classified = await classifyInProject(spec, defaultClassLists, null);
 
   expect(needsDependencyInstall(spec.command, classified, [])).toBe(waits);
+});
+
+it.each([
+  { line: 'docker compose up', serves: true },
+  { line: 'npm run stack', serves: true },
+  { line: 'make follow', serves: true },
+  { line: 'scripts/do up', serves: true },
+  { line: 'make logs', serves: false },
+  { line: 'make test', serves: false },
+  { line: 'scripts/ci.sh', serves: false },
+])('`$line` goes to the engine, and as a server: $serves', async ({ line, serves }) => {
+  const { mustLeave, slotless = false } = await placementOf(line);
+
+  expect({ mustLeave, slotless }).toEqual({ mustLeave: 'containers', slotless: serves });
+});
+
+it('a script is no server for what another of its branches runs', async () => {
+  expect((await placementOf('scripts/do unit')).slotless).toBeUndefined();
+});
+
+it.each([
+  { line: 'npx vitest run', without: 'Testcontainers' },
+  { line: 'make test', without: 'Testcontainers' },
+  { line: 'docker compose up -d', without: undefined },
+])('`$line` that requires docker loses its view for $without', async ({ line, without }) => {
+  const spec = specOf(line, { requires: { ...NO_REQUIREMENTS, capabilities: ['tool:docker'] } });
+
+  const { viewNeeds } = await examineCommand(
+    { job: JOB, spec, environment: null },
+    machineWith([]),
+  );
+
+  expect(viewNeeds.without_view?.program).toBe(without);
 });
