@@ -52,7 +52,7 @@ const SKIPPED = Object.entries(NEEDS).flatMap(([need, listed]) => {
 const shellFiles = {
   name: 'shell-files',
   load: (id: string) =>
-    /\.(sh|zsh|fish|py|program\.[cm]js)$/.test(id)
+    /\.(sh|zsh|fish|awk|py|program\.[cm]js)$/.test(id)
       ? `export default ${JSON.stringify(readFileSync(id, 'utf8'))}`
       : null,
 };

@@ -86,6 +86,7 @@ const NODE_FOLDERS = new Set([
   'runner-jobs',
   'workspaces/changes',
   'workspaces/changes-for',
+  'workspaces/compose',
   'workspaces/git-locks',
   'workspaces/jobs',
   'workspaces/mirrors',

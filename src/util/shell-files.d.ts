@@ -5,6 +5,10 @@ declare module '*sh' {
 }
 
 /** So are the programs that other processes load, such as test runners during a split run. */
+declare module '*.awk' {
+  const text: string;
+  export default text;
+}
 declare module '*.py' {
   const text: string;
   export default text;

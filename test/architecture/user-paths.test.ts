@@ -15,7 +15,7 @@ const MAY_TOUCH: Record<string, string> = {
     jobs/executor/check-codes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/files/disk-space platform/files/file-fault platform/files/plain-path platform/files/replace-file platform/ssh
-    platform/files/json-file`,
+    platform/files/json-file sync/executor/compose/compose-wrappers`,
   'the trees in MESHWORK_HOME': `sync/files/* processes/views/path-views processes/views/view-cache sync/executor/project-path
     sync/executor/prepare-stamps sync/executor/tree-sessions`,
   'descriptors, terminals and control groups': `processes/control-group* processes/pipe-pool

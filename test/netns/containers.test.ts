@@ -7,6 +7,7 @@ import { declareEngines } from './containers/engines.ts';
 import { declareLasting } from './containers/lasting.ts';
 import { declareOwners } from './containers/owners.ts';
 import { declareRouting } from './containers/routing.ts';
+import { declareTwoMacs } from './containers/two-macs.ts';
 
 const engines = findEngines();
 
@@ -22,4 +23,6 @@ describe.skipIf(engines === null)('a Mac with a builder that has docker and podm
   describe('files of other users', () => declareOwners(rig));
   describe('the way to the engine', () => declareRouting(rig));
   describe('an engine that does not answer', () => declareEngines(rig, engines));
+  // The laptop stays a member of the mesh, so this comes last.
+  describe('two Macs', () => declareTwoMacs(rig));
 });

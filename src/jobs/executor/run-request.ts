@@ -32,7 +32,13 @@ export function runRequestOf(
   const { job, attempt, spec } = effect.start;
   const { place, shownCwd } = projectPlaceOf(node, effect);
   const inherited = { ...environmentOf(node, effect, shownCwd), ...applied.variables };
-  const env = place === null ? inherited : node.projects.preparer.environmentAt(place, inherited);
+  const env =
+    place === null
+      ? inherited
+      : withFirstInPath(
+          node.projects.preparer.environmentAt(place, inherited),
+          node.workspaces.wrappersOf(attemptKey(effect.start)),
+        );
 
   const wrap = (command: Command): Command => {
     const inShell = (): Command => throughShell(command, applied.lines, env);
@@ -56,6 +62,11 @@ export function runRequestOf(
     ...(place?.links !== undefined && { links: place.links }),
     ...(sparesLeftoverProcesses(node, effect) && { keeps_leftovers: true }),
   };
+}
+
+function withFirstInPath(env: Variables, folders: readonly string[]): Variables {
+  if (folders.length === 0 || env['PATH'] === undefined) return env;
+  return { ...env, PATH: [...folders, env['PATH']].join(':') };
 }
 
 /** The limits of time and output. In this node's settings, 0 means that there is none. */

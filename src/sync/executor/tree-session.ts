@@ -27,6 +27,7 @@ import {
   placeOf,
   viewBlockerOf,
 } from './project-path.ts';
+import { ensureWrappers, programsToWrap, whyNotByPath } from './compose/compose-wrappers.ts';
 import { type DependencyInstaller, stepPathProblem } from './dependency-installer.ts';
 import { isWorthCompressing, type ServedChannel, type TreeLink } from '../thread/tree-channel.ts';
 import type { ThisNode } from '../../mesh/index.ts';
@@ -86,6 +87,8 @@ export interface LeasedTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
   old?: OldJob | undefined;
+  /** The folders that come first in the command's PATH. */
+  wrappers?: readonly string[];
   /** With a launcher: the file by which the command's host checks that it sees the newest files. */
   changeList?: string;
   /** Names the packages that have changed since the dependencies were installed for the attempt. */
@@ -263,8 +266,10 @@ export class TreeSession {
     const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
     this.#leased = { openedTree: opened.value, place: null, old };
 
+    const toWrap = programsToWrap(this.#options);
     const filledTree = await this.#showAndFill(wish, this.#leased);
     if (!filledTree.ok) return filledTree.error;
+    this.#leased.wrappers = ensureWrappers(this.#options, this.from, await toWrap);
     if (this.#isClosed) return null;
     return this.#prepareForCommand(filledTree.value);
   }
@@ -295,6 +300,8 @@ export class TreeSession {
     const programs = await programsOf(treeWish?.programs ?? [], this.#options);
     const keepsBuilds = treeWish?.compiles === true && pathBoundFile === undefined;
     const viewBlocker = treeWish === null ? null : await viewBlockerOf(treeWish);
+    const bypass = whyNotByPath(this.#options, this.from, viewBlocker, wish.label);
+    if (bypass !== null) return err({ code: 'refused', message: bypass });
     const shunsView = viewBlocker !== null;
     const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView };
     const cwd = shunsView ? undefined : cwdExpected(asked, openedTree.tree, earlyPlace);

@@ -58,6 +58,7 @@ export type AttemptTrees = Pick<
   | 'begin'
   | 'release'
   | 'placeOf'
+  | 'wrappersOf'
   | 'changeListOf'
   | 'isInUse'
   | 'collect'
@@ -194,6 +195,10 @@ export class TreeSessions {
   /** How an attempt that has begun sees its project; null if it has no project of another node. */
   placeOf(key: AttemptKey): ProjectPlace | null {
     return this.#inUse.get(attemptName(key))?.place ?? null;
+  }
+
+  wrappersOf(key: AttemptKey): readonly string[] {
+    return this.#inUse.get(attemptName(key))?.wrappers ?? [];
   }
 
   changeListOf(key: AttemptKey): string | undefined {

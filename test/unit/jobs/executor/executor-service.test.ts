@@ -506,6 +506,7 @@ describe('a daemon that starts again', () => {
         release: () => void calls.push(`release ${ended()}`),
         placeOf: () => null,
         changeListOf: () => undefined,
+        wrappersOf: () => [],
         isInUse: () => true,
         changedDependencies: async () => ({}),
         collect: async () => (calls.push(`collect ${ended()}`), changes),
