@@ -194,7 +194,11 @@ function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence
   const hasWork = calls.some(
     (one) => classOf(one) === 'heavy' && (!isReadTask(one) || isKnownTool(one.invocation, lists)),
   );
-  if (hasWork || script === undefined) return KNOWN;
+  // An unknown program may be work, and `evidenceOf` has judged it.
+  const runsUnknown = calls.some(
+    (one) => one.isRead !== true && isCounted(one, lists) && kindOfEvidence(one, lists) === 'none',
+  );
+  if (hasWork || runsUnknown || script === undefined) return KNOWN;
   const isSeenWhole = script.isReadWhole === true || isStepOfWork(script.invocation);
   return isSeenWhole ? evidenceAbout(script, 'none') : KNOWN;
 }

@@ -108,6 +108,15 @@ describe('a workspace of pnpm with turbo', () => {
     'apps/api/turbo.json': { extends: ['//'], tasks: { test: { dependsOn: ['build'] } } },
   });
 
+  it.each(['pnpm -F @acme/db test', 'turbo run test -F @acme/db'])(
+    '`%s` is a check by its name, although it runs only an unknown program',
+    async (line) => {
+      const { evidence } = await examine(line, { cwd: root() });
+
+      expect(evidence).toMatchObject({ kind: 'name', unknown: 'node run.js' });
+    },
+  );
+
   expectVerdicts(root, {
     leaves: `pnpm -r lint; pnpm -r run lint 2>&1 | tail -20; pnpm --filter web test; pnpm -F ui test -- a.ts
       pnpm --filter=@acme/ui build; pnpm --filter './apps/*' test; pnpm --filter 'web...' build
