@@ -1,6 +1,7 @@
 // A command that is not sure to need a container tool stays on a machine without that tool. If it
 // fails there, a notice names the node that has it.
 import { CONTAINER_TOOLS } from '../../commands/rules/classes/containers.ts';
+import { hasBareClient } from '../../protocol/mesh/facts.ts';
 import { cliCommand, escapeControls } from '../../util/index.ts';
 import type { Candidate } from '../rules/scheduling/candidate.ts';
 
@@ -12,6 +13,8 @@ const NO_DOCKER_SOCKET =
 
 interface MissingTool {
   readonly tool: string;
+  /** This machine has its client, but no engine answers. */
+  readonly hasClient: boolean;
   /** The name of a node that has it. */
   readonly node: string;
   /** Finds output which suggests that the command has missed it. */
@@ -38,9 +41,10 @@ export class MissingEngines {
   /** The notices for the attempt if it has failed. */
   notices(): string[] {
     if (this.#missed === undefined) return [];
-    const { tool, node } = this.#missed;
+    const { tool, hasClient, node } = this.#missed;
+    const lacking = hasClient ? `running engine for ${tool}` : tool;
     const remedy = `\`${cliCommand(`run --need tool:${tool}`)}\` (in MCP: requires) runs the command there. To say that once, put these words into the project's script or recipe`;
-    return [`this machine has no ${tool}, but ${node} has: ${remedy}`];
+    return [`this machine has no ${lacking}, but ${node} has: ${remedy}`];
   }
 }
 
@@ -60,7 +64,8 @@ export function missingEnginesOf(
 
     const complaint = complaintAbout(tool, seenTools.includes(tool));
     const complaints = tool === 'docker' ? [complaint, NO_DOCKER_SOCKET] : [complaint];
-    return { tool, node: escapeControls(holder.name), complaints };
+    const hasClient = members.some(({ isSelf, facts }) => isSelf && hasBareClient(facts, tool));
+    return { tool, hasClient, node: escapeControls(holder.name), complaints };
   });
   return missing.length === 0 ? undefined : new MissingEngines(missing);
 }

@@ -4,8 +4,8 @@ import { candidate } from '../rules/scheduling/nodes.ts';
 
 const builder = candidate('builder', { facts: { tools: { docker: '27.0', podman: '5.0' } } });
 
-function noticesAfter(output: string): string[] | undefined {
-  const missing = missingEnginesOf([builder]);
+function noticesAfter(output: string, nodes = [builder]): string[] | undefined {
+  const missing = missingEnginesOf(nodes);
   missing?.read(Buffer.from(output));
   return missing?.notices();
 }
@@ -19,6 +19,14 @@ it.each([
 ])('a failure with "%s" is told to require docker', (output) => {
   expect(noticesAfter(output)).toEqual([
     expect.stringMatching(/builder has: .*--need tool:docker.*requires/),
+  ]);
+});
+
+it('a machine whose engine is closed is not told that it has no docker', () => {
+  const desk = candidate('desk', { isSelf: true, facts: { tools: { 'docker-client': '27.0' } } });
+
+  expect(noticesAfter('connect ENOENT /var/run/docker.sock', [desk, builder])).toEqual([
+    expect.stringContaining('this machine has no running engine for docker, but builder has'),
   ]);
 });
 
