@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
 import { missingEnginesOf } from '../../../../src/jobs/origin/missing-engines.ts';
-import { candidate } from '../rules/scheduling/nodes.ts';
+import { candidate, self } from '../rules/scheduling/nodes.ts';
 
 const builder = candidate('builder', { facts: { tools: { docker: '27.0', podman: '5.0' } } });
 
@@ -23,7 +23,7 @@ it.each([
 });
 
 it('a machine whose engine is closed is not told that it has no docker', () => {
-  const desk = candidate('desk', { isSelf: true, facts: { tools: { 'docker-client': '27.0' } } });
+  const desk = self({ facts: { tools: { 'docker-client': '27.0' } } });
 
   expect(noticesAfter('connect ENOENT /var/run/docker.sock', [desk, builder])).toEqual([
     expect.stringContaining('this machine has no running engine for docker, but builder has'),
