@@ -172,6 +172,23 @@ describe.skipIf(compose === null)('compose on a builder of two Macs', () => {
     expect(run('laptop', 'docker compose down -v')).toMatchObject(refusal('does not tell'));
   });
 
+  it('an external network is open to both Macs, whoever has made it', () => {
+    const networks = '    networks: [app, own]\nnetworks:\n  app: {external: true}\n  own:\n';
+    const { run, has } = builderWith({ 'compose.yaml': `${SERVICE}${networks}` });
+    has('network', OLD_VOLUME);
+
+    expect(run('desk', 'docker compose up').stdout).toBe('compose up\n');
+    expect(run('laptop', 'docker compose up').stdout).toBe('compose -p app-laptop up\n');
+  });
+
+  it('a fixed network beside an external one is refused to the second Mac', () => {
+    const networks = '    networks: [a, b]\nnetworks:\n  a: {name: n}\n  b: {external: true}\n';
+    const { run } = builderWith({ 'compose.yaml': `${SERVICE}${networks}` });
+    run('desk', 'docker compose up');
+
+    expect(run('laptop', 'docker compose up')).toMatchObject(refusal('network n belongs to desk'));
+  });
+
   it('a lone Mac that repeats a call has compose asked only once', () => {
     const { run } = builderWith();
     run('desk', 'docker compose up');
