@@ -18,6 +18,12 @@ const COMPOSE = `services:
 volumes:
   data:
 `;
+const BUILT = `services:
+  check:
+    build: .
+    network_mode: none
+`;
+const DOCKERFILE = `FROM ${IMAGE}\nCOPY whose /\n`;
 const VOLUMES = 'docker volume ls --quiet';
 
 type Mac = (line: string) => Promise<Said>;
@@ -36,7 +42,7 @@ export function declareTwoMacs(rig: ContainerRig): void {
   function clones(name: string, compose = COMPOSE): { desk: Mac; laptop: Mac } {
     const cloneAt = (node: SecondMac['node']): Mac => {
       const cwd = rig.parts.mesh.folder(`${node.name}/${name}`);
-      writeTree(cwd, { 'compose.yaml': compose, whose: node.name });
+      writeTree(cwd, { 'compose.yaml': compose, Dockerfile: DOCKERFILE, whose: node.name });
       execFileSync('git', ['init', '-q'], { cwd });
       return async (line) => {
         const { code, stdout, stderr } = await node.run(['run', '--', line], { cwd });
@@ -84,6 +90,15 @@ export function declareTwoMacs(rig: ContainerRig): void {
 
     expect(refused).toMatchObject({ code: 125, stderr: expect.stringContaining('posts') });
     expect(await rig.onBuilder(VOLUMES)).toContain('posts');
+  });
+
+  it("an image with a fixed name stops the laptop's `run`", async () => {
+    const { desk, laptop } = clones('news', `${BUILT}    image: team/news\n`);
+    await desk('docker compose build');
+
+    const refused = await laptop('docker compose run --rm check cat /whose');
+
+    expect(refused).toMatchObject({ code: 125, stderr: expect.stringContaining('team/news') });
   });
 
   it('a volume of an earlier release stays with the desk, though the laptop comes first', async () => {

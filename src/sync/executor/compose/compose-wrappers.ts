@@ -1,10 +1,10 @@
 // Keeps the compose projects of several origins apart, which share this node's engine.
 //
 // A wrapper stands before docker and its like in the PATH of each command in a tree, with or without
-// a view. Each name of a project, container, volume or network belongs to the origin that has used
-// it first. Another origin gets the project `app-laptop` for `app`, or is refused if its user has
-// fixed the name. In `workspaces/compose`, each node has a folder with its name and its wrappers, and
-// `names` has a link to such a folder for each name. They outlive the trees, as volumes do.
+// a view. Each name of a project, container, volume, network or built image belongs to the origin
+// that has used it first. Another origin gets the project `app-laptop` for `app`, or is refused if its
+// user has fixed the name. In `workspaces/compose`, each node has a folder with its name and its
+// wrappers, and `names` has a link to such a folder for each name. They outlive the trees, as volumes do.
 import {
   chmodSync,
   chownSync,
@@ -21,6 +21,7 @@ import { ifThere, namesIn, NO_ACCESS } from '../../../platform/files/if-there.ts
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import { findExecutable } from '../../../platform/machine/path-scan.ts';
 import { fillScript, isNodeId, type NodeId, quoted } from '../../../util/index.ts';
+import LISTER from './list-names.awk' with { type: 'text' };
 import MAKER from './maker.awk' with { type: 'text' };
 import NAMES from './names.sh' with { type: 'text' };
 import PROJECT from './project.sh' with { type: 'text' };
@@ -109,8 +110,9 @@ function wrapperOf(node: WrappingNode, origin: NodeId): string {
     node: node.self(),
     trees: quoted(realpathSync(node.home.trees)),
     audit: quoted(node.home.auditLog),
+    path: quoted(node.login.env['PATH'] ?? '/usr/bin'),
     clients: CONTAINER_CLIENTS.join('|'),
-    project: fillScript(PROJECT),
+    project: fillScript(PROJECT, { lister: quoted(fillScript(LISTER)) }),
     names: fillScript(NAMES, { maker: quoted(fillScript(MAKER)) }),
   });
 }

@@ -7,7 +7,7 @@ function field(name) {
   return substr($0, RSTART + length(name) + 4, RLENGTH - length(name) - 4)
 }
 function project(path) {
-  if (!sub(/^.*\/for\/(p[0-9a-f]+|[a-z2-7]+\/[0-9a-f]+)\/[0-9]+\//, "", path)) return ""
+  if (!sub(/^.*\/(for|meshwork-projects\/[0-9a-f]+)\/(p[0-9a-f]+|[a-z2-7]+\/[0-9a-f]+)\/[0-9]+\//, "", path)) return ""
   sub(/\/.*/, "", path)
   return path
 }

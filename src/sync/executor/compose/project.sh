@@ -23,26 +23,14 @@ mw_ask() {
 }
 
 # Prints words such as project.app, volume.app_data and port.80, for the project under the name mw_project if that is
-# set. Where compose does not answer, they come from the files. An external network is left out: it is meant to be shared,
-# has no data, and compose never removes it.
+# set. Where compose does not answer, they come from the files.
 mw_list_names() {
   mw_as=${mw_project:+'-p "$mw_project"'}
   {
     { mw_question="$mw_as --profile '*' config" && mw_ask "$@"; } ||
       { mw_question="$mw_as config" && mw_ask "$@"; } ||
       printf '%s\n' "$mw_texts" "${mw_chosen:+name: $mw_chosen}"
-  } | awk '
-    function endEntry() { if (!isExternal) printf "%s", networks; networks = isExternal = "" }
-    /^(  )?[^ ]/ { endEntry() }
-    /^[a-z]/ { kind = /^volumes:/ ? "volume" : /^networks:/ ? "network" : /^name:/ ? "project" : "" }
-    { sub(/#.*/, ""); gsub(/[$][{]/, "$"); gsub(/[{},"\047\r]/, " ") }
-    { for (at = 1; at < NF; at++) {
-        if ($at == "name:" && kind == "network") networks = networks "network." $(at + 1) "\n"
-        else if ($at == "name:" && kind) print kind "." $(at + 1)
-        if ($at == "external:" && $(at + 1) == "true") isExternal = 1
-        if ($at == "container_name:") print "container." $(at + 1)
-        if ($at == "published:") print "port." $(at + 1) } }
-    END { endEntry() }'
+  } | awk @lister@
 }
 
 # Sets mw_names, mw_plain to the project's name, and mw_is_fixed if the user has chosen that.

@@ -7,8 +7,11 @@ mw_trees=@trees@
 mw_audit=@audit@
 mw_tool=${0##*/}
 
-mw_rest=:$PATH
-mw_program=$(PATH=${mw_rest##*:"${0%/*}":} && command -v "$mw_tool") || {
+# The real program follows this folder in the PATH. A caller that has noted the wrapper's path may have any PATH, so the
+# node's own comes last.
+mw_rest=:$PATH:
+mw_rest=${mw_rest##*:"${0%/*}":}
+mw_program=$(PATH=${mw_rest#:}@path@ && command -v "$mw_tool") || {
   echo "$mw_tool: command not found" >&2
   exit 127
 }
@@ -18,8 +21,10 @@ mw_program=$(PATH=${mw_rest##*:"${0%/*}":} && command -v "$mw_tool") || {
 mw_read_words() {
   mw_call='"$mw_program"' mw_engine_call= mw_count=0 mw_option= mw_given_name= mw_folder= mw_files= mw_env_file=
   for mw_verb do
+    # mw_option is set if the word before has announced a value.
     case $mw_tool/$mw_option/$mw_verb in
       "$mw_tool"/-*) mw_note_option "$mw_option" "$mw_verb" ;;
+      sudo//-[ug]) mw_option=$mw_verb ;;
       sudo//-* | sudo//*=*) ;;
       sudo//*)
         mw_tool=${mw_verb##*/}

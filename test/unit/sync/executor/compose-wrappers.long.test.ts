@@ -20,12 +20,15 @@ const IDS = {
   desk: 'd'.repeat(51).concat('a') as NodeId,
   laptop: 'l'.repeat(51).concat('a') as NodeId,
 };
+/** Ends a wrapper that calls itself for ever. */
+const CALL_MS_MAX = 30_000;
 type Mac = 'desk' | 'laptop';
 type Files = Readonly<Record<string, string>>;
 
 const SERVICE = 'services:\n  db:\n    image: base\n';
 const PLAIN = { 'compose.yaml': SERVICE };
 const WITH_VOLUME = `${SERVICE}    volumes: ['data:/data']\nvolumes:\n  data:\n`;
+const BUILT = 'services:\n  web:\n    build: .\n';
 /** `config` fails for this file, but `down` works. */
 const UNREADABLE = `${SERVICE}    env_file: missing\n`;
 const ENGINE = `#!/bin/sh
@@ -35,19 +38,19 @@ case " $* " in
   *' ls '*)
     [ ! -e "$ENGINE/away" ] || { echo 'no engine' >&2; exit 1; }
     for filter do :; done
-    [ ! -e "$ENGINE/$1" ] || [ "\${filter##*=}" != app ] || echo id ;;
+    case \${filter##*=} in app | *old*) [ ! -e "$ENGINE/$1" ] || echo id ;; esac ;;
   *' inspect '*) cat "$ENGINE/$1" ;;
   *) echo "$*"; cat ;;
 esac`;
 
-/** A builder at which both Macs have a tree with these files. */
-function builderWith(files: Files = PLAIN) {
+/** A builder at which these Macs have a tree with these files. */
+function builderWith(files: Files = PLAIN, macs: readonly Mac[] = ['desk', 'laptop']) {
   const root = folderOfRun('compose-');
-  const home = homeAt(join(root, 'home'));
+  const home = homeAt(join(root, 'my home'));
   const bin = join(root, 'bin');
   const treeOf = (mac: Mac, name = 'app'): string =>
     join(home.trees, mac === 'desk' ? 'pd000' : 'pe000', '1', name);
-  for (const mac of ['desk', 'laptop'] as const) {
+  for (const mac of macs) {
     writeTree(treeOf(mac), files);
     mkdirSync(join(home.trees, IDS[mac]));
   }
@@ -56,14 +59,14 @@ function builderWith(files: Files = PLAIN) {
   const scripts = {
     docker: ENGINE,
     'docker-compose': ENGINE,
-    sudo: '#!/bin/sh\nPATH=$BARE exec "$@"',
+    sudo: '#!/bin/sh\n[ "$1" != -u ] || shift 2\nPATH=$BARE exec "$@"',
   };
   for (const [name, text] of Object.entries(scripts))
     writeFileSync(join(bin, name), text, { mode: 0o755 });
 
   const node = {
     home,
-    login: { env: {}, home: root, user: 'a', warning: null },
+    login: { env: { PATH: bin }, home: root, user: 'a', warning: null },
     user: null,
     name: 'builder',
     self: () => IDS.builder,
@@ -73,7 +76,8 @@ function builderWith(files: Files = PLAIN) {
     const bare = `${bin}:/usr/bin:/bin`;
     const path = [...ensureWrappers(node, IDS[mac], Object.keys(scripts)), bare].join(':');
     const env = { PATH: path, BARE: bare, ENGINE: root, HOME: root };
-    return spawnSync('sh', ['-c', line], { cwd: treeOf(mac), env, encoding: 'utf8', input: '' });
+    const options = { cwd: treeOf(mac), env, input: '', timeout: CALL_MS_MAX };
+    return spawnSync('sh', ['-c', line], { ...options, encoding: 'utf8' });
   };
   const has = (kind: string, thing: object): void =>
     writeTree(root, { [kind]: JSON.stringify([thing], null, 4) });
@@ -109,7 +113,10 @@ const timeAt = (minute: number): string => `2026-03-01T10:${minute}:00.000Z`;
 /** The minute 30, in another time zone. */
 const OLD_VOLUME = { CreatedAt: '2026-03-01T12:30:00+02:00' };
 const DESK_MADE_IT: Job = { by: 'desk', from: 29, to: 31 };
-const LOCAL_CONTAINER = { Labels: { 'com.docker.compose.project.working_dir': '/home/bo/app' } };
+const containerFrom = (folder: string): object => ({
+  Labels: { 'com.docker.compose.project.working_dir': folder },
+});
+const LOCAL_CONTAINER = containerFrom('/home/bo/app');
 const refusal = (text: string) => ({
   status: 125,
   stdout: '',
@@ -121,6 +128,8 @@ describe.skipIf(compose === null)('compose on a builder of two Macs', () => {
     ['docker compose down -v', 'compose -p app-laptop down -v', PLAIN],
     ['docker-compose logs -f db', '-p app-laptop logs -f db', PLAIN],
     ['sudo docker compose up', 'compose -p app-laptop up', PLAIN],
+    ['sudo -u root docker compose up', 'compose -p app-laptop up', PLAIN],
+    ['docker compose build', 'compose -p app-laptop build', { 'compose.yaml': BUILT }],
     ['cd src; docker compose up', 'compose -p app-laptop up', { ...PLAIN, 'src/a': '' }],
     ['docker compose up', 'compose -p app-laptop up', { 'compose.yaml': WITH_VOLUME }],
     [
@@ -152,6 +161,12 @@ describe.skipIf(compose === null)('compose on a builder of two Macs', () => {
     ['container pg', 'docker compose', { 'compose.yaml': `${SERVICE}    container_name: pg\n` }],
     ['volume app_data', 'docker compose', { 'compose.yaml': `${WITH_VOLUME}    name: app_data\n` }],
     ['volume data', 'docker compose', { 'compose.yaml': `${WITH_VOLUME}    external: true\n` }],
+    ['image a/b:latest', 'docker compose', { 'compose.yaml': `${BUILT}    image: a/b\n` }],
+    [
+      'image app-web:latest',
+      'docker compose',
+      { 'compose.yaml': `${BUILT}  worker:\n    image: app-web\n` },
+    ],
     ['network n', 'docker compose', { 'compose.yaml': `${SERVICE}networks: {default: {name: n}}` }],
     [
       'project shop',
@@ -243,6 +258,40 @@ describe.skipIf(compose === null)('compose on a builder of two Macs', () => {
     expect(run('laptop', 'docker compose down -v')).toMatchObject(refusal('is not known'));
   });
 
+  it("an old image keeps the project's name with the desk", () => {
+    const { run, has, hasRun } = builderWith({ 'compose.yaml': BUILT });
+    has('image', { Created: timeAt(30) });
+    hasRun([DESK_MADE_IT]);
+
+    expect(run('laptop', 'docker compose up').stdout).toBe('compose -p app-laptop up\n');
+  });
+
+  it('an old volume stays with the desk, whose trees have expired', () => {
+    const { run, has, hasRun } = builderWith(PLAIN, ['laptop']);
+    has('volume', OLD_VOLUME);
+    hasRun([DESK_MADE_IT]);
+
+    expect(run('laptop', 'docker compose down -v').stdout).toContain('-p app-laptop');
+  });
+
+  it("containers that a Mac has started outside of its tree don't stop its next call there", () => {
+    const { root, run, has } = builderWith();
+    writeTree(join(root, 'stack'), PLAIN);
+    const line = 'cd "$ENGINE/stack"; docker compose -p app up';
+    run('desk', line);
+    has('container', containerFrom(join(root, 'stack')));
+
+    expect(run('desk', line).stdout).toBe('compose -p app up\n');
+  });
+
+  it("a builder that is a Mac keeps its own user's project from the only other Mac", () => {
+    const { root, run, has } = builderWith(PLAIN, ['desk']);
+    writeFileSync(join(root, 'bin/uname'), '#!/bin/sh\necho Darwin', { mode: 0o755 });
+    has('container', LOCAL_CONTAINER);
+
+    expect(run('desk', 'docker compose down -v').stdout).toContain('-p app-desk');
+  });
+
   it('a claim gives a name to the Mac that makes it', () => {
     const { run } = builderWith({ 'compose.yaml': `name: app\n${WITH_VOLUME}` });
     run('laptop', 'docker compose up');
@@ -297,5 +346,30 @@ describe.skipIf(compose === null)('compose on a builder of two Macs', () => {
 
     expect(whyNotByPath(node, IDS.laptop, 'docker', 'app')).toContain('by its name');
     expect(whyNotByPath(node, IDS.desk, 'docker', 'app')).toBeNull();
+  });
+});
+
+describe.skipIf(compose === null)('compose on a builder of one Mac runs as typed', () => {
+  const AS_TYPED = { status: 0, stdout: 'compose up\n', stderr: '' };
+  const EXTERNAL = { 'compose.yaml': `${WITH_VOLUME}    name: old\n    external: true\n` };
+
+  it.each<[string, string, object, Files]>([
+    ['a volume of which the log knows nothing', 'volume', OLD_VOLUME, PLAIN],
+    ['an external volume that was made by hand', 'volume', OLD_VOLUME, EXTERNAL],
+    ['a container that was started by ssh', 'container', LOCAL_CONTAINER, PLAIN],
+    ['an engine that does not answer', 'away', {}, PLAIN],
+  ])('with %s', (_, kind, thing, files) => {
+    const { run, has } = builderWith(files, ['desk']);
+    has(kind, thing);
+
+    expect(run('desk', 'docker compose up')).toMatchObject(AS_TYPED);
+  });
+
+  it("with a PATH that has only the wrapper's folder", () => {
+    const { run } = builderWith(PLAIN, ['desk']);
+
+    const { stdout } = run('desk', 'docker=$(command -v docker); PATH=${docker%/*} docker ps');
+
+    expect(stdout).toBe('ps\n');
   });
 });
