@@ -16,6 +16,7 @@ import { until } from '../fixtures/until.ts';
 
 const PORT = 8080;
 const SERVER = `docker run -d --name web -p ${PORT}:80 -v "$PWD":/app --stop-signal KILL ${IMAGE} httpd -f -p 80 -h /app`;
+const FOLLOWER = 'containers: web';
 const STARTED_AT = "docker inspect --format '{{.State.Running}} {{.State.StartedAt}}' web";
 const LONG_JOB = 'echo begun; until [ -e gate ]; do sleep 0.1; done; echo made > made; echo ended';
 
@@ -50,12 +51,20 @@ async function upgradeBoth(rig: ContainerRig) {
   return upgrade;
 }
 
+/** The follower is replaced with the builder's runner, which may happen at any moment. */
+async function cancelFollower(rig: ContainerRig): Promise<boolean> {
+  const { jobs } = (await rig.desk.json(['jobs'])) as { jobs: Record<string, string>[] };
+  const follower = jobs.find((job) => job['state'] === 'running' && job['command'] === FOLLOWER);
+  if (follower === undefined) return false;
+  return (await rig.meshwork('/', 'cancel', follower['job_id'] ?? '')).code === 0;
+}
+
 async function upgradeFrom({ commit, followsContainers }: Release) {
   const rig = await startOldMesh(commit);
   const site = rig.project({ 'index.html': 'hello\n', notes: 'first\n', '.gitignore': '*.db\n' });
   const edit = ['run', '--on', 'builder', '--', 'echo second > notes'];
   const edited = (await rig.desk.json(edit, { cwd: site })) as { job_id: string };
-  const started = await rig.meshwork(site, 'run', '--', SERVER);
+  await rig.desk.must(['run', '--', SERVER], { cwd: site });
   const containerBefore = await rig.onBuilder(STARTED_AT);
   await rig.onBuilder("docker exec web sh -c 'echo data > /app/app.db'");
 
@@ -73,13 +82,13 @@ async function upgradeFrom({ commit, followsContainers }: Release) {
   await rig.desk.must(['undo', edited.job_id], { cwd: site });
   const notes = [notesBeforeUndo, textAt(site, 'notes')];
 
-  const finder = followsContainers ? started : await rig.meshwork(site, 'run', '--', 'docker ps');
+  if (!followsContainers) await rig.meshwork(site, 'run', '--', 'docker ps');
   const written = await rig.onBuilder('docker exec web cat /app/app.db');
   writeFileSync(join(site, 'index.html'), 'edited\n');
   await until('the container serves the edit', async () => (await rig.fetch(PORT)) === 'edited\n');
   const containerAfter = await rig.onBuilder(STARTED_AT);
 
-  await rig.desk.must(['cancel', /cancel (\w+)/.exec(finder.stderr)?.[1] ?? '']);
+  await until('the follower is cancelled', () => cancelFollower(rig));
   const runningAtEnd = await rig.onBuilder('docker ps --quiet');
   return { upgrade, longJob, notes, written, containerBefore, containerAfter, runningAtEnd };
 }
