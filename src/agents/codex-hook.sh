@@ -46,14 +46,17 @@ for part in ${call#*'"tool_input":{"command":"'}; do
     *:) next=plain ;;
     quoted:*) text=$text${part#?} next=escaped ;;
     escaped:\"*) text=$text\'${part#?} ;;
+    escaped:t*) text="$text ${part#?}" ;;
     escaped:u*) text="$text;${part#?????}" ;;
     *) text="$text;${part#?}" ;;
   esac
 done
 text=${text%%\"*}
 
-# An operator within quotes does not separate commands. If the line may have one, no command is skipped below.
+# An operator within quotes does not separate commands, nor need a brace or the end of a substitution. If the line may
+# have one, no command is skipped below.
 unsure='' inside=''
+case $text in *['){}`']*) unsure=1 ;; esac
 case $call in *\'*\\\"* | *\\\"*\'*) unsure=1 ;; esac
 IFS=\'
 for part in $text; do
@@ -77,11 +80,11 @@ for command in $text; do
   for word in $command; do
     # Bash 3.2, the sh of macOS, treats characters of IFS in a pattern as literal characters.
     IFS=' '
+    case -$word- in @verbs@) ask_node ;; esac
     case $word in
       @crossTools@ | *.[Ee][Xx][Ee] | *.[Cc][Mm][Dd] | *.[Bb][Aa][Tt]) ask_node ;;
       @versioned@) word=${word%%[0-9-]*} ;;
     esac
-    case -$word- in @verbs@) ask_node ;; esac
     case $programs in *" $word "*) ask_node ;; esac
     case $tools in *" $word "*) tool=1 ;; esac
     case $goals in *" $word "*) goal=1 ;; esac

@@ -111,7 +111,13 @@ it.runIf(thorough)(
     const lines = sample(array(piece, { minLength: 1, maxLength: 9 }), 2_000).map((pieces) =>
       pieces.join(''),
     );
-    expect(missed([...new Set(lines), 'build |-m\\\\\nmake test'])).toEqual([]);
+    const known = [
+      'node\techo --test',
+      'node rg }echo --test',
+      'node $(ls) echo --test',
+      'bash python3-test',
+    ];
+    expect(missed([...new Set(lines), ...known, 'build |-m\\\\\nmake test'])).toEqual([]);
   },
 );
 
