@@ -58,7 +58,12 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
     ...NEW_NODE,
     lists: defaultClassLists,
     directories: { evidence: async () => ({}) },
-    probe: { hasTool: async () => true, toolsOf: async () => new Map(), facts: () => FACTS },
+    probe: {
+      hasTool: async () => true,
+      bareClientsAmong: async () => [],
+      toolsOf: async () => new Map(),
+      facts: () => FACTS,
+    },
     projects: { ...NEW_NODE.projects, scanForPlacement, mayLeave },
   } as unknown as PreparationContext;
   const { spec } = asSubmitted(JOB, {
