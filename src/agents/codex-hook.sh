@@ -53,8 +53,8 @@ for part in ${call#*'"tool_input":{"command":"'}; do
 done
 text=${text%%\"*}
 
-# An operator within quotes does not separate commands, nor need a brace or the end of a substitution. If the line may
-# have one, no command is skipped below.
+# An operator within quotes does not separate commands. A brace or the end of a substitution may also stand within one
+# command. If the line may have any of these, no command is skipped below.
 unsure='' inside=''
 case $text in *['){}`']*) unsure=1 ;; esac
 case $call in *\'*\\\"* | *\\\"*\'*) unsure=1 ;; esac
