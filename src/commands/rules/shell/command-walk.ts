@@ -22,6 +22,7 @@ import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './in
 import { type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
+import { assignmentsOf, hereDocOf, scriptOnInput, setsPath } from './simple-command.ts';
 import {
   addValue,
   allParametersOf,
@@ -558,27 +559,6 @@ class Walker implements Walk {
 }
 
 const nameOfProgram = (argv: Argv): string => baseName(argv[0]?.text ?? '');
-
-const assignmentsOf = ({ prefix }: SimpleCommand): Assignment[] =>
-  prefix.filter((one) => one.type === 'Assignment');
-
-const setsPath = (assignments: readonly Assignment[]): boolean =>
-  assignments.some(({ name }) => name === 'PATH');
-
-function hereDocOf({ redirects }: SimpleCommand): string | null {
-  const docOrString = redirects.findLast((redirect) => redirect.type !== 'Redirect');
-  return docOrString?.type === 'HereDoc'
-    ? docOrString.body.text
-    : (docOrString?.target?.value ?? null);
-}
-
-/** `bash < steps.sh` runs that file, as `bash steps.sh` does. */
-function scriptOnInput({ name, args, redirects }: SimpleCommand): Word[] {
-  if (args.length > 0 || !SHELLS.has(baseName(name?.value ?? ''))) return [];
-  return redirects.flatMap((one) =>
-    one.type === 'Redirect' && one.operator === '<' ? (one.target ?? []) : [],
-  );
-}
 
 const deeper = (scope: Scope): Scope => ({ ...fork(scope), depth: scope.depth + 1 });
 
