@@ -109,7 +109,7 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
 function differenceOf(pid: number, launchdJob: string | undefined): RunnerDifference | null {
   const hasOtherJob = launchdJob !== undefined && launchdJob !== ownLaunchdJob();
   if (hasOtherJob || !sharesControlGroup(pid)) return 'login or service';
-  // Both are null on macOS, which looks groups up when they are needed.
+  // A process has no list of groups on macOS, which looks them up when they are needed.
   return groupsOfProcess(pid)?.join() === groupsOfProcess(process.pid)?.join() ? null : 'groups';
 }
 

@@ -160,7 +160,7 @@ function missingToolReasons(request: SlotRequest, toolsFound: readonly string[])
 async function missingEngineReasons({ probe }: ThisNode, request: SlotRequest): Promise<Reason[]> {
   const needed = request.explicit ? requiredTools(request.requires) : wantedTools(request);
   const bare = await probe.bareClientsAmong(needed, null);
-  // The origin has gone by facts that are outdated.
+  // This node's facts still list the engine, so they are renewed.
   if (bare.length > 0) await probe.lookFor(bare);
   return bare.map(missingEngineReason);
 }

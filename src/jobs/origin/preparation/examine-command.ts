@@ -94,7 +94,7 @@ export interface SubmittedCommand {
 interface Routing {
   /** Why this machine can't run the job; undefined if it can, or if a node is named. */
   readonly mustLeave: MustLeave | undefined;
-  /** See `bareClientsOf`. */
+  /** The container tools that are installed here, but whose engine does not answer. */
   readonly bareClients: readonly string[];
   readonly isTooShortToSend: boolean;
   /** The user has named a node, or has required what this machine lacks. */

@@ -3,7 +3,10 @@
 # An external network is left out: it is meant to be shared, has no data, and compose never removes it.
 function endEntry() { if (!isExternal) printf "%s", networks; networks = isExternal = "" }
 /^(  )?[^ ]/ { endEntry() }
-/^[a-z]/ { section = $1; kind = /^volumes:/ ? "volume" : /^networks:/ ? "network" : /^name:/ ? "project" : "" }
+/^[a-z]/ { section = $1; kind = "" }
+/^name:/ { kind = "project" }
+/^volumes:/ { kind = "volume" }
+/^networks:/ { kind = "network" }
 # Without quotes and braces, a value is the word after its key. A variable keeps its dollar sign.
 { sub(/#.*/, ""); gsub(/[$][{]/, "$"); gsub(/[{},"\047\r]/, " ") }
 {
