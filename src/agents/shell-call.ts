@@ -5,9 +5,10 @@ import {
   isExpandedByShell,
   type LineNode,
   nodesOf,
-  parseShellLine,
+  parseWholeLine,
   readWord,
 } from '../commands/rules/shell/shell-line.ts';
+import { leadingCdOf } from '../commands/rules/shell/leading-cd.ts';
 import { quoted } from '../util/index.ts';
 import { commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
@@ -43,7 +44,7 @@ export interface ShellCall {
   readonly names: readonly string[];
 }
 
-type Script = NonNullable<ReturnType<typeof parseShellLine>>;
+type Script = NonNullable<ReturnType<typeof parseWholeLine>>;
 /** A simple or compound command, a pipeline, or a list joined by `&&` and `||`. */
 type Element = Script['commands'][number]['command'];
 type SimpleCommand = Extract<Element, { type: 'Command' }>;
@@ -67,11 +68,10 @@ const DIFFERS_IN_ZSH = new Set(['SimpleExpansion', 'ParameterExpansion', 'Glob',
  * is a function or alias.
  */
 export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
-  const script = parsed(text);
-  const first = script?.commands[0]?.command;
-  if (script === null || first === undefined) return null;
+  const script = parseWholeLine(text);
+  if (script === null || script.commands.length === 0) return null;
 
-  const leadingCd = leadingCdOf(first);
+  const leadingCd = leadingCdOf(script);
   const leadEnd = leadingCd?.end ?? 0;
   const line = text.slice(leadEnd).trim();
   const nodes = nodesOf(script).filter(
@@ -91,32 +91,6 @@ export function readShellCall(text: string, isZsh: boolean): ShellCall | null {
     commands: plainCommands(script, leadEnd),
     names,
   };
-}
-
-function parsed(text: string): Script | null {
-  try {
-    const script = parseShellLine(text);
-    return script === null || script.errors !== undefined ? null : script;
-  } catch (error) {
-    // The parser throws this for lines that nest too deeply.
-    if (error instanceof RangeError) return null;
-    throw error;
-  }
-}
-
-/** Finds `cd DIR &&` with a plain word. `end` is where the next command begins. */
-function leadingCdOf(first: Element): { readonly directory: string; readonly end: number } | null {
-  if (first.type !== 'AndOr' || first.operators[0] !== '&&') return null;
-  const [cd, next] = first.commands;
-  if (cd?.type !== 'Command' || next === undefined || cd.name?.text !== 'cd') return null;
-
-  const [folder] = cd.args;
-  const isBare = cd.args.length === 1 && cd.prefix.length === 0 && cd.redirects.length === 0;
-  if (folder === undefined || !isBare) return null;
-
-  const word = readWord(folder);
-  const dependsOnShell = word.dynamic || /^[-~+]|^$/.test(folder.text);
-  return dependsOnShell ? null : { directory: word.text, end: next.pos };
 }
 
 /**

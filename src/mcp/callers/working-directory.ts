@@ -55,10 +55,7 @@ export class WorkingDirectory {
     asker: Asker,
   ): Promise<string> {
     const clientRoots = await this.#clientRoots;
-    // With several roots it is unclear which one is the project, so the server's own directory is
-    // used.
-    const onlyRoot = clientRoots.length === 1 ? clientRoots[0] : undefined;
-    const project = onlyRoot ?? this.#serverDir;
+    const project = await this.#project();
     const callersDir = await this.#directoryAt(asker.caller.place);
     if (cwd === undefined) return defaultFolder(callersDir ?? project, asker);
     if (!isAbsolute(cwd))
@@ -80,6 +77,18 @@ export class WorkingDirectory {
     const allowed = await this.#allowedFolders(ownFolders, clientRoots, configuredRoots);
     if (allowed.some((folder) => holdsPath(folder, real))) return path;
     throw outsideProject(path, project, allowed);
+  }
+
+  /** Where a call without `cwd` is expected, without asking whether it may run there. */
+  async usualFolder({ caller }: Asker): Promise<string> {
+    return (await this.#directoryAt(caller.place)) ?? this.#project();
+  }
+
+  /** With several roots it is unclear which is the project, so the server's directory is used. */
+  async #project(): Promise<string> {
+    const clientRoots = await this.#clientRoots;
+    const onlyRoot = clientRoots.length === 1 ? clientRoots[0] : undefined;
+    return onlyRoot ?? this.#serverDir;
   }
 
   /**
@@ -165,7 +174,7 @@ async function realFolders(paths: readonly string[]): Promise<string[]> {
  * The real path of a directory; null if there is none. Links are resolved, so that none can lead
  * out of a project.
  */
-async function realFolderAt(path: string): Promise<string | null> {
+export async function realFolderAt(path: string): Promise<string | null> {
   const real = await whenThere(realpath(path), UNREADABLE);
   if (real === null) return null;
   const stats = await whenThere(stat(real), UNREADABLE);

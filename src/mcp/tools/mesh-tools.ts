@@ -1,5 +1,6 @@
 // The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../../client/types.ts';
+import { withCdAsCwd } from './cd-as-cwd.ts';
 import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
 import { bashArguments, noArguments } from './run-arguments.ts';
 import { defineTool } from '../tool.ts';
@@ -58,13 +59,14 @@ export const explainRoute = defineTool({
     candidates: [],
     rejected: [],
   },
-  answer: ({ command: line, auto_route, ...placement }, call) => {
+  answer: ({ auto_route, ...given }, call) => {
     // Checked first, so that a bad command is refused before any directory is looked at.
-    shellLineOf(line);
+    shellLineOf(given.command);
     return call.connection.ask(async ({ api, settings }) => {
       // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not
       // heavy stay here.
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
+      const { command: line, ...placement } = await withCdAsCwd(given, call, settings);
       const template = await requestedJob(placement, target, call, settings);
       const command = allowedCommand(line, template, settings);
 

@@ -9,6 +9,7 @@ import { type SplitReport, withSplitFacts } from '../../split/split-facts.ts';
 import type { JobSpec, Target } from '../../client/types.ts';
 import { batchDocument } from '../results/batch-report.ts';
 import { type CallPlan, type CommandsRun, runCommands } from './call-run.ts';
+import { withCdAsCwd } from './cd-as-cwd.ts';
 import type { DaemonApi } from '../daemon-connection.ts';
 import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
 import { batchSchema, runSchema } from '../results/result-schemas.ts';
@@ -72,13 +73,17 @@ export const parallelExecute = defineTool({
 });
 
 async function runOne(
-  args: RunArguments & { readonly command: string; readonly split?: boolean | undefined },
+  given: RunArguments & { readonly command: string; readonly split?: boolean | undefined },
   target: Target,
   call: ToolCall,
 ): Promise<ToolResult> {
   // Checked first, so that a bad command is refused before any directory is looked at.
-  shellLineOf(args.command);
-  const plan = await planCall(args, target, call);
+  shellLineOf(given.command);
+  const startedMs = performance.now();
+  const { settings } = await call.connection.daemon();
+  // A named node may refuse another work tree, so the line of `offload_to` stays as it is.
+  const args = target.kind === 'node' ? given : await withCdAsCwd(given, call, settings);
+  const plan = await planCall(args, target, call, startedMs);
   const job = await splitOrWhole(plan.daemon.api, specOf(args.command, plan), args.split, call);
 
   const commands = [args.command];
@@ -123,7 +128,7 @@ async function runBatch(
   args: RunArguments,
   call: ToolCall,
 ): Promise<ToolResult> {
-  const plan = await planCall(args, { kind: 'any' }, call);
+  const plan = await planCall(args, { kind: 'any' }, call, performance.now());
   const specInBatch = commands.length > 1 ? specAmongOthers : specOf;
 
   const ran = await runCommands(
@@ -167,8 +172,12 @@ interface PlannedCall extends CallPlan {
   readonly terms: ResultTerms;
 }
 
-async function planCall(args: RunArguments, target: Target, call: ToolCall): Promise<PlannedCall> {
-  const startedMs = performance.now();
+async function planCall(
+  args: RunArguments,
+  target: Target,
+  call: ToolCall,
+  startedMs: number,
+): Promise<PlannedCall> {
   const daemon = await call.connection.daemon();
   const template = await requestedJob(args, target, call, daemon.settings);
 

@@ -6,7 +6,9 @@ import { beforeEach, describe, expect, it } from 'vitest';
 import { err, type MeshError, ok } from '../../../src/util/index.ts';
 import { WorkingDirectory } from '../../../src/mcp/callers/working-directory.ts';
 import { repositoryAround } from '../../../src/mcp/callers/work-trees.ts';
+import { clusterBash, offloadTo } from '../../../src/mcp/tools/run-tools.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+import { FakeDaemon, of, quiet } from './fake-daemon.ts';
 
 const temporary = temporaryFolders();
 let root: string;
@@ -233,5 +235,68 @@ describe('a repository with linked work trees', () => {
   it('a folder whose .git is no repository has no linked work trees', async () => {
     mkdirSync(join(project, '.git'));
     expect(await repositoryAround(join(project, 'src'))).toBeNull();
+  });
+});
+
+describe('a line that begins with `cd`', () => {
+  let other: string;
+  beforeEach(() => {
+    other = join(home, 'other tree');
+    repository(project, { other });
+    writeTree(other, { 'src/a.ts': '', 'clone/.git/HEAD': '' });
+  });
+
+  /** Writes the two work trees as MAIN and OTHER, in what it takes and in what it returns. */
+  async function submitted(call: object, tool = clusterBash): Promise<object | undefined> {
+    const text = JSON.stringify(call).replaceAll('MAIN', project).replaceAll('OTHER', other);
+    const daemon = new FakeDaemon();
+    const server = { ...of(daemon), directory: new WorkingDirectory(project, home) };
+    const { document } = await tool(server).run(JSON.parse(text), quiet());
+
+    const [spec] = daemon.specs;
+    if (spec?.command.kind !== 'line') return document['error'] as object;
+    const job = JSON.stringify({ command: spec.command.line, cwd: spec.cwd });
+    return JSON.parse(job.replaceAll(project, 'MAIN').replaceAll(other, 'OTHER'));
+  }
+
+  it.each([
+    { call: { command: 'cd "OTHER" && make' }, command: 'make', cwd: 'OTHER' },
+    { call: { command: 'cd "MAIN" && make' }, command: 'make', cwd: 'MAIN' },
+    {
+      call: { command: 'cd "OTHER/src/" && make', cwd: 'MAIN' },
+      command: 'make',
+      cwd: 'OTHER/src',
+    },
+    { call: { command: 'cd ../other\\ tree && make', cwd: 'MAIN' }, command: 'make', cwd: 'OTHER' },
+    { call: { command: 'cd "OTHER" && ! A=1 make; ls' }, command: '! A=1 make; ls', cwd: 'OTHER' },
+    { call: { command: 'cd "OTHER" &&\n>log make' }, command: '>log make', cwd: 'OTHER' },
+  ])('cluster_bash takes the `cd` of $call for its `cwd`', async ({ call, ...job }) => {
+    expect(await submitted(call)).toEqual(job);
+  });
+
+  it.each([
+    { command: 'cd src && make' },
+    { command: 'cd "MAIN/src" && make', outputs: ['src/app'] },
+    { command: 'cd "MAIN/../../elsewhere" && make' },
+    { command: 'cd "OTHER/gone" && make || ls' },
+    { command: 'cd "OTHER/clone" && make' },
+    { command: 'cd "OTHER"; make' },
+    { command: 'cd "OTHER" && make & make' },
+    { command: 'cd "OTHER" && make && cd - && make' },
+    { command: 'cd "OTHER" && cp app "$OLDPWD"' },
+    { command: 'cd "OTHER"/s* && make' },
+    { command: 'cd "OTHER" && make "' },
+  ])('cluster_bash runs $command as it is', async ({ command, ...more }) => {
+    expect(await submitted({ command, cwd: 'MAIN', ...more })).toEqual({ command, cwd: 'MAIN' });
+  });
+
+  it('a relative `cd` does not tell cluster_bash which of several work trees is meant', async () => {
+    const refusal = await submitted({ command: 'cd ../project && make' });
+    expect(refusal).toMatchObject({ code: 'worktree_ambiguous' });
+  });
+
+  it('offload_to runs a line with a leading `cd` as it is', async () => {
+    const job = { command: 'cd "OTHER" && make', cwd: 'MAIN' };
+    expect(await submitted({ ...job, node_id: 'tower' }, offloadTo)).toEqual(job);
   });
 });

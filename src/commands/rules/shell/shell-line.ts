@@ -35,6 +35,18 @@ export function parseShellLine(text: string): ParsedScript | null {
   return isTooSlow ? null : parse(text);
 }
 
+/** Null if bash would refuse the line, or if it can't be parsed. */
+export function parseWholeLine(text: string): ParsedScript | null {
+  try {
+    const script = parseShellLine(text);
+    return script === null || script.errors !== undefined ? null : script;
+  } catch (error) {
+    // The parser throws this for lines that nest too deeply.
+    if (error instanceof RangeError) return null;
+    throw error;
+  }
+}
+
 /** Reads a word without its quotes. A substitution becomes `$(…)`. */
 export function readWord(word: Word | Assignment): CommandArg {
   if (word.type === 'Assignment') return { text: word.text, dynamic: true };

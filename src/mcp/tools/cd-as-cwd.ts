@@ -1,0 +1,58 @@
+// Agents begin a line with `cd /their/work-tree &&` where they could give `cwd`. A job's project is
+// the one around its `cwd`, so such a line would work outside of its project, and could never leave.
+import { isAbsolute, resolve } from 'node:path';
+import { leadingCdOf } from '../../commands/rules/shell/leading-cd.ts';
+import { parseWholeLine } from '../../commands/rules/shell/shell-line.ts';
+import { MeshError } from '../../util/index.ts';
+import { repositoryAround } from '../callers/work-trees.ts';
+import { realFolderAt } from '../callers/working-directory.ts';
+import type { DaemonSettings } from '../daemon-connection.ts';
+import type { ToolCall } from '../tool.ts';
+import type { PlacementArguments } from './run-arguments.ts';
+
+type LineArguments = PlacementArguments & { readonly command: string };
+
+/** These lead back to the folder before the `cd`, which the line would no longer know. */
+const GOES_BACK = /OLDPWD|~-|\bcd\s+(?:--\s+)?["']?-(?![\w-])/;
+
+/**
+ * Turns a leading `cd` into the call's `cwd`, if it leads into a work tree of the caller's repository.
+ * In any other case the call is returned as it is, to run or be refused as it was given.
+ */
+export async function withCdAsCwd<Arguments extends LineArguments>(
+  args: Arguments,
+  call: ToolCall,
+  { roots }: DaemonSettings,
+): Promise<Arguments> {
+  const script = parseWholeLine(args.command);
+  const cd = script === null ? null : leadingCdOf(script);
+  if (cd === null || GOES_BACK.test(args.command)) return args;
+
+  const allowedFolder = (cwd: string | undefined): Promise<string | null> =>
+    call.directory.resolve(cwd, roots, call).catch(nullIfNotAllowed);
+  const start = await allowedFolder(args.cwd);
+  const isRelative = !isAbsolute(cd.directory);
+  // A call that does not tell its work tree has no start, but an absolute path needs none.
+  if (start === null && (isRelative || args.cwd !== undefined)) return args;
+
+  const cwd = await allowedFolder(resolve(start ?? '/', cd.directory));
+  if (cwd === null) return args;
+  const from = await repositoryOf(start ?? (await call.directory.usualFolder(call)));
+  const to = await repositoryOf(cwd);
+  if (from === null || to === null || !from.worktrees.includes(to.workTreeRoot)) return args;
+
+  // Within one work tree, a relative `cd` leaves as it is, and `outputs` begin at the start.
+  const isWithinWorkTree = start !== null && from.workTreeRoot === to.workTreeRoot;
+  if (isWithinWorkTree && (isRelative || args.outputs !== undefined)) return args;
+  return { ...args, command: args.command.slice(cd.end), cwd };
+}
+
+function nullIfNotAllowed(error: unknown): null {
+  if (error instanceof MeshError) return null;
+  throw error;
+}
+
+async function repositoryOf(folder: string): ReturnType<typeof repositoryAround> {
+  const real = await realFolderAt(folder);
+  return real === null ? null : repositoryAround(real);
+}
