@@ -13,6 +13,7 @@ import { quoted } from '../util/index.ts';
 import { commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
 import { saysCheckOrBuild } from '../commands/rules/classes/names.ts';
+import { scriptsFrom } from './project-scripts.ts';
 import { takesLock } from './project-locks.ts';
 
 export interface PlainCommand {
@@ -175,7 +176,7 @@ export function rewriteLine(
   cwd: string,
   sessionShell: () => SessionShell,
 ): RewrittenLine | null {
-  if (!mayBeHeavy(text) && !takesLock(text, folderOf(text, cwd))) return null;
+  if (!mayBeHeavy(text, cwd) && !takesLock(text, folderOf(text, cwd))) return null;
 
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
@@ -190,11 +191,16 @@ function folderOf(text: string, cwd: string): string {
 }
 
 /**
- * Classifies by the built-in lists alone. package.json scripts are judged by name; `run --auto`
- * reads them later. So `build:dev` gets an empty text, without which it would be bound in doubt.
+ * Classifies by the built-in lists. A package script counts by its text, as that of `pnpm tc` does,
+ * or by its name alone, since `run --auto` reads more and may know better. So `build:dev` is also
+ * tried with an empty text, without which it would be bound in doubt.
  */
-const mayBeHeavy = (line: string): boolean =>
-  commandMayBeHeavy(
-    { kind: 'line', line },
-    { lists: defaultClassLists, scripts: (name) => (saysCheckOrBuild(name) ? ':' : null) },
+function mayBeHeavy(line: string, cwd: string): boolean {
+  const command = { kind: 'line', line } as const;
+  const lists = defaultClassLists;
+  const byName = (name: string): string | null => (saysCheckOrBuild(name) ? ':' : null);
+  return (
+    commandMayBeHeavy(command, { lists, scripts: byName }) ||
+    commandMayBeHeavy(command, { lists, ...scriptsFrom(cwd) })
   );
+}

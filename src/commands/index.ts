@@ -50,7 +50,8 @@ export {
 } from './tools/outside-environments.ts';
 export { programsChosen } from './tools/chosen-programs.ts';
 export { callsOf } from './tools/followed-calls.ts';
-export { lookupIn, readPins, readScripts } from './tools/project-files.ts';
+export { lookupIn } from './rules/shell/script-texts.ts';
+export { readPins, readScripts } from './tools/project-files.ts';
 export { doesOnlyManageContainers, surelyCallsContainerTool } from './tools/sure-calls.ts';
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';

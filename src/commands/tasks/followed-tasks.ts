@@ -16,7 +16,8 @@ import {
 import { scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { literal } from '../rules/shell/word-paths.ts';
-import { lookupIn, readScripts } from '../tools/project-files.ts';
+import { lookupIn } from '../rules/shell/script-texts.ts';
+import { readScripts } from '../tools/project-files.ts';
 import { stepsOfComposer, stepsOfPoe } from './named-tasks.ts';
 import { stepsOfNx } from './nx.ts';
 import { stepsOfManager } from './workspace-scripts.ts';

@@ -13,7 +13,8 @@ import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';
 import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
 import { SHELLS } from '../rules/shell/inner-commands.ts';
 import { keyOfTasks, likenessOf, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
-import { lookupIn, readScripts } from './project-files.ts';
+import { lookupIn } from '../rules/shell/script-texts.ts';
+import { readScripts } from './project-files.ts';
 import {
   ACCEPTS_FOLDER,
   callOf,

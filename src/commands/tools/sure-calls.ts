@@ -11,7 +11,8 @@ import { type Invocation, type Step, type Walk, walkCommand } from '../rules/she
 import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
 import { keyOfTasks, walkTasks } from '../tasks/followed-tasks.ts';
 import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
-import { lookupIn, readScripts } from './project-files.ts';
+import { lookupIn } from '../rules/shell/script-texts.ts';
+import { readScripts } from './project-files.ts';
 import { callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
 
 const LINES_MAX = 512;

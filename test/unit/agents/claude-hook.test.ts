@@ -39,6 +39,21 @@ function machine(
   return { home, project, ask };
 }
 
+it.each([
+  { rules: { allow: ['Bash(pnpm tc)'] }, isHandedOver: true },
+  { rules: { allow: ['Bash(tsc *)'] }, isHandedOver: false },
+  { rules: { allow: ['Bash(pnpm *)'], ask: ['Bash(pnpm tc)'] }, isHandedOver: false },
+])(
+  'whether a heavy package script is handed over under the rules $rules is $isHandedOver',
+  ({ rules, isHandedOver }) => {
+    const { ask } = machine({
+      '.claude/settings.json': JSON.stringify({ permissions: rules }),
+      'app/package.json': JSON.stringify({ scripts: { tc: 'tsc --noEmit' } }),
+    });
+    expect(ask({ command: 'pnpm tc' }) !== null).toBe(isHandedOver);
+  },
+);
+
 describe('an allowed build', () => {
   it('an allowed build is answered with its whole call, rewritten and allowed this once', () => {
     expect(machine().ask({ timeout: 1000, later_field: [1] })).toEqual({

@@ -1,5 +1,7 @@
+import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const rewritten = (line: string, { isZsh = false, defined = '' } = {}): string | undefined =>
   rewriteLine(line, '/', () => ({ isZsh, defines: (name) => name === defined }))?.command;
@@ -56,4 +58,49 @@ it.each(['eslint src/**/*.ts', 'gcc $FLAGS x.c'])(
 
 it.each(['gcc "$FLAGS" x.c', 'make -j$(nproc)'])('%j goes through meshwork in zsh, too', (line) => {
   expect(rewritten(line, { isZsh: true })).toBeDefined();
+});
+
+describe('the scripts of package.json', () => {
+  const folder = temporaryFolders();
+  const scripts = {
+    tc: 'tsc --noEmit',
+    fix: 'eslint --fix .',
+    test: 'vitest run',
+    both: 'run-s t*',
+    hello: 'echo hello',
+    ship: 'tsc && npm publish',
+    lint: 'eslint . && git add .',
+  };
+
+  function isHandedOver(line: string, manifest = JSON.stringify({ scripts })): boolean {
+    const root = folder();
+    writeTree(root, { 'app/package.json': manifest, 'app/src/a.ts': '' });
+    const shell = { isZsh: false, defines: () => false };
+    return rewriteLine(line, join(root, 'app/src'), () => shell) !== null;
+  }
+
+  it.each([
+    'pnpm tc',
+    'npm run fix 2>&1 | tail',
+    'pnpm both',
+    'pnpm test -t publish',
+    'cd ../../app && yarn tc',
+  ])('the hook hands over %j, whose script is heavy', (line) => {
+    expect(isHandedOver(line)).toBe(true);
+  });
+
+  it.each(['pnpm hello', 'pnpm ship', 'pnpm tc && git push', 'cd ../.. && pnpm tc'])(
+    'the hook leaves %j as typed, which runs no heavy script or a bound command',
+    (line) => expect(isHandedOver(line)).toBe(false),
+  );
+
+  it('the hook hands over a script that is named as a check, whatever it runs', () => {
+    expect(isHandedOver('pnpm lint')).toBe(true);
+  });
+
+  it('the hook judges scripts by their names if package.json is broken', () => {
+    expect(['pnpm test', 'pnpm tc'].filter((line) => isHandedOver(line, '{'))).toEqual([
+      'pnpm test',
+    ]);
+  });
 });

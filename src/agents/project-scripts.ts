@@ -1,0 +1,27 @@
+// Reads a project's package scripts for a hook, which has no daemon and must answer at once.
+import { join, resolve } from 'node:path';
+import type { ClassContext } from '../commands/rules/classify.ts';
+import { lookupIn, scriptsOf } from '../commands/rules/shell/script-texts.ts';
+import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
+import { withParents } from '../platform/files/with-parents.ts';
+
+type Lookup = ClassContext['scripts'];
+
+/** A package.json is read only when a script is asked for, so that other lines pay nothing. */
+export function scriptsFrom(cwd: string): Pick<ClassContext, 'scripts' | 'scriptsAt'> {
+  const lookups = new Map<string, Lookup>();
+  const scriptsAt = (folder: string, name: string): string | null => {
+    const lookup = lookups.get(folder) ?? nearestScripts(resolve(cwd, folder));
+    lookups.set(folder, lookup);
+    return lookup(name);
+  };
+  return { scripts: (name) => scriptsAt('.', name), scriptsAt };
+}
+
+function nearestScripts(folder: string): Lookup {
+  for (const above of withParents(folder)) {
+    const manifest = textIn(join(above, 'package.json'), UNREADABLE);
+    if (manifest !== null) return lookupIn(scriptsOf(manifest));
+  }
+  return () => null;
+}
