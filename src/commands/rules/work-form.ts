@@ -1,12 +1,12 @@
-// Tells which lines share the evidence that one of them has computed here. A check or build by name
-// is the same whichever tests it is given. An unknown program is the same only with the same words,
-// variables and input, since these choose what it does.
+// Tells which lines share the evidence that one of them has computed here. A check by name is the
+// same whichever tests it is given. A build by name and an unknown program are the same only with
+// the same words, variables and input, since these choose what they do: `./build.py flash`.
 import { baseName, canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { hasActingWord, isKnownTool, isNamedWork } from './classes/evidence.ts';
 import { classifyInvocation } from './classes/invocation-class.ts';
 import { fileRunBy, isToldMore } from './classes/named-work.ts';
-import { classOfFileName } from './classes/names.ts';
+import { classOfFileName, saysMakes } from './classes/names.ts';
 import { namesCheckOrBuild, tasksOf } from './classes/tasks.ts';
 import type { Invocation, TypedCommands } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
@@ -50,18 +50,18 @@ export function workFormOf(
   const isLost = counted.some(({ directory }) => directory?.includes(UNKNOWN_DIRECTORY));
   if (counted.length === 0 || isLost) return undefined;
 
-  const ofCalls = counted.map((call, at) => {
-    const folder = place.resolve(place.cwd, call.directory ?? '.');
-    const here = { ...place, cwd: folder };
-    if (takesAnyOperands(call, lists)) return nameOfWork(call, here);
-    return isWrapper(call) ? wordsOfWrapper(call, counted[at + 1]) : allWordsOf(call, here);
+  const ofCalls = counted.map((call, at): WorkForm => {
+    const here = { ...place, cwd: place.resolve(place.cwd, call.directory ?? '.') };
+    if (isWorkByName(call, lists)) return formOfNamedWork(call, here);
+    const words = isWrapper(call) ? wordsOfWrapper(call, counted[at + 1]) : allWordsOf(call, here);
+    return { words, takesAnyOperands: false };
   });
   const inputs = typed.otherWords
     .filter((one) => one.place !== 'environment' && !one.place.includes('>'))
     .flatMap(({ word }) => pathsOf(word));
   return {
-    words: [...ofCalls.flatMap((words) => [...words, ';']), ...inputs],
-    takesAnyOperands: counted.some((call) => takesAnyOperands(call, lists)),
+    words: [...ofCalls.flatMap(({ words }) => [...words, ';']), ...inputs],
+    takesAnyOperands: ofCalls.some((one) => one.takesAnyOperands),
   };
 }
 
@@ -74,7 +74,7 @@ const isWorker = (call: Invocation, lists: ClassLists): boolean =>
   !isWrapper(call) && classifyInvocation(call, lists)?.class !== 'light';
 
 /** Whether only a name says check or build, and no word or variable of the call says more. */
-function takesAnyOperands(call: Invocation, lists: ClassLists): boolean {
+function isWorkByName(call: Invocation, lists: ClassLists): boolean {
   if (isWrapper(call) || isKnownTool(call, lists) || !isNamedWork(call, lists)) return false;
 
   const told = [...textsOf(call.args), ...Object.values(call.assigned)];
@@ -86,29 +86,66 @@ function takesAnyOperands(call: Invocation, lists: ClassLists): boolean {
 const withoutAssignment = (word: string): string[] =>
   word.includes('=') ? word.split(/[=\s]+/) : [word];
 
+function formOfNamedWork(call: Invocation, place: Place): WorkForm {
+  const { identity, names, given } = namedWorkOf(call, place);
+  if (!names.some(saysMakes)) return { words: identity, takesAnyOperands: true };
+
+  // Any word that it is given may be a relative path.
+  const operands = given.length === 0 ? [] : [place.cwd, ...given.flatMap(pathsOf)];
+  const input = call.hereDoc === null ? [] : [call.hereDoc];
+  return {
+    words: [...identity, ...operands, ...variablesOf(call), ...input],
+    takesAnyOperands: false,
+  };
+}
+
 /** The script, the tasks or the file whose name says check or build. */
-function nameOfWork(call: Invocation, place: Place): string[] {
+interface NamedWork {
+  /** Tells it from all other work, however it is called: by npm or pnpm, from here or from there. */
+  readonly identity: readonly string[];
+  readonly names: readonly string[];
+  /** The other words of the call. */
+  readonly given: Invocation['args'];
+}
+
+function namedWorkOf(call: Invocation, place: Place): NamedWork {
   const { name, args, argv } = call;
   const script = scriptCalledBy(call);
-  if (script?.isOfOtherPackage === false) return [place.cwd, 'run', script.name];
   if (script !== null) {
     const upToScript = textsOf(argv).slice(0, textsOf(argv).lastIndexOf(script.name) + 1);
-    return [place.cwd, ...upToScript, script.name, ...optionsThatChooseTask(call)];
+    const identity = script.isOfOtherPackage
+      ? [place.cwd, ...upToScript, script.name, ...optionsThatChooseTask(call)]
+      : [place.cwd, 'run', script.name];
+    return { identity, names: [script.name], given: script.args };
   }
 
   const tool = canonicalName(name);
   const tasks = tasksOf(call);
-  // Nx names the project among its operands, as in `nx test web`.
-  const project = tool === 'nx' ? operandsOf(tool, args).operands.slice(0, 2) : [];
-  if (tasks !== null)
-    return [place.cwd, tool, ...tasks, ...project, ...optionsThatChooseTask(call)];
+  if (tasks !== null) {
+    // Nx names the project among its operands, as in `nx test web`.
+    const project = tool === 'nx' ? operandsOf(tool, args).operands.slice(0, 2) : [];
+    const identity = [place.cwd, tool, ...tasks, ...project, ...optionsThatChooseTask(call)];
+    const given = withoutJobs(args).filter(({ text }) => !tasks.includes(text));
+    return { identity, names: tasks, given };
+  }
 
   const file = fileOf(call, place);
-  if (file !== null && classOfFileName(baseName(file.path)) === 'heavy') return [file.path];
+  if (file !== null && classOfFileName(baseName(file.path)) === 'heavy') {
+    const given = argv.filter((_, at) => at !== 0 && at !== file.at);
+    return { identity: [file.path], names: [baseName(file.path)], given };
+  }
+
   // In `./tool test`, it is the first operand that says check.
   const subcommand = namesCheckOrBuild(name) ? [] : textsOf(args).slice(0, 1);
-  return [place.cwd, file?.path ?? name, ...subcommand];
+  const identity = [place.cwd, file?.path ?? name, ...subcommand];
+  return { identity, names: [subcommand[0] ?? name], given: args.slice(subcommand.length) };
 }
+
+/** `-j8` and `-j 8` only say how many steps of a task may run at once. */
+const withoutJobs = (args: Invocation['args']): Invocation['args'] =>
+  args.filter(
+    ({ text }, at) => !/^-j\d*$/.test(text) && !(args[at - 1]?.text === '-j' && /^\d+$/.test(text)),
+  );
 
 function optionsThatChooseTask({ args }: Invocation): string[] {
   const own = itemsBefore(textsOf(args), (word) => word === '--');
@@ -126,9 +163,13 @@ function allWordsOf(call: Invocation, place: Place): string[] {
   const words = call.argv.flatMap((word, at) => (at === file?.at ? file.path : pathsOf(word)));
   // Any word after the file may be a relative path.
   const folder = file?.at === call.argv.length - 1 ? [] : [place.cwd];
-  const variables = Object.entries(call.assigned).filter(([name]) => !OUTER_VARIABLES.has(name));
-  return [...folder, ...variables.flat(), ...words, call.hereDoc ?? ''];
+  return [...folder, ...variablesOf(call), ...words, call.hereDoc ?? ''];
 }
+
+const variablesOf = ({ assigned }: Invocation): string[] =>
+  Object.entries(assigned).flatMap(([name, value]) =>
+    OUTER_VARIABLES.has(name) ? [] : [name, value],
+  );
 
 /** The file that a call runs, and which of its words names that. */
 function fileOf(call: Invocation, { cwd, resolve }: Place): { path: string; at: number } | null {

@@ -8,8 +8,12 @@ const CHECKS = wordSet(`test tests check checks lint typecheck typing spec unit 
 const BUILDS = wordSet('build rebuild compile assemble');
 /** These say what is done if they begin or end a name: `test-api`, `spotlessCheck`. */
 export const VERBS: ReadonlySet<string> = new Set([...CHECKS, ...BUILDS, 'bench', 'benchmark']);
+const BUILD_NOUNS = wordSet('all dist bundle package');
 /** These say so only as the whole name, unlike in `reset-all`, and not of a file: `bundle.js`. */
-const NOUNS = wordSet('all ci type types style cover dist distcheck unittests bundle package');
+const NOUNS = new Set([
+  ...BUILD_NOUNS,
+  ...wordSet('ci type types style cover distcheck unittests'),
+]);
 
 /** Tasks that do no harm by custom, although their names don't say check or build. */
 const USUAL_TASKS = wordSet('default jar classes docs doc html javadoc clean distclean');
@@ -65,6 +69,10 @@ export const saysCheckOrBuild = (name: string): boolean =>
   NOUNS.has(name) || (hasVerbs(name) && !saysMore(name));
 
 export const saysBuild = (name: string): boolean => wordsOf(name).some((word) => BUILDS.has(word));
+
+/** Whether something of this name is run for what it makes, as `build:web`, `dist` and `docs` are. */
+export const saysMakes = (name: string): boolean =>
+  saysBuild(name) || BUILD_NOUNS.has(name) || USUAL_TASKS.has(name);
 
 /** `build-tests` is run for what it builds, and so is no check. */
 export const saysCheck = (name: string): boolean =>

@@ -35,13 +35,14 @@ beforeAll(() => {
     'test:unit': 'node run.js unit',
     lint: 'eslint .',
     build: 'cargo build && node pack.js',
+    'build:site': 'node site.js',
     gen: 'node gen.js',
     fill: 'node fill.js | ffmpeg -i - a.mp4',
   };
   writeTree(root, {
     '.meshwork.toml': '',
     'package.json': JSON.stringify({ scripts }),
-    Makefile: '.PHONY: test lint\ntest lint:\n\t./runner $@ $(ARGS)\n',
+    Makefile: '.PHONY: test lint build\ntest lint build:\n\t./runner $@ $(ARGS)\n',
     'scripts/test.sh': './runner "$@"\n',
     'sub/Makefile': '.PHONY: test\ntest:\n\t./runner\n',
     'sub/scripts/test.sh': './runner "$@"\n',
@@ -135,6 +136,36 @@ describe.each([
     leaving: ['uv run python scripts/check.py y'],
     staying: ['uv run --env-file live python scripts/check.py x'],
   },
+  {
+    computed: './build.py',
+    leaving: [...outerFormsOf('./build.py'), 'python3 build.py', 'cd sub && ../build.py'],
+    staying: [
+      './build.py uninstall',
+      './build.py flash',
+      './build.py run',
+      './build.py --reset-db',
+      './build.py <<< flash',
+      'python3 build.py flash',
+      'ACTION=flash ./build.py',
+    ],
+  },
+  {
+    computed: './build.py --target app',
+    leaving: outerFormsOf('./build.py --target app'),
+    staying: ['./build.py', './build.py --target flash', 'cd sub && ../build.py --target app'],
+  },
+  {
+    computed: 'npm run build:site',
+    leaving: ['pnpm build:site', 'npm run -s build:site'],
+    staying: ['npm run build:site -- flash', 'pnpm build:site --reset-db'],
+  },
+  {
+    computed: 'make build',
+    leaving: ['make -j8 build', 'make -j 8 build'],
+    staying: ['make build ARGS=flash', 'ARGS=flash make build'],
+  },
+  { computed: './tool build', leaving: ['CI=1 ./tool build'], staying: ['./tool build --flash'] },
+  { computed: 'bin/ci a', leaving: ['bin/ci b'], staying: ['bin/ci deploy'] },
   { computed: './tool test a', leaving: ['./tool test b'], staying: ['./tool lint a', './tool'] },
   {
     computed: 'pytest && node scripts/check-db.js',
