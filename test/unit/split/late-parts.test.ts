@@ -35,28 +35,31 @@ interface Order {
 }
 
 /** The units that a test runner with one worker runs at this speed. */
-function unitsRunBy({ ids, schedule }: Order, speed: number): readonly string[] {
+function unitsRunBy({ ids, schedule }: Order, speed: number, startMs: number): readonly string[] {
   if (schedule === undefined) return ids;
-  const beginMsOf = (at: number): number => (START_MS + sumOf(ids.slice(0, at), msOf)) / speed;
+  const beginMsOf = (at: number): number => (startMs + sumOf(ids.slice(0, at), msOf)) / speed;
   const begun = ids.filter((_, at) => at === 0 || beginMsOf(at) < schedule.dueMs);
   const restMs = sumOf(schedule.costsMs.slice(begun.length), (ms) => ms);
   return restMs >= schedule.lateCostMs ? begun : ids;
 }
 
 /** @returns also the run's time, as a share of the whole suite's at the speed 1 */
-async function play(speeds: Speeds, earlier: Partial<CallHistory>) {
+async function play(speeds: Speeds, earlier: Partial<CallHistory>, startMs = START_MS) {
   const begunUnits: string[] = [];
+  let handBacks = 0;
   const { error: _, ...blank } = refusalReport(new Error('none'), '/');
 
   const start = ({ text, spec }: PartRequest): StartedPart => {
     const speed = speeds[spec.cwd ?? ''] ?? 1;
-    const ran = unitsRunBy(JSON.parse(text) as Order, speed);
+    const order = JSON.parse(text) as Order;
+    const ran = unitsRunBy(order, speed, startMs);
+    if (ran.length < order.ids.length) handBacks += 1;
     begunUnits.push(...ran);
 
     const output = Object.assign(new PartOutput(null), { beganMs: performance.now() });
     const files = { ...output.files, report: () => JSON.stringify({ ran, speed }) };
     vi.spyOn(output, 'files', 'get').mockReturnValue(files);
-    const ms = (START_MS + sumOf(ran, msOf)) / speed;
+    const ms = (startMs + sumOf(ran, msOf)) / speed;
     const run: RunReport = { ...blank, reason: 'exited', return_code: 0, duration_ms: ms };
     return { output, ended: new Promise((end) => setTimeout(end, ms, run)) };
   };
@@ -102,7 +105,7 @@ async function play(speeds: Speeds, earlier: Partial<CallHistory>) {
 
   const history = historyAfterRun(planned, counted.cases, counted.longestUnitMs);
   const share = (LISTING_MS + tookMs + REPLAY_MS) / WHOLE_MS;
-  return { share, reports, begunUnits, counted, history };
+  return { share, reports, handBacks, begunUnits, counted, history };
 }
 
 /** Plays two runs on equal nodes, and then one at each of these speeds. */
@@ -135,6 +138,22 @@ it.runIf(thorough).each([1, 0.8])(
   'each node needs only one part if the other has %d of its speed',
   async (there) => {
     expect((await lastRunOf({ here: 1, there })).reports).toHaveLength(2);
+  },
+);
+
+it.runIf(thorough)(
+  'no part hands units back if both nodes take 1.4 times as long as before',
+  async () => {
+    expect((await lastRunOf({ here: 0.7, there: 0.7 })).handBacks).toBe(0);
+  },
+);
+
+it.runIf(thorough)(
+  'a slow node hands units back only once if its parts start far slower than the listing',
+  async () => {
+    const startMs = 5 * LISTING_MS;
+    const { history } = await play(EQUAL, {}, startMs);
+    expect((await play(SLOW_THERE, history, startMs)).handBacks).toBe(1);
   },
 );
 

@@ -28,8 +28,12 @@ const PREPARING_MS_MAX = 20_000;
 /**
  * A part that is due hands back what it has not begun, if that is this fraction of its work and
  * takes as long as this many test runner starts. Less would not pay for the further parts.
+ *
+ * A part can't see whether another node is free. If the whole suite takes longer than last time, all
+ * parts are late, and each would pay a start for nothing. So the fraction is reached only by a part
+ * that takes 1.5 times as long as planned, which is more than a machine varies from run to run.
  */
-const LATE_SHARE_MIN = 0.25;
+const LATE_SHARE_MIN = 1 / 3;
 const LATE_STARTS_MIN = 4;
 
 export class Lanes {
@@ -110,6 +114,10 @@ export class Lanes {
   /**
    * The schedule of a node's next part. There is none if nobody could take over, if the costs are
    * only guessed, or if units of the part can't run apart.
+   *
+   * Only a node's first part gets one. Later parts are sized by the speed that the node has just
+   * shown. They are also short, and would look late merely because loading the project's code takes
+   * longer than `startMs`, which is measured without it.
    * @param pending with the part's pieces
    */
   scheduleOf(
@@ -119,6 +127,7 @@ export class Lanes {
   ): Schedule | undefined {
     const hasTies = pieces.some(({ units }) => units.length > 1);
     if (this.#active.length === 1 || !this.areCostsKnown || hasTies) return undefined;
+    if (node.done.length > 0) return undefined;
 
     const speed = this.#speedOf(node);
     const costMs = costOf(pieces);
