@@ -235,6 +235,7 @@ function expectedOf(
   const history = context.history ?? noHistoryOf(request);
   return {
     ...expectationOf(jobClass, self.facts.cores, history, bytesTo, memoryPeakBytes),
+    reservesMemory: request.requires.memory_bytes !== null,
     slotless,
   };
 }

@@ -19,12 +19,14 @@ const SATURATED_TIE_SHARE = 0.25;
 /** An overloaded node yields although sending takes up to this long, or the run a moment longer. */
 const YIELDED_SENDING_S = 2;
 const YIELDED_RUN_S = 0.2;
+/** From this share of memory in use, a command of unknown size may well be killed, or swap. */
+const NEARLY_OUT_OF_MEMORY_PERCENT = 90;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
 /**
  * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just
- * before them come nodes that are to be kept free, or have less free memory than earlier runs took.
+ * before them come nodes that are to be kept free, or whose memory the command may not fit into.
  * Within a tier the estimated finish time decides, but an overloaded node yields to one that is about
  * as soon. Near ties go to the lowest share of taken slots, then to the fewest bytes to send, then to
  * chance.
@@ -42,10 +44,18 @@ export function rank(
 }
 
 /** A node's tier in `rank`: 0 comes first, 1 is kept free or short of memory, 2 has no free slot. */
-export function tierOf({ node, score }: Scored, { memoryPeakBytes = 0 }: Expectation): 0 | 1 | 2 {
+export function tierOf({ node, score }: Scored, expected: Expectation): 0 | 1 | 2 {
   if (score.slots <= 0) return 2;
-  const isShortOfMemory = node.load !== null && node.load.memory_available_bytes < memoryPeakBytes;
-  return isShortOfMemory || node.load?.keep_free === 'always' ? 1 : 0;
+  return isShortOfMemory(node, expected) || node.load?.keep_free === 'always' ? 1 : 0;
+}
+
+function isShortOfMemory({ load }: Candidate, expected: Expectation): boolean {
+  // A node that lacks the memory of `--mem` is not ranked at all.
+  if (load === null || expected.reservesMemory === true) return false;
+  const { memoryPeakBytes } = expected;
+  if (memoryPeakBytes !== undefined) return load.memory_available_bytes < memoryPeakBytes;
+  // A healthy Mac keeps its memory full, so the node must also call itself overloaded.
+  return load.overloaded && load.memory_percent >= NEARLY_OUT_OF_MEMORY_PERCENT;
 }
 
 export const isOverloaded = ({ node }: Scored): boolean => node.load?.overloaded === true;

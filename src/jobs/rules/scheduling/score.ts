@@ -47,6 +47,7 @@ export interface Expectation {
   readonly history: JobHistory;
   readonly bytesTo: ((node: NodeId) => number) | null;
   readonly memoryPeakBytes: number | undefined;
+  readonly reservesMemory?: boolean;
   readonly slotless?: true | undefined;
 }
 

@@ -168,6 +168,7 @@ describe('the order', () => {
   });
 
   const OVERLOADED = { overloaded: true, memory_percent: 85 };
+  const NEARLY_OUT = { overloaded: true, memory_percent: 98, memory_available_bytes: 2 ** 30 };
   const large = (load: Partial<Load>) => candidate('large', { facts: { cores: 64 }, load });
 
   test('an overloaded node yields a short command to an equal one, although sending takes longer', () => {
@@ -198,8 +199,24 @@ describe('the order', () => {
       first: 'small',
     },
     { node: 'is always kept free', load: { keep_free: 'always' }, first: 'small' },
+    { node: 'is nearly out of memory', load: NEARLY_OUT, first: 'small' },
+    {
+      node: 'keeps its memory full without being overloaded, as a Mac does',
+      load: { ...NEARLY_OUT, overloaded: false },
+      first: 'large',
+    },
   ])('if a much faster node $node, $first comes first', ({ load, first }) => {
     expect(order([large(load), candidate('small')])[0]).toBe(first);
+  });
+
+  test.each([
+    { known: { memoryPeakBytes: 2 ** 29 }, first: 'large' },
+    { known: { memoryPeakBytes: 2 ** 31 }, first: 'small' },
+    { known: { reservesMemory: true }, first: 'large' },
+  ])('with $known and 1 GiB left on a much faster node, $first comes first', ({ known, first }) => {
+    const nodes = [large(NEARLY_OUT), candidate('small')];
+    const [best] = rank(nodes, self(), { ...expected('heavy'), ...known }, seededRandom(1));
+    expect(best?.node.name).toBe(first);
   });
 
   test('a node that is kept free when overloaded spares other overloaded nodes, too', () => {
