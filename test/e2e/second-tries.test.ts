@@ -511,8 +511,16 @@ describe('a command whose changes are held', () => {
   const TEXTS = { 'CLAUDE.md': 'old', 'notes.txt': 'old' };
   const FORMATS = "for (const file of ['CLAUDE.md', 'notes.txt']) fs.appendFileSync(file, '!');";
 
+  const RUN_IT_AGAIN = /^some of what it changed on tower was held.* stays here.*: run it again/;
+
+  function tracking(program: string, files: Readonly<Record<string, string>> = {}): Project {
+    const made = project(program, { ...TEXTS, ...files });
+    execFileSync('git', ['add', '.'], { cwd: made.cwd });
+    return made;
+  }
+
   const formattedUnasked = sharedRun(async () => {
-    const made = project(FORMATS, TEXTS);
+    const made = tracking(FORMATS);
     const first = await desk.run(['run', '--auto', '--', 'make lint'], made.options);
     const texts = Object.keys(TEXTS).map(made.text);
     await made.call('make lint 2>&1 | tail');
@@ -531,19 +539,57 @@ describe('a command whose changes are held', () => {
     expect((await formattedUnasked()).ran).toEqual(['tower', 'desk', 'desk']);
   });
 
-  it('held changes bring a second try also on a node that has passed the check', async () => {
-    const made = project(`if (fs.existsSync('edited')) { ${FORMATS} }`, TEXTS);
-    await made.call('make lint');
+  it('held changes bring a silent check a second try also on a node that has passed it', async () => {
+    const made = tracking(`if (fs.existsSync('edited')) { ${FORMATS} }`);
+    await made.call('make lint > /dev/null');
     writeTree(made.cwd, { edited: '' });
-    expect(await made.call('make lint')).toMatchObject({
+    expect(await made.call('make lint > /dev/null')).toMatchObject({
       return_code: 0,
       executed_on: 'desk',
       notices: [expect.stringMatching(/^some of what it changed on tower was held.* stays here/)],
     });
   });
 
+  it('a check whose stdout was delivered prints it once, and says to run it again', async () => {
+    const made = tracking(`if (fs.existsSync('edited')) { ${FORMATS} }`);
+    await made.call('make lint');
+    writeTree(made.cwd, { edited: '' });
+    const { stdout, stderr } = await desk.run(['run', '--auto', '--', 'make lint'], made.options);
+    expect(stdout.toString()).toBe('on tower\n');
+    expect(stderr.toString()).toContain('stays here from now on: run it again');
+  });
+
+  it('a build whose products were delivered counts once, and says to run it again', async () => {
+    const counts = `fs.appendFileSync('number', 'I'); ${FORMATS}`;
+    const made = tracking(counts, { ...BUILDS, '.gitignore': 'number' });
+    const { notices } = await made.call('make build');
+    expect(made.text('number')).toBe('I');
+    expect(notices).toContainEqual(expect.stringMatching(RUN_IT_AGAIN));
+  });
+
+  it('a build beside a formatter neither runs again nor stays here', async () => {
+    const formats = `if (process.argv[2] === 'formats') { ${FORMATS} } else waitFor('go');`;
+    const made = tracking(formats, BUILDS);
+    const build = made.call('make build');
+    await made.untilRan(1);
+    await desk.run(['run', '--on', 'tower', '--', 'node check.cjs formats'], made.options);
+    made.signal('go');
+    await build;
+    await made.call('make build');
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('a build that unpacks sources with a .vscode neither runs again nor stays here', async () => {
+    const unpacks = "execSync('mkdir -p lib/.vscode && echo {} > lib/.vscode/tasks.json');";
+    const made = tracking(unpacks, BUILDS);
+    const first = await made.call('make build');
+    await made.call('make build');
+    expect(first).toMatchObject({ changes: { held_back: ['lib/.vscode/tasks.json'] } });
+    expect(made.ran()).toEqual(['tower', 'tower']);
+  });
+
   it('a line with held changes that may not run twice runs once, and then stays here', async () => {
-    const made = project(FORMATS, TEXTS);
+    const made = tracking(FORMATS);
     const first = await made.call('make lint >> log.txt');
     await made.call('make lint >> log.txt');
     expect(first).toMatchObject({ changes: { held_back: ['CLAUDE.md'] } });
@@ -557,14 +603,14 @@ describe('a command whose changes are held', () => {
     });
     onTestFinished(() => other.stop());
 
-    const made = project(FORMATS, TEXTS);
+    const made = tracking(FORMATS);
     for (let run = 0; run < 2; run++)
       await other.node('desk').run(['run', '--auto', '--', 'make lint'], made.options);
     expect(made.ran()).toEqual(['tower', 'tower']);
   });
 
   it('held changes neither repeat nor keep a check that `run` has sent', async () => {
-    const made = project(FORMATS, TEXTS);
+    const made = tracking(FORMATS);
     await made.run();
     await made.run();
     expect(made.ran()).toEqual(['tower', 'tower']);

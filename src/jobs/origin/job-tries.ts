@@ -4,8 +4,8 @@ import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
-import { isUnchanged } from '../../protocol/sync/changes.ts';
-import type { ReturnResult } from '../../sync/index.ts';
+import { isUnchanged, NONE_OMITTED } from '../../protocol/sync/changes.ts';
+import type { HeldFact, ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -111,25 +111,39 @@ export function firstTryForReaders(
   return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
-/**
- * Whose changes were held, if a command that left unasked would have made them here. Those that are
- * held for a circumstance, such as a switch of the branch, are the user's to apply.
- */
-function heldChangesOf(
-  { spec, prepared }: ActiveJob,
-  returned?: ReturnResult | null,
-): FailedTry['held'] {
-  if (!leavesOnlyIfWorthIt(spec) || prepared?.placement.mustLeave !== undefined) return undefined;
+const heldFactsOf = (returned?: ReturnResult | null): HeldFact[] =>
+  returned?.noticeFacts?.flatMap((fact) => fact.held ?? []) ?? [];
 
-  const held = returned?.noticeFacts?.flatMap((fact) => fact.held ?? []) ?? [];
-  if (held.length === 0 || !held.every(({ isForItself }) => isForItself)) return undefined;
-  return held.some(({ jobs }) => jobs === 1) ? 'own' : 'shared';
+/**
+ * Whether a command that left unasked has had a change held that it would have made here. In a
+ * shared tree another command may have made it. An untracked file, as in sources that a build
+ * unpacks, is seldom what the command was run for. And what is held for a circumstance, such as a
+ * switch of the branch, is the user's to apply.
+ */
+function hasOwnChangeHeld({ spec, prepared }: ActiveJob, returned?: ReturnResult | null): boolean {
+  if (!leavesOnlyIfWorthIt(spec) || prepared?.placement.mustLeave !== undefined) return false;
+
+  const held = heldFactsOf(returned);
+  const areAllOwn = held.every(({ isForItself, jobs }) => isForItself && jobs === 1);
+  return areAllOwn && held.some(({ hasTrackedFile }) => hasTrackedFile === true);
+}
+
+/**
+ * Whether an attempt with held changes has given its user something that a second try would give
+ * again. The sources that came with the held changes don't count, since all of them are taken back
+ * before the job ends. Products and logs can't be, and others may have read what came earlier.
+ */
+function hasDelivered({ streams }: ActiveJob, returned: ReturnResult): boolean {
+  const { returned: written, deleted, more = NONE_OMITTED } = returned.changes;
+  const cameHome = written.length + deleted.length + more.returned + more.deleted;
+  const canBeTakenBack = heldFactsOf(returned).at(-1)?.sourcesBrought ?? 0;
+  return cameHome > canBeTakenBack || (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0;
 }
 
 /**
  * Keeps a command here from now on, if it left unasked, its own changes were held, and this machine
  * can run it.
- * @returns the notice about that
+ * @returns the notice for a result that no second try replaces
  */
 export function markIfChangesHeld(
   { track, origin }: SharedState,
@@ -138,12 +152,12 @@ export function markIfChangesHeld(
   returned: ReturnResult,
 ): string[] {
   const { spec, prepared } = active;
-  if (prepared === null || heldChangesOf(active, returned) !== 'own') return [];
+  if (prepared === null || !hasOwnChangeHeld(active, returned)) return [];
   if (!origin.canRunHere(prepared.placement)) return [];
 
   const why = whyHeldStays(place.name);
   track.mark(trackedSpecOf(spec, prepared.checks), why);
-  return [`${why}, so it stays here from now on`];
+  return [`${why}, so it stays here from now on: run it again to have that change made here`];
 }
 
 /** @param returned is given once the attempt's changes have come back */
@@ -155,7 +169,8 @@ export function isDueForSecondTry(
 ): boolean {
   const { job, firstTry, endRequest, streams } = active;
   const lacksProducts = returned?.lacksProducts === true;
-  const hasHeldChanges = heldChangesOf(active, returned) !== undefined;
+  const hasHeldChanges =
+    returned !== undefined && hasOwnChangeHeld(active, returned) && !hasDelivered(active, returned);
   const mayMakeUp =
     (lacksProducts || hasHeldChanges) && mayRunHereAgain(shared, active, place.node);
   if (returned === undefined ? firstTry === null : !mayMakeUp) return false;
@@ -216,14 +231,14 @@ export async function takeBackFirstTry(
   const leftMs = leftMsAfter(active, ended);
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
-  const held = isFailedTry ? undefined : heldChangesOf(active, returned);
+  const isHeld = isFailedTry !== true && hasOwnChangeHeld(active, returned);
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
     outcome: outcomeOfTry(active, ended),
     lockfiles: await track.hashOfLockfiles(spec),
-    ...(held !== undefined && { held }),
+    ...(isHeld && { held: 'own' }),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
@@ -297,8 +312,7 @@ export function learnFromTries(
     return [];
   }
 
-  if (failed.held === 'own') return [ranAgainAndStaysText(failed)];
-  if (failed.held === 'shared') return [noVerdictText(failed)];
+  if (failed.held !== undefined) return [ranAgainAndStaysText(failed)];
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;

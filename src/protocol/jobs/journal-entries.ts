@@ -55,7 +55,7 @@ const failedTrySchema = z.strictObject({
   outcome: outcomeSchema,
   /** A hash of the project's lockfiles at that time. */
   lockfiles: z.string().max(64),
-  /** It runs again since changes were held: its own, or those of any job in its tree. */
+  /** It runs again since its changes were held. Only 1.5.0 has written `shared`. */
   held: z.enum(['own', 'shared']).optional(),
   /** Names the paths that came home while it ran and were not taken back; null if there are none. */
   kept: z.string().max(4096).nullable(),

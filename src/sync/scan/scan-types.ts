@@ -86,4 +86,6 @@ export interface ScanHere extends Scan {
    * are listed.
    */
   isDependencyFolder(ignoredRoot: string): boolean;
+  /** Whether git's index here has this file. */
+  isTracked(path: string): boolean;
 }

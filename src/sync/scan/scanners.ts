@@ -19,7 +19,7 @@ import {
   type ScannerOptions,
   type ScopeIn,
 } from './scanner.ts';
-import { NO_GIT, type Repository, type Scope } from './scope.ts';
+import { AS_FILE, isTracked, NO_GIT, type Repository, type Scope } from './scope.ts';
 import { SecretFilter } from './secret-filter.ts';
 import { factsOfEntries, summaryOf } from './summaries.ts';
 import type { ScanRules } from './walk.ts';
@@ -98,7 +98,7 @@ function pathQueries(
   scan: Scan,
   classifier: PathClassifier,
   scopeIn: ScopeIn,
-): Pick<ScanHere, 'ignoredRootOf' | 'leavesOut' | 'isDependencyFolder'> {
+): Pick<ScanHere, 'ignoredRootOf' | 'leavesOut' | 'isDependencyFolder' | 'isTracked'> {
   return {
     ignoredRootOf: (path, isFolder) => {
       const entry = scan.entries.get(path);
@@ -118,6 +118,7 @@ function pathQueries(
     },
     isDependencyFolder: (ignoredRoot) =>
       !scan.excluded.has(ignoredRoot) && scopeIn(ignoredRoot).listsDependencies,
+    isTracked: (path) => isTracked(scopeIn(folderOf(path)), path, AS_FILE),
   };
 }
 

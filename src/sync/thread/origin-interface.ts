@@ -274,8 +274,18 @@ export interface NoticeFact {
   readonly remedyFor?: string | undefined;
   /** The paths, as text, of which it says why they stayed on the node, and how they come. */
   readonly explainedPaths?: readonly string[];
-  /** It tells of held changes, which one of so many jobs has made. */
-  readonly held?: { readonly isForItself: boolean; readonly jobs: number } | undefined;
+  readonly held?: HeldFact | undefined;
+}
+
+/** What is known of the changes that a round has held for one reason. */
+export interface HeldFact {
+  readonly isForItself: boolean;
+  /** One of so many jobs has made them. */
+  readonly jobs: number;
+  /** This field and the next are absent in what 1.5.0 has stored. */
+  readonly hasTrackedFile?: boolean;
+  /** How many other changes of sources the same round has brought home. */
+  readonly sourcesBrought?: number;
 }
 
 /**

@@ -96,7 +96,7 @@ export interface EndedTry {
   readonly leftMs?: number;
   /** It has passed, but its products have not become the ones here. */
   readonly lacksProducts?: boolean;
-  /** It left unasked, and changes that it may have made are held. */
+  /** It left unasked, a change of its own is held, and its user has got nothing of it yet. */
   readonly hasHeldChanges?: boolean;
   /** It may have got input that a second try could not get. */
   readonly mayHaveTakenInput: boolean;

@@ -24,8 +24,7 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 
 /** Completes "stays here because". */
 export function whySecondTryStays(failed: FailedTry): string {
-  if (failed.held === 'own') return whyHeldStays(failed.name);
-  if (failed.held === 'shared') return `changes that it may have made on ${failed.name} were held`;
+  if (failed.held !== undefined) return whyHeldStays(failed.name);
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;

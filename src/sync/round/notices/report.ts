@@ -126,6 +126,12 @@ export class Report {
     this.#foldersWithDeletions.add(folderOf(path));
   }
 
+  /** How many of the paths that were returned or deleted are not ignored. */
+  get sourcesBrought(): number {
+    const ignored = new Set([...this.#placedByIgnoredRoot.values()].flatMap((paths) => [...paths]));
+    return [...this.returned, ...this.deleted].filter((path) => !ignored.has(path)).length;
+  }
+
   get changes(): Changes {
     const changes = this.#listsWith(this.#withInstallsSummedUp());
     const summary = this.#summary();

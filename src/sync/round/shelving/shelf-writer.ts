@@ -34,6 +34,7 @@ export class ShelfWriter {
    * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
+  readonly reasonsWithTrackedFiles = new Set<HoldReason>();
   readonly #request: RoundRequest;
   readonly #store: ProjectStore;
   readonly #syncState: SyncState;
@@ -178,8 +179,12 @@ export class ShelfWriter {
 
     const [job = ''] = set.jobs;
     const notice = describeHeldChanges(why, names, job, this.#request);
-    const held = { isForItself: isHeldForItself(why), jobs: set.jobs.length };
-    this.#report.notifyOfRemedy(job, notice, held);
+    this.#report.notifyOfRemedy(job, notice, {
+      isForItself: isHeldForItself(why),
+      jobs: set.jobs.length,
+      hasTrackedFile: this.reasonsWithTrackedFiles.has(why),
+      sourcesBrought: this.#report.sourcesBrought,
+    });
     if (why === 'restored' && this.#request.jobs.length > 0)
       this.#syncState.update({ restoreNotice: notice });
     if (!needsWarning(why)) this.#report.advice.push(notice);

@@ -226,7 +226,7 @@ function postponeInPlan(decided: ToShelve, paths: readonly string[]): ToShelve {
 
 async function shelveHeldChanges(
   store: ProjectStore,
-  { states, git }: Situation,
+  { states, git, scans }: Situation,
   { holdReasons, units }: ToShelve,
   shelfWriter: ShelfWriter,
 ): Promise<void> {
@@ -244,6 +244,8 @@ async function shelveHeldChanges(
       .filter((change) => !comesWithCommits(change, committed))
       .map((change) => withRootAndUnit(change, states, units));
     shelfWriter.add(reason, shelfWriter.notYetShelved(reason, files));
+    if (files.some(({ path }) => scans.here.isTracked(path)))
+      shelfWriter.reasonsWithTrackedFiles.add(reason);
   }
 }
 
