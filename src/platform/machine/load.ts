@@ -49,7 +49,7 @@ interface Capacity {
 /** Where the sampler gets its numbers. */
 interface Counters {
   capacity(): Capacity;
-  busyTime(allowedCores: Capacity['allowedCores']): BusyTime;
+  busyTime(allowedCores: Capacity['allowedCores'], nowMs: number): BusyTime;
   loadAverage(): number;
   memory(): MachineMemory;
   cpuPressure(): number | null;
@@ -78,7 +78,7 @@ const COUNTERS_OF_NODE_JS: Counters = {
     allowedCores: null,
     limits: {},
   }),
-  busyTime: timesOfAllCores,
+  busyTime: (_, nowMs) => timesOfAllCores(nowMs),
   loadAverage: () => loadavg()[0] ?? 0,
   memory: () => ({ total: totalmem(), available: freemem() }),
   cpuPressure: () => null,
@@ -150,9 +150,10 @@ export class LoadSampler {
 
   #readTimes(): CpuTimes {
     const { allowedCores, limits } = this.#capacity;
+    const atMs = this.#options.nowMs();
     return {
-      atMs: this.#options.nowMs(),
-      ...this.#counters.busyTime(allowedCores),
+      atMs,
+      ...this.#counters.busyTime(allowedCores, atMs),
       groupNanoseconds: limits.cpu?.used() ?? null,
     };
   }
@@ -241,10 +242,14 @@ function procTimes(stat: string, allowed: ReadonlySet<number> | null): BusyTime 
 
 const countCores = (stat: string): number => stat.match(/^cpu\d+ /gm)?.length ?? 0;
 
-function timesOfAllCores(): BusyTime {
+/**
+ * The total is taken from the clock. Apple's processors park the cores that they don't need, and a
+ * parked core may count no idle time, so one busy core would look like a busy machine.
+ */
+function timesOfAllCores(nowMs: number): BusyTime {
   const all = cpus().map(({ times }) => times);
   const busy = sumOf(all, ({ user, nice, sys, irq }) => user + nice + sys + irq);
-  return { busy, total: all.reduce((sum, { idle }) => sum + idle, busy) };
+  return { busy, total: nowMs * all.length };
 }
 
 /**
