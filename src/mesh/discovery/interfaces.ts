@@ -1,5 +1,6 @@
 import { BlockList, isIP } from 'node:net';
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
+import { system } from '../../platform/system/this-system.ts';
 
 /** Machines with many containers have dozens of interfaces. The real ones come first. */
 export const INTERFACES_MAX = 16;
@@ -14,7 +15,7 @@ const INTERFACE_KINDS = ['physical', 'tunnel', 'guests'] as const;
 type InterfaceKind = (typeof INTERFACE_KINDS)[number];
 
 export function kindOfInterface(name: string, mac: string | undefined): InterfaceKind {
-  if (OF_GUESTS.test(name)) return 'guests';
+  if (OF_GUESTS.test(name) || system.guestBridges?.test(name) === true) return 'guests';
   return mac === NO_HARDWARE || ETHERNET_TUNNEL.test(name) ? 'tunnel' : 'physical';
 }
 

@@ -34,6 +34,7 @@ export class Linux implements System {
   readonly foldsNames = false;
   readonly watchesRecursively = false;
   readonly protectsOwnPrograms = false;
+  readonly guestBridges = null;
   readonly socketPathBytesMax = 107;
   readonly serviceManager = 'systemd';
   readonly clockSyncCommand = 'sudo timedatectl set-ntp true';

@@ -84,6 +84,8 @@ export class Macos implements System {
   readonly foldsNames = true;
   readonly watchesRecursively = true;
   readonly protectsOwnPrograms = true;
+  /** They are numbered from 100 on. Lower numbers are real networks, as that over Thunderbolt. */
+  readonly guestBridges = /^bridge1\d\d$/;
   readonly socketPathBytesMax = 103;
   readonly serviceManager = 'launchd';
   readonly clockSyncCommand = 'sudo sntp -sS time.apple.com';

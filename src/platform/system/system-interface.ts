@@ -82,6 +82,8 @@ export interface System {
    * environments.
    */
   readonly protectsOwnPrograms: boolean;
+  /** The names of the network bridges that the system itself makes for virtual machines. */
+  readonly guestBridges: RegExp | null;
   /** Size of `sun_path` (unix(7)) without its closing NUL. */
   readonly socketPathBytesMax: number;
   readonly serviceManager: 'systemd' | 'launchd';
