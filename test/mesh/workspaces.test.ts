@@ -243,32 +243,47 @@ describe('daemons that are restarted while a job runs', () => {
   });
 });
 
+/**
+ * A transfer may be over before the daemon is dead, and then it has shown nothing.
+ * @param isKilledBetween kills a daemon in a new transfer, and tells whether that was in its middle
+ */
+async function repeatUntilKilledBetween(isKilledBetween: () => Promise<boolean>): Promise<void> {
+  for (let kills = 0; kills < KILLS_MAX; kills += 1) if (await isKilledBetween()) return;
+  expect.fail(`all of ${KILLS_MAX} transfers were over before the daemon was dead`);
+}
+
 describe('a daemon that is killed while changes come back', () => {
+  async function isKilledBetween(killed: string): Promise<boolean> {
+    const root = project({ 'a.txt': 'one\n' });
+    const big = join(root, 'big.bin');
+    const stored = (): number => bytesIn(root) + bytesIn(join(node('a').home, 'workspaces'));
+    const before = stored();
+    const line = `head -c ${BIG_BYTES} /dev/urandom > big.bin; cksum < big.bin`;
+    const id = await background(node('a'), onB(line, root));
+    // A folder may go while it is looked at.
+    await until('some of it is here', () => ifThere(() => stored() > before + BEGUN_BYTES));
+    await node(killed).crash();
+    const isBetween = ifThere(() => stored() - before < BIG_BYTES) === true && !existsSync(big);
+    await node(killed).begin();
+    await mesh.whole();
+
+    const record = await finished(node('a'), id, BIG_MS_MAX);
+    expect(record).toMatchObject({
+      reason: 'exited',
+      return_code: 0,
+      changes: { returned: ['big.bin'] },
+    });
+    const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
+    expect(await readLog(node('b'), id)).toBe(sum);
+    expect(
+      readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
+    ).toEqual([]);
+    return isBetween;
+  }
+
   it.each(someOf(['a', 'b'], 1))(
     'changes come back whole although the daemon of %s is killed meanwhile',
-    async (killed) => {
-      const root = project({ 'a.txt': 'one\n' });
-      const line = 'head -c 40000000 /dev/urandom > big.bin; cksum < big.bin';
-      const id = await background(node('a'), onB(line, root));
-      await until('changes are on their way', async () => {
-        const { state, detail } = await node('a').call('job', { job: id });
-        return (state === 'syncing' && detail.startsWith('brings')) || state === 'finished';
-      });
-      await node(killed).crash();
-      await node(killed).begin();
-      await mesh.whole();
-      const record = await finished(node('a'), id, BIG_MS_MAX);
-      expect(record).toMatchObject({
-        reason: 'exited',
-        return_code: 0,
-        changes: { returned: ['big.bin'] },
-      });
-      const sum = execFileSync('sh', ['-c', 'cksum < big.bin'], { cwd: root }).toString();
-      expect(await readLog(node('b'), id)).toBe(sum);
-      expect(
-        readdirSync(join(node('a').home, 'workspaces/jobs')).filter((name) => name.startsWith(id)),
-      ).toEqual([]);
-    },
+    (killed) => repeatUntilKilledBetween(() => isKilledBetween(killed)),
   );
 });
 
@@ -371,14 +386,6 @@ describe('a daemon that is killed while files are sent', () => {
 
   it.each(someOf(['a', 'b'], 1))(
     'a job waits, and runs once with all its files, if the daemon of %s is killed while they are sent',
-    async (killed) => {
-      let kills = 1;
-      while (!(await isKilledBetween(killed))) {
-        kills += 1;
-        expect(kills, 'transfers that were over before the daemon was dead').toBeLessThanOrEqual(
-          KILLS_MAX,
-        );
-      }
-    },
+    (killed) => repeatUntilKilledBetween(() => isKilledBetween(killed)),
   );
 });
