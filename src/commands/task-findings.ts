@@ -6,7 +6,12 @@ import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import { type JobSpec, leavesOnlyIfWorthIt } from '../protocol/jobs/job-spec.ts';
 import { assert, type Variables } from '../util/index.ts';
-import { isHarmless, isInKnownScript, isListedWork } from './rules/classes/checks-and-builds.ts';
+import {
+  checkPreparedBy,
+  isHarmless,
+  isInKnownScript,
+  isListedWork,
+} from './rules/classes/checks-and-builds.ts';
 import { KNOWN_BY_COMMANDS } from './rules/classes/class-by-operands.ts';
 import type { ClassLists } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
@@ -66,15 +71,35 @@ export async function examineTasks(
     unknown: all.find(({ unknown }) => unknown !== null)?.unknown ?? null,
     isCheckOrBuild: classified.isCheckOrBuildButForTasks && all.every((one) => one.isCheckOrBuild),
     evidence: weakestOf([
-      ...all
-        .filter(
-          (_, at) => !makesConfigure(classified.invocations, at) && !isScriptName(callsOfEach, at),
-        )
-        .map((one) => one.evidence),
+      ...withHelpersOfChecks(all, classified.invocations, lists).filter(
+        (_, at) => !makesConfigure(classified.invocations, at) && !isScriptName(callsOfEach, at),
+      ),
       evidenceOfWork(callsOfEach.filter((_, at) => !isScriptName(callsOfEach, at)).flat(), lists),
     ]),
   };
 }
+
+/** The evidence of each call of a line, where the name of a check also speaks for its helpers. */
+function withHelpersOfChecks(
+  findings: readonly TaskFindings[],
+  invocations: readonly Invocation[],
+  lists: ClassLists,
+): Evidence[] {
+  const working = workingCommandsOf({ invocations }, lists);
+  return findings.map(({ evidence }, at) => {
+    const call = invocations[at];
+    if (evidence.kind !== 'none' || call === undefined) return evidence;
+    const check = checkPreparedBy(call, working);
+    return check === null ? evidence : byNameOf(asShortLine(check), evidence.what);
+  });
+}
+
+/** The name of a check or a build speaks for the unknown programs that it runs. */
+const byNameOf = (what: string, unknown: string): Evidence => ({
+  kind: 'name',
+  what,
+  ...(!unknown.startsWith(UNREAD) && { unknown }),
+});
 
 /** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
 export async function isKnownDespiteDev(
@@ -158,14 +183,9 @@ function evidenceOf(
   const found = weakestOf([evidenceAbout(call, ownKind), ...ofInner]);
   if (found.kind !== 'none') return found;
 
-  // The name of a check or a build speaks for the unknown programs that it runs.
-  const named = {
-    kind: 'name',
-    ...(!found.what.startsWith(UNREAD) && { unknown: found.what }),
-  } as const;
-  if (isNamedWork(invocation, lists, openTasks)) return { ...named, what: wordsOf(call) };
+  if (isNamedWork(invocation, lists, openTasks)) return byNameOf(wordsOf(call), found.what);
   const script = asShortLine(invocation.via ?? call.name);
-  return isInKnownScript(invocation.scripts) ? { ...named, what: script } : found;
+  return isInKnownScript(invocation.scripts) ? byNameOf(script, found.what) : found;
 }
 
 const evidenceAbout = (call: ToolCall, kind: Evidence['kind']): Evidence =>

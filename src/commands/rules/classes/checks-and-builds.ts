@@ -5,6 +5,7 @@ import { scriptCallOf } from '../shell/package-scripts.ts';
 import { isListedAmong } from './class-lists.ts';
 import type { WorkingCommand } from './invocation-class.ts';
 import { classOfUnknownProgram } from './named-work.ts';
+import { saysMakes, saysMore } from './names.ts';
 import { namesCheckOrBuild, tasksOf } from './tasks.ts';
 
 /** The tasks of make and their like pass here. Whether they are known is a question of its own. */
@@ -13,7 +14,9 @@ export function onlyChecksBuildsAndTasks(walk: Walk, working: readonly WorkingCo
   if (walk.otherWords.some(appendsToFile)) return false;
 
   return working.every((one) =>
-    one.class === 'light' ? isHarmless(one.invocation) : checksOrBuilds(one),
+    one.class === 'light'
+      ? isHarmless(one.invocation)
+      : checksOrBuilds(one) || checkPreparedBy(one.invocation, working) !== null,
   );
 }
 
@@ -24,6 +27,21 @@ const appendsToFile = ({ place, word, scripts }: OtherWord): boolean =>
 /** A package script such as `build` vouches for its commands, but not for other scripts. */
 export const isInKnownScript = (scripts: readonly string[]): boolean =>
   namesCheckOrBuild(scripts.at(-1) ?? '');
+
+/**
+ * The package script that is named as a check, and comes to this call on its way to a known tool,
+ * through whichever other scripts: `test` calls `suite`, which is `node fixtures.js && vitest`. The
+ * call then counts as if it stood in `test` itself. Null if there is no such script, or if one on
+ * the way has a name such as `db:reset`.
+ */
+export function checkPreparedBy(call: Invocation, line: readonly WorkingCommand[]): string | null {
+  const checks = call.scripts.filter((name) => namesCheckOrBuild(name) && !saysMakes(name));
+  if (checks.length === 0 || call.scripts.some(saysMore)) return null;
+
+  const later = line.slice(line.findIndex(({ invocation }) => invocation === call) + 1);
+  const scriptsOfTools = later.filter(isListedWork).flatMap(({ invocation }) => invocation.scripts);
+  return checks.find((name) => scriptsOfTools.includes(name)) ?? null;
+}
 
 function checksOrBuilds(command: WorkingCommand): boolean {
   const { name, args, scripts } = command.invocation;

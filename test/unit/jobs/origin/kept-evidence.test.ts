@@ -37,6 +37,13 @@ beforeAll(() => {
     build: 'cargo build && node pack.js',
     'build:site': 'node site.js',
     gen: 'node gen.js',
+    suite: 'node gen.js && vitest run',
+    'db:reset': 'node db.js',
+    'test:nested': 'pnpm suite',
+    'test:generated': 'npm run gen && vitest run',
+    'test:then-gen': 'vitest run && npm run gen',
+    'test:fresh': 'npm run db:reset && vitest run',
+    'build:generated': 'npm run gen && vitest run && tsc',
     fill: 'node fill.js | ffmpeg -i - a.mp4',
   };
   writeTree(root, {
@@ -200,6 +207,37 @@ describe.each([
     await node.pass(computed);
     expect(await node.mayLeave(line)).toBe(false);
   });
+});
+
+describe.each(['pnpm test:nested', 'pnpm test:generated'])(
+  '`%s`, whose helper is in another script,',
+  (line) => {
+    it('stays until it has computed here', async () => {
+      expect(await newNode().mayLeave(line)).toBe(false);
+    });
+
+    it('may leave once it has computed here', async () => {
+      const node = newNode();
+      await node.pass(line);
+      expect(await node.mayLeave(`${line} a.test.ts`)).toBe(true);
+    });
+
+    it('may get a second try', async () => {
+      expect((await newNode().examine(line)).classified.isCheckOrBuild).toBe(true);
+    });
+  },
+);
+
+it.each([
+  'pnpm suite',
+  'pnpm gen && pnpm lint',
+  'pnpm test:then-gen',
+  'pnpm test:fresh',
+  'pnpm build:generated',
+])('the unknown program of `%s` earns nothing by the computing of a known tool', async (line) => {
+  const node = newNode();
+  await node.pass(line);
+  expect(await node.mayLeave(line)).toBe(false);
 });
 
 it('a script keeps its evidence when it is called from another folder of the project', async () => {
