@@ -58,13 +58,17 @@ export async function answerSecrets(
   if (decision === 'skip') refuseToSkip(paths.filter(isSentAnyway));
 
   const keys = [...paths.filter((path) => !isSentAnyway(path)), ...variables.map(variableKey)];
-  if (keys.length > 0)
-    await secrets.decide(project.root, keys, decision === 'ask' ? null : decision);
+  const { stillSending } =
+    keys.length > 0
+      ? await secrets.decide(project.root, keys, decision === 'ask' ? null : decision)
+      : { stillSending: [] };
 
+  const notices = await noticesOf(project, paths, scan);
+  if (decision === 'skip' && stillSending.length > 0) notices.push(stillSentNotice(stillSending));
   return {
     root: project.root,
-    notices: await noticesOf(project, paths, scan),
-    files: listFiles(decided, scan),
+    notices,
+    files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
     variables: listVariables(secrets.variablesOf(project.root), environment ?? {}),
   };
 }
@@ -143,6 +147,9 @@ async function noticesOf(
     );
   return notices;
 }
+
+const stillSentNotice = (workTrees: readonly string[]): string =>
+  `still sent from ${escapeControls(workTrees.join(', '))}, where that was decided: run this command there, too, to end that`;
 
 function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'] {
   const all = new Map<string, SecretDecision | null>(scan.undecided.map((path) => [path, null]));

@@ -31,8 +31,15 @@ type StoredDecisions = z.infer<typeof fileSchema>;
  * path below it (as bytes; folders end in a slash) or by variable (`$NAME`). People may edit the
  * file, so it is read each time.
  *
- * A project in git is known by the git folder that its work trees share. Releases up to 1.4.0 stored
- * decisions by the root of one work tree. Such a decision comes first there, and last in the others.
+ * Work trees may differ on purpose, as when one has a dummy in the place of the real `.env`. So what
+ * was decided in a work tree comes first there. The others inherit it, and where two disagree, they
+ * inherit `skip`. A project in git has up to three kinds of entries:
+ *
+ * | key                   | holds what was decided                                  |
+ * |-----------------------|---------------------------------------------------------|
+ * | `GIT_FOLDER for ROOT` | in the work tree at that root                           |
+ * | `GIT_FOLDER`          | with release 1.5.0, which did not note the work tree    |
+ * | `ROOT`                | with an earlier release, or before the folder was in git |
  */
 export class SecretDecisions {
   readonly #path: string;
@@ -70,16 +77,17 @@ export class SecretDecisions {
   }
 
   /**
-   * Decides for all work trees. But `send` lifts no `skip` that is stored for another one alone.
    * @param files paths, or a `variableKey` for each variable
-   * @param decision null makes meshwork ask the user again
+   * @param decision null makes meshwork ask the user again, unless another work tree has a `skip`
+   * @returns the other work trees that send one of the files by a decision of their own
    */
   async decide(
     root: string,
     files: readonly string[],
     decision: SecretDecision | null,
-  ): Promise<void> {
+  ): Promise<{ readonly stillSending: readonly string[] }> {
     await this.#workTrees.locate(root);
+    const present = await this.#workTrees.presentOthersOf(root);
     const { shared, others } = this.#workTrees.counterpartsOf(root);
     const all = this.#read();
     const store = (project: string, file: string, stored: SecretDecision | null): void => {
@@ -89,15 +97,25 @@ export class SecretDecisions {
       else all[project] = decided;
     };
 
+    const ofPresent = present.map((other) => workTreeKey(shared, other));
+    const isSuperseded = (project: string, file: string): boolean => {
+      if (all[project]?.[file] === 'send')
+        return decision === null || (decision === 'skip' && !ofPresent.includes(project));
+      // A `skip` is changed only where it was given. If that work tree is gone or not known, a `send`
+      // can't tell whose secret it would let go, unless there is no other work tree.
+      if (ofPresent.includes(project) || present.includes(project)) return false;
+      return decision === null || present.length === 0;
+    };
+
+    const own = workTreeKey(shared, root);
     for (const file of files) {
-      for (const project of decision === 'send' ? [root] : [root, ...others])
-        store(project, file, null);
-      // What is stored for this root comes first, so an exception to its folders belongs there, too.
-      if (skips(new DecidedSecrets(all[root] ?? {}), file)) store(root, file, decision);
-      store(shared, file, decision);
+      for (const project of [shared, ...others, ...workTreeKeysIn(all, shared)])
+        if (isSuperseded(project, file)) store(project, file, null);
+      store(root, file, null);
+      store(own, file, decision);
     }
 
-    if (Object.keys(all[shared] ?? {}).length > FILES_MAX) {
+    if (Object.keys(all[own] ?? {}).length > FILES_MAX) {
       throw new MeshError('limit', `more than ${FILES_MAX} files of ${root}: nothing was changed`);
     }
     if (Object.keys(all).length > ROOTS_MAX) {
@@ -107,21 +125,27 @@ export class SecretDecisions {
       );
     }
     this.#write(all);
+
+    const sendsOne = (other: string): boolean =>
+      files.some((file) => all[workTreeKey(shared, other)]?.[file] === 'send');
+    return { stillSending: present.filter(sendsOne) };
   }
 
   #holdingAt(root: string, all: StoredDecisions): Decisions {
     const { shared, others } = this.#workTrees.counterpartsOf(root);
-    const ofOthers = others.map((other) => all[other]).filter((decided) => decided !== undefined);
-    // Where other work trees disagree, `skip` wins.
-    const undisputed = ofOthers.map((decided) => withoutSending(decided, ofOthers));
-    const ofShared = all[shared] ?? {};
-    const merged = [...undisputed, ofShared, all[root] ?? {}].reduce((weaker, stronger) => ({
-      ...withoutSending(weaker, [stronger]),
-      ...stronger,
-    }));
+    const storedAt = (project: string): Decisions => all[project] ?? {};
+
+    const ofOthersUpTo14 = withSkipWinning(others.map(storedAt));
+    const of15 = storedAt(shared);
+    const ofEarlierReleases = overrule(overrule(ofOthersUpTo14, of15), storedAt(root));
     // A work tree that did not exist at the time of a `skip` may still have an earlier `send`.
-    const skipped = Object.entries(ofShared).filter(([, decision]) => decision === 'skip');
-    return { ...merged, ...Object.fromEntries(skipped) };
+    const skippedBy15 = Object.entries(of15).filter(([, decision]) => decision === 'skip');
+
+    const inherited = withSkipWinning([
+      { ...ofEarlierReleases, ...Object.fromEntries(skippedBy15) },
+      ...workTreeKeysIn(all, shared).map(storedAt),
+    ]);
+    return overrule(inherited, storedAt(workTreeKey(shared, root)));
   }
 
   #write(all: StoredDecisions): void {
@@ -148,6 +172,24 @@ export class SecretDecisions {
     );
   }
 }
+
+/**
+ * The key has the git folder, so that a decision outlasts its work tree, and does not hold for another
+ * project in that place. Outside of git, the folder stands for itself.
+ */
+const workTreeKey = (shared: string, root: string): string =>
+  shared === root ? root : `${shared} for ${root}`;
+
+const workTreeKeysIn = (all: StoredDecisions, shared: string): string[] =>
+  Object.keys(all).filter((key) => key.startsWith(workTreeKey(shared, '')));
+
+const overrule = (weaker: Decisions, stronger: Decisions): Decisions => ({
+  ...withoutSending(weaker, [stronger]),
+  ...stronger,
+});
+
+const withSkipWinning = (all: readonly Decisions[]): Decisions =>
+  Object.fromEntries(all.flatMap((decided) => Object.entries(withoutSending(decided, all))));
 
 const skips = (decided: DecidedSecrets, key: string): boolean =>
   (decided.ofName(key) ?? decided.ofFolders(key)) === 'skip';

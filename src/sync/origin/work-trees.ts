@@ -11,6 +11,13 @@ const WORK_TREES_MAX = 1024;
 
 const fileSchema = z.array(z.tuple([z.string(), z.string()]));
 
+interface WorkTreeAround {
+  readonly repository: string;
+  readonly otherTops: readonly string[];
+  /** The folder's counterpart below another top. */
+  readonly below: (top: string) => string;
+}
+
 export class WorkTrees {
   readonly #path: string;
   readonly #log: Logger;
@@ -30,17 +37,39 @@ export class WorkTrees {
    * work trees, and in each of the others. Outside of git, it stands for itself.
    */
   counterpartsOf(folder: string): { readonly shared: string; readonly others: readonly string[] } {
+    const around = this.#around(folder);
+    if (around === null) return { shared: folder, others: [] };
+    return { shared: around.below(around.repository), others: around.otherTops.map(around.below) };
+  }
+
+  /**
+   * The `others` of a located folder as they are now. A missing work tree counts for as long as git
+   * records it, since its disk may only be unplugged.
+   */
+  async presentOthersOf(folder: string): Promise<string[]> {
+    const around = this.#around(folder);
+    if (around === null) return [];
+
+    const { repository, otherTops, below } = around;
+    const reader = new SmallFileReader();
+    const tops = new Set([
+      ...(await topsAmong(otherTops, repository, reader)),
+      ...(await recordedTopsOf(repository, reader)),
+    ]);
+    return [...tops].map(below).filter((other) => other !== folder);
+  }
+
+  #around(folder: string): WorkTreeAround | null {
     for (const top of withParents(folder)) {
       const repository = this.#repositories.get(top);
       if (repository === undefined) continue;
 
-      const below = (other: string): string => join(other, relative(top, folder));
-      const others = [...this.#repositories]
+      const otherTops = [...this.#repositories]
         .filter(([other, its]) => its === repository && other !== top)
-        .map(([other]) => below(other));
-      return { shared: below(repository), others };
+        .map(([other]) => other);
+      return { repository, otherTops, below: (other) => join(other, relative(top, folder)) };
     }
-    return { shared: folder, others: [] };
+    return null;
   }
 
   /** Looks on the disk for the work tree around a folder. A path may have another by now. */
@@ -54,7 +83,8 @@ export class WorkTrees {
       }
 
       const isKnown = this.#repositories.get(top) === repository;
-      const others = isKnown ? [] : await topsOf(repository, reader);
+      const recorded = isKnown ? [] : await recordedTopsOf(repository, reader);
+      const others = await topsAmong(recorded, repository, reader);
       for (const one of [...others, top]) this.#repositories.set(one, repository);
       if (!isKnown) this.#write();
       return;
@@ -77,16 +107,23 @@ async function repositoryAt(top: string, reader: SmallFileReader): Promise<strin
   return (await pathIn(join(own, 'commondir'), reader)) ?? realPathOf(own);
 }
 
-async function topsOf(repository: string, reader: SmallFileReader): Promise<string[]> {
+async function recordedTopsOf(repository: string, reader: SmallFileReader): Promise<string[]> {
   const records = join(repository, 'worktrees');
   const names = await reader.names(records);
   const linked = await Promise.all(
     names.map((name) => pathIn(join(records, name, 'gitdir'), reader)),
   );
-  const tops = [repository, ...linked].flatMap((path) =>
+  return [repository, ...linked].flatMap((path) =>
     path !== null && basename(path) === '.git' ? dirname(path) : [],
   );
-  // git keeps the record of a deleted work tree, in whose place another project may lie by now.
+}
+
+/** git keeps the record of a deleted work tree, in whose place another project may lie by now. */
+async function topsAmong(
+  tops: readonly string[],
+  repository: string,
+  reader: SmallFileReader,
+): Promise<string[]> {
   const found = await Promise.all(tops.map((top) => repositoryAt(top, reader)));
   return tops.filter((_, at) => found[at] === repository);
 }

@@ -16,7 +16,7 @@ type Stored = Readonly<Record<string, Readonly<Record<string, string>>>>;
 
 /**
  * A repository with the work trees `main`, `one` and `two`.
- * @param stored by work tree, what release 1.4.0 has stored for it
+ * @param stored by work tree, what release 1.4.0 has stored for it; 1.5.0 has stored by `main/.git`
  */
 function repository(stored: Stored = {}) {
   const top = realpathSync(temporary());
@@ -40,7 +40,7 @@ function repository(stored: Stored = {}) {
   return {
     sh,
     decisionIn,
-    decide: (name: string, decision: 'send' | 'skip' | null): Promise<void> =>
+    decide: (name: string, decision: 'send' | 'skip' | null): Promise<unknown> =>
       open().decide(join(top, name), [KEY], decision),
     decisions: async (): Promise<string> =>
       `${await decisionIn('main')} ${await decisionIn('one')} ${await decisionIn('two')}`,
@@ -62,7 +62,8 @@ it.each([
   { where: 'two', decision: 'skip', holding: 'skip skip skip' },
   { where: 'two', decision: 'send', holding: 'send skip send' },
   { where: 'one', decision: 'send', holding: 'send send send' },
-  { where: 'two', decision: null, holding: 'null null null' },
+  { where: 'one', decision: null, holding: 'null null null' },
+  { where: 'two', decision: null, holding: 'skip skip skip' },
 ] as const)('after $decision in $where, work trees that disagreed have: $holding', async (row) => {
   const { decide, decisions } = repository(DISPUTED);
   await decide(row.where, row.decision);
@@ -75,11 +76,58 @@ it('a file can be sent from a folder that 1.4.0 has stored as skipped', async ()
   expect(await decisionIn('one')).toBe('send');
 });
 
-it('the last decision holds in all work trees, wherever it was made', async () => {
-  const { decide, decisions } = repository();
-  await decide('main', 'skip');
+const SKIPPED_BY_1_5 = { 'main/.git': { [KEY]: 'skip' } };
+const SENT_BY_1_5 = { 'main/.git': { [KEY]: 'send' } };
+
+it.each<{ stored?: Stored; steps: string; holding: string }>([
+  { steps: 'send in one', holding: 'send send send' },
+  { steps: 'skip in one', holding: 'skip skip skip' },
+  { steps: 'skip in main, send in one', holding: 'skip send skip' },
+  { steps: 'send in one, skip in main', holding: 'skip send skip' },
+  { steps: 'skip in main, send in main', holding: 'send send send' },
+  { steps: 'skip in main, ask in one, send in one', holding: 'skip send skip' },
+  { steps: 'send in main, ask in one', holding: 'null null null' },
+  { stored: SKIPPED_BY_1_5, steps: 'send in one', holding: 'skip send skip' },
+  { stored: SKIPPED_BY_1_5, steps: 'send in main', holding: 'send skip skip' },
+  { stored: SKIPPED_BY_1_5, steps: 'ask in main', holding: 'null null null' },
+  { stored: SENT_BY_1_5, steps: 'skip in one', holding: 'skip skip skip' },
+])('after $steps, with $stored from before, three work trees have: $holding', async (row) => {
+  const { decide, decisions } = repository(row.stored);
+  for (const step of row.steps.split(', ')) {
+    const [decision, , where = ''] = step.split(' ');
+    await decide(where, decision === 'send' || decision === 'skip' ? decision : null);
+  }
+  expect(await decisions()).toBe(row.holding);
+});
+
+it.each([
+  { stored: SKIPPED_BY_1_5, holding: 'skip skip skip' },
+  { stored: SENT_BY_1_5, holding: 'send send send' },
+])('what 1.5.0 has stored holds in three work trees as: $holding', async (row) => {
+  expect(await repository(row.stored).decisions()).toBe(row.holding);
+});
+
+it('a `skip` names the work tree that still sends the secret', async () => {
+  const { decide } = repository();
   await decide('one', 'send');
-  expect(await decisions()).toBe('send send send');
+  expect(await decide('main', 'skip')).toEqual({ stillSending: [expect.stringMatching(/one$/)] });
+});
+
+it('a `send` in the only work tree that is left holds in those that are added later', async () => {
+  const { decide, decisionIn, sh } = repository(SKIPPED_BY_1_5);
+  await decide('one', 'skip');
+  sh('git -C main worktree remove ../one; git -C main worktree remove ../two');
+  await decide('main', 'send');
+  sh('git -C main worktree add -q ../three');
+  expect(await decisionIn('three')).toBe('send');
+});
+
+it('a `skip` holds in a work tree that was moved, after a `send` in another', async () => {
+  const { decide, decisionIn, sh } = repository();
+  await decide('one', 'skip');
+  sh('git -C main worktree remove ../two; git -C main worktree move ../one ../moved');
+  await decide('main', 'send');
+  expect(await decisionIn('moved')).toBe('skip');
 });
 
 it('a decision outlasts the work tree in which it was made', async () => {
