@@ -60,11 +60,17 @@ async function edit(cwd: string, files: Files): Promise<void> {
   writeTree(cwd, files);
 }
 
-/** @returns the exit code of meshwork */
-async function runOn(node: Node, cwd: string, line: string): Promise<number | null> {
+async function resultOn(node: Node, cwd: string, line: string) {
   const words = ['run', '--on', node, '--', line];
-  return (await mesh.node('here').run(words, { cwd, env: envHere() })).code;
+  const { code, stderr } = await mesh.node('here').run(words, { cwd, env: envHere() });
+  return { code, stderr: stderr.toString() };
 }
+
+/** @returns the exit code of meshwork */
+const runOn = async (node: Node, cwd: string, line: string): Promise<number | null> =>
+  (await resultOn(node, cwd, line)).code;
+
+const UP_TO_DATE = { code: 0, stderr: expect.not.stringContaining('out of date') };
 
 const saying = (word: string): Files => ({
   'main.c': `#include <stdio.h>\n#include <mine.h>\nint main() { printf("${word}"); }\n`,
@@ -139,8 +145,8 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, with a header in
     });
     shell(cwd, 'cmake -B build -DCMAKE_BUILD_TYPE=Debug; cmake --build build');
     await edit(cwd, saying('new'));
-    const code = await runOn('tower', cwd, BUILD);
-    const fetched = { code, prints: shell(cwd, 'build/p; cat build/said.txt') };
+    const { code, stderr } = await resultOn('tower', cwd, BUILD);
+    const fetched = { code, stderr, prints: shell(cwd, 'build/p; cat build/said.txt') };
     const namingTower = shell(cwd, `grep -rIl ${homeOf('tower')} build || true`);
 
     await edit(cwd, saying('newer'));
@@ -149,7 +155,7 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, with a header in
   });
 
   it('the program comes home, with what the build has generated', async () => {
-    expect((await builtOnTower()).fetched).toEqual({ code: 0, prints: 'newnew' });
+    expect((await builtOnTower()).fetched).toEqual({ ...UP_TO_DATE, prints: 'newnew' });
   });
 
   it('nothing that was configured there comes home', async () => {
@@ -158,6 +164,60 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, with a header in
 
   it('the next build here works, with its own settings', async () => {
     expect((await builtOnTower()).builtHere).toBe('newerCMAKE_BUILD_TYPE:STRING=Debug\n');
+  });
+});
+
+describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, configured here earlier', () => {
+  const BUILD = 'cmake -B build && cmake --build build';
+  const LISTS = `cmake_minimum_required(VERSION 3.13)
+    project(p NONE)
+    enable_testing()
+    configure_file(input.txt input.txt COPYONLY)
+    add_test(NAME green COMMAND true)\n`;
+  const NEW_TEST = { 'CMakeLists.txt': `${LISTS}add_test(NAME red COMMAND false)\n` };
+  const outOfDate = (file: string) => ({
+    code: 0,
+    stderr: expect.stringMatching(`build/ is out of date here.*build/${file}.*\`cmake build\``),
+  });
+
+  async function editedAfterBuild(files: Files): Promise<string> {
+    const cwd = project({ 'CMakeLists.txt': LISTS, 'input.txt': 'first' });
+    shell(cwd, BUILD);
+    await edit(cwd, files);
+    return cwd;
+  }
+
+  it.each<{ node: Node; files: Files; differing: string }>([
+    { node: 'older', files: { 'input.txt': 'second' }, differing: 'input.txt' },
+    { node: 'newer', files: NEW_TEST, differing: 'CTestTestfile.cmake' },
+  ])('a build on $node says that $differing is out of date here', async (row) => {
+    const cwd = await editedAfterBuild(row.files);
+    expect(await resultOn(row.node, cwd, BUILD)).toEqual(outOfDate(row.differing));
+  });
+
+  it('an edit that changes nothing of the configuration gets no notice', async () => {
+    const cwd = await editedAfterBuild({ 'README.md': 'new' });
+    expect(await resultOn('older', cwd, BUILD)).toEqual(UP_TO_DATE);
+  });
+
+  const withNewTest = sharedRun(async () => {
+    const cwd = await editedAfterBuild(NEW_TEST);
+    await runOn('older', cwd, BUILD);
+    const idle = await resultOn('older', cwd, 'cmake --build build');
+    const tested = shell(cwd, 'cmake build; cd build; ctest 2>&1 || true');
+    return { idle, tested, afterwards: await resultOn('older', cwd, BUILD) };
+  });
+
+  it('a build with nothing to do still says that the tests here are out of date', async () => {
+    expect((await withNewTest()).idle).toEqual(outOfDate('CTestTestfile.cmake'));
+  });
+
+  it('after the advised command, the new test fails here', async () => {
+    expect((await withNewTest()).tested).toContain('1 tests failed out of 2');
+  });
+
+  it('after the advised command, a build there gets no notice', async () => {
+    expect((await withNewTest()).afterwards).toEqual(UP_TO_DATE);
   });
 });
 

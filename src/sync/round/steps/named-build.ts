@@ -1,9 +1,12 @@
 // Finds what is to be fetched after a build on a named node, and what can't come and so fails the
 // command. `src/sync/rules/round/named-builds.ts` has the rule.
+import { posix } from 'node:path';
+import { escapeControls, pathWord, textOfBytes } from '../../../util/index.ts';
 import { OLDEST_US } from '../../rules/round/file-times.ts';
 import {
   type BuildTimes,
   builtThere,
+  configuredFromLaterSources,
   configuredOnlyThere,
   type DueFile,
   dueFiles,
@@ -11,8 +14,9 @@ import {
   isIdleForUnknownGoal,
   outdatedPrograms,
 } from '../../rules/round/named-builds.ts';
-import { filesOf, timeOf } from '../../rules/round/path-states.ts';
+import { filesOf, hasSameContent, timeOf } from '../../rules/round/path-states.ts';
 import type { RoundJob } from '../../thread/origin-interface.ts';
+import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { machineCodeAmong } from '../contents/machine-code-there.ts';
 import { lastScanUpTo } from '../state/start-scans.ts';
 import type { Round } from '../running-round.ts';
@@ -37,6 +41,8 @@ export async function decideNamedBuild(round: Round, situation: Situation): Prom
   const canProgramsCome = build.doesBuildRunHere === true && round.request.isOwnPath === true;
   const times = timesOf(round, situation, build);
   const due = dueFiles(states, times, canProgramsCome ? configuredOnlyThere(states) : () => false);
+  await reportOutdatedFolders(round, situation, configuredFromLaterSources(states, due, times));
+
   const toRead = due.filter((file) => (canProgramsCome ? file.mayBeConfiguration : file.isWritten));
   const machineCode = await machineCodeAmong(round.tree, filesOf(states.there, pathsOf(toRead)));
   const products = due.filter((file) => !file.mayBeConfiguration || machineCode.has(file.path));
@@ -74,6 +80,35 @@ function timesOf(
       return timeUs > OLDEST_US ? timeUs : (store.fetchedTimes.get(path) ?? timeUs);
     },
   };
+}
+
+/** Without this notice, `ctest` here would pass with the old list of tests and the old inputs. */
+async function reportOutdatedFolders(
+  { report, request, store, tree }: Round,
+  { states }: Situation,
+  configuredByFolder: ReadonlyMap<string, readonly string[]>,
+): Promise<void> {
+  for (const [folder, paths] of configuredByFolder) {
+    if (paths.length === 0) continue;
+    const here = new Map(filesOf(states.here, paths).map(({ path, entry }) => [path, entry]));
+    const there = new Map(filesOf(states.there, paths).map(({ path, entry }) => [path, entry]));
+    await Promise.all([
+      fillInHashes(store.endpoint, here, paths),
+      fillInHashes(tree, there, paths),
+    ]);
+    const differing = paths.filter((path) => !hasSameContent(here.get(path), there.get(path)));
+    const programs = await machineCodeAmong(tree, filesOf(there, differing));
+
+    const name = textOfBytes(folder) || '.';
+    const remedy = states.here.has(posix.join(folder, 'CMakeCache.txt'))
+      ? `run \`cmake ${pathWord(name)}\` here, in the project's folder,`
+      : 'build it here once';
+    report.notifyIfAny(
+      differing.filter((path) => !programs.has(path)),
+      (names) =>
+        `${escapeControls(name)}/ is out of date here, since what ${request.nodeName} has configured from newer sources stays there (${names}): ${remedy} before you test or use it`,
+    );
+  }
 }
 
 /** The programs that the command had no need to make again, and that are outdated here. */

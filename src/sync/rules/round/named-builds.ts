@@ -2,7 +2,8 @@
 // one rule decides each file of such folders: it is due here if the command wrote it, or if it was
 // made later than the one here. What a build tool keeps for itself stays, unless this machine has
 // never configured the folder and so has nothing of its own to lose.
-import { folderOf } from '../../../protocol/sync/tree-path.ts';
+import type { Entry } from '../../../protocol/sync/file-entry.ts';
+import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { isBuildState } from '../machine-code.ts';
 import type { RoundScope } from './carried-products.ts';
 import { OLDEST_US } from './file-times.ts';
@@ -63,7 +64,18 @@ export function configuredOnlyThere({ here, there }: RoundScope): (path: string)
 }
 
 /** CMake, configure and Meson write these when they have configured the folder above. */
-const CONFIGURED = /\/(?:CMakeFiles\/cmake\.check_cache|config\.log|build\.ninja)$/;
+const CONFIGURED = /(?:^|\/)CMakeFiles\/cmake\.check_cache$|\/(?:config\.log|build\.ninja)$/;
+
+/** When each folder with one of these files was last configured. */
+const configurationTimes = (
+  entries: RoundScope['here'],
+  paths: readonly string[],
+): Map<string, number> =>
+  new Map(
+    paths
+      .filter((path) => CONFIGURED.test(path))
+      .map((path) => [path.replace(CONFIGURED, ''), timeOf(entries.get(path))]),
+  );
 
 /** The files and links of the node's build folders. */
 export const builtThere = ({ there, unportableRootOf }: RoundScope): string[] =>
@@ -80,11 +92,7 @@ export function dueFiles(
 ): DueFile[] {
   const built = builtThere(scope);
   const timeThere = (path: string): number => timeOf(scope.there.get(path));
-  const configuredUs = new Map(
-    built
-      .filter((path) => CONFIGURED.test(path))
-      .map((path) => [path.replace(CONFIGURED, ''), timeThere(path)]),
-  );
+  const configuredUs = configurationTimes(scope.there, built);
   const startHereUs = start.sinceUs - skewUs;
   const wasSourceEdited = newestSourceUs(scope) > startHereUs;
 
@@ -104,6 +112,50 @@ export function dueFiles(
       foldersAbove(path).some((folder) => entry.timeUs <= (configuredUs.get(folder) ?? -1));
     return [{ path, isWritten: written, mayBeConfiguration }];
   });
+}
+
+const TEST_LIST = /(?:^|\/)CTestTestfile\.cmake$/;
+const C_CODE = /\.(?:[ch](?:pp|xx)?|cc|hh)$/;
+
+/**
+ * By each folder that was configured here, the files that the node has configured from later sources.
+ * They are not fetched, since they may as well hold what was found on that machine. If they differ
+ * from those here, the folder here is out of date.
+ *
+ * An edit of C code changes only a copy of that file or, by a glob, the list of tests. Without this
+ * exception, each edit would make a `config.h` that differs between the machines look outdated.
+ */
+export function configuredFromLaterSources(
+  scope: RoundScope,
+  due: readonly DueFile[],
+  { skewUs }: BuildTimes,
+): Map<string, string[]> {
+  const { here, there } = scope;
+  const configured = [
+    ...due.filter((file) => file.mayBeConfiguration).map(({ path }) => path),
+    ...builtThere(scope).filter((path) => TEST_LIST.test(path)),
+  ];
+
+  const timesHere = configurationTimes(here, [...here.keys()]);
+  const byFolder = new Map<string, string[]>();
+  for (const [folder, configuredUs] of timesHere) {
+    const isSubBuild = foldersAbove(folder).some((above) => timesHere.has(above));
+    if (configuredUs <= OLDEST_US || isSubBuild) continue;
+
+    const edits = pathsWhere(
+      here,
+      (entry, path) => timeOf(entry) > configuredUs && isEdit(scope, path, entry),
+    );
+    const hasOtherThanCode = edits.some((path) => !C_CODE.test(path));
+    const editedNames = new Set(edits.map(nameOf));
+    const mayFollowFromEdit = (path: string): boolean =>
+      TEST_LIST.test(path) ? edits.length > 0 : hasOtherThanCode || editedNames.has(nameOf(path));
+    const isLater = (path: string): boolean =>
+      (folder === '' || path.startsWith(`${folder}/`)) &&
+      timeOf(there.get(path)) - skewUs > configuredUs;
+    byFolder.set(folder, configured.filter(isLater).filter(mayFollowFromEdit));
+  }
+  return byFolder;
 }
 
 const EXECUTABLE_BITS = 0o111;
@@ -138,12 +190,13 @@ export function outdatedPrograms(
   return paths.filter((path) => isProgram(path) && isMissed(path) && !isCurrent(path));
 }
 
+const isEdit = (scope: RoundScope, path: string, entry: Entry): boolean =>
+  isSource(scope, path) && scope.unportableRootOf(path, entry) === undefined;
+
 function newestSourceUs(scope: RoundScope): number {
   let newestUs = 0;
-  for (const [path, entry] of scope.here) {
-    const isEdit = isSource(scope, path) && scope.unportableRootOf(path, entry) === undefined;
-    if (isEdit) newestUs = Math.max(newestUs, timeOf(entry));
-  }
+  for (const [path, entry] of scope.here)
+    if (isEdit(scope, path, entry)) newestUs = Math.max(newestUs, timeOf(entry));
   return newestUs;
 }
 
