@@ -28,6 +28,7 @@ import {
   choice,
   decimal,
   flag,
+  flagOr,
   integer,
   list,
   noteOf,
@@ -225,7 +226,7 @@ const sections = {
     }),
     keep_days: integer({ min: 1, max: 3650, fallback: 7, unit: 'days' }),
     keep_max: integer({ min: 10, max: 100_000, fallback: 10_000, what: 'jobs that have ended' }),
-    second_try: flag(true),
+    second_try: flagOr('exact', true),
   }),
   sync: section({
     ignored_bytes_max: integer({

@@ -304,12 +304,58 @@ describe('what is learned', () => {
   it.each([
     { lockfile: 'api/Gemfile.lock', ignored: '' },
     { lockfile: 'Gemfile.lock', ignored: 'Gemfile.lock' },
+    { lockfile: '.pre-commit-config.yaml', ignored: '' },
   ])('a node gets a first try again after a change of $lockfile', async ({ lockfile, ignored }) => {
     const lacksGem = `node === 'tower' && fs.readFileSync('${lockfile}', 'utf8') === 'two'`;
     const made = project(`if (${lacksGem}) fail();`, { [lockfile]: 'one', '.gitignore': ignored });
     await made.call('make check');
     writeTree(made.cwd, { [lockfile]: 'two' });
     await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
+  });
+});
+
+describe('a part of a line that a node has passed', () => {
+  const PART = 'bin/pytest tests/test_new.py -x';
+  const RED = "if (fs.existsSync('red')) fail();";
+
+  /** The suite has passed on tower, and then the file `red` was added. */
+  async function afterGreenSuite(program: string): Promise<Project> {
+    const made = project(program, { 'bin/pytest': '#!/bin/sh\nexec node check.cjs\n' });
+    chmodSync(join(made.cwd, 'bin/pytest'), 0o755);
+    await made.call('bin/pytest -q 2>&1 | tail');
+    writeTree(made.cwd, { red: '' });
+    return made;
+  }
+
+  it('a red part runs once, and one line says where it ran and how to run it here', async () => {
+    const { call } = await afterGreenSuite(RED);
+    expect(await call(PART)).toMatchObject({
+      return_code: 1,
+      stdout: 'on tower\n',
+      notices: [expect.stringMatching(/^it failed on tower, .* run --local.*auto_route false/)],
+    });
+  });
+
+  it.each([
+    { lack: 'a program', fails: "execFileSync('own-converter')" },
+    { lack: 'a server', fails: "{ console.log('Connection refused'); fail(); }" },
+  ])('a part whose output says that its node lacks $lack runs here again', async ({ fails }) => {
+    const made = await afterGreenSuite(`if (node === 'tower' && fs.existsSync('red')) ${fails}`);
+    const { code, stdout } = await desk.run(['run', '--', PART], made.options);
+    expect({ code, stdout: stdout.toString() }).toEqual({ code: 0, stdout: 'on desk\n' });
+  });
+
+  it('a part that then passes here ends the trust for all parts of the line', async () => {
+    const made = await afterGreenSuite(`if (node === 'tower') ${RED}`);
+    await made.call(PART);
+    await desk.must(['run', '--local', '--', PART], made.options);
+    expect(await made.call('bin/pytest -k other')).toMatchObject({ return_code: 0, attempts: 2 });
+  });
+
+  it('a part that is an item of `map` gets its second try', async () => {
+    const made = await afterGreenSuite(RED);
+    await desk.run(['map', '--', 'bin/pytest', '{}', ':::', 'test_a.py'], made.options);
     expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
   });
 });

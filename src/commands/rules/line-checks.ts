@@ -9,6 +9,7 @@ import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts
 import { seeThroughWrappers } from './shell/inner-commands.ts';
 import { keepsShellPlain, startsProgram } from './shell/plain-shell.ts';
 import { parseShellLine, readWord } from './shell/shell-line.ts';
+import type { TestSelection } from './test-selection.ts';
 
 /** With more, `withCodesNoted` could make a line too long for one argument. */
 const CHECKS_MAX = 64;
@@ -29,6 +30,8 @@ export interface LineChecks {
   readonly count: number;
   /** The sum of the limits that timeout(1) sets for the checks; Infinity if one has none. */
   readonly limitMs: number;
+  /** The tests that it runs, if those are known. Only an origin looks for them. */
+  readonly tests?: TestSelection | undefined;
 }
 
 /** What the syntax around a command means for it. */

@@ -8,6 +8,7 @@ import type { StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
+import type { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { MissingEngines } from './missing-engines.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
@@ -66,6 +67,8 @@ interface FirstTry {
   holdsStdout: boolean;
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
+  /** Null unless the node has passed a line of which the command is a part. */
+  readonly signsOfLack: SignsOfLack | null;
 }
 
 /** A client has cancelled the job, or this node ends it of its own accord. */

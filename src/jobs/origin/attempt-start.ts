@@ -146,7 +146,7 @@ function nodeNotices(
   );
 }
 
-/** Has the output searched for the names of withheld variables, taken ports and missing engines. */
+/** Has the output searched for withheld variables, taken ports, and what its machine lacks. */
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
   if (active.streams === null) return;
 
@@ -154,6 +154,7 @@ function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null)
     sentEnvironment?.onOutput?.(bytes);
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
+    active.firstTry?.signsOfLack?.read(Buffer.from(bytes).toString('latin1'));
   };
 }
 

@@ -19,16 +19,24 @@ import {
   trackedSpecOf,
   verdictOf,
 } from '../rules/tries/first-try.ts';
+import { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import {
   betweenTriesText,
   cutShortText,
+  failedAsPartText,
   failsHereTooText,
   noVerdictText,
   ranAgainAndStaysText,
   whyHeldStays,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
-import { type ActiveJob, hadPipedInput, isTakenOver, newScheduledStage } from './active-job.ts';
+import {
+  type ActiveJob,
+  hadPipedInput,
+  isFromEarlierDaemon,
+  isTakenOver,
+  newScheduledStage,
+} from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
@@ -68,21 +76,29 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const { spec, streams, prepared } = active;
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
-  if (shared.track.hasPassedOn(trackedSpecOf(spec, prepared?.checks), node, prepared?.lockfiles))
-    return;
+  const tracked = trackedSpecOf(spec, prepared?.checks);
+  if (shared.track.hasPassedOn(tracked, node, prepared?.lockfiles)) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
     active.streams?.releaseStdout();
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  const firstTry = { holdsStdout: true, timer };
+  // A part's stdout waits all the same, since its output may yet call for a second try. Output that
+  // this daemon does not see might do so, too.
+  const seesOutput = streams !== null && !isFromEarlierDaemon(active);
+  const isPart = seesOutput && shared.track.hasPassedWholeOn(tracked, node, prepared?.lockfiles);
+  const firstTry = { holdsStdout: true, timer, signsOfLack: isPart ? new SignsOfLack() : null };
   active.firstTry = firstTry;
 
   if (spec.terminal !== null) return;
   streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
   streams?.keepEndings(ENDING_BYTES_MAX);
 }
+
+/** Whether a first try has failed, and that counts because it is a part of what its node has passed. */
+const hasFailedAsPart = (active: ActiveJob, ended: JobEnded): boolean =>
+  active.firstTry?.signsOfLack?.isPlainFailure(outcomeOfTry(active, ended)) === true;
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
 function leftMsAfter({ spec, prepared }: ActiveJob, ended: JobEnded): number {
@@ -173,7 +189,8 @@ export function isDueForSecondTry(
     returned !== undefined && hasOwnChangeHeld(active, returned) && !hasDelivered(active, returned);
   const mayMakeUp =
     (lacksProducts || hasHeldChanges) && mayRunHereAgain(shared, active, place.node);
-  if (returned === undefined ? firstTry === null : !mayMakeUp) return false;
+  const isOnTrial = firstTry !== null && !hasFailedAsPart(active, ended);
+  if (returned === undefined ? !isOnTrial : !mayMakeUp) return false;
 
   return needsSecondTry({
     attempt: ended.attempt,
@@ -295,7 +312,7 @@ function learnFromOnlyTry(
 /**
  * Adds a job's end to the track record. If its second try was cut short, the client gets the end of
  * the first one's output, since nothing else tells of the failure.
- * @returns the notice about its two tries, if it had them
+ * @returns the notice about its two tries, or about why a part of a line had only one
  */
 export function learnFromTries(
   shared: SharedState,
@@ -308,8 +325,9 @@ export function learnFromTries(
 
   const failed = failedTryOf(shared, active);
   if (failed === undefined) {
-    if (result.kind === 'ended') learnFromOnlyTry(shared, active, result, record);
-    return [];
+    if (result.kind !== 'ended') return [];
+    learnFromOnlyTry(shared, active, result, record);
+    return hasFailedAsPart(active, result.ended) ? [failedAsPartText(result.place.name)] : [];
   }
 
   if (failed.held !== undefined) return [ranAgainAndStaysText(failed)];

@@ -93,6 +93,7 @@ export interface OriginServiceOptions extends ThisNode {
     TrackStore,
     | 'isRuleOn'
     | 'hasPassedOn'
+    | 'hasPassedWholeOn'
     | 'hashOfLockfiles'
     | 'notePass'
     | 'noteWrongFailure'

@@ -55,7 +55,7 @@ const EDITORCONFIG: Search = {
   finds: named('.editorconfig'),
   until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im },
 };
-const PYTEST_INI: Files = {
+export const PYTEST_INI: Files = {
   ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
   'pyproject.toml': /^\[tool\.pytest\b/m,
   'tox.ini': /^\[pytest\]/m,

@@ -7,12 +7,15 @@ import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
+import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
+import { KEYED_CHARS_MAX } from '../../rules/history/command-key.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import type { TrackedSpec } from '../../rules/tries/first-try.ts';
 import {
   type Circumstances,
   NO_TRACK,
@@ -36,7 +39,8 @@ interface TrackStoreOptions extends Pick<
   readonly projects: Pick<ProjectService, 'hashOfLockfiles'>;
 }
 
-type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'>;
+type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
+  Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
 
 export class TrackStore {
   readonly #options: TrackStoreOptions;
@@ -62,12 +66,19 @@ export class TrackStore {
 
   /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
   get isRuleOn(): boolean {
-    return this.#options.config.jobs.second_try;
+    return this.#options.config.jobs.second_try !== false;
   }
 
   /** @param lockfiles their hash; absent for a job without a project */
   hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
     return this.#record.hasPassedOn(this.#idOf(spec), node, lockfiles);
+  }
+
+  /** Whether the node has passed a line of which this one is a part. */
+  hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
+    if (this.#options.config.jobs.second_try === 'exact') return false;
+    const ids = this.#idsForParts(spec, spec.tests?.wholes);
+    return ids.some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
   /**
@@ -160,17 +171,23 @@ export class TrackStore {
 
   notePass(spec: CommandInFolder, node: NodeId, lockfiles = ''): void {
     const id = this.#idOf(spec);
-    const isNews =
+    const forParts = this.#idsForParts(spec, spec.tests && [spec.tests.own]);
+    const news =
       node === this.#options.self()
-        ? this.#record.notePassHere(id)
-        : this.#record.notePassThere(id, node, lockfiles);
-    if (isNews) this.#writeThrottled();
+        ? [this.#record.notePassHere(id)]
+        : [id, ...forParts].map((one) => this.#record.notePassThere(one, node, lockfiles));
+    if (news.includes(true)) this.#writeThrottled();
   }
 
-  /** @param lockfiles their hash at the time of the failure */
+  /**
+   * The node also loses its trust for all parts of each line that the command is a part of.
+   * @param lockfiles their hash at the time of the failure
+   */
   noteWrongFailure(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
     this.#record.noteWrongFailure(this.#idOf(spec), node, circumstances);
+    for (const id of this.#idsForParts(spec, spec.tests?.wholes))
+      this.#record.voidPass(id, node, lockfiles);
     this.#write();
   }
 
@@ -208,6 +225,23 @@ export class TrackStore {
 
   #idOf(spec: CommandInFolder): string {
     return this.#options.history.idOf(spec);
+  }
+
+  /**
+   * A line's pass vouches for its parts under an id of its own, so that this trust can end while the
+   * line keeps its pass. Variables that were given with `--env` count like those on the line.
+   */
+  #idsForParts(
+    { cwd, env = {}, named_env: named = [] }: CommandInFolder,
+    lines: readonly (readonly string[])[] = [],
+  ): string[] {
+    const given = Object.entries(env).filter(
+      ([name]) => named.includes(name) || !isInheritedVariable(name),
+    );
+    return lines
+      .map((words) => ['parts of', ...given.flat(), ...words].join(' '))
+      .filter((line) => line.length <= KEYED_CHARS_MAX)
+      .map((line) => this.#idOf({ cwd, command: { kind: 'line', line } }));
   }
 
   #circumstancesOf(node: string, lockfiles: string): Circumstances | null {

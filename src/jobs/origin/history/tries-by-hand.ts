@@ -7,6 +7,7 @@ import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Home } from '../../../settings/home-paths.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
+import type { TrackedSpec } from '../../rules/tries/first-try.ts';
 import { leftOutText } from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
 import type { TrackStore } from './track-store.ts';
@@ -22,6 +23,8 @@ interface TriesByHandOptions {
 }
 
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
+  /** A run here that is no job is not examined, so only this tells of which lines it is a part. */
+  readonly spec: TrackedSpec;
   /** The folder and the words of the command, by which a shim recognises it. */
   readonly line: string;
   /** A fingerprint of the project's sources after the failure. */
@@ -39,7 +42,7 @@ export class TriesByHand {
     this.#writeFailedList();
   }
 
-  async onFailedThere(spec: JobSpec, { node, name }: AttemptPlace): Promise<void> {
+  async onFailedThere(spec: TrackedSpec, { node, name }: AttemptPlace): Promise<void> {
     if (!this.#options.track.isRuleOn) return;
 
     const { command, cwd } = spec;
@@ -48,6 +51,7 @@ export class TriesByHand {
     this.#failures.set(this.#options.history.idOf(spec), {
       node,
       name,
+      spec,
       line,
       fingerprint,
       lockfilesOfRetry: null,
@@ -76,7 +80,7 @@ export class TriesByHand {
     if (failure === undefined || failure.lockfilesOfRetry === null || !hasPassed) return [];
 
     const { node, name, lockfilesOfRetry } = failure;
-    this.#options.track.noteWrongFailure(spec, node, lockfilesOfRetry);
+    this.#options.track.noteWrongFailure(failure.spec, node, lockfilesOfRetry);
     return [`it failed on ${name} and passed here on the same files, so ${leftOutText(name)}`];
   }
 

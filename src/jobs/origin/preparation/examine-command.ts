@@ -8,6 +8,7 @@ import {
   type ServerAccess,
   socketUserOf,
   type TaskFindings,
+  testSelectionOf,
 } from '../../../commands/index.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
@@ -181,7 +182,14 @@ export async function examineCommand(
   // A run with `--local` is judged like any other, although its makefiles are not read.
   const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
   const mayEarnEvidence = evidence?.kind === 'name' || evidence?.kind === 'none';
-  const checks = mayBeCheck || mayEarnEvidence ? lineChecksOf(spec.command) : undefined;
+  // Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too.
+  const isItemOfMap = spec.batch !== undefined && spec.target.kind === 'any';
+  const tests =
+    mayBeCheck && !isItemOfMap
+      ? await testSelectionOf(directInvocations, caller, context.lists)
+      : undefined;
+  const checks =
+    mayBeCheck || mayEarnEvidence ? { ...lineChecksOf(spec.command), tests } : undefined;
   // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
   const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, context.lists);
   // A run without a job is known only by the exit code of its whole line.

@@ -24,7 +24,8 @@ export interface CommandKey {
   readonly kind: string;
 }
 
-const CHARS_MAX = 4096;
+/** Commands that differ only after so many characters have the same key. */
+export const KEYED_CHARS_MAX = 4096;
 const UUID = /\b[0-9a-f]{8}-(?:[0-9a-f]{4}-){3}[0-9a-f]{12}\b/gi;
 /** A commit or another digest: hexadecimal, with at least one letter and one digit. */
 const HASH = /\b(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,64}\b/g;
@@ -72,7 +73,7 @@ export const workKeyOf = ({ exact }: CommandKey): string => fingerprint(`work ${
 function normalised(command: Command, root: string): string {
   const text = (command.kind === 'line' ? command.line : command.argv.join(' ')).slice(
     0,
-    CHARS_MAX,
+    KEYED_CHARS_MAX,
   );
   const withoutRoot = root === '/' ? text : text.replaceAll(root, '.');
   return withoutRoot

@@ -1,7 +1,8 @@
 // Decides whether a job that has ended on another node runs here again, and what the two runs show.
 //
-// A failure elsewhere counts only if that node has passed the command before. Until then, the
-// origin answers a failure by running the job here, and only that result counts. It does the same
+// A failure elsewhere counts only if that node has passed the command before, or a line of which it
+// is a part (see `signs-of-lack.ts`). Until then, the origin answers a failure by running the job
+// here, and only that result counts. It does the same
 // for a build on any node that passes, but whose products don't become the ones here, and for
 // a command that left unasked, and whose changes are held.
 //
@@ -53,8 +54,10 @@ export function mayGetSecondTry(
 }
 
 /** The job as the track record knows it. */
-export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): JobSpec =>
-  checks === undefined ? spec : { ...spec, command: checks.command };
+export type TrackedSpec = JobSpec & Pick<LineChecks, 'tests'>;
+
+export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): TrackedSpec =>
+  checks === undefined ? spec : { ...spec, command: checks.command, tests: checks.tests };
 
 /** timeout(1) ends with this code when it has ended its command. */
 const TIMEOUT_CODE = 124;

@@ -1,6 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
 // whether it fails here, and whether it is marked to stay here. A command is known by a key, which
-// may also stand for a unit of a suite.
+// may also stand for a unit of a suite, or for all parts of a line.
 import { z } from 'zod';
 import { RecentMap } from '../../../util/index.ts';
 
@@ -115,11 +115,15 @@ export class TrackRecord {
 
   /** The command has failed on the node, and then passed here. Its pass there is void. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
-    if (this.hasPassedOn(key, node, lockfiles))
-      this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
+    this.voidPass(key, node, lockfiles);
     this.#removeLeftOut(key, node);
     this.#leftOut = [...this.#leftOut, { key, node, tools, lockfiles }].slice(-LEFT_OUT_MAX);
     this.#failing.delete(key);
+  }
+
+  voidPass(key: string, node: string, lockfiles: string): void {
+    if (this.hasPassedOn(key, node, lockfiles))
+      this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
   }
 
   /** The command has failed on another node, and then here too. */

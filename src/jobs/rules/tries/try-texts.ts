@@ -46,6 +46,9 @@ export const wrongFailureText = (failed: FailedTry): string =>
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
 
+export const failedAsPartText = (name: string): string =>
+  `it failed on ${name}, which has passed these tests as a whole; \`${cliCommand('run --local')}\` (in MCP: auto_route false) runs it here`;
+
 export const noVerdictText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so only a run here counts${keptText(failed)}`;
 
@@ -76,6 +79,6 @@ export const whyFailingStays = (id: string): string =>
 export function stdoutWaitsNotices({ state, executed_on: name, first_try }: JobRecord): string[] {
   if (state !== 'running' || first_try?.holds_stdout !== true) return [];
   return [
-    `it has never passed on ${name}, and runs here again if it fails there: so its stdout is held back for now`,
+    `it has never passed on ${name}, and may run here again if it fails there: so its stdout is held back for now`,
   ];
 }

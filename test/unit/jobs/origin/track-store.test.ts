@@ -17,16 +17,17 @@ const commandOf = (line: string): Pick<JobSpec, 'cwd' | 'command'> => ({
 });
 const CHECKS = [commandOf('make check'), commandOf('make lint')] as const;
 
-function storeIn(jobs: string): TrackStore {
+function storeIn(jobs: string, secondTry: boolean | 'exact' = true): TrackStore {
   return new TrackStore({
     ...fakeNode({
       home: { jobs },
-      config: { jobs: { second_try: true } },
+      config: { jobs: { second_try: secondTry } },
       log: silentLogger,
       self: () => DESK,
       mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
       link: (node: NodeId) => ({ protocol: node === ATTIC ? 6 : 7 }),
       hasThisPlatform: () => true,
+      factsOfNode: () => null,
     }),
     history: { idOf: ({ command }) => JSON.stringify(command) },
     projects: { hashOfLockfiles: async () => '' },
@@ -65,6 +66,52 @@ it('a damaged track record counts as empty', () => {
   const jobs = folder();
   writeFileSync(join(jobs, 'track-record.json'), '{"passed": 7');
   expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);
+});
+
+const SUITE = { ...commandOf('pytest'), tests: { own: ['pytest'], wholes: [['pytest']] } };
+const PART = {
+  ...commandOf('pytest -k adds'),
+  tests: { own: ['pytest', '-k adds'], wholes: [['pytest', '-k adds'], ['pytest']] },
+};
+
+function withPassedSuite(secondTry: boolean | 'exact' = true): TrackStore {
+  const store = storeIn(folder(), secondTry);
+  store.notePass(SUITE, TOWER, 'lockfiles');
+  store.close();
+  return store;
+}
+
+it('a node that has passed a suite is trusted with its parts', () => {
+  expect(withPassedSuite().hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(true);
+});
+
+it.each([
+  { when: 'on another node', part: PART, node: ATTIC, lockfiles: 'lockfiles' },
+  { when: 'with other lockfiles', part: PART, node: TOWER, lockfiles: 'changed' },
+  {
+    when: 'with --env',
+    part: { ...PART, env: { SLOW: '1' } },
+    node: TOWER,
+    lockfiles: 'lockfiles',
+  },
+])('the pass of a suite says nothing of a part $when', ({ part, node, lockfiles }) => {
+  expect(withPassedSuite().hasPassedWholeOn(part, node, lockfiles)).toBe(false);
+});
+
+it('with second_try = "exact", no node is trusted with a part', () => {
+  expect(withPassedSuite('exact').hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
+});
+
+it('a suite keeps its own pass when its node has failed a part wrongly', () => {
+  const store = withPassedSuite();
+  store.noteWrongFailure(PART, TOWER, 'lockfiles');
+  expect(store.hasPassedOn(SUITE, TOWER, 'lockfiles')).toBe(true);
+});
+
+it('a node that has failed a suite wrongly is no longer trusted with its parts', () => {
+  const store = withPassedSuite();
+  store.noteWrongFailure(SUITE, TOWER, 'lockfiles');
+  expect(store.hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
 });
 
 function unfitFor(store: TrackStore, text: string): NodeId[] {

@@ -1,0 +1,199 @@
+// Tells of which other lines a line of tests is a part. `pytest tests/test_a.py -k adds -x` runs only
+// tests that `pytest` runs too, so a node that has passed `pytest` has what the shorter run needs.
+//
+// Whatever is not known to choose among the tests, or to change only what is printed or when the run
+// stops, stays among the words: `-m slow`, a variable, a wrapper, the rest of a package script. Two
+// lines that differ in any of that are therefore never taken for a part and its whole.
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import type { ClassLists } from './classes/class-lists.ts';
+import { classifyInvocation } from './classes/invocation-class.ts';
+import type { Invocation } from './shell/command-walk.ts';
+import { scriptCallOf } from './shell/package-scripts.ts';
+import { byNames } from './word-lists.ts';
+import { isOuterWrapper } from './work-form.ts';
+
+type Words = readonly string[];
+
+export interface TestSelection {
+  /** The words for the tests that the line runs, however it prints them. */
+  readonly own: Words;
+  /** The words of each line that runs all of those tests. `own` is among them. */
+  readonly wholes: readonly Words[];
+}
+
+/** The patterns for options match a single word, or else two words with a blank between them. */
+interface Syntax {
+  readonly subcommand?: string;
+  /** These options only change what is printed, or when the run stops. */
+  readonly prints: RegExp;
+  readonly namesTests: RegExp;
+  readonly operands: 'paths' | 'names';
+  /** The paths that stand for the whole suite. */
+  readonly allPaths?: Words;
+  /** An option such as `--selectProjects` takes all the operands that follow it. */
+  readonly hasListOptions?: true;
+}
+
+const SYNTAXES = byNames<Syntax>({
+  vitest: {
+    prints:
+      /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
+    namesTests: /^(?:-t|--testNamePattern)[= ]/,
+    operands: 'paths',
+  },
+  jest: {
+    prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
+    namesTests: /^(?:-t|--testNamePattern)[= ]/,
+    operands: 'paths',
+    hasListOptions: true,
+  },
+  pytest: {
+    prints:
+      /^(?:-[lqsvx]+|-r[a-zA-Z]+|--(?:quiet|verbose|exitfirst|showlocals|no-header|no-summary|disable-warnings|(?:tb|maxfail|color|durations|capture)[= ][\w-]+))$/,
+    namesTests: /^-k./,
+    operands: 'paths',
+  },
+  go: {
+    subcommand: 'test',
+    // `-count=1` is the way to have a result printed that does not come from Go's cache.
+    prints: /^--?(?:v|json|failfast|count[= ]1)$/,
+    namesTests: /^--?run[= ]/,
+    operands: 'paths',
+    allPaths: ['./...'],
+  },
+  cargo: {
+    subcommand: 'test',
+    prints: /^(?:--|-q|-v+|--(?:quiet|verbose|no-?capture|show-output|no-fail-fast|color[= ]\w+))$/,
+    namesTests: /^--exact$/,
+    operands: 'names',
+  },
+});
+
+/** These do something else than run the tests that their operands choose. */
+const OTHER_VITEST_COMMAND = /^(?:bench|dev|init|list|related|typecheck|watch)$/;
+
+/** The one call of a line whose tests are chosen. */
+export interface RunnerCall {
+  readonly runner: string;
+  readonly call: Invocation;
+  /** The words of the line's other commands, and its variables. */
+  readonly around: Words;
+  readonly args: Words;
+  readonly syntax: Syntax;
+}
+
+/**
+ * The last call of a test runner, also behind wrappers and package scripts. A runner behind turbo or
+ * nx is not among the invocations, which is right: their pass may have come from a cache.
+ * @param folderOf names the folder in which a call runs
+ * @returns null if there is none, or if some words are known only when the line runs
+ */
+export function runnerCallOf(
+  invocations: readonly Invocation[],
+  lists: ClassLists,
+  folderOf: (call: Invocation) => string,
+): RunnerCall | null {
+  const calls = invocations.filter((one) => one.name !== 'cd' && !isOuterWrapper(one));
+  const runnerAt = calls.findLastIndex((one) => syntaxOf(one) !== undefined);
+  const call = calls[runnerAt];
+  const syntax = call && syntaxOf(call);
+  if (call === undefined || syntax === undefined) return null;
+
+  // Light commands after the runner only handle its output.
+  const counted = calls.filter(
+    (one, at) => at <= runnerAt || classifyInvocation(one, lists)?.class !== 'light',
+  );
+  if (counted.some(hasUnknownWords)) return null;
+
+  const around = counted.flatMap((one, at) => [
+    folderOf(one),
+    ...Object.entries(one.assigned).flat(),
+    ...(one === call ? [call.name] : ownWordsOf(one, counted[at + 1])),
+    ';',
+  ]);
+  const runner = canonicalName(call.name);
+  const words = textsOf(call.args);
+  const hasSubcommand =
+    syntax.subcommand !== undefined || (runner === 'vitest' && words[0] === 'run');
+  return { runner, call, around, syntax, args: words.slice(hasSubcommand ? 1 : 0) };
+}
+
+function syntaxOf({ name, args }: Invocation): Syntax | undefined {
+  const runner = canonicalName(name);
+  const syntax = SYNTAXES.get(runner);
+  if (runner === 'vitest' && args.some(({ text }) => OTHER_VITEST_COMMAND.test(text)))
+    return undefined;
+  return syntax?.subcommand === undefined || syntax.subcommand === args[0]?.text
+    ? syntax
+    : undefined;
+}
+
+const hasUnknownWords = ({ argv, pathsFromInput }: Invocation): boolean =>
+  pathsFromInput !== null || argv.some(({ dynamic }) => dynamic);
+
+/** A call without the words that it hands on, since those are read where they arrive. */
+function ownWordsOf(call: Invocation, inner: Invocation | undefined): Words {
+  const words = textsOf(call.argv);
+  if (!call.onlyRunsOthers) return words;
+
+  const handedOn = (scriptCallOf(canonicalName(call.name), call.args) ?? inner)?.args ?? [];
+  const own = words.slice(0, Math.max(1, words.length - handedOn.length));
+  // `npm run test --` is `npm test`.
+  return own.filter((word) => word !== '--' && word !== 'run');
+}
+
+interface SortedWords {
+  readonly others: string[];
+  readonly paths: string[];
+  readonly names: string[];
+}
+
+/** @param takesValue whether an unknown option is read as one that takes the next word */
+function sortWords({ args, syntax }: RunnerCall, takesValue: boolean): SortedWords {
+  const sorted: SortedWords = { others: [], paths: [], names: [] };
+  let isValue = false;
+  for (let at = 0; at < args.length; at++) {
+    const word = args[at] ?? '';
+    if (!word.startsWith('-')) {
+      sorted[isValue ? 'others' : syntax.operands].push(word);
+      isValue &&= syntax.hasListOptions === true;
+      continue;
+    }
+
+    const known = [word, args.slice(at, at + 2).join(' ')].find(
+      (option) => syntax.prints.test(option) || syntax.namesTests.test(option),
+    );
+    isValue = known === undefined && takesValue && !word.includes('=');
+    if (known === undefined) sorted.others.push(word);
+    else if (syntax.namesTests.test(known)) sorted.names.push(known);
+    if (known !== undefined && known !== word) at += 1;
+  }
+  return sorted;
+}
+
+/** @param isInSuite whether the runner would come to this path if it were given none */
+export function selectionOf(call: RunnerCall, isInSuite: (path: string) => boolean): TestSelection {
+  const { around, syntax } = call;
+  // Only the runner knows whether the word after an unknown option is its value, as in `-m slow`, or
+  // a path, as in `-race ./store`. Both readings are tried. The wrong one does no harm: it takes the
+  // value from an option that needs one, and such a line has never passed.
+  const withValues = sortWords(call, true);
+  const readings = [withValues, sortWords(call, false)];
+
+  // Several paths or names add up. So all of them are removed or none, or else `pytest a` would
+  // answer for `pytest a b`.
+  const wholes = readings.flatMap(({ others, paths, names }) => {
+    const files = paths.map((path) => path.replace(/::.*/s, ''));
+    const all = files.every(isInSuite) ? [syntax.allPaths ?? []] : [];
+    return [paths, files, ...all].flatMap((wider) => [
+      [...around, ...others, ...wider, ...names],
+      [...around, ...others, ...wider],
+    ]);
+  });
+  return {
+    own: [...around, ...withValues.others, ...withValues.paths, ...withValues.names],
+    wholes,
+  };
+}
+
+const textsOf = (words: Invocation['args']): string[] => words.map(({ text }) => text);

@@ -1,0 +1,35 @@
+// A node that has passed a line is trusted with its parts. But a new test may need a program or a
+// server that no earlier one did, and the output then mostly says so.
+import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+
+/** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
+const OVERLAP_CHARS = 64;
+/** A shell ends with these codes if it can't start a program. */
+const NOT_STARTED_CODES: readonly number[] = [126, 127];
+/**
+ * Python and Rust report a missing program as they do a missing file, so that counts, too. A missing
+ * module does not: it is how a test fails that was written before its code.
+ */
+const MISSING_PROGRAM =
+  /command not found|(?:sh|\d): \S+: not found|\bENOENT\b|no such file or directory|executable (?:file not found|doesn't exist)/i;
+const REFUSED_CONNECTION =
+  /ECONNREFUSED|connection ?refused|(?:can ?not|can't|could not|couldn't|failed to) connect/i;
+
+export class SignsOfLack {
+  #lastOutput = '';
+  #hasSeenAny = false;
+
+  /** @param chunk the next piece of the attempt's output */
+  read(chunk: string): void {
+    if (this.#hasSeenAny) return;
+    const text = this.#lastOutput + chunk;
+    this.#lastOutput = text.slice(-OVERLAP_CHARS);
+    this.#hasSeenAny = MISSING_PROGRAM.test(text) || REFUSED_CONNECTION.test(text);
+  }
+
+  /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */
+  isPlainFailure(outcome: Outcome): boolean {
+    if (outcome.kind !== 'exited' || this.#hasSeenAny) return false;
+    return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
+  }
+}
