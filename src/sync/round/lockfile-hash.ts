@@ -13,6 +13,8 @@ const FILE_BYTES_MAX = 16 * MIB;
 const PROJECTS_MAX = 64;
 /** Such as those of NuGet, Gradle and Swift. */
 const OTHER_LOCKFILE = /(?:[.-]lock\.(?:json|ya?ml|toml|hcl)|\.lockfile|Package\.resolved)$/;
+/** This file pins the hooks that pre-commit fetches, as a lockfile pins packages. */
+const PRE_COMMIT_CONFIG = /(?:^|\/)\.pre-commit-config\.ya?ml$/;
 
 /** By root, the last hash, and the names, sizes and times of the files that it was made from. */
 const lastHashes = new RecentMap<string, { stamp: string; hash: string }>(PROJECTS_MAX);
@@ -20,7 +22,8 @@ const lastHashes = new RecentMap<string, { stamp: string; hash: string }>(PROJEC
 const lockfilesIn = pathSearch<Entry>((entry, path) => {
   if (entry.kind !== 'file') return false;
   const ignoredRoot = ignoredRootOfEntry(entry);
-  if (ignoredRoot === null) return isLockfile(path) || OTHER_LOCKFILE.test(path);
+  if (ignoredRoot === null)
+    return isLockfile(path) || OTHER_LOCKFILE.test(path) || PRE_COMMIT_CONFIG.test(path);
   // Libraries often ignore their lockfile. Any other ignored `*.lock` may change with each run.
   return ignoredRoot === path && isDependencyFile(path);
 });
