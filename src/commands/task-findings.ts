@@ -185,7 +185,8 @@ function evidenceOf(
 
   if (isNamedWork(invocation, lists, openTasks)) return byNameOf(wordsOf(call), found.what);
   const script = asShortLine(invocation.via ?? call.name);
-  return isInKnownScript(invocation.scripts) ? byNameOf(script, found.what) : found;
+  if (isInKnownScript(invocation.scripts)) return byNameOf(script, found.what);
+  return found.what.startsWith(UNREAD) ? evidenceAbout(call, 'none') : found;
 }
 
 const evidenceAbout = (call: ToolCall, kind: Evidence['kind']): Evidence =>

@@ -2,6 +2,7 @@
 // They count as those of a package script do. What can't be read counts as an unknown program.
 import { relative } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
 import { quoteWord, type Variables } from '../../util/index.ts';
 import { type ClassLists, matchClass } from '../rules/classes/class-lists.ts';
 import { TASK_TOOLS, type TaskFormat } from '../rules/classes/task-tools.ts';
@@ -18,10 +19,18 @@ import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { literal } from '../rules/shell/word-paths.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { readScripts } from '../tools/project-files.ts';
+import { readsOf } from '../rules/tools/tool-reads.ts';
 import { stepsOfComposer, stepsOfPoe } from './named-tasks.ts';
 import { stepsOfNx } from './nx.ts';
 import { stepsOfManager } from './workspace-scripts.ts';
-import { splitArguments, type StepReader, type TaskStep, withWords } from './task-call.ts';
+import {
+  splitArguments,
+  type StepReader,
+  type TaskStep,
+  UNKNOWN,
+  UNREAD,
+  withWords,
+} from './task-call.ts';
 import { stepsOfTask } from './taskfile.ts';
 import { stepsOfTox } from './tox.ts';
 import { stepsOfTurbo } from './turbo.ts';
@@ -44,6 +53,7 @@ export interface TaskWalk {
   /** Its commands, as those of a package script. */
   readonly invocations: readonly Invocation[];
   readonly isGuess: boolean;
+  readonly isUnread: boolean;
   readonly changes: readonly NamedFile[];
 }
 
@@ -120,9 +130,30 @@ function listedCallOf({ name, isPackageScript }: TaskStep, lists: ClassLists): s
   return listed && withWords(listed.manager, listed.args);
 }
 
+/** An address, a path that leads out of the folder, or a value that only a shell knows. */
+const MAY_LEAD_OUT = /[$~]|\.\.\/|(?:^|[\s:=,])\//;
+const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
+
+/** Any program may heed any variable, so one is known only if it can't name a thing outside. */
+function isUnreadStep({ isUnread = false, lines, folder, variables = {} }: TaskStep): boolean {
+  const isPlain = ([name, value]: [string, string]): boolean =>
+    VARIABLE_NAME.test(name) && !MAY_LEAD_OUT.test(value.replaceAll(folder, '.'));
+  const hasUnknownTemplate = [folder, ...lines].some((text) => text.includes(UNKNOWN));
+  return isUnread || hasUnknownTemplate || !Object.entries(variables).every(isPlain);
+}
+
+/** The step as a shell script, in which each line has a shell of its own. */
+function scriptOf(step: TaskStep): string {
+  const exports = Object.entries(step.variables ?? {})
+    .filter(([name]) => VARIABLE_NAME.test(name))
+    .map(([name, value]) => `export ${name}=${quoteWord(value)}`);
+  const lines = isUnreadStep(step) ? [...step.lines, UNREAD] : step.lines;
+  return [...exports, ...lines.map((line) => `(${line}\n)`)].join('\n');
+}
+
 async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk> {
   const { reader, env, lists } = context;
-  const text = listedCallOf(step, lists) ?? step.lines.map((line) => `(${line}\n)`).join('\n');
+  const text = listedCallOf(step, lists) ?? scriptOf(step);
   const scripts = lookupIn(CALLS_SCRIPTS.test(text) ? await readScripts(step.folder, reader) : {});
   const directory = `./${relative(context.folder, step.folder)}`;
 
@@ -142,14 +173,32 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
     hasOwnSearchPath: one.onPath || one.hasOwnSearchPath,
   }));
   const changes = needsOf(walk).files.filter(isChange);
-  return { asWalked: walk, invocations, changes, isGuess: step.isGuess === true };
+  return {
+    asWalked: walk,
+    invocations,
+    changes,
+    isGuess: step.isGuess === true,
+    isUnread: isUnreadStep(step),
+  };
 }
 
-/** Whether it runs files or tasks of its folder that the walk has not followed. */
+/**
+ * Whether it runs files or tasks of its folder that the walk has not followed, or whether a file
+ * there says where it writes, as a tsconfig.json does for tsc.
+ */
 function dependsOnFolder(invocation: Invocation): boolean {
   const { name } = invocation;
   const runsFile = isCalledByPath(invocation) || name === 'source' || name === '.';
-  return runsFile || TASK_TOOLS.has(name) || readerOf(name, invocation) !== undefined;
+  const runsTasks = TASK_TOOLS.has(name) || readerOf(name, invocation) !== undefined;
+  return runsFile || runsTasks || hasOutputsInFiles(invocation);
+}
+
+function hasOutputsInFiles({ name, args }: Invocation): boolean {
+  const program = canonicalName(name);
+  const line = args.map(({ text }) => text).join(' ');
+  return readsOf(program, operandsOf(program, args).operands[0])
+    .flatMap(({ outputs = [] }) => outputs)
+    .some(({ files, onlyForWords }) => files !== undefined && onlyForWords?.test(line) !== false);
 }
 
 /** Is the same for the commands of different packages of which one can stand for all. */

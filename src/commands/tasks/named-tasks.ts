@@ -1,9 +1,11 @@
 // Reads the tasks of poe, taskipy and Composer, which are tables of lines. A task that names another
 // becomes a call of the tool, and is read as such.
 import { dirname, resolve } from 'node:path';
-import { isTable } from '../../util/index.ts';
+import { isTable, type Variables } from '../../util/index.ts';
+import { wordSet } from '../rules/word-lists.ts';
 import {
   findAbove,
+  hasOnlyKeys,
   listOf,
   readData,
   type Table,
@@ -11,8 +13,11 @@ import {
   type TaskCall,
   type TaskStep,
   textsOf,
+  UNKNOWN,
   UNREAD,
+  unreadUnless,
   valueAt,
+  variablesOf,
   withWords,
 } from './task-call.ts';
 
@@ -29,6 +34,10 @@ const nameAndArguments = ({ invocation }: TaskCall): string[] =>
     .map(({ text }) => text)
     .filter((word) => !/^(?:--|-[qv]+|--(?:quiet|verbose|no-ansi|no-interaction))$/.test(word));
 
+const POE_KEYS = wordSet('tasks env executor verbosity poetry_command poetry_hooks');
+const POE_TASK_KEYS = wordSet(`cmd shell ref sequence parallel deps cwd env help interpreter
+  default_item_type ignore_fail executor verbosity use_exec empty_glob`);
+
 export async function stepsOfPoe(call: TaskCall): Promise<readonly TaskStep[]> {
   const [name = '', ...args] = nameAndArguments(call);
   const { data, folder } = await nearest(call, 'pyproject.toml');
@@ -37,19 +46,23 @@ export async function stepsOfPoe(call: TaskCall): Promise<readonly TaskStep[]> {
   const hasOtherDefaults = Object.keys(settings).some((key) => key.startsWith('default_'));
   if (task === undefined || hasOtherDefaults) return [];
 
-  const stepsOf = (item: unknown, typeOfText: string, cwd: string): TaskStep[] => {
-    if (Array.isArray(item)) return item.flatMap((one) => stepsOf(one, 'ref', cwd));
-    if (!isTable(item)) return stepsOf({ [typeOfText]: item }, typeOfText, cwd);
+  const stepsOf = (
+    item: unknown,
+    typeOfText: string,
+    outer: { readonly cwd: string; readonly variables: Variables },
+  ): readonly TaskStep[] => {
+    if (Array.isArray(item)) return item.flatMap((one) => stepsOf(one, 'ref', outer));
+    if (!isTable(item)) return stepsOf({ [typeOfText]: item }, typeOfText, outer);
 
-    const here = resolve(folder, textsOf(item['cwd'])[0] ?? cwd);
-    const [typeOfItems = 'ref'] = textsOf(item['default_item_type']);
+    const cwd = resolve(folder, textsOf(item['cwd'])[0] ?? outer.cwd);
+    const variables = { ...outer.variables, ...variablesOf(item['env']) };
+    const stepsAt = (keys: readonly string[], type: string): TaskStep[] =>
+      keys
+        .flatMap((key) => listOf(item[key]))
+        .flatMap((one) => stepsOf(one, type, { cwd, variables }));
     const inner = [
-      ...[item['sequence'], item['parallel']]
-        .flatMap(listOf)
-        .flatMap((one) => stepsOf(one, typeOfItems, here)),
-      ...[item['control'], item['switch']]
-        .flatMap(listOf)
-        .flatMap((one) => stepsOf(one, 'cmd', here)),
+      ...stepsAt(['sequence', 'parallel'], textsOf(item['default_item_type'])[0] ?? 'ref'),
+      ...stepsAt(['control', 'switch'], 'cmd'),
     ];
     const named = [item['deps'], Object.values(tableOf(item['uses'])), item['ref']].flatMap(
       textsOf,
@@ -59,18 +72,24 @@ export async function stepsOfPoe(call: TaskCall): Promise<readonly TaskStep[]> {
       ...(/python|pwsh|powershell/.test(String(item['interpreter'])) ? [] : textsOf(item['shell'])),
     ];
     const isRead = own.length + inner.length > 0 || 'ref' in item;
-    return [
-      { name, folder, lines: named.map((one) => `poe ${one}`) },
-      { name, folder: here, lines: isRead && !here.includes('$') ? own : [UNREAD] },
+    return unreadUnless(hasOnlyKeys(POE_TASK_KEYS, item), [
+      { name, folder, variables, lines: named.map((one) => `poe ${one}`) },
+      { name, folder: cwd, variables, lines: isRead && !cwd.includes('$') ? own : [UNREAD] },
       ...inner,
-    ];
+    ]);
   };
-  return stepsOf(task, 'cmd', folder).filter(({ lines }) => lines.length > 0);
+  const steps = stepsOf(task, 'cmd', { cwd: folder, variables: variablesOf(settings['env']) });
+  return unreadUnless(hasOnlyKeys(POE_KEYS, settings), steps).filter(
+    ({ lines }) => lines.length > 0,
+  );
 }
 
 /** A `cmd` of poe may have several lines, with comments. */
 const asOneLine = (cmd: string): string =>
   cmd.replaceAll(/^\s*#.*|\s#[^'"\n]*$|\\$/gm, '').replaceAll('\n', ' ');
+
+/** Those of a task, and those of the settings. */
+const TASKIPY_KEYS = wordSet('cmd help cwd use_vars runner');
 
 export async function stepsOfTaskipy(call: TaskCall): Promise<readonly TaskStep[]> {
   const [name = '', ...args] = nameAndArguments(call);
@@ -81,7 +100,9 @@ export async function stepsOfTaskipy(call: TaskCall): Promise<readonly TaskStep[
   const filled = (line: string): string =>
     line.replaceAll(/(?<!\$)\{(\w+)\}/g, (whole, key: string) => {
       const variable = valueAt(taskipy, 'variables', key);
-      return textsOf(valueAt(variable, 'var') ?? variable)[0] ?? whole;
+      const [value] = textsOf(valueAt(variable, 'var') ?? variable);
+      // A variable within another one is not filled in.
+      return value?.replaceAll(/\{\w+\}/g, UNKNOWN) ?? whole;
     });
   const runner = textsOf(valueAt(taskipy, 'settings', 'runner'));
   return [`pre_${name}`, name, `post_${name}`].flatMap((each) => {
@@ -90,6 +111,9 @@ export async function stepsOfTaskipy(call: TaskCall): Promise<readonly TaskStep[
     return textsOf(valueAt(task, 'cmd') ?? task).map((cmd) => ({
       name,
       folder: resolve(folder, cwd),
+      isUnread: ![task, valueAt(taskipy, 'settings')].every((one) =>
+        hasOnlyKeys(TASKIPY_KEYS, one),
+      ),
       lines: [withWords([...runner, filled(cmd)].join(' '), each === name ? args : [])],
     }));
   });

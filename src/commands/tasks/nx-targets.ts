@@ -1,17 +1,22 @@
 // Tells what a target of an nx project runs: a command, a package script, an executor, or what a
 // plugin infers.
 import { relative, resolve } from 'node:path';
+import { holdsPath } from '../../util/index.ts';
 import { classOfName } from '../rules/classes/names.ts';
 import { fitsGlob } from '../rules/task-globs.ts';
-import { byNames } from '../rules/word-lists.ts';
+import { byNames, wordSet } from '../rules/word-lists.ts';
 import {
+  hasOnlyKeys,
   listOf,
   type Table,
   tableOf,
   type TaskStep,
   textsOf,
+  UNKNOWN,
   UNREAD,
+  unreadUnless,
   valueAt,
+  variablesOf,
   withWords,
 } from './task-call.ts';
 import { type Package, scriptSteps } from './workspace.ts';
@@ -28,6 +33,21 @@ export interface NxRun {
   readonly nxJson: Table;
   readonly configuration: string | undefined;
 }
+
+const TARGET_KEYS = wordSet(`executor command options configurations defaultConfiguration dependsOn
+  inputs outputs cache parallelism metadata`);
+/** Those of commands and scripts. nx would append any other one to the command. */
+const COMMAND_OPTIONS = wordSet(
+  'command commands script args cwd env parallel color forwardAllArgs',
+);
+/** Those of the well-known executors that only choose sources, tests or the form of products. */
+export const TOOL_OPTIONS =
+  wordSet(`jestConfig config configFile tsConfig webpackConfig project main
+  index browser polyfills assets styles scripts inlineStyleLanguage fileReplacements baseHref budgets
+  outputPath outputHashing optimization sourceMap namedChunks extractLicenses generatePackageJson
+  compiler target platform format bundle external mode lintFilePatterns fix quiet maxWarnings ci
+  coverage codeCoverage reportsDirectory passWithNoTests runInBand maxWorkers bail silent run testFile
+  testFiles testNamePattern testPathPattern testPathPatterns reporter reporters`);
 
 /** The tools of well-known executors, without the scope `@nx` or `@nrwl`. */
 const EXECUTORS = byNames({
@@ -147,17 +167,25 @@ export function targetOf(
   const executor = ownExecutor ?? executorOf(defaults);
   const hasCommands = (options['command'] ?? options['commands']) !== undefined;
 
+  const hasKnownKeys = layers.every((layer) => hasOnlyKeys(TARGET_KEYS, layer));
+  const isKnownCommand = hasKnownKeys && hasOnlyKeys(COMMAND_OPTIONS, options);
+
   if (executor === 'nx:run-script') {
     const [script = name] = textsOf(options['script']);
-    return { steps: scriptSteps(project, script, words), dependsOn };
+    return { steps: unreadUnless(isKnownCommand, scriptSteps(project, script, words)), dependsOn };
   }
-  if (executor === 'nx:run-commands' || (executor === undefined && hasCommands))
-    return { steps: [{ name, ...commandsOf(project, options, words, run) }], dependsOn };
+  if (executor === 'nx:run-commands' || (executor === undefined && hasCommands)) {
+    const commands = commandsOf(project, options, words, run);
+    return { steps: [{ name, ...commands, isUnread: !isKnownCommand }], dependsOn };
+  }
 
   const tools =
     executor === undefined ? inferred : [EXECUTORS.get(withoutScope(executor)) ?? UNREAD];
   const lines = tools.map((tool) => withWords(tool, words));
-  return { steps: [{ ...step, lines, isGuess: executor === undefined }], dependsOn };
+  const output = resolve(run.root, textsOf(options['outputPath'])[0] ?? '.');
+  const isKnown = hasKnownKeys && hasOnlyKeys(TOOL_OPTIONS, options) && holdsPath(run.root, output);
+  const isGuess = executor === undefined;
+  return { steps: [{ ...step, lines, isGuess, isUnread: !isKnown }], dependsOn };
 }
 
 /** @param layers the definitions of a target, the strongest first */
@@ -181,16 +209,21 @@ function commandsOf(
   options: Table,
   words: readonly string[],
   { root }: NxRun,
-): Pick<TaskStep, 'folder' | 'lines'> {
+): Pick<TaskStep, 'folder' | 'lines' | 'variables'> {
   const filled = (text: string): string =>
     text
       .replaceAll(/\{args\.?([\w-]*)\}/g, (_, key: string) => textsOf(options[key]).join(' '))
       .replaceAll('{projectRoot}', () => relative(root, project.folder) || '.')
       .replaceAll('{projectName}', () => project.name)
-      .replaceAll('{workspaceRoot}', '.');
+      .replaceAll('{workspaceRoot}', '.')
+      .replaceAll(/\{(?:options|project)\.[\w.]+\}/g, UNKNOWN);
   const commands = [...listOf(options['command']), ...listOf(options['commands'])]
     .map((one) => textsOf(valueAt(one, 'command') ?? one)[0] ?? UNREAD)
     .map((one) => withWords(filled([one, ...textsOf(options['args'])].join(' ')), words));
   const [cwd = '.'] = textsOf(options['cwd']);
-  return { folder: resolve(root, filled(cwd)), lines: commands.length > 0 ? commands : [UNREAD] };
+  return {
+    folder: resolve(root, filled(cwd)),
+    lines: commands.length > 0 ? commands : [UNREAD],
+    variables: variablesOf(options['env'], filled),
+  };
 }

@@ -4,7 +4,7 @@ import { tasksOf } from '../rules/classes/tasks.ts';
 import { valuesOf } from '../rules/classes/task-tools.ts';
 import { fitsGlob, fitsName, isGlob } from '../rules/task-globs.ts';
 import { wordSet } from '../rules/word-lists.ts';
-import { hasUnknownPlugin, type Project, targetOf } from './nx-targets.ts';
+import { hasUnknownPlugin, type Project, targetOf, TOOL_OPTIONS } from './nx-targets.ts';
 import {
   findAbove,
   hasWord,
@@ -15,6 +15,7 @@ import {
   type TaskStep,
   textsOf,
   UNREAD,
+  unreadUnless,
   valueAt,
   valuesAfter,
 } from './task-call.ts';
@@ -32,6 +33,11 @@ import {
 const SUBCOMMANDS =
   wordSet(`add connect daemon exec format format:check format:write g generate graph
   import init list migrate release repair report reset show sync sync:check watch`);
+/** Those of nx and Lerna themselves, spelled as `optionName` gives them. */
+const OPTIONS =
+  wordSet(`t target targets p project projects c configuration prod all exclude base head
+  files uncommitted untracked parallel maxParallel nxBail skipNxCache skipRemoteCache verbose
+  outputStyle tui cloud scope ignore since stream concurrency includeDependencies includeDependents`);
 const OF_MANY = /^(?:run-many|affected(?::.*)?)$/;
 
 /** What the words of a call ask for. */
@@ -85,7 +91,22 @@ export async function stepsOfNx(call: TaskCall): Promise<readonly TaskStep[]> {
   // A plugin may add projects that have neither a package.json nor a project.json.
   const mayRunOthers = program === 'nx' && fitting === projects && hasUnknownPlugin(nxJson);
   const ofOthers = targets.map((name) => ({ name, folder: root, lines: [UNREAD] }));
-  return mayRunOthers ? [...ofProjects, ...ofOthers] : ofProjects;
+  const steps = mayRunOthers ? [...ofProjects, ...ofOthers] : ofProjects;
+  return unreadUnless(words.every(isKnownWord), steps);
+}
+
+/** nx takes `--skip-nx-cache` for `--skipNxCache`, and `--no-tui` for `--tui=false`. */
+const optionName = (word: string): string =>
+  word
+    .replace(/^--?(?:no-)?/, '')
+    .replaceAll(/-(\w)/g, (_, letter: string) => letter.toUpperCase());
+
+function isKnownWord(word: string): boolean {
+  const name = optionName(word);
+  // Only in a project's file is it checked where `outputPath` leads.
+  return (
+    !word.startsWith('-') || OPTIONS.has(name) || (TOOL_OPTIONS.has(name) && name !== 'outputPath')
+  );
 }
 
 function requestOfLerna({ invocation, words }: TaskCall): Request {

@@ -1,5 +1,9 @@
 // What the readers of this folder share. Each finds the shell lines behind the tasks of one tool,
 // in the plain data of a project. It may find more than will run, but never less.
+//
+// These tools gain keys, options and templates with each release, and any of them may skip a
+// command, run a further one, or send output elsewhere. A list of harmful ones would always be
+// behind. So each reader lists those that it knows, and a task with any other one is unread.
 import { join } from 'node:path';
 import { parse as parseJsonc, type ParseError } from 'jsonc-parser';
 import { parse as parseToml, TomlError } from 'smol-toml';
@@ -27,7 +31,14 @@ export interface TaskStep {
   readonly name: string;
   readonly folder: string;
   readonly lines: readonly string[];
+  /** What the task's file sets in the environment of its lines. */
+  readonly variables?: Variables;
   readonly isPackageScript?: boolean;
+  /**
+   * The task has something that its reader does not know. Its lines can still keep it here, but
+   * they are no evidence for sending it, and it is not sure to run them.
+   */
+  readonly isUnread?: boolean;
   /** The call may not run it, as with a filter that can't be resolved. */
   readonly isGuess?: boolean;
 }
@@ -38,6 +49,12 @@ export type StepReader = (call: TaskCall) => Promise<readonly TaskStep[]>;
 /** Stands for what is no shell line, such as a plugin's code, and counts as an unknown program. */
 export const UNREAD = 'unread-task';
 
+/** Stands for the value of a template that is not known. A step that has it is unread. */
+export const UNKNOWN = '$UNKNOWN';
+
+export const unreadUnless = (isKnown: boolean, steps: readonly TaskStep[]): readonly TaskStep[] =>
+  isKnown ? steps : steps.map((step) => ({ ...step, isUnread: true }));
+
 export type Table = Readonly<Record<string, unknown>>;
 
 /** The value at a path of keys; undefined if there is none. */
@@ -47,6 +64,22 @@ export const tableOf = (value: unknown): Table => (isTable(value) ? value : {});
 export const listOf = (value: unknown): readonly unknown[] => [value ?? []].flat();
 export const textsOf = (value: unknown): string[] =>
   listOf(value).filter((item) => typeof item === 'string');
+
+/** A key that is switched off, as in `watch: false`, does nothing. */
+export const hasOnlyKeys = (known: ReadonlySet<string>, data: unknown): boolean =>
+  Object.entries(tableOf(data)).every(([key, value]) => known.has(key) || value === false);
+
+export const hasOnlyOptions = (known: ReadonlySet<string>, words: readonly string[]): boolean =>
+  words.every((word) => !word.startsWith('-') || known.has(word));
+
+/** A table or a list in the place of a value says how to compute it. */
+export const textOfValue = (value: unknown): string =>
+  typeof value === 'object' || value === undefined ? UNKNOWN : String(value as string);
+
+export const variablesOf = (table: unknown, filled = (text: string) => text): Variables =>
+  Object.fromEntries(
+    Object.entries(tableOf(table)).map(([name, value]) => [name, filled(textOfValue(value))]),
+  );
 
 export const withWords = (line: string, words: readonly string[]): string =>
   [line.trimEnd(), ...words.map(quoteWord)].join(' ');

@@ -1,8 +1,10 @@
 // Reads the tasks of a Taskfile. A task that names another becomes a call of `task`, and is read as such.
 import { dirname, join, resolve } from 'node:path';
+import { wordSet } from '../rules/word-lists.ts';
 import { stepsOfTaskipy } from './named-tasks.ts';
 import {
   findAbove,
+  hasOnlyKeys,
   isComputed,
   listOf,
   readData,
@@ -10,9 +12,13 @@ import {
   tableOf,
   type TaskCall,
   type TaskStep,
+  textOfValue,
   textsOf,
+  UNKNOWN,
   UNREAD,
+  unreadUnless,
   valueAt,
+  variablesOf,
   withWords,
 } from './task-call.ts';
 
@@ -21,6 +27,14 @@ const TASKFILES = ['', '.dist'].flatMap((dist) =>
 );
 /** With any other option, Task may read another file, or run nothing. */
 const PLAIN_OPTION = /^(?:-[fpsvx]|--(?:force|parallel|silent|verbose|exit-code))$/;
+const FILE_KEYS = wordSet(
+  'version includes vars env tasks output method silent run interval set shopt',
+);
+const INCLUDE_KEYS = wordSet('taskfile dir optional internal aliases vars flatten');
+const TASK_KEYS = wordSet(`cmd cmds deps dir vars env preconditions requires desc summary label
+  aliases internal sources generates method run prefix silent ignore_error failfast set shopt`);
+/** Those of an entry of `cmds` or `deps`. */
+const ENTRY_KEYS = wordSet('cmd task vars defer silent ignore_error set shopt');
 /** How often a variable may hold another one. */
 const VARIABLE_DEPTH_MAX = 3;
 const LINE_CHARS_MAX = 32 * 1024;
@@ -44,7 +58,7 @@ export async function stepsOfTask(call: TaskCall): Promise<readonly TaskStep[]> 
     ROOT_DIR: root,
     USER_WORKING_DIR: call.folder,
   };
-  const file = { path, folder: root, prefix: '', variables: [], given };
+  const file = { path, folder: root, prefix: '', outer: [], given };
   const steps = await Promise.all(
     (names.length > 0 ? names : ['default']).map(async (name) => {
       const found = await stepsIn(file, name, call);
@@ -60,32 +74,32 @@ interface Taskfile {
   readonly folder: string;
   /** What stands before the names of its tasks, if it is included: `docs:`. */
   readonly prefix: string;
-  /** The tables of variables of the files that include it. */
-  readonly variables: readonly unknown[];
+  /** The data of the files that include it. */
+  readonly outer: readonly Table[];
   /** The variables of the call. */
   readonly given: Table;
 }
 
 /** Empty if the task is not found. */
-async function stepsIn(file: Taskfile, name: string, call: TaskCall): Promise<TaskStep[]> {
+async function stepsIn(file: Taskfile, name: string, call: TaskCall): Promise<readonly TaskStep[]> {
   const data = (await readData(file.path, call.reader)) ?? {};
-  const variables = [...file.variables, data['env'], data['vars']];
+  const outer = [...file.outer, data];
   const tasks = tableOf(data['tasks']);
   const task =
     valueAt(tasks, name) ??
     Object.values(tasks).find((one) => textsOf(valueAt(one, 'aliases')).includes(name));
-  if (task !== undefined) return stepsOf(task, name, { ...file, variables });
+  if (task !== undefined) return stepsOf(task, name, { ...file, outer }, call);
 
   const [space = '', inner = 'default'] = name.split(/:(.*)/s);
   const includes = tableOf(data['includes']);
   // The tasks of a flattened file have no prefix. Only the first file is asked, so that a circle ends.
   const isFlat = (one: unknown): boolean => valueAt(one, 'flatten') === true;
-  const flat = file.variables.length === 0 ? Object.values(includes).filter(isFlat) : [];
-  const withPrefix = { ...file, variables, prefix: `${file.prefix}${space}:` };
+  const flat = file.outer.length === 0 ? Object.values(includes).filter(isFlat) : [];
+  const withPrefix = { ...file, outer, prefix: `${file.prefix}${space}:` };
   const named = file.prefix.endsWith('default:') ? undefined : valueAt(includes, space);
   const steps = await Promise.all([
     isFlat(named) ? [] : stepsInIncluded(named, withPrefix, inner, call),
-    ...flat.map((one) => stepsInIncluded(one, { ...file, variables }, name, call)),
+    ...flat.map((one) => stepsInIncluded(one, { ...file, outer }, name, call)),
   ]);
   return steps.flat();
 }
@@ -95,7 +109,7 @@ async function stepsInIncluded(
   file: Taskfile,
   name: string,
   call: TaskCall,
-): Promise<TaskStep[]> {
+): Promise<readonly TaskStep[]> {
   const [place] = textsOf(valueAt(included, 'taskfile') ?? included);
   const at = resolve(dirname(file.path), place ?? '');
   const paths = /\.ya?ml$/.test(at) ? [at] : TASKFILES.map((one) => join(at, one));
@@ -106,23 +120,31 @@ async function stepsInIncluded(
   const [dir] = textsOf(valueAt(included, 'dir'));
   const folder = dir === undefined ? file.folder : resolve(dirname(file.path), dir);
   const given = { ...file.given, ...tableOf(valueAt(included, 'vars')) };
-  return stepsIn({ ...file, path, folder, given }, name, call);
+  const steps = await stepsIn({ ...file, path, folder, given }, name, call);
+  return unreadUnless(hasOnlyKeys(INCLUDE_KEYS, included) && dir?.includes('{{') !== true, steps);
 }
 
-function stepsOf(task: unknown, name: string, file: Taskfile): TaskStep[] {
-  const tables = [...file.variables, valueAt(task, 'env'), valueAt(task, 'vars')].map(tableOf);
-  const values: Table = Object.assign(
+function stepsOf(
+  task: unknown,
+  name: string,
+  file: Taskfile,
+  { env }: TaskCall,
+): readonly TaskStep[] {
+  const ofFiles = file.outer.flatMap((data) => [data['env'], data['vars']]);
+  const tables = [...ofFiles, valueAt(task, 'env'), valueAt(task, 'vars')].map(tableOf);
+  // A template also finds the caller's variables, which the other node may not get.
+  const ofCaller = Object.fromEntries(Object.keys(env).map((key) => [key, UNKNOWN]));
+  const scopes = [
+    ofCaller,
     { TASKFILE_DIR: dirname(file.path) },
-    ...tables.slice(0, -1),
-    file.given,
-    tables.at(-1),
-  );
-  const filled = (text: string): string => fillTemplate(text, values, VARIABLE_DEPTH_MAX);
+    ...tables.toSpliced(-1, 0, file.given),
+  ];
+  const filled = (text: string): string => fillTemplate(text, scopes, VARIABLE_DEPTH_MAX);
 
   const callOf = (entry: unknown): string => {
-    const [other = '$UNKNOWN'] = textsOf(valueAt(entry, 'task') ?? entry).map(filled);
-    const assigned = Object.entries(tableOf(valueAt(entry, 'vars'))).map(
-      ([key, value]) => `${key}=${filled(textOfVariable(value))}`,
+    const [other = UNKNOWN] = textsOf(valueAt(entry, 'task') ?? entry).map(filled);
+    const assigned = Object.entries(variablesOf(valueAt(entry, 'vars'), filled)).map(
+      ([key, value]) => `${key}=${value}`,
     );
     const whole = other.startsWith(':') ? other.slice(1) : file.prefix + other;
     const passedOn = String(file.given['CLI_ARGS']);
@@ -130,50 +152,80 @@ function stepsOf(task: unknown, name: string, file: Taskfile): TaskStep[] {
   };
 
   const isList = typeof task === 'string' || Array.isArray(task);
-  const entries = (isList ? [task] : ['cmd', 'cmds'].map((key) => valueAt(task, key)))
-    .flatMap(listOf)
-    .map((entry) => valueAt(entry, 'defer') ?? entry);
+  const written = (isList ? [task] : [valueAt(task, 'cmd'), valueAt(task, 'cmds')]).flatMap(listOf);
+  const entries = written.map((entry) => valueAt(entry, 'defer') ?? entry);
+  const deps = listOf(valueAt(task, 'deps'));
   const isCall = (entry: unknown): boolean => valueAt(entry, 'task') !== undefined;
-  const calls = [...listOf(valueAt(task, 'deps')), ...entries.filter(isCall)].map(callOf);
+  const calls = [...deps, ...entries.filter(isCall)].map(callOf);
+  const lines = entries
+    .filter((one) => !isCall(one))
+    .map((one) => filled(textsOf(valueAt(one, 'cmd') ?? one)[0] ?? UNREAD));
 
-  // Conditions and computed variables run commands, too.
-  const conditions = ['status', 'preconditions', 'if'].flatMap((key) => listOf(valueAt(task, key)));
-  const computed = [
-    ...tables.flatMap(Object.values),
-    ...entries.flatMap((entry) => Object.values(tableOf(valueAt(entry, 'vars')))),
-  ];
-  const lines = [
-    ...conditions.flatMap((one) => textsOf(valueAt(one, 'sh') ?? one)),
-    ...computed.flatMap((value) => textsOf(valueAt(value, 'sh'))),
-    ...entries.flatMap((entry) => textsOf(valueAt(entry, 'if'))),
-    ...entries
-      .filter((one) => !isCall(one))
-      .map((one) => textsOf(valueAt(one, 'cmd') ?? one)[0] ?? UNREAD),
-  ].map(filled);
-
+  const isKnown =
+    file.outer.every((data) => hasOnlyKeys(FILE_KEYS, data)) &&
+    hasOnlyKeys(TASK_KEYS, task) &&
+    [...deps, ...written, ...entries].every((entry) => hasOnlyKeys(ENTRY_KEYS, entry));
+  const environment = [...file.outer, task].map((one) => tableOf(valueAt(one, 'env')));
+  const variables = variablesOf(Object.assign({}, ...environment), filled);
   const folder = resolve(file.folder, filled(textsOf(valueAt(task, 'dir'))[0] ?? '.'));
-  return [
+  const questions = questionsOf(task, entries, tables).map(filled);
+  return unreadUnless(isKnown, [
     { name, folder: String(file.given['ROOT_DIR']), lines: calls },
-    { name, folder, lines: isComputed(folder) ? [UNREAD] : lines },
+    { name, folder, lines: questions, isGuess: true },
+    { name, folder, lines: isComputed(folder) ? [UNREAD] : lines, variables },
+  ]);
+}
+
+/**
+ * The commands of conditions and of computed variables. They only ask something, so a task does not
+ * belong on the node of an engine because one of them calls docker. Hence they count as guesses.
+ */
+function questionsOf(
+  task: unknown,
+  entries: readonly unknown[],
+  tables: readonly Table[],
+): string[] {
+  const conditions = [
+    ...['status', 'preconditions', 'if'].flatMap((key) => listOf(valueAt(task, key))),
+    ...entries.map((entry) => valueAt(entry, 'if')),
+  ];
+  const ofCalls = entries.map((entry) => tableOf(valueAt(entry, 'vars')));
+  return [
+    ...conditions.flatMap((one) => textsOf(valueAt(one, 'sh') ?? one)),
+    ...[...tables, ...ofCalls].flatMap(Object.values).flatMap((one) => textsOf(valueAt(one, 'sh'))),
   ];
 }
 
-const textOfVariable = (value: unknown): string =>
-  typeof value === 'object' || value === undefined ? '$UNKNOWN' : String(value as string);
+/** A choice that only adds options to a command, as in `go test {{if .CI}}-race{{end}}`. */
+const CHOICE_OF_OPTIONS = /(?<=[^\s;&|(] +)\{\{if \.\w+\}\}( *-[\w =.,-]*)\{\{end\}\}/g;
+const CONTROL_WORD = /^\s*(?:if|else|end|range|with)\b/;
+const VARIABLE = /^\s*\.(\w+)\s*(?:\|\s*default\s+"([^"]*)"\s*)?$/;
+/** These print a version, a time or the project's own packages, and no place to write to. */
+const PRINTS_PLAIN_WORDS = /^(?:git (?:describe|rev-parse|rev-list|log|tag|branch)|date|go list)\b/;
 
-/** Within a command, the words of all branches count. Which command runs can't be told so. */
-const CHOICE_OF_COMMAND = /(^|[;&|(])[ \t]*\{\{-?\s*(?:if|range|with)\b[^{}]*\}\}/gm;
+/**
+ * Fills in `{{.NAME}}` and `{{.NAME | default "x"}}`.
+ * @param scopes tables of variables, the strongest last
+ */
+function fillTemplate(text: string, scopes: readonly Table[], depthLeft: number): string {
+  const valueOf = (expression: string): string => {
+    if (expression.trim() === 'exeExt') return '';
+    // Each branch gets a line of its own, so that a bound command in it is seen.
+    if (CONTROL_WORD.test(expression)) return ` ${UNKNOWN}\n`;
 
-/** `{{.NAME}}` and `{{.NAME | default "x"}}` are filled in. Other values are unknown words. */
-function fillTemplate(text: string, values: Table, depthLeft: number): string {
-  const plain = text.replaceAll(CHOICE_OF_COMMAND, `$1${UNREAD}\n`);
-  const filled = plain.replaceAll(/\{\{-?([^{}]*?)-?\}\}/g, (_, expression: string) => {
-    if (/^\s*(?:if|else|end|range|with|exeExt)\b/.test(expression)) return ' ';
-    const [, name = '', fallback] =
-      /^\s*\.(\w+)\s*(?:\|\s*default\s+"([^"]*)"\s*)?$/.exec(expression) ?? [];
-    const value = valueAt(values, name);
-    const inner = textOfVariable(value === '' || value === undefined ? (fallback ?? value) : value);
-    return depthLeft > 0 ? fillTemplate(inner, values, depthLeft - 1) : '$UNKNOWN';
-  });
-  return filled.length > LINE_CHARS_MAX ? UNREAD : filled;
+    const [, name = '', fallback] = VARIABLE.exec(expression) ?? [];
+    const scope = scopes.findLast((one) => Object.hasOwn(one, name));
+    const value = scope?.[name];
+    if (PRINTS_PLAIN_WORDS.test(textOfValue(valueAt(value, 'sh')))) return '$COMPUTED';
+
+    const inner = textOfValue(value === '' || value === undefined ? (fallback ?? value) : value);
+    // In `A: '{{.A | default "x"}}'`, the inner name means that of a weaker scope.
+    const isOwnDefault = inner.includes(`.${name} `);
+    const further = scopes.filter((one) => one !== scope || !isOwnDefault);
+    return depthLeft > 0 ? fillTemplate(inner, further, depthLeft - 1) : UNKNOWN;
+  };
+  const filled = text
+    .replaceAll(CHOICE_OF_OPTIONS, '$1')
+    .replaceAll(/\{\{-?([^{}]*?)-?\}\}/g, (_, expression: string) => valueOf(expression));
+  return filled.length > LINE_CHARS_MAX ? UNKNOWN : filled.replaceAll('{{', UNKNOWN);
 }

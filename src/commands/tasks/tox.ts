@@ -1,6 +1,7 @@
 // Reads the commands of tox's environments, in tox.ini, tox.toml or pyproject.toml. What tox installs
 // for them goes into its own folder, and does not count.
 import { dirname, join, resolve } from 'node:path';
+import { isTable, splitAtEquals } from '../../util/index.ts';
 import { valuesOf } from '../rules/classes/task-tools.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import {
@@ -9,11 +10,16 @@ import {
   isComputed,
   listOf,
   readData,
+  type Table,
   type TaskCall,
   type TaskStep,
+  tableOf,
+  textOfValue,
   textsOf,
+  UNKNOWN,
   UNREAD,
   valueAt,
+  variablesOf,
   withWords,
 } from './task-call.ts';
 
@@ -21,17 +27,26 @@ const COMMAND_KEYS = ['commands_pre', 'commands', 'commands_post'];
 const RUN_WORDS = wordSet('r run p run-parallel');
 /** These choose environments or settings in ways that are not read. */
 const OTHER_OPTION = /^(?:-[cfmx]|--(?:conf|root|override|labels|factors|devenv))$/;
+const KNOWN_OPTION =
+  /^-[qrv]*(?:e.*|[ops]|p\d+)?$|^--(?:quiet|verbose|recreate|colored|develop|parallel(?:-live|-no-spinner)?|skip-(?:pkg-install|missing-interpreters))$/;
+/** The keys that hold for the whole file, and those of an environment. */
+const KNOWN_KEYS = wordSet(`env_list envlist min_version minversion requires labels isolated_build
+  skipsdist no_package skip_missing_interpreters ignore_base_python_conflict ignore_basepython_conflict
+  env env_run_base env_pkg_base
+
+  commands commands_pre commands_post change_dir changedir set_env setenv pass_env passenv description
+  depends deps extras dependency_groups constraints constrain_package_deps use_frozen_constraints
+  base_python basepython allowlist_externals whitelist_externals skip_install use_develop usedevelop
+  package wheel_build_env runner recreate download pip_pre ignore_errors ignore_outcome env_dir envdir
+  parallel_show_output uv_seed uv_resolution uv_sync_flags uv_python_preference no_default_groups`);
 /** Such a line installs into tox's own folder, so it does not bind as it would in a shell. */
 const INSTALLS =
   /^\s*(?:python\s+-m\s+)?(?:uv\s+pip|pip|uv|poetry|pdm)\s+(?:install|uninstall|sync)\b/;
-/** With one of these settings, more runs than the environment's commands. */
-const OTHER_KEYS = ['base', 'docker'];
+/** Projects set COVERAGE_FILE for all their environments, but a linter does not heed it. */
+const MAY_MEASURE_COVERAGE = /cov|test/;
 const ENVIRONMENTS_MAX = 256;
 /** How often a substitution may hold another one. */
 const SUBSTITUTIONS_MAX = 4;
-
-/** The values of a setting for an environment: its own, or else those for all. */
-type Lookup = (environment: string, key: string) => readonly string[];
 
 export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   const { words, invocation } = call;
@@ -45,27 +60,48 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   const config = await readConfig(folder, call);
   if (config === null) return [];
 
-  const named = valuesOf(/^-[rv]*e=?/, invocation.args).join(',');
+  const named = valuesOf(/^-[qrv]*e=?/, invocation.args).join(',');
   const names = (named === '' ? config.listed : [named]).flatMap(expandNames);
   if (names.length > ENVIRONMENTS_MAX || names.some((name) => name === 'ALL' || isComputed(name)))
     return [];
 
+  const isKnownCall =
+    words.every((word) => !word.startsWith('-') || KNOWN_OPTION.test(word)) &&
+    !('TOX_OVERRIDE' in call.env);
   return (names.length > 0 ? names : ['py']).map((name) => {
-    const filled = (text: string): string => substitute(text, name, config.lookup, call.passedOn);
-    const lines = COMMAND_KEYS.flatMap((key) => config.lookup(name, key))
+    const settingOf = (...keys: string[]): string[] =>
+      keys.flatMap((key) => config.lookup(name, key));
+    const assigned = Object.fromEntries(
+      settingOf('set_env', 'setenv').map((line) =>
+        splitAtEquals(line).map((part = '') => part.trim()),
+      ),
+    );
+    const filled = (text: string): string => substitute(text, name, assigned, call);
+    const lines = settingOf(...COMMAND_KEYS)
       .map(filled)
       .map((line) => (INSTALLS.test(line) ? UNREAD : line));
-    const [cwd = '.'] = ['change_dir', 'changedir'].flatMap((key) => config.lookup(name, key));
-    const isRead =
-      lines.length > 0 && OTHER_KEYS.every((key) => config.lookup(name, key).length === 0);
-    return { name, folder: resolve(folder, filled(cwd)), lines: isRead ? lines : [UNREAD] };
+    const [cwd = '.'] = settingOf('change_dir', 'changedir');
+    const variables = Object.entries(variablesOf(assigned, filled)).filter(
+      ([key]) => key !== 'COVERAGE_FILE' || hasWord(MAY_MEASURE_COVERAGE, lines),
+    );
+    const isKnown = isKnownCall && config.keysOf(name).every((key) => KNOWN_KEYS.has(key));
+    return {
+      name,
+      folder: resolve(folder, filled(cwd)),
+      lines,
+      variables: Object.fromEntries(variables),
+      isUnread: !isKnown || lines.length === 0,
+    };
   });
 }
 
 interface Config {
   /** The entries of `env_list`. */
   readonly listed: readonly string[];
-  readonly lookup: Lookup;
+  /** The values of a setting for an environment: its own, or else those for all. */
+  readonly lookup: (environment: string, key: string) => readonly string[];
+  /** The keys that hold for an environment, with those for the whole file. */
+  readonly keysOf: (environment: string) => readonly string[];
 }
 
 async function readConfig(folder: string, { reader }: TaskCall): Promise<Config | null> {
@@ -78,9 +114,8 @@ async function readConfig(folder: string, { reader }: TaskCall): Promise<Config 
   const data = ofProject ?? (await readData(join(folder, 'tox.toml'), reader));
   if (data === null) return null;
   const wordsOf = (word: unknown): string[] => {
-    if (valueAt(word, 'replace') !== 'posargs')
-      return [typeof word === 'string' ? word : '$UNKNOWN'];
-    return [`{posargs:${textsOf(valueAt(word, 'default')).join(' ')}}`];
+    if (valueAt(word, 'replace') !== 'posargs') return [typeof word === 'string' ? word : UNKNOWN];
+    return [`{posargs:${listOf(valueAt(word, 'default')).map(textOfValue).join(' ')}}`];
   };
   const lineOf = (command: unknown): string =>
     listOf(command)
@@ -91,12 +126,21 @@ async function readConfig(folder: string, { reader }: TaskCall): Promise<Config 
     listed: listOf(valueAt(data, 'env_list')).map((name) => textsOf(name)[0] ?? 'ALL'),
     lookup: (environment, key) => {
       const value = valueAt(data, 'env', environment, key) ?? valueAt(data, 'env_run_base', key);
-      return COMMAND_KEYS.includes(key) ? listOf(value).map(lineOf) : textsOf(value);
+      if (COMMAND_KEYS.includes(key)) return listOf(value).map(lineOf);
+      const assignments = Object.entries(variablesOf(value)).map((pair) => pair.join('='));
+      return key.startsWith('set') && isTable(value) ? assignments : listOf(value).map(textOfValue);
     },
+    keysOf: (environment) =>
+      [data, valueAt(data, 'env_run_base'), valueAt(data, 'env', environment)].flatMap((table) =>
+        Object.keys(tableOf(table)),
+      ),
   };
 }
 
 const CONDITION = /^([\w.,!{}-]+):\s+(.*)/;
+/** tox gives each environment these factors of its machine, which may differ on another node. */
+const FACTOR_OF_MACHINE = /\b(?:darwin|linux|arm64|aarch64|x86_64|amd64)\b/;
+const REFERENCE = /\{\[([^\]]+)\]([\w-]+)\}/g;
 
 function configOfIni(text: string): Config {
   const plain = text.replaceAll(/^[ \t]*[#;].*\n?/gm, '').replaceAll(/\\\n[ \t]*/g, ' ');
@@ -104,18 +148,21 @@ function configOfIni(text: string): Config {
     names: expandNames(section.slice(0, section.indexOf(']'))),
     settings: section.split(/\n(?=\S)/).map((setting) => setting.split(/[=:](.*)/s)),
   }));
+  const settingsOf = (section: string): string[][] =>
+    sections.filter(({ names }) => names.includes(section)).flatMap(({ settings }) => settings);
   const linesOf = (section: string, key: string): string[] | undefined =>
-    sections
-      .filter(({ names }) => names.includes(section))
-      .flatMap(({ settings }) => settings)
+    settingsOf(section)
       .find(([name]) => name?.trimEnd() === key)?.[1]
       ?.split('\n')
       .flatMap((line) => line.trim() || []);
 
-  const withReferences = (line: string): string[] => {
-    const [, section = '', key = ''] = /^\{\[(.+)\](\w+)\}$/.exec(line) ?? [];
-    return linesOf(section, key) ?? [line];
-  };
+  const withReferences = (line: string): string[] =>
+    line
+      .replaceAll(
+        REFERENCE,
+        (_, section: string, key: string) => linesOf(section, key)?.join('\n') ?? UNKNOWN,
+      )
+      .split('\n');
   return {
     listed: linesOf('tox', 'env_list') ?? linesOf('tox', 'envlist') ?? [],
     lookup: (environment, key) =>
@@ -124,10 +171,18 @@ function configOfIni(text: string): Config {
         .flatMap((line) => {
           const [, condition, rest = line] = CONDITION.exec(line) ?? [];
           // A dash before a command has its failure ignored.
-          return condition === undefined || mayHold(condition, environment)
-            ? rest.replace(/^[-!]\s*/, '')
-            : [];
+          const command = rest.replace(/^[-!]\s*/, '');
+          if (condition === undefined) return command;
+          if (FACTOR_OF_MACHINE.test(condition)) return [UNKNOWN, command];
+          return mayHold(condition, environment) ? command : [];
         }),
+    // A section begins with its own heading. One with too many names may be that of any environment.
+    keysOf: (environment) =>
+      sections.some(({ names }) => names.includes('ALL'))
+        ? [UNKNOWN]
+        : ['tox', 'testenv', `testenv:${environment}`]
+            .flatMap((section) => settingsOf(section).slice(1))
+            .map(([key = '']) => key.trimEnd()),
   };
 }
 
@@ -167,31 +222,38 @@ function expandRange(choice: string): string[] {
   return Array.from({ length }, (_, at) => String(lowest + at));
 }
 
+/**
+ * What lies in tox's own folder never comes home, so a path there is known only where nobody reads
+ * it afterwards: as the scratch folder of pytest, or as the sources of a coverage report.
+ */
+const SCRATCH_FOLDER =
+  /(?<=--basetemp[= ]"?)\{env_?tmp_?dir\}|(?<=--cov[= ]"?)\{env_?site_?packages_?dir\}/g;
+
+/** @param assigned the variables of `set_env` */
 function substitute(
   text: string,
   environment: string,
-  lookup: Lookup,
-  args: readonly string[],
+  assigned: Table,
+  { passedOn, env }: TaskCall,
 ): string {
-  const variables = ['set_env', 'setenv'].flatMap((key) => lookup(environment, key));
   const valueOf = (inner: string): string => {
     const [kind = '', rest = ''] = inner.split(/:(.*)/s);
-    if (kind === 'posargs') return args.length > 0 ? withWords('', args) : rest;
+    if (kind === 'posargs') return passedOn.length > 0 ? withWords('', passedOn) : rest;
     if (kind === 'env') {
-      const [name = '', fallback = `$${name}`] = rest.split(/:(.*)/s);
-      const set = variables
-        .map((one) => one.split(/\s*=\s*(.*)/s))
-        .findLast(([key]) => key === name);
-      return set?.[1] ?? fallback;
+      const [name = '', fallback] = rest.split(/:(.*)/s);
+      return textOfValue(valueAt(assigned, name) ?? (name in env ? undefined : fallback));
     }
     if (/^env_?python$/.test(kind)) return 'python';
+    if (/^env_?name$/.test(kind)) return environment;
     if (/^(?:toxinidir|tox_root)$/.test(kind)) return '.';
-    if (kind.endsWith('dir')) return '.tox';
-    return kind === '/' ? kind : '$UNKNOWN';
+    if (kind === 'tty') return '';
+    return kind === '/' ? kind : UNKNOWN;
   };
 
-  let filled = text.replaceAll(/\{env_?bin_?dir\}(?:\/|\{\/\})/g, '');
+  let filled = text
+    .replaceAll(/\{env_?bin_?dir\}(?:\/|\{\/\})/g, '')
+    .replaceAll(SCRATCH_FOLDER, '.tox');
   for (let round = 0; round < SUBSTITUTIONS_MAX; round++)
     filled = filled.replaceAll(/\{([^{}]*)\}/g, (_, inner: string) => valueOf(inner));
-  return filled;
+  return filled.replaceAll('{', UNKNOWN);
 }

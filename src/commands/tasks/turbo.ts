@@ -3,6 +3,8 @@ import { operandsOf } from '../../settings/rules/command-pattern.ts';
 import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {
+  hasOnlyKeys,
+  hasOnlyOptions,
   hasWord,
   isComputed,
   type Table,
@@ -10,6 +12,7 @@ import {
   type TaskCall,
   type TaskStep,
   textsOf,
+  unreadUnless,
   valueAt,
   valuesAfter,
 } from './task-call.ts';
@@ -19,6 +22,16 @@ import { findWorkspace, jsonIn, type Package, packageAround, scriptSteps } from 
 const SUBCOMMANDS =
   wordSet(`bin boundaries completion daemon devtools docs gen generate info link login
   logout ls prune query scan telemetry unlink watch`);
+const OPTIONS = wordSet(`-F --filter --affected --only --force --cache --no-cache --cache-dir
+  --remote-only --concurrency --parallel --continue --env-mode --summarize --output-logs --log-order
+  --log-prefix --ui --color --no-color --daemon --no-daemon --no-update-notifier -v -vv --verbosity`);
+const FILE_KEYS = wordSet(`$schema extends tasks pipeline globalDependencies globalEnv
+  globalPassThroughEnv envMode ui daemon concurrency cacheDir cacheMaxAge cacheMaxSize remoteCache
+  noUpdateNotifier dangerouslyDisablePackageManagerCheck tags boundaries agentGuidance futureFlags`);
+const FUTURE_FLAGS = wordSet(`affectedUsingTaskInputs watchUsingTaskInputs errorsOnlyShowHash
+  hashFilePermissions longerSignatureKey pruneIncludesGlobalFiles`);
+const TASK_KEYS = wordSet(`dependsOn with description cache inputs outputs env passThroughEnv
+  outputLogs outputMode interruptible tags`);
 const ROOT_NAME = '//';
 
 export async function stepsOfTurbo(call: TaskCall): Promise<readonly TaskStep[]> {
@@ -31,11 +44,12 @@ export async function stepsOfTurbo(call: TaskCall): Promise<readonly TaskStep[]>
 
   const root = { ...found.root, name: ROOT_NAME };
   const { packages } = found;
-  const tasksOf = async (owner: Package): Promise<Table> => {
-    const config = (await jsonIn(owner, 'turbo.json')) ?? (await jsonIn(owner, 'turbo.jsonc'));
-    return tableOf(config?.['tasks'] ?? config?.['pipeline']);
-  };
-  const [ofRoot = {}, ...ofPackages] = await Promise.all([root, ...packages].map(tasksOf));
+  const configOf = async (owner: Package): Promise<Table> =>
+    (await jsonIn(owner, 'turbo.json')) ?? (await jsonIn(owner, 'turbo.jsonc')) ?? {};
+  const configs = await Promise.all([root, ...packages].map(configOf));
+  const [ofRoot = {}, ...ofPackages] = configs.map((one) =>
+    tableOf(one['tasks'] ?? one['pipeline']),
+  );
   if (Object.keys(ofRoot).length === 0) return [];
 
   const byName = new Map([root, ...packages].map((one) => [one.name, one]));
@@ -58,7 +72,7 @@ export async function stepsOfTurbo(call: TaskCall): Promise<readonly TaskStep[]>
     .flatMap((owner) => operands.flatMap((task) => tasksNamed(task, owner, isGuess)))
     .filter(({ owner, name }) => owner !== root || `${ROOT_NAME}#${name}` in ofRoot);
 
-  return stepsOfGraph(asked, (task) => {
+  const steps = stepsOfGraph(asked, (task) => {
     const { owner, name } = task;
     // A package's own turbo.json may extend that of any other package.
     const hasConfig = Object.keys(ofPackages[packages.indexOf(owner)] ?? {}).length > 0;
@@ -69,11 +83,18 @@ export async function stepsOfTurbo(call: TaskCall): Promise<readonly TaskStep[]>
     const listed = (key: string): string[] => entries.flatMap((one) => textsOf(valueAt(one, key)));
     const hasOwnCommand = entries.some((one) => valueAt(one, 'command') !== undefined);
     const args = operands.includes(name) ? passedOn : [];
+    const isKnown = entries.every((one) => hasOnlyKeys(TASK_KEYS, one));
     return {
-      steps: hasOwnCommand ? [unreadStep(task)] : scriptSteps(owner, name, args),
+      steps: hasOwnCommand
+        ? [unreadStep(task)]
+        : unreadUnless(isKnown, scriptSteps(owner, name, args)),
       dependsOn: [...new Set([...listed('dependsOn'), ...listed('with')])].flatMap((one) =>
         tasksNamed(one, owner),
       ),
     };
   });
+  return unreadUnless(hasOnlyOptions(OPTIONS, words) && configs.every(isKnownConfig), steps);
 }
+
+const isKnownConfig = (config: Table): boolean =>
+  hasOnlyKeys(FILE_KEYS, config) && hasOnlyKeys(FUTURE_FLAGS, config['futureFlags']);

@@ -2,14 +2,16 @@
 import { dirname, join, resolve } from 'node:path';
 import { operandsOf } from '../../settings/rules/command-pattern.ts';
 import { scriptCallOf } from '../rules/shell/package-scripts.ts';
-import { itemsBefore } from '../rules/word-lists.ts';
+import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {
   findAbove,
+  hasOnlyOptions,
   hasWord,
   isComputed,
   type TaskCall,
   type TaskStep,
+  unreadUnless,
   valuesAfter,
 } from './task-call.ts';
 import { asGuesses, findWorkspace, listed, packageIn, scriptSteps } from './workspace.ts';
@@ -20,6 +22,13 @@ const NPM_FILTER_OPTION = /^(?:-w|--workspace)$/;
 const EVERY_PACKAGE = /^(?:-r|--recursive|recursive|m|-ws|--workspaces|workspaces)$/;
 const WITH_ROOT = /^(?:--include-workspace-root|-iwr|foreach)$/;
 const WITH_ROOT_SETTING = /^include-?workspace-?root\W+true/im;
+const OPTIONS = wordSet(`-C --dir --prefix --cwd -F --filter --filter-prod -w --workspace -r
+  --recursive -ws --workspaces --workspace-root --include-workspace-root -iwr --if-present -s --silent
+  --loglevel --reporter --color --no-color --stream --aggregate-output --parallel --sequential --sort
+  --no-sort --bail --no-bail --workspace-concurrency --elide-lines --bun`);
+/** Those of `yarn workspaces foreach`, whose letters may stand together. */
+const FOREACH_OPTION =
+  /^-[ARWiptvj]+\d*$|^--(?:all|worktree|from|since|include|exclude|no-private|jobs|interlaced|verbose|topological(?:-dev)?)$/;
 
 export async function stepsOfManager(call: TaskCall): Promise<readonly TaskStep[]> {
   const { program, invocation, words } = call;
@@ -29,13 +38,18 @@ export async function stepsOfManager(call: TaskCall): Promise<readonly TaskStep[
   if (program === 'npm') {
     const { operands } = operandsOf(program, invocation.args);
     const args = operands.slice(Math.max(operands.indexOf(script.name), 0) + 1);
-    return stepsOfScript(call, words, script.name, args);
+    const steps = await stepsOfScript(call, words, script.name, args);
+    return unreadUnless(hasOnlyOptions(OPTIONS, words), steps);
   }
 
   // Whether options after the script's name are the manager's differs between its versions.
   const args = script.args.map(({ text }) => text);
   const before = itemsBefore(words, (word) => word === script.name);
-  const steps = await stepsOfScript(call, before, script.name, args);
+  const others = before.filter(
+    (word) => !(before.includes('foreach') && FOREACH_OPTION.test(word)),
+  );
+  const found = await stepsOfScript(call, before, script.name, args);
+  const steps = unreadUnless(hasOnlyOptions(OPTIONS, others), found);
   if (before.length >= words.length - 1) return steps;
   const more = await stepsOfScript(call, words, script.name, args);
   const isNew = (step: TaskStep): boolean => !steps.some(({ folder }) => folder === step.folder);

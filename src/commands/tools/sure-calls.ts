@@ -116,7 +116,7 @@ class Search {
         ? await walkTasks(program, invocation, context)
         : [];
     if (walks.length > 0) this.#tasksRead.add(key);
-    for (const walk of walks.filter(({ isGuess }) => !isGuess)) {
+    for (const walk of walks.filter(({ isGuess, isUnread }) => !isGuess && !isUnread)) {
       const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });
       if (surelyReaches(walk.asWalked.course, (call) => sure.has(call))) return true;
     }

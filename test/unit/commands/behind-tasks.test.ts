@@ -1,8 +1,11 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it } from 'vitest';
-import { examineTasks } from '../../../src/commands/index.ts';
-import { classListsWith } from '../../../src/commands/rules/classes/class-lists.ts';
+import { callsOf, examineTasks, whatToolsChange } from '../../../src/commands/index.ts';
+import {
+  classListsWith,
+  defaultClassLists,
+} from '../../../src/commands/rules/classes/class-lists.ts';
 import { readData } from '../../../src/commands/tasks/task-call.ts';
 import { classifyInProject, taskListsOf } from '../../../src/jobs/origin/preparation/job-class.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
@@ -52,6 +55,26 @@ function expectVerdicts(folder: () => string, linesByVerdict: Record<string, str
   it.each(rows)('`%s` %s', async (line = '', verdict) => {
     expect(await verdictOf(line, folder())).toBe(verdict);
   });
+}
+
+/** Declares a test for each line, of whether it would go to another node for lack of docker here. */
+function expectSureOfDocker(folder: () => string, lines: { sure: string; unsure: string }): void {
+  const rows = Object.entries(lines).flatMap(([verdict, text]) =>
+    text.split(/\s*[;\n]\s*/).map((line) => [line, verdict]),
+  );
+  it.each(rows)('that `%s` calls docker is %s', async (line = '', verdict) => {
+    const { containers } = (await examine(line, { cwd: folder() })).classified;
+    const isSure = containers?.isSure === true && containers.tools.includes('docker');
+    expect(isSure ? 'sure' : 'unsure').toBe(verdict);
+  });
+}
+
+/** What a line is seen to write outside its project; null if nothing. */
+async function outsideChangeOf(line: string, cwd: string): Promise<string | null> {
+  const { invocations } = (await examine(line, { cwd })).classified;
+  const reader = new SmallFileReader();
+  const calls = await callsOf(invocations, cwd, reader, {}, defaultClassLists);
+  return (await whatToolsChange({ cwd, roots: [cwd] }, { calls, reader, env: {} }))?.text ?? null;
 }
 
 const PACKAGES: Files = {
@@ -518,5 +541,184 @@ describe('a project with Composer', () => {
     leaves: 'composer lint; composer test -- --filter A; composer run-script test',
     'needs evidence': 'composer test:own; composer test -d other; composer check',
     stays: 'composer test:db',
+  });
+});
+
+describe('a Taskfile with keys and templates that are not known', () => {
+  const root = project({
+    'Taskfile.yml': `version: '3'
+includes:
+  some: { taskfile: ./plain.yml, excludes: [lint] }
+  all: ./plain.yml
+vars:
+  BIN: '{{.ROOT_DIR}}/bin'
+  NAME: '{{.NAME | default "tool"}}'
+  GOPATH: { sh: go env GOPATH }
+tasks:
+  build: { desc: Builds, sources: ['*.c'], cmds: ['cc -o {{.BIN}}/{{.NAME}}{{exeExt}} a.c'] }
+  build:home: cc -o {{.HOME}}/bin/tool a.c
+  build:computed: cc -o {{.GOPATH}}/bin/tool a.c
+  build:system: cc -o tool-{{OS}} a.c
+  build:plain: { env: { CGO_ENABLED: 0, GOBIN: '{{.BIN}}' }, cmds: [go build ./...] }
+  build:outside: { env: { CARGO_TARGET_DIR: /opt/target }, cmds: [cargo build] }
+  test:mac: { platforms: [darwin], cmds: [go test ./...] }
+  test:line: { cmds: [go vet ./..., { cmd: go test ./..., platforms: [darwin] }] }
+  test:dep: { deps: [test:mac], cmds: [go vet ./...] }
+  test:again: { watch: true, cmds: [go test ./...] }
+  test:once: { watch: false, cmds: [go test ./...] }
+  test:file: { dotenv: [.env.test], cmds: [go test ./...] }
+  test:done: { status: [test -f done], cmds: [go test ./...] }
+  test:push: { platforms: [darwin], cmds: [git push] }
+  image: { preconditions: [test -f Dockerfile], cmds: [docker build .] }
+  choice: '{{if .USE_DOCKER}}docker compose run app {{end}}./fill'
+  guarded: { if: test -n "$USE_DOCKER", cmds: [docker compose up -d] }
+  line: { cmds: [{ cmd: docker compose up -d, if: test -n "$USE_DOCKER" }, ./fill] }
+  call: { cmds: [{ task: image, if: test -n "$USE_DOCKER" }, ./fill] }
+  asking: { status: [docker image inspect app], cmds: [./fill] }`,
+    'plain.yml': 'tasks: { lint: eslint . }',
+    'global/Taskfile.yml': `vars: { ID: { sh: docker ps -q } }
+tasks: { fixtures: ./fill, hello: echo hello, image: docker build . }`,
+    'watched/Taskfile.yml': '{ dotenv: [.env], tasks: { lint: eslint . } }',
+  });
+
+  expectVerdicts(root, {
+    leaves: 'task build; task build:plain; task test:once; task all:lint',
+    'needs evidence': `task build:home; task build:computed; task build:system; task build:outside
+      task test:mac; task test:line; task test:dep; task test:again; task test:file; task test:done
+      task some:lint; cd watched && task lint; NAME=../tool task build`,
+    stays: 'task test:push',
+  });
+
+  expectSureOfDocker(root, {
+    sure: 'task image; cd global && task image',
+    unsure: `task choice; task guarded; task line; task call; task asking
+      cd global && task fixtures; cd global && task hello`,
+  });
+
+  it('the variables of a task count for its commands', async () => {
+    expect(await outsideChangeOf('task build:outside', root())).toContain('/opt/target');
+  });
+});
+
+describe('tasks of poe and taskipy with keys that are not known', () => {
+  const root = project({
+    'pyproject.toml': `[tool.poe.tasks]
+test = { cmd = "pytest", help = "Tests", env = { PYTHONPATH = "src" } }
+test-env = { cmd = "pytest", uses_env = "_login" }
+test-file = { cmd = "pytest", envfile = ".env.test" }
+test-outside = { cmd = "pytest --cov", env = { COVERAGE_FILE = "/opt/coverage" } }
+test-item = { sequence = [{ cmd = "pytest", capture_stdout = "/opt/log" }] }
+_login = "aws sso login"
+image = "docker build ."
+[tool.poe.tasks.fixtures]
+control.cmd = "printenv MODE"
+switch = [{ case = "docker", cmd = "docker compose run app ./fill" }, { cmd = "./fill" }]
+[tool.taskipy.tasks]
+lint = { cmd = "ruff check .", shell = "other" }`,
+    'file/pyproject.toml': '[tool.poe]\nenvfile = ".env"\ntasks.test = "pytest"',
+  });
+
+  expectVerdicts(root, {
+    leaves: 'poe test',
+    'needs evidence': `poe test-env; poe test-file; poe test-outside; poe test-item; task lint
+      cd file && poe test`,
+  });
+  expectSureOfDocker(root, { sure: 'poe image', unsure: 'poe fixtures' });
+});
+
+describe('environments of tox with options, keys and templates that are not known', () => {
+  const root = project({
+    'tox.ini': `[vars]
+sources = src
+[testenv]
+deps = darwin: appnope
+setenv = PYTHONPATH = {toxinidir}
+commands = pytest
+[testenv:release]
+commands = twine upload dist/*
+[testenv:lint]
+setenv = COVERAGE_FILE = {toxworkdir}/.coverage
+commands = ruff check {[vars]sources}
+[testenv:test-mac]
+commands =
+    pytest
+    darwin: pytest mac
+[testenv:test-only]
+platform = darwin
+[testenv:test-setup]
+extra_setup_commands = ./fill
+[testenv:test-report]
+setenv = COVERAGE_FILE = {toxworkdir}/.coverage
+[testenv:test-file]
+setenv = file|.env
+[testenv:docs]
+commands = sphinx-build docs {toxworkdir}/html`,
+    'base/tox.toml': `env_run_base.commands = [["pytest"]]
+env_base.check = { factors = [["a", "b"]], commands = [["twine", "upload", "dist/a"]] }`,
+  });
+
+  expectVerdicts(root, {
+    leaves: 'tox -qe py312; tox -qre lint; tox p -e py312,lint; tox -p auto -e py312 -v',
+    'needs evidence': `tox -e test-mac; tox -e test-only; tox -e test-setup; tox -e test-report
+      tox -e test-file; tox -e docs; cd base && tox -e check-a; tox -e py312 --workdir /opt/tox
+      TOX_OVERRIDE=testenv.commands=./fill tox -e py312`,
+    stays: 'tox -qe release; tox --workdir /opt/tox -e release',
+  });
+});
+
+describe('a workspace whose tools have keys and options that are not known', () => {
+  const workspace = {
+    'package.json': { workspaces: ['p/*'] },
+    'p/a/package.json': { name: 'a', scripts: { test: 'jest', other: 'tsc', lint: 'eslint .' } },
+  };
+  const jest = (options: object) => ({ executor: '@nx/jest:jest', options });
+  const tsc = (outputPath: string) => ({ executor: '@nx/js:tsc', options: { outputPath } });
+  const root = project({
+    ...workspace,
+    'turbo.json': { tasks: { test: { persistent: true }, lint: { persistent: false } } },
+    'nx.json': {},
+    'p/b/project.json': {
+      name: 'b',
+      targets: {
+        test: jest({ jestConfig: 'p/b/jest.config.ts' }),
+        'test:all': jest({ watchAll: true }),
+        'test:long': { command: 'jest', continuous: true },
+        'test:file': { command: 'jest', options: { envFile: '.env.test' } },
+        build: tsc('dist/b'),
+        'build:outside': tsc('../site'),
+      },
+    },
+  });
+  const withCrates = project({
+    ...workspace,
+    'turbo.json': { futureFlags: { experimentalCargoWorkspaces: true }, tasks: { test: {} } },
+  });
+
+  expectVerdicts(root, {
+    leaves: `turbo run lint --continue; nx test b --testFile=a.ts --skip-nx-cache; nx build b
+      pnpm -r --parallel --no-bail lint; npm run lint -ws --if-present`,
+    'needs evidence': `turbo run test; turbo run lint --profile=/opt/profile; nx run b:test:all
+      nx run b:test:long; nx run b:test:file; nx run b:build:outside; nx build b --outputPath=/opt/b
+      npm run lint -ws --script-shell=./other`,
+  });
+  expectVerdicts(withCrates, { 'needs evidence': 'turbo test' });
+
+  it('the reason for an unread task names its call', async () => {
+    const line = 'pnpm -r --shell-emulator other';
+    expect((await examine(line, { cwd: root() })).evidence).toEqual({ kind: 'none', what: line });
+  });
+});
+
+describe('a workspace whose packages have the same script', () => {
+  const root = project({
+    'package.json': { workspaces: ['p/*'] },
+    ...Object.fromEntries(
+      ['a', 'b', 'c'].map((name) => [`p/${name}/package.json`, { scripts: { build: 'tsc' } }]),
+    ),
+    'p/b/tsconfig.json': { compilerOptions: { outDir: '/opt/site' } },
+  });
+
+  it('the folder of products counts for each package', async () => {
+    expect(await outsideChangeOf('npm run build --workspaces', root())).toContain('/opt/site');
   });
 });

@@ -86,7 +86,7 @@ export function valuesOf(option: RegExp, args: Args): string[] {
 }
 
 const TARGET_OPTION = /^(?:--targets?(?:=|$)|-t=?)/;
-const SESSION_OPTION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[rRvx]*[esmftk])/;
+const SESSION_OPTION = /^(?:--(?:sessions?|tags|keywords)(?:=|$)|-[qrRvx]*[esmftk])/;
 
 const sessions: TaskReader = (_, args) => valuesOf(SESSION_OPTION, args);
 
