@@ -16,6 +16,7 @@ export const RULE = /^([^:=#\s][^:=#]*)::?(?!=)([^;#]*)(?:;(.*))?/;
 const PROGRAM_SEARCH = /^\$\(shell (?:command -v|which) ([\w.-]+)/;
 /** One that chooses between the two spellings of compose is taken to hold the newer one. */
 const COMPOSE_CHOICE = /^\$\(shell .*\becho ["']?(docker compose)\b/;
+const CONTINUATION = /\\\r?\n/g;
 const DEFINE = /^define[ \t]+([\w.-]+)[ \t:=]*\r?\n([^]{0,4096}?)^endef/gm;
 const CALL = /\$\(call ([\w.-]+)(?:,(?:[^()]|\([^()]*\))*)?\)/g;
 
@@ -48,6 +49,10 @@ interface Expansion {
   /** The variables that the makefile does not set, and that were looked up in the environment. */
   readonly ofEnvironment: readonly string[];
 }
+
+/** The lines of a makefile, of which those that end in a backslash are joined with the next. */
+export const joinedLinesOf = (text: string): string[] =>
+  text.replace(CONTINUATION, ' ').split(/\r?\n/);
 
 /** What a variable is taken to hold after `=`. */
 export const assignedText = (value: string): string =>
@@ -120,9 +125,11 @@ export function readMakefile(
   const reader = new MakefileReader(env);
   for (const [, name = '', body = ''] of text.matchAll(DEFINE)) reader.readDefinition(name, body);
 
-  const ownLines = text.replaceAll('\\\n', ' ').split('\n');
   // The operands come last, since they win over what the makefile sets.
-  const lines = [...ownLines, ...assignments.map((assignment) => `export ${assignment}`)];
+  const lines = [
+    ...joinedLinesOf(text),
+    ...assignments.map((assignment) => `export ${assignment}`),
+  ];
   for (const line of lines) reader.readLine(line.slice(0, LINE_CHARS_MAX));
   return reader;
 }

@@ -1,6 +1,7 @@
 // Tells whether make runs one of some shell lines, whichever branches of its conditionals it takes.
 import { append, type Variables } from '../../../util/index.ts';
 import { BranchedMakefile, coverAllWays, type Place, type PlacedRule } from './make-branches.ts';
+import { joinedLinesOf } from './makefile.ts';
 import { fitsPattern, forShell } from './recipes.ts';
 
 const TARGETS_MAX = 256;
@@ -29,7 +30,7 @@ export interface Plan {
 export function planOf(text: string, operands: readonly string[], env: Variables): Plan {
   const assignments = operands.filter((operand) => operand.includes('='));
   const named = operands.filter((operand) => !operand.includes('='));
-  const lines = [...text.replaceAll(/\\\r?\n/g, ' ').split('\n'), ...assignments];
+  const lines = [...joinedLinesOf(text), ...assignments];
   const makefile = new BranchedMakefile(lines, env);
 
   const byTarget = rulesByTarget(makefile);

@@ -19,6 +19,10 @@ it.each([
   expect(blockerOf(text)).toBe(program),
 );
 
+it.each(['\n', '\r\n'])('the reader of makefiles joins a line that is continued before %j', (end) =>
+  expect(blockerOf(['all: \\', ' root', 'root:', '\tsudo true', ''].join(end))).toBe('sudo'),
+);
+
 it.each([
   ['export PATH := /usr/local/bin:$(PATH)\nall:\n\tdocker run -v $(CURDIR):/src i\n', 'docker'],
   ['PATH = /usr/bin:/bin\nall:\n\tcd a && docker run i\n', 'docker'],
