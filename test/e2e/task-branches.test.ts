@@ -28,6 +28,7 @@ const FILES = {
   Makefile: MAKEFILE,
   'where.sh': WHERE,
   'load.sh': 'if [ -n "$IN_CONTAINER" ]; then nerdctl run app; fi\n',
+  'quiet.sh': 'nerdctl start db 2>/dev/null || false\n',
 };
 const NOTICE = 'this machine has no nerdctl, but tower has';
 
@@ -68,16 +69,9 @@ it('a task that calls the tool in every branch goes to the node that has it', as
   expect(await run('--auto -- make image')).toMatchObject({ code: 0, out: 'tower\n' });
 });
 
-it.each(['make test IN_CONTAINER=1', 'env IN_CONTAINER=1 sh load.sh'])(
+it.each(['make test IN_CONTAINER=1', 'env IN_CONTAINER=1 sh load.sh', 'sh quiet.sh'])(
   '`%s` fails for lack of the tool, and is told the node that has it',
   async (line) => {
     expect((await run(`--auto -- ${line}`)).said).toContain(NOTICE);
   },
 );
-
-it('a task that fails in its other branch is told of no node', async () => {
-  const { code, said } = await run('--auto -- make test CODE=1');
-
-  expect(code).toBe(2);
-  expect(said).not.toContain('tower');
-});

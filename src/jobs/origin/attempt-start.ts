@@ -83,7 +83,8 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   if (place.node === shared.self())
     active.missingEngines = missingEnginesOf(
       shared.origin.candidates(),
-      active.prepared?.containers?.tools,
+      active.prepared?.containers,
+      active.prepared?.placement.bareClientsHere,
     );
   watchOutput(active, stage.sentEnvironment);
 

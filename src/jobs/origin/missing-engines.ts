@@ -1,7 +1,7 @@
 // A command that is not sure to need a container tool stays on a machine without that tool. If it
 // fails there, a notice names the node that has it.
-import { CONTAINER_TOOLS } from '../../commands/rules/classes/containers.ts';
-import { hasBareClient } from '../../protocol/mesh/facts.ts';
+import { CONTAINER_TOOLS, type Containers } from '../../commands/rules/classes/containers.ts';
+import { hasProgram } from '../../protocol/mesh/facts.ts';
 import { cliCommand, escapeControls } from '../../util/index.ts';
 import type { Candidate } from '../rules/scheduling/candidate.ts';
 
@@ -17,18 +17,26 @@ interface MissingTool {
   readonly hasClient: boolean;
   /** The name of a node that has it. */
   readonly node: string;
+  /** The command is seen to call it, and no other container tool that works here. */
+  readonly isCalled: boolean;
   /** Finds output which suggests that the command has missed it. */
   readonly complaints: readonly RegExp[];
 }
 
-/** Most failures have other causes, so the output has to complain of the tool. */
+/**
+ * A command that calls the tool gets the notice for any failure, since `2>/dev/null` may have hidden
+ * the cause. Most failures of other commands have other causes, so their output has to complain.
+ */
 export class MissingEngines {
   readonly #missing: readonly MissingTool[];
+  readonly #sweeps: boolean;
   #lastOutput = '';
   #missed: MissingTool | undefined;
 
-  constructor(missing: readonly MissingTool[]) {
+  constructor(missing: readonly MissingTool[], { sweeps }: { readonly sweeps: boolean }) {
     this.#missing = missing;
+    this.#sweeps = sweeps;
+    this.#missed = missing.find(({ isCalled }) => isCalled);
   }
 
   read(bytes: Uint8Array): void {
@@ -42,36 +50,44 @@ export class MissingEngines {
   notices(): string[] {
     if (this.#missed === undefined) return [];
     const { tool, hasClient, node } = this.#missed;
-    const lacking = hasClient ? `running engine for ${tool}` : tool;
-    const remedy = `\`${cliCommand(`run --need tool:${tool}`)}\` (in MCP: requires) runs the command there. To say that once, put these words into the project's script or recipe`;
+    const lacking = hasClient || this.#sweeps ? `running engine for ${tool}` : tool;
+    const remedy = this.#sweeps
+      ? `a clean-up there would remove ${node}'s own containers, images or volumes, so only \`${cliCommand(`run --on ${node}`)}\` sends it`
+      : `if the command needs it, \`${cliCommand(`run --need tool:${tool}`)}\` (in MCP: requires) runs it there. To say that once, put these words into the project's script or recipe`;
     return [`this machine has no ${lacking}, but ${node} has: ${remedy}`];
   }
 }
 
 /**
  * For an attempt on this machine. Undefined if no node has a container tool that this one lacks.
- * @param seenTools those that the command is seen to call
+ * @param seen what the command is seen to do with such tools
+ * @param bareClients those whose engine does not answer the command's shell
  */
 export function missingEnginesOf(
   nodes: readonly Candidate[],
-  seenTools: readonly string[] = [],
+  seen: Pick<Containers, 'tools' | 'engineUse'> = { tools: [], engineUse: 'any' },
+  bareClients: readonly string[] = [],
 ): MissingEngines | undefined {
-  const members = nodes.filter(({ state }) => state !== 'left');
-  const missing = [...CONTAINER_TOOLS].flatMap((tool) => {
-    const holders = members.filter(({ facts }) => tool in facts.tools);
-    const holder = holders.find(({ reachable }) => reachable) ?? holders[0];
-    if (holder === undefined || holders.some(({ isSelf }) => isSelf)) return [];
+  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
+  const others = nodes.filter(({ state, isSelf }) => state !== 'left' && !isSelf);
+  const worksHere = (tool: string): boolean =>
+    here !== undefined && tool in here.tools && !bareClients.includes(tool);
 
-    const complaint = complaintAbout(tool, seenTools.includes(tool));
-    const complaints = tool === 'docker' ? [complaint, NO_DOCKER_SOCKET] : [complaint];
-    const hasClient = members.some(({ isSelf, facts }) => isSelf && hasBareClient(facts, tool));
-    return { tool, hasClient, node: escapeControls(holder.name), complaints };
+  const missing = [...CONTAINER_TOOLS].flatMap((tool) => {
+    const holders = others.filter(({ facts }) => tool in facts.tools);
+    const holder = holders.find(({ reachable }) => reachable) ?? holders[0];
+    if (holder === undefined || worksHere(tool)) return [];
+
+    const hasClient = here !== undefined && hasProgram(here, tool);
+    const isClientEnough = hasClient && (seen.engineUse === 'none' || seen.engineUse === 'own');
+    const isCalled = seen.tools.includes(tool) && !seen.tools.some(worksHere) && !isClientEnough;
+    const complaints = [notFoundByShell(tool), ...(tool === 'docker' ? [NO_DOCKER_SOCKET] : [])];
+    return { tool, hasClient, node: escapeControls(holder.name), isCalled, complaints };
   });
-  return missing.length === 0 ? undefined : new MissingEngines(missing);
+  const sweeps = seen.engineUse === 'sweeps';
+  return missing.length === 0 ? undefined : new MissingEngines(missing, { sweeps });
 }
 
-/** A script that calls the tool may complain in its own words. Otherwise only a shell or make counts. */
-const complaintAbout = (tool: string, isSeenInCommand: boolean): RegExp =>
-  isSeenInCommand
-    ? new RegExp(`\\b${tool}(?![\\w-])`, 'i')
-    : new RegExp(`: ${tool}: (?:(?:command )?not found|No such file)|not found: ${tool}\\b`, 'i');
+/** What a shell or make says of a program that it can't find. */
+const notFoundByShell = (tool: string): RegExp =>
+  new RegExp(`: ${tool}: (?:(?:command )?not found|No such file)|not found: ${tool}\\b`, 'i');

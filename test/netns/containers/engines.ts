@@ -62,6 +62,17 @@ export function declareEngines(rig: ContainerRig, engines: Engines | null): void
     expect(ran.stdout).toContain(env['DOCKER_HOST']);
   });
 
+  it("a clean-up with a closed engine leaves the builder's own container alone", async () => {
+    const own = await rig.onBuilder(`docker create ${IMAGE} true`);
+    const line = 'docker rm -f $(docker ps -aq); docker volume prune -f';
+    const options = { cwd: rig.project(SERVICE), env: closedEngine() };
+
+    const { stderr } = await rig.desk.run(['run', '--', line], options);
+
+    expect(await rig.onBuilder('docker ps -aq --no-trunc')).toBe(own);
+    expect(stderr.toString()).toContain('no running engine for docker, but builder has');
+  });
+
   it("the builder uses its own engine, whatever the shell's DOCKER_CONTEXT is", async () => {
     const ran = await run(rig.project(SERVICE), { DOCKER_CONTEXT: 'colima' }, '-- docker ps');
 

@@ -11,13 +11,17 @@ const BEFORE_SUBCOMMAND = /^(?:-|(?:compose|container)$)/;
 const FOLLOWS = /^(?:--follow|-t?ft?)$/;
 const ENDS_BY_ITSELF = /^(?:-V?dV?|--(?:detach|wait|no-start|abort-on-.*|exit-code-from|help))$/;
 
+/** Where `up` stands in `compose -f a.yaml up`; -1 if there is no subcommand. */
+export const indexOfSubcommand = (words: readonly string[]): number =>
+  words.findIndex(
+    (word, index) => !BEFORE_SUBCOMMAND.test(word) && !VALUED_OPTIONS.has(words[index - 1] ?? ''),
+  );
+
 export function isContainerServer({ name, args }: Invocation): boolean {
   if (!CONTAINER_CLIENTS.includes(canonicalName(name))) return false;
 
   const words = args.map(({ text }) => text);
-  const at = words.findIndex(
-    (word, index) => !BEFORE_SUBCOMMAND.test(word) && !VALUED_OPTIONS.has(words[index - 1] ?? ''),
-  );
+  const at = indexOfSubcommand(words);
   const { options } = operandsOf(name, args.slice(at + 1));
   const has = (pattern: RegExp): boolean => [...options].some((option) => pattern.test(option));
   if (words[at] === 'logs') return has(FOLLOWS);

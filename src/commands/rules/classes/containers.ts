@@ -1,14 +1,14 @@
 // Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
-import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
-import { choosesEngine } from '../environment/variable-tables.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { itemsBefore, wordSet } from '../word-lists.ts';
+import { wordSet } from '../word-lists.ts';
 import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
+import { type EngineUse, engineUseOf, hasOwnWordOf, isCompose } from './engine-use.ts';
 import { classifyInvocation } from './invocation-class.ts';
 
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
@@ -21,11 +21,6 @@ const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
   config pull version info wait`);
-/** These subcommands act on this machine's client, or start its engine. */
-const SETS_UP_CLIENT = wordSet('context login logout desktop machine init');
-const CHOOSES_ENGINE = /^(?:-[Hcr]|--(?:host|context|config|connection|url|remote)\b)/;
-const ASKS_CLIENT =
-  /^(?:-v|--version|(?:compose )?(?:\w+ )?--help|help\b.*|(?:compose|buildx) version\b.*|)$/;
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
 /** A program that a command runs, maybe by way of a makefile or a shell script. */
@@ -44,8 +39,7 @@ export interface Containers {
   readonly tools: readonly string[];
   /** No branch of its tasks and scripts does without such a tool. */
   readonly isSure: boolean;
-  /** If the client is here, the command stays, whether or not the usual engine answers. */
-  readonly needsOnlyClient: boolean;
+  readonly engineUse: EngineUse;
   readonly makesImages: boolean;
   /** It may build an image from the project's files. Guesses count. */
   readonly mayBuild: boolean;
@@ -75,7 +69,7 @@ export function containersOf(
   const starts = used.filter((one) => hasWordOf(STARTS_CONTAINER, one));
   return {
     tools: [...new Set(ofPath.map(({ name }) => name))],
-    needsOnlyClient: known.some(setsUpEngine) || used.every(asksClient),
+    engineUse: engineUseOf(calls.filter(isContainerCall)),
     makesImages: used.some((one) => hasOwnWordOf(MAKES_IMAGES, one)),
     mayBuild: calls.some((call) => isContainerCall(call) && mayBuild(call.invocation)),
     startWords: [...new Set(starts.flatMap(({ args }) => args.map(({ text }) => text)))],
@@ -125,28 +119,10 @@ function usesLocalPort({ invocation: { name, args } }: SeenCall): boolean {
   return namesPort || FETCHERS.has(name);
 }
 
-/** Whether the call sets up the client or its engine, or names an engine of its own. */
-function setsUpEngine({ invocation: { args }, variables = {} }: SeenCall): boolean {
-  const first = args[0]?.text ?? '';
-  const namesOne = CHOOSES_ENGINE.test(first) || Object.keys(variables).some(choosesEngine);
-  return namesOne || SETS_UP_CLIENT.has(first);
-}
-
-const asksClient = ({ args }: Invocation): boolean =>
-  ASKS_CLIENT.test(args.map(({ text }) => text).join(' '));
-
 /** Compose builds an image that is missing before it runs a container of it. */
-function mayBuild(invocation: Invocation): boolean {
-  const isCompose = invocation.argv.some(({ text }) => text.endsWith('compose'));
-  return hasOwnWordOf(BUILDS, invocation) || (isCompose && hasWordOf(MAKES_CONTAINER, invocation));
-}
-
-function hasOwnWordOf(words: ReadonlySet<string>, { name, args }: Invocation): boolean {
-  const { operands } = operandsOf(name, args);
-  // What follows `run` and `exec` is the command of a container.
-  const own = itemsBefore(operands, (word) => word === 'run' || word === 'exec');
-  return own.some((word) => words.has(word));
-}
+const mayBuild = (invocation: Invocation): boolean =>
+  hasOwnWordOf(BUILDS, invocation) ||
+  (isCompose(invocation) && hasWordOf(MAKES_CONTAINER, invocation));
 
 const onlyManages = (invocation: Invocation): boolean =>
   hasWordOf(ONLY_MANAGES, invocation) && !hasWordOf(STARTS_WORK, invocation);

@@ -1,7 +1,7 @@
 // Tells whether a shell line reaches one of some calls, whichever of its branches it takes. No
 // condition is evaluated, but a script's subcommand picks its branch of a `case`. A way that gives up
 // with an error is none, since the line has failed then.
-import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode } from 'unbash';
+import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode, Word } from 'unbash';
 import { wordSet } from '../word-lists.ts';
 import type { Invocation, Step } from './command-walk.ts';
 import { nodesOf, readWord } from './shell-line.ts';
@@ -15,6 +15,14 @@ interface Wanted {
   readonly isAssignment?: (assignment: Assignment) => boolean;
   /** The branch that is known to be taken, if any. */
   readonly choiceOf?: (node: Case) => CaseItem | undefined;
+  /** A call counts although it hides its errors. */
+  readonly countsQuietCalls?: boolean;
+}
+
+/** What comes of calling a function. */
+interface Definition {
+  readonly outcome: Outcome;
+  readonly givesUp: boolean;
 }
 
 /** These ask something, so that `&&` after them is a condition, and not just the next step. */
@@ -90,10 +98,11 @@ const assignmentsIn = ({ node, steps }: Step): Assignment[] =>
 class Ways {
   readonly #wanted: Wanted;
   /** The functions that are defined so far. A call counts as its definition does. */
-  readonly #functions = new Map<string, { readonly outcome: Outcome; readonly givesUp: boolean }>();
+  readonly #functions: Map<string, Definition>;
 
-  constructor(wanted: Wanted) {
+  constructor(wanted: Wanted, functions = new Map<string, Definition>()) {
     this.#wanted = wanted;
+    this.#functions = functions;
   }
 
   outcomeOf(step: Step): Outcome {
@@ -106,7 +115,7 @@ class Ways {
       case 'AndOr':
         return this.#ofList(node, step);
       case 'For':
-        return node.wordlist?.some((word) => !readWord(word).dynamic) === true
+        return node.wordlist?.some(yieldsItem) === true
           ? this.#ofParts(step)
           : perhaps(this.#ofParts(step));
       case 'While':
@@ -180,13 +189,26 @@ class Ways {
       if (operators[at - 1] === '&&') alternatives.at(-1)?.push(command);
       else alternatives.push([command]);
     }
+    const isWay = (chain: readonly SyntaxNode[], at: number): boolean =>
+      at === 0 || !(this.#passesFailureOn(chain.at(-1)) || chain.every(doesNothing));
+
+    // A call that hides its errors mostly means that the line can do without it. But in
+    // `docker start db 2>/dev/null || docker run …`, the next alternative says what happens then.
+    // So it is enough that each alternative has a call, unless one of them is just `true`.
+    const hasFallback =
+      alternatives.filter(isWay).length > 1 &&
+      !alternatives.some((chain) => chain.every(doesNothing));
+    const ways = hasFallback
+      ? new Ways({ ...this.#wanted, countsQuietCalls: true }, this.#functions)
+      : this;
+
     const outcomes = alternatives.flatMap((chain, at) => {
-      if (at > 0 && (this.#passesFailureOn(chain.at(-1)) || chain.every(doesNothing))) return [];
+      if (!isWay(chain, at)) return [];
       const isLast = alternatives.slice(at + 1).every((later) => later.every(doesNothing));
       // A question that fails leads to the next alternative, if there is one.
       const question = isLast ? chain.findIndex((command) => this.#isQuestion(command, step)) : -1;
       const isAfterQuestion = (index: number): boolean => question !== -1 && index > question;
-      const ofChain = chain.map((command) => this.#ofPart(step, command));
+      const ofChain = chain.map((command) => ways.#ofPart(step, command));
       return inOrder(ofChain.map((one, index) => (isAfterQuestion(index) ? perhaps(one) : one)));
     });
     return worstOf(outcomes);
@@ -206,7 +228,8 @@ class Ways {
     const name = nameOf(node);
     const ofParts = afterFunction(this.#ofParts(step));
     const outcome = inOrder([ofParts, this.#functions.get(name)?.outcome ?? 'goes on']);
-    if (hidesErrors(node) && !step.endsLine) return perhaps(outcome);
+    const mayFailUnseen = hidesErrors(node) && !step.endsLine;
+    if (mayFailUnseen && this.#wanted.countsQuietCalls !== true) return perhaps(outcome);
     if (outcome !== 'goes on' || this.#givesUp(node)) return outcome;
 
     if (name === 'return') return 'returns';
@@ -240,6 +263,11 @@ class Ways {
 }
 
 const nameOf = ({ name }: Command): string => name?.value ?? '';
+
+/** A variable may be empty. But a shell passes on a pattern that matches nothing, as `services/*`. */
+const yieldsItem = (word: Word): boolean =>
+  !readWord(word).dynamic ||
+  word.parts?.some(({ type }) => type === 'Glob' || type === 'BraceExpansion') === true;
 
 const isNegated = (condition: SyntaxNode): boolean =>
   nodesOf(condition).some(({ node }) => node.type === 'Negation');

@@ -7,7 +7,7 @@ import { requiredTools } from '../../executor/tools-here.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
 
-export type ContainerUse = Pick<Containers, 'tools' | 'startWords' | 'mayPublish'>;
+export type ContainerUse = Pick<Containers, 'tools' | 'engineUse' | 'startWords' | 'mayPublish'>;
 
 export function containerUseOf({ classified, spec }: ExaminedCommand): ContainerUse | null {
   if (classified.containers !== null) return classified.containers;
@@ -15,7 +15,7 @@ export function containerUseOf({ classified, spec }: ExaminedCommand): Container
   // What a shell does is not seen, nor what a program does with the engine that it requires.
   const tools = requiredTools(spec.requires).filter((tool) => CONTAINER_TOOLS.has(tool));
   const mayUseOne = spec.shell === true || tools.length > 0;
-  return mayUseOne ? { tools, startWords: [], mayPublish: true } : null;
+  return mayUseOne ? { tools, engineUse: 'any', startWords: [], mayPublish: true } : null;
 }
 
 /** `docker ps` outside of a project needs no files, and runs in the home folder of its node. */

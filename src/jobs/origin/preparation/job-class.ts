@@ -184,8 +184,12 @@ export async function bareClientsOf(
   probe: NodeProbe,
   variables: ClientEnvironment | null,
 ): Promise<readonly string[]> {
-  if (!isAutomatic(spec) || containers?.needsOnlyClient === true) return [];
-  const tools = [...requiredTools(spec.requires), ...(containers?.tools ?? [])];
+  const { engineUse = 'any', tools: called = [], runsNothingElse = false } = containers ?? {};
+  // The rest of a line that only asks the client may still need the engine that `--need` requires.
+  const mayUseOtherEngine = engineUse === 'any' || (engineUse === 'none' && !runsNothingElse);
+  if (!isAutomatic(spec) || !mayUseOtherEngine) return [];
+
+  const tools = [...requiredTools(spec.requires), ...(engineUse === 'any' ? called : [])];
   const clients = tools.filter((tool) => CONTAINER_TOOLS.has(tool));
   return clients.length === 0 ? [] : probe.bareClientsAmong(clients, variables);
 }
@@ -218,6 +222,9 @@ export async function whyItMustLeave(
   const load = null;
   const unmetRequirements = requirementReasons(spec.requires, facts, load, isHere);
   if (unmetRequirements.length > 0) return 'requirement';
+
+  // A clean-up is meant for this machine if that has one of its clients, whatever else it calls.
+  if (containers?.engineUse === 'sweeps' && containerTools.some(isHere)) return undefined;
 
   // A script that names docker and podman mostly takes whichever it finds.
   const needed = containerTools.filter(
@@ -277,7 +284,9 @@ export async function classOf(
 }
 
 function mayMissEngine({ containers }: Classification, probe: NodeProbe): boolean {
-  if (containers?.alsoBound !== null || containers.isSure) return false;
-  const { tools } = containers;
+  if (containers?.alsoBound !== null) return false;
+  const { tools, isSure, engineUse } = containers;
+  // Other sure calls go to an engine, or need none of another node.
+  if (isSure && engineUse !== 'sweeps') return false;
   return tools.length > 0 && !tools.some((tool) => tool in probe.facts().tools);
 }

@@ -78,6 +78,18 @@ beforeAll(() => {
     'scripts/either.sh': 'if command -v podman; then podman run a; else docker run a; fi\n',
     'scripts/do': '#!/bin/sh\ncase $1 in\nup) docker compose up;;\nunit) docker run a;;\nesac\n',
     'scripts/ci.sh': '#!/bin/sh\ndocker compose up &\npytest\n',
+    'engine/Makefile': `NAME = db
+IDS := $(shell docker ps -aq)
+lint:
+\tdocker compose -f ci.yml config -q
+\truff check
+clean:
+\tdocker compose down
+\tdocker rm -f $(IDS)
+restart:
+\tdocker rm -f $(NAME)
+\tdocker run -d --name $(NAME) postgres
+`,
     'scripts/asks.sh': 'command -v docker || echo none\n',
     'package.json': JSON.stringify({ scripts: { test: 'make test', stack: 'docker compose up' } }),
   });
@@ -200,6 +212,12 @@ describe('a command that calls docker', () => {
   });
 });
 
+it('a machine without a client cleans up the engine that it uses', async () => {
+  const { mustLeave } = await placementOf('docker rm -f $(docker ps -aq); docker volume prune');
+
+  expect(mustLeave).toBeDefined();
+});
+
 describe('a machine whose engine is closed', () => {
   const closed = machineWith(['docker', 'docker-compose'], { isClosed: true });
 
@@ -228,10 +246,72 @@ describe('a machine whose engine is closed', () => {
     expect((await placementOf(line, closed)).mustLeave).toBeUndefined();
   });
 
-  it('does not meet `--need tool:docker`', async () => {
-    const requires = { ...specOf('').requires, capabilities: ['tool:docker'] };
+  it.each([
+    'docker compose config',
+    'docker compose -f a.yml --env-file .env config --quiet',
+    'docker-compose config',
+    'docker-compose version',
+    'docker buildx bake --print',
+    'cd engine && make lint',
+  ])('`%s` needs no engine, and stays on it', async (line) => {
+    expect((await placementOf(line, closed)).mustLeave).toBeUndefined();
+  });
 
-    expect((await placementOf('pytest', closed, { requires })).mustLeave).toBe('requirement');
+  it.each([
+    'docker config ls',
+    'docker compose run app config',
+    'docker compose config -q && docker compose up -d',
+  ])('`%s` needs an engine, and leaves it', async (line) => {
+    expect((await placementOf(line, closed)).mustLeave).toBeDefined();
+  });
+
+  it.each([
+    'docker rm -f $(docker ps -aq); docker volume prune',
+    'docker system prune -af',
+    'docker --log-level warn builder prune',
+    'docker compose down && docker image prune -f',
+    'docker volume prune; podman volume prune',
+    'docker rm -f `docker ps -aq`',
+    'docker volume rm "$(cat volumes)"',
+    'docker stop $(docker ps -q)',
+    'docker images -q | xargs docker rmi',
+    'docker ps -aq | xargs -I{} sh -c "docker container remove {}"',
+    'docker compose ls -q | xargs -I{} docker compose -p {} down -v',
+    'ids=$(docker ps -aq); docker rm -f $ids',
+    'for id in $(docker ps -aq); do docker rm -f "$id"; done',
+    'docker ps -aq | while read id; do docker rm -f "$id"; done',
+    "sh -c 'docker rm -f $(docker ps -aq)'",
+    'cd engine && make clean',
+  ])('`%s` would remove what another node has, and stays on it', async (line) => {
+    const { mustLeave, jobClass, reasonToStay } = await placementOf(line, closed);
+
+    expect(mustLeave).toBeUndefined();
+    expect(jobClass === 'bound' || reasonToStay !== undefined).toBe(true);
+  });
+
+  it.each([
+    'docker compose down -v --rmi all',
+    'docker compose -f "$(pwd)/a.yml" down',
+    'docker compose stop $SERVICE',
+    'docker rm -f db',
+    'name=db; docker rm -f "$name"',
+    'docker run --rm app npm prune',
+    'docker exec app rm $(cat files)',
+    'docker build -t app:$(git describe) .',
+    'cd engine && make restart',
+  ])('`%s` removes at most what it names, and leaves it', async (line) => {
+    expect((await placementOf(line, closed)).mustLeave).toBeDefined();
+  });
+
+  it.each([
+    { line: 'pytest', mustLeave: 'requirement' },
+    { line: 'docker compose config -q && pytest', mustLeave: 'requirement' },
+    { line: 'docker --version', mustLeave: undefined },
+    { line: 'docker volume prune', mustLeave: undefined },
+  ])('with `--need tool:docker`, `$line` must leave it for: $mustLeave', async (row) => {
+    const requires = { ...NO_REQUIREMENTS, capabilities: ['tool:docker'] };
+
+    expect((await placementOf(row.line, closed, { requires })).mustLeave).toBe(row.mustLeave);
   });
 });
 
