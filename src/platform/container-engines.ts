@@ -15,7 +15,7 @@ export interface Container {
   readonly startedAtMs: number;
   /** False if it may run in the foreground of a `docker run`. */
   readonly isDetached: boolean;
-  /** The real paths of what it mounts from this machine. */
+  /** The paths of what it mounts. An engine in a virtual machine may give some that are not here. */
   readonly mounts: readonly string[];
   readonly volumes: readonly string[];
   /** The folder of its compose file; null if compose has not made it. */
@@ -32,6 +32,8 @@ const COMPOSE_FOLDER_LABEL = 'com.docker.compose.project.working_dir';
 /** `compose run` sets this. */
 const ONE_OFF_LABEL = 'com.docker.compose.oneoff';
 const REACHED_BY_LOCALHOST = ['', '0.0.0.0', '127.0.0.1', '::', '::1'];
+/** Docker Desktop gives the source of a mount as its virtual machine sees it: `/host_mnt/Users/…`. */
+const DESKTOP_PREFIX = /^\/host_mnt(?=\/)/;
 const DETACH_OPTION = /^(?:-[it]*d[it]*|--detach(?:=true)?)$/;
 
 const bindingSchema = z.object({ HostIp: z.string(), HostPort: z.string() });
@@ -118,7 +120,9 @@ function containerOf(inspected: z.infer<typeof inspectedSchema>): Container {
     image: config.Image,
     startedAtMs: Date.parse(state.StartedAt),
     isDetached: isService || (hasDetachOption ?? config.AttachStdout === false),
-    mounts: (mounts ?? []).flatMap((mount) => (mount.Type === 'bind' ? (mount.Source ?? []) : [])),
+    mounts: (mounts ?? []).flatMap((mount) =>
+      mount.Type === 'bind' ? (mount.Source?.replace(DESKTOP_PREFIX, '') ?? []) : [],
+    ),
     volumes: (mounts ?? []).flatMap((mount) => (mount.Type === 'volume' ? (mount.Name ?? []) : [])),
     composeFolder,
     ports: [...new Set(bindings.map(({ HostPort: port }) => Number(port)))],

@@ -86,7 +86,11 @@ async function attemptFactsOf(
   };
 }
 
-/** Those that surely mount nothing of the tree. Older ones mostly have a follower, and are left out. */
+/**
+ * Those that surely mount nothing of the tree. Older ones mostly have a follower, and are left out.
+ * A mount whose path does not exist here is one of the engine's virtual machine, and may stand for
+ * any folder. It counts as the tree, since a service would otherwise miss all edits without a word.
+ */
 async function apartFromTree(
   containers: readonly Container[],
   { tree, startedAtMs }: AttemptFacts,
@@ -96,8 +100,16 @@ async function apartFromTree(
   if (tree === null) return [];
 
   const apart: Container[] = [];
-  for (const one of containers.filter((it) => it.startedAtMs >= startedAtMs))
-    if (!seesTree(await Promise.all(one.mounts.map(real)), tree)) apart.push(one);
+  for (const one of containers.filter((it) => it.startedAtMs >= startedAtMs)) {
+    const mounts = await Promise.all(one.mounts.map(realPathOrNull));
+    if (
+      !seesTree(
+        mounts.map((mount) => mount ?? tree),
+        tree,
+      )
+    )
+      apart.push(one);
+  }
   const volumes = apart.flatMap((one) => one.volumes);
   return (await arePlainVolumes(engine, volumes, account)) ? apart : [];
 }
