@@ -94,12 +94,13 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
   const { node, scan } = terms;
   const allTerms = [...jobs, ...demands].map((jobOrDemand) => jobOrDemand.terms);
   const kind = kindOf(due);
+  const hasContainers = sources.hasContainers?.(node, scan.project.root);
 
   return {
     ...terms,
     ...joinedProductTerms(terms, allTerms),
     scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
-    containerWork: joinedContainerWork(due),
+    ...joinedContainerTerms(due, hasContainers === true),
     mayCompress: isWorthCompressing(link),
     protocol: link.protocol,
     kind,
@@ -107,8 +108,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     isThorough: kind === 'overwrite' || needsThoroughScan(due),
     isRetry: isDemandedFor(due, 'end') && !jobs.some(hasEnded),
     jobs: kind === 'overwrite' ? [] : jobs.map(roundJobOf),
-    hasContainers:
-      sources.hasContainers?.(node, scan.project.root) ?? registry.imagesAt(scan.project) === node,
+    hasContainers: hasContainers ?? registry.imagesAt(scan.project) === node,
     hasDeadLocks: hasDeadLocksBesideFollowers(due) || undefined,
     followsInstall: isDemandedFor(due, 'installed'),
     starting: demands.flatMap(({ starting }) => starting?.job ?? []),
@@ -212,13 +212,24 @@ function joinedScan(scan: ScanRequest, allTerms: readonly TreeTerms[]): ScanRequ
   };
 }
 
-/** A build that starts gets its files, and one that runs keeps them. */
-function joinedContainerWork({ terms, demands, jobs }: DueRound): TreeTerms['containerWork'] {
-  const builds = (one: Demand | TreeJob): boolean =>
-    (one.terms.containerWork ?? 'other') !== 'other';
-  const starting = demands.find((demand) => demand.starting !== undefined && builds(demand));
-  const isBuildRunning = jobs.some((job) => job.stage === 'running' && builds(job));
-  return starting?.terms.containerWork ?? (isBuildRunning ? 'other' : terms.containerWork);
+/**
+ * A build that starts gets its files. A command without containers would have them removed, so it
+ * counts as one with containers while a build or a container may still use them.
+ */
+function joinedContainerTerms(
+  { terms, demands, jobs }: DueRound,
+  hasContainers: boolean,
+): Pick<TreeTerms, 'containerWork' | 'imageArchs'> {
+  const build = demands.find(
+    (one) => one.starting !== undefined && (one.terms.containerWork ?? 'other') !== 'other',
+  );
+  if (build !== undefined)
+    return { containerWork: build.terms.containerWork, imageArchs: build.terms.imageArchs };
+
+  const running = jobs.find((job) => job.stage === 'running' && job.terms.containerWork);
+  const isInUse = running !== undefined || hasContainers;
+  const { imageArchs } = running?.terms ?? terms;
+  return { containerWork: isInUse ? 'other' : terms.containerWork, imageArchs };
 }
 
 const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): boolean =>

@@ -1,11 +1,12 @@
 /** Recognises files that work only on the platform, or at the path, where they were made. */
 
+import type { ArchName } from '../../protocol/mesh/facts.ts';
+
 /** How many of a file's first bytes `isMachineCode` needs. */
 export const HEAD_BYTES = 1024;
 
 /** With 32 and 64 bits, in both orders of bytes. */
 const MACH_O = /^(?:\xfe\xed\xfa[\xce\xcf]|[\xce\xcf]\xfa\xed\xfe)/;
-export const isMachO = (head: string): boolean => MACH_O.test(head);
 
 const SIGNATURES: readonly string[] = [
   '\x7fELF',
@@ -31,6 +32,29 @@ const PLATFORM_COUNT_AT = 7;
 /** Where a DOS header says at which byte the PE header begins. */
 const PE_POINTER_AT = 0x3c;
 
+/** The values of `e_machine` in an ELF header, which are two bytes from the nineteenth on. */
+const ARCH_BY_ELF_MACHINE: Readonly<Record<string, ArchName>> = {
+  '\x3e\0': 'x64',
+  '\xb7\0': 'arm64',
+};
+const ELF_MACHINE_AT = 18;
+/** How many of a file's first bytes `cannotRunInImage` needs. */
+export const PLATFORM_BYTES = ELF_MACHINE_AT + 2;
+
+const isMachO = (head: string): boolean =>
+  MACH_O.test(head) ||
+  (FAT_MACH_O.test(head) && head.charCodeAt(PLATFORM_COUNT_AT) < JAVA_VERSION_MIN);
+
+/**
+ * Whether this is a program for macOS, or for a Linux with none of these processors. A program for
+ * Windows does not count, since the assemblies of .NET look like one and run anywhere.
+ */
+export function cannotRunInImage(head: string, archs: readonly ArchName[]): boolean {
+  const machine = head.startsWith('\x7fELF') ? head.slice(ELF_MACHINE_AT, PLATFORM_BYTES) : '';
+  const arch = ARCH_BY_ELF_MACHINE[machine];
+  return isMachO(head) || (arch !== undefined && !archs.includes(arch));
+}
+
 /**
  * WebAssembly and Java classes run anywhere, so they don't count.
  * @param head the first bytes, one character each
@@ -39,7 +63,6 @@ export function isMachineCode(head: string): boolean {
   if (SIGNATURES.some((signature) => head.startsWith(signature)) || PRECOMPILED.test(head))
     return true;
   if (isMachO(head)) return true;
-  if (FAT_MACH_O.test(head)) return head.charCodeAt(PLATFORM_COUNT_AT) < JAVA_VERSION_MIN;
 
   const peHeaderAt = head.charCodeAt(PE_POINTER_AT) + 256 * head.charCodeAt(PE_POINTER_AT + 1);
   return head.startsWith('MZ') && head.startsWith('PE\0\0', peHeaderAt);

@@ -7,6 +7,7 @@ import type { JobInTree } from '../rules/round/held-changes.ts';
 import type { JobPurpose } from '../rules/round/job-products.ts';
 import type { Installed } from '../rules/sent-dependencies.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
+import type { ArchName } from '../../protocol/mesh/facts.ts';
 import type { Changes, LeftThere } from '../../protocol/sync/changes.ts';
 import type { WantedFiles, WsFailure } from '../../protocol/sync/tree-session.ts';
 import type { Project, ProjectFacts, ScanRefusal, ScanRequest } from './executor-interface.ts';
@@ -152,6 +153,8 @@ export interface TreeTerms {
   readonly doesBuildRunHere?: boolean | undefined;
   /** What the job does with containers, if anything. `builds`: it may build an image. */
   readonly containerWork?: 'only builds' | 'builds' | 'other' | undefined;
+  /** The processors whose programs run in the job's images. Absent: all do. */
+  readonly imageArchs?: readonly ArchName[] | undefined;
   /** The node sees the project at the same path. */
   readonly isOwnPath?: boolean;
   /**

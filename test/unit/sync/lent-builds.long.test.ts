@@ -9,8 +9,10 @@ const as = (line: string): JobOptions => ({ through: `true || ${line}; eval "$LI
 const IMAGE = as('docker build .');
 const ELF = String.raw`\177ELF`;
 const MACH_O = String.raw`\317\372\355\376`;
+const FAT_MACH_O = String.raw`\312\376\272\276\0\0\0\2`;
 const link = (text: string, path = 'bin/app', magic = ELF): string =>
   `mkdir -p bin; printf '${magic} ${text}' > ${path}; chmod +x ${path}`;
+const NAMES_IT = { Dockerfile: 'COPY bin/app /app\n' };
 const SHOW = 'tail -c 3 bin/app || printf none';
 
 async function builtHere(files: Record<string, string> = {}) {
@@ -90,6 +92,44 @@ describe('a program that was built here', () => {
     await seenBy(IMAGE);
     await p.here.only(link('mac', 'bin/app', MACH_O));
     expect(await seenBy(IMAGE)).toBe('none');
+  });
+
+  it.each([MACH_O, FAT_MACH_O])('is not lent if it begins with %s, as for macOS', async (magic) => {
+    const { p, seenBy } = await builtHere(NAMES_IT);
+    await p.here.only(link('mac', 'bin/app', magic));
+    expect(await seenBy(IMAGE)).toBe('none');
+  });
+
+  it('is named in a notice if an image alone is built, and would miss it', async () => {
+    const { p } = await builtHere(NAMES_IT);
+    await p.here.only(link('mac', 'bin/app', MACH_O));
+    const { notices } = await p.play('mac', 'true', { through: 'true || docker build .' });
+    expect(notices).toEqual([expect.stringMatching(/another platform.*bin\/app/)]);
+  });
+
+  it('is not replaced in the tree by a program for macOS', async () => {
+    const { p, seenBy } = await builtHere(NAMES_IT);
+    await seenBy(IMAGE);
+    await p.here.only(link('mac', 'bin/app', MACH_O));
+    expect(await seenBy(as('docker run app'))).toBe('none');
+  });
+
+  it('stays for other commands while a container runs it', async () => {
+    const { p, seenBy } = await builtHere();
+    await seenBy(IMAGE);
+    const container = await p.start('mac', as('docker run -v .:/src app'));
+    expect(await seenBy({})).toBe('one');
+    await container.end();
+    expect(await seenBy({})).toBe('none');
+  });
+
+  it('stays for a running container, although a program for macOS has replaced it here', async () => {
+    const { p, seenBy } = await builtHere();
+    await seenBy(IMAGE);
+    const container = await p.start('mac', as('docker run -v .:/src app'));
+    await p.here.only(link('mac', 'bin/app', MACH_O));
+    expect(await seenBy({})).toBe('one');
+    await container.end();
   });
 
   it("comes without secrets, a tool's own files, and what .dockerignore names", async () => {

@@ -1,5 +1,6 @@
 // Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
+import { ARCH_NAMES, type ArchName } from '../../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
@@ -21,6 +22,7 @@ const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
   config pull version info wait`);
+const PLATFORM_NAMES: Record<ArchName, string> = { x64: 'linux/amd64', arm64: 'linux/arm64' };
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
 /** A program that a command runs, maybe by way of a makefile or a shell script. */
@@ -43,6 +45,8 @@ export interface Containers {
   readonly makesImages: boolean;
   /** It may build an image from the project's files. Guesses count. */
   readonly mayBuild: boolean;
+  /** The processors that its calls ask for, as by `--platform linux/arm64`. */
+  readonly namedArchs: readonly ArchName[];
   /** The words of the calls that may start a container which is no service of compose. */
   readonly startWords: readonly string[];
   /** It may start a container of any kind, and so publish ports. */
@@ -72,6 +76,7 @@ export function containersOf(
     engineUse: engineUseOf(calls.filter(isContainerCall)),
     makesImages: used.some((one) => hasOwnWordOf(MAKES_IMAGES, one)),
     mayBuild: calls.some((call) => isContainerCall(call) && mayBuild(call.invocation)),
+    namedArchs: ARCH_NAMES.filter((arch) => known.some((call) => namesArch(call, arch))),
     startWords: [...new Set(starts.flatMap(({ args }) => args.map(({ text }) => text)))],
     mayPublish: starts.length > 0 || used.some((one) => hasWordOf(STARTS_SERVICES, one)),
     alsoBound: whyAlsoBound(calls, lists),
@@ -117,6 +122,11 @@ function usesLocalPort({ invocation: { name, args } }: SeenCall): boolean {
   const isServer = false;
   const namesPort = PORT_CLIENTS.has(name) && localPortsInWords(name, words, isServer).length > 0;
   return namesPort || FETCHERS.has(name);
+}
+
+function namesArch({ invocation: { args }, variables = {} }: SeenCall, arch: ArchName): boolean {
+  const words = [...args.map(({ text }) => text), variables['DOCKER_DEFAULT_PLATFORM'] ?? ''];
+  return words.some((word) => word.includes(PLATFORM_NAMES[arch]));
 }
 
 /** Compose builds an image that is missing before it runs a container of it. */

@@ -28,8 +28,9 @@ export function planStart(
   {
     old,
     hasThisPlatform,
+    factsOfNode,
     projects,
-  }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform' | 'projects'>,
+  }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform' | 'factsOfNode' | 'projects'>,
   job: LeasedJob,
   scanned: JobProject,
   { grant, receiver }: { readonly grant: TreeGrant; readonly receiver: Receiver | null },
@@ -45,6 +46,7 @@ export function planStart(
 
   const terms = treeTermsOf(job, scanned, {
     grant,
+    machine: factsOfNode(job.node),
     isOtherPlatform: !hasThisPlatform(job.node),
     placeDifference: projects.placeDifference(scanned, job.node, grant.is_own_path),
     sending,

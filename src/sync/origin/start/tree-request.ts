@@ -2,6 +2,7 @@
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import {
@@ -123,6 +124,7 @@ export const asGranted = (
 
 interface Destination {
   readonly grant: TreeGrant;
+  readonly machine?: Pick<Facts, 'os' | 'arch'> | null;
   readonly isOtherPlatform: boolean;
   readonly placeDifference: string | null;
   /** Which dependencies are sent as files. */
@@ -135,7 +137,7 @@ interface Destination {
 export function treeTermsOf(
   job: LeasedJob,
   { scan, budget, isLive, containers }: JobProject,
-  { grant, isOtherPlatform, placeDifference, sending, steps }: Destination,
+  { grant, machine, isOtherPlatform, placeDifference, sending, steps }: Destination,
 ): TreeTerms {
   const { node, nodeName, spec, link } = job;
   const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
@@ -153,6 +155,9 @@ export function treeTermsOf(
     placeDifference,
     isOwnPath: grant.is_own_path,
     containerWork: spec.serves === undefined ? containerWorkOf(containers) : 'other',
+    // The engines of a Mac run the programs of both processors.
+    imageArchs:
+      machine?.os === 'linux' ? [machine.arch, ...(containers?.namedArchs ?? [])] : undefined,
     budget,
     prepared: leftToNode,
     installed: sentFolderNames,

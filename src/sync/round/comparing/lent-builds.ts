@@ -1,12 +1,14 @@
 // Each machine keeps its own build folders, but an image is built from what lies here, such as a
 // program for Linux in `bin`. So the tree is lent such files for a command that may build an image.
-// It loses them before a command without containers, whose build would take them for its own.
+// It loses them before a command without containers, whose build would take them for its own, unless
+// a container may still use them.
+import { ARCH_NAMES } from '../../../protocol/mesh/facts.ts';
 import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { KIB, MIB } from '../../../util/index.ts';
-import { type ContextUse, contextUseOf, IMAGE_FILE } from '../../patterns/image-contexts.ts';
-import { isMachO } from '../../rules/machine-code.ts';
+import { contextUseOf, IMAGE_FILE } from '../../patterns/image-contexts.ts';
+import { cannotRunInImage, PLATFORM_BYTES } from '../../rules/machine-code.ts';
 import { pathSearch } from '../../rules/related-maps.ts';
 import {
   type Budget,
@@ -33,7 +35,6 @@ import type { Loan, RoundSetup, Scans } from '../situation.ts';
 const LENT_MAX: Budget = { bytesMax: 256 * MIB, filesMax: 20_000 };
 const IMAGE_FILE_BYTES_MAX = 64 * KIB;
 const IMAGE_FILES_MAX = BODY_BYTES_MAX / IMAGE_FILE_BYTES_MAX;
-const MAGIC_BYTES = 4;
 const EXECUTABLE_BITS = 0o111;
 
 const imageFilesIn = pathSearch<Entry>((_, path) => IMAGE_FILE.test(path));
@@ -71,8 +72,12 @@ export async function planLoan(
 
   // A container may mount the copies. Between commands, a missing program may just be linked anew.
   const changed = scope.passedOver.filter(isLent);
-  const toSend = changed.filter((path) => isFileOrLink(scope.here.get(path)));
-  const toWithdraw = isStart ? changed.filter((path) => !scope.here.has(path)) : [];
+  const foreign = await foreignProgramsAmong(round, scope, changed);
+  const toSend = changed.filter((path) => isFileOrLink(scope.here.get(path)) && !foreign.has(path));
+  // A build for this machine outdates the copy, but must not take it from a running container.
+  const isIdle = round.request.jobs.every(({ stage }) => stage !== 'running');
+  const isGone = (path: string): boolean => !scope.here.has(path) || (isIdle && foreign.has(path));
+  const toWithdraw = isStart ? changed.filter(isGone) : [];
   return { toSend, toWithdraw, notices: [] };
 }
 
@@ -97,7 +102,10 @@ async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise
   const isDue = (path: string): boolean =>
     isOutdated(path) && there.get(path)?.kind !== 'folder' && useOf(path) !== null;
   const due = builtIn(here, scans, scope).filter(isDue);
-  const wanted = await withoutSweptMacPrograms(round, scope, due, useOf);
+  const isNamed = (path: string): boolean => useOf(path) === 'named';
+  const candidates = due.filter((path) => isNamed(path) || mayBeCode(scope, path));
+  const foreign = await foreignProgramsAmong(round, scope, candidates);
+  const wanted = due.filter((path) => !foreign.has(path));
 
   const tooLarge = setsOverBudget(ignoredFileSetsOf(scope, wanted), LENT_MAX);
   const unsent = new Set(tooLarge.flatMap(({ paths }) => paths));
@@ -112,21 +120,34 @@ async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise
 
   const outdated = builtIn(there, scans, scope).filter((one) => !files.has(one) && isOutdated(one));
   // A command that does more than call the engine may be about to build the node's own anew.
-  const isOwn = (path: string): boolean =>
-    request.containerWork === 'only builds' && !isCopy(scope, path) && useOf(path) !== null;
+  const onlyBuildsImage = request.containerWork === 'only builds';
+  const isOwn = (path: string): boolean => !isCopy(scope, path) && useOf(path) !== null;
   return {
     toSend: [...folders, ...files],
     toWithdraw: outdated.filter((path) => isCopy(scope, path)),
-    notices: noticesOf(request.nodeName, [...new Set(rootsOf(unsent))], outdated.filter(isOwn)),
+    notices: noticesOf(request.nodeName, {
+      tooLarge: [...new Set(rootsOf(unsent))],
+      foreign: onlyBuildsImage ? [...foreign].filter(isNamed) : [],
+      own: onlyBuildsImage ? outdated.filter(isOwn) : [],
+    }),
   };
 }
 
-function noticesOf(node: string, tooLarge: readonly string[], own: readonly string[]): string[] {
+function noticesOf(
+  node: string,
+  { tooLarge, foreign, own }: Record<'tooLarge' | 'foreign' | 'own', readonly string[]>,
+): string[] {
   const report = new Report();
   const orIgnore = 'or list it in .dockerignore if images do without';
   report.notifyIfAny(
     tooLarge,
     (names) => `too large to be sent for an image: ${names}. Send it with --include, ${orIgnore}`,
+  );
+  report.notifyIfAny(
+    foreign,
+    (names) =>
+      `built for another platform than that of an image on ${node}, and so not sent: ${names}. ` +
+      'Build it for that one, or send it with --include',
   );
   report.notifyIfAny(
     own,
@@ -144,18 +165,22 @@ async function readImageFiles(round: RoundSetup, { here }: Scans): Promise<Map<s
   return readHeads(round, here.entries, paths.slice(0, IMAGE_FILES_MAX), IMAGE_FILE_BYTES_MAX);
 }
 
-/** They can't run in an image, and would spoil a build in a container that mounts the project. */
-async function withoutSweptMacPrograms(
+const mayBeCode = ({ here }: RoundScope, path: string): boolean =>
+  path.endsWith('.o') || ((modeOf(here.get(path)) ?? 0) & EXECUTABLE_BITS) !== 0;
+
+/**
+ * Such programs are never lent, even if a Dockerfile names them. They can't run in the image. And
+ * make on the node would take them for up to date, and so would not build the ones that can.
+ */
+async function foreignProgramsAmong(
   round: RoundSetup,
   { here }: RoundScope,
   paths: readonly string[],
-  useOf: (path: string) => ContextUse,
-): Promise<string[]> {
-  const mayBeCode = (path: string): boolean =>
-    path.endsWith('.o') || ((modeOf(here.get(path)) ?? 0) & EXECUTABLE_BITS) !== 0;
-  const swept = paths.filter((path) => mayBeCode(path) && useOf(path) === 'swept');
-  const heads = await readHeads(round, here, swept.slice(0, LENT_MAX.filesMax), MAGIC_BYTES);
-  return paths.filter((path) => !isMachO(heads.get(path) ?? ''));
+): Promise<Set<string>> {
+  if (paths.length === 0) return new Set();
+  const { imageArchs = ARCH_NAMES } = round.request;
+  const heads = await readHeads(round, here, paths.slice(0, LENT_MAX.filesMax), PLATFORM_BYTES);
+  return new Set(paths.filter((path) => cannotRunInImage(heads.get(path) ?? '', imageArchs)));
 }
 
 async function readHeads(
