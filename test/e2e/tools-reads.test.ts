@@ -1,6 +1,6 @@
 /** What real tools read besides the project, with a peer that has a home of its own. */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, readFileSync, rmSync } from 'node:fs';
+import { chmodSync, readFileSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
@@ -516,4 +516,36 @@ it('the versions of pyenv, mise, asdf and rustup are chosen as those of nvm are'
       ranOn('peer', `v${version} of peer`),
     );
   }
+});
+
+describe('a work tree that uses the packages of the checkout above it', () => {
+  const runs = sharedRun(async () => {
+    const checkout = project({
+      'app/.gitignore': 'node_modules\n.claude\n',
+      'app/package.json': '{"devDependencies": {"dep": "1"}}',
+      'app/package-lock.json': '{"lockfileVersion": 3, "packages": {}}',
+      'app/node_modules/dep/index.js': '',
+      'app/a.test.js': 'require("dep")',
+    });
+    shell(checkout, 'git add .; git commit -qm first; git worktree add -q .claude/worktrees/fix');
+    const cwd = join(checkout, '.claude/worktrees/fix');
+
+    const withoutLink = await run(cwd, 'node --test a.test.js');
+    symlinkSync('../../../node_modules', join(cwd, 'node_modules'));
+    const explained = await mesh
+      .node('here')
+      .run(['explain', '--json', '--', 'node --test a.test.js'], { cwd, env: envHere() });
+    return { withoutLink, withLink: JSON.parse(explained.stdout.toString()) as unknown };
+  });
+
+  it('a notice says that the packages above a work tree keep its commands here', async () => {
+    expect((await runs()).withoutLink).toMatchObject({
+      executed_on: 'here',
+      notices: noticeWith('make its node_modules a link to ../../../node_modules'),
+    });
+  });
+
+  it('the commands of a work tree leave with the link that the notice advises', async () => {
+    expect((await runs()).withLink).toMatchObject({ would_run_on: 'peer' });
+  });
 });

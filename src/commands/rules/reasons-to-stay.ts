@@ -11,6 +11,8 @@ interface Effects {
   readonly bindsNamed?: true;
   /** Says what happens if a node that the user names runs the command anyway. */
   readonly warning?: (node: string) => string;
+  /** It has the code `files`, and yet the user can end it, which is worth a notice. */
+  readonly hasRemedy?: true;
 }
 
 export const changesThere = (node: string): string =>
@@ -36,6 +38,7 @@ export const KINDS_OF_REASONS = {
   'unclear line': { code: 'files' },
   'file lock': { code: 'files', warning: excludesNothing },
   'outside need': { code: 'files', warning: missesThere },
+  'packages above': { code: 'files', warning: missesThere, hasRemedy: true },
   'bound recipe': { code: 'files' },
   'unknown task': { code: 'files' },
   'acting program': { code: 'files' },
@@ -75,4 +78,5 @@ export const asObjection = (reason: ReasonToStay): Reason =>
   reasonOf(effectsOf(reason).code, reason.text);
 
 /** What lies in the command itself leaves the user nothing to decide, so `route` is enough. */
-export const getsNotice = (reason: ReasonToStay): boolean => effectsOf(reason).code !== 'files';
+export const getsNotice = (reason: ReasonToStay): boolean =>
+  effectsOf(reason).code !== 'files' || effectsOf(reason).hasRemedy === true;

@@ -9,6 +9,8 @@ export interface OutsideNeed {
   readonly text: string;
   /** The file above the project, which several tools may read. */
   readonly path?: string;
+  /** Set if it lies in the `node_modules` of a checkout above this work tree: the path to that. */
+  readonly packagesOfCheckout?: string;
 }
 
 /** What the search for such needs works with. */

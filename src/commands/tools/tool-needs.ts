@@ -8,6 +8,7 @@ import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
+import { itemsBefore } from '../rules/word-lists.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
   BY_AGENT,
@@ -36,6 +37,9 @@ export async function whatIsOutside(
   const named = await filesOutside(job, files);
   const needs = await needsOfTools(calls, { job, reader, env, machine });
 
+  const ofPackages = named.length === 0 ? whyPackagesKeepHere(needs) : null;
+  if (ofPackages !== null) return ofPackages;
+
   const texts = needs.map(({ text }) => escapeControls(text));
   if (named.length > 0) texts.unshift(`it names ${namesOf(named)}, outside the project`);
   if (texts.length > 0) return { kind: 'outside need', text: texts.join('; ') };
@@ -46,6 +50,18 @@ export async function whatIsOutside(
     kind: 'outside need',
     text: `it runs a tool in ${namesOf(folders)}, outside the project`,
   };
+}
+
+/**
+ * Claude Code makes its work trees inside the checkout, whose packages Node.js finds from there. So
+ * everything works without an install, and nobody would notice that no command ever leaves.
+ */
+function whyPackagesKeepHere(needs: readonly OutsideNeed[]): ReasonToStay | null {
+  const folder = needs[0]?.packagesOfCheckout;
+  if (folder === undefined || needs.some((need) => need.packagesOfCheckout !== folder)) return null;
+  const step = `install the packages in this work tree, or make its node_modules a link to ${folder}`;
+  const text = `it uses the node_modules of the checkout above, outside the project (${step})`;
+  return { kind: 'packages above', text, step };
 }
 
 /** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */
@@ -66,7 +82,7 @@ async function needsOfTools(
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
-    checks.push(Promise.resolve(sshAddressOf(call, search)));
+    checks.push(Promise.resolve(sshAddressOf(call, search) ?? skippedRestoreOf(call)));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;
@@ -83,6 +99,19 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
   if (program !== 'git' || !hasSshAgent(search)) return null;
   const address = operands.find((word) => SSH_ADDRESS.test(word));
   return address === undefined ? null : { text: `git reaches ${address} ${BY_AGENT}` };
+}
+
+/**
+ * These options of dotnet rely on an earlier restore, which has put packages into the home. Where
+ * those are missing, `dotnet test` takes no project for one of tests, and passes without running any.
+ */
+function skippedRestoreOf({ program, operands, words }: ToolCall): OutsideNeed | null {
+  if (program !== 'dotnet') return null;
+  const ownWords = itemsBefore(words, (word) => word === '--');
+  const option = ownWords.find((word) => word === '--no-build' || word === '--no-restore');
+  if (option === undefined) return null;
+  const call = `dotnet ${operands[0] ?? ''} ${option}`;
+  return { text: `\`${call}\` needs what an earlier restore has left on this machine` };
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */

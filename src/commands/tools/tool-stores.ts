@@ -1,6 +1,7 @@
 // Checks whether a command depends on what tools have stored on this machine, such as Maven's local
 // repository.
-import { join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
+import { repositoryAt } from '../../platform/files/repository.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
@@ -104,8 +105,14 @@ async function packagesAbove(call: ToolCall, search: NeedSearch): Promise<Outsid
   if (storesAbove.length === 0) return null;
 
   const wanted = [...(await dependenciesOf(call.folder, search)), `.bin/${call.name}`];
-  const needOf = (path: string): OutsideNeed => needOfFileAbove(call.name, path, job);
+  const repository = await repositoryAt(call.folder, reader);
   for (const store of storesAbove) {
+    const isOfCheckout =
+      repository?.shared === join(dirname(store), '.git') && repository.own !== repository.shared;
+    const needOf = (path: string): OutsideNeed => ({
+      ...needOfFileAbove(call.name, path, job),
+      ...(isOfCheckout && { packagesOfCheckout: relative(repository.workTreeRoot, store) }),
+    });
     if (ownStores.length === 0 && (await hasPackages(store, reader))) return needOf(store);
 
     for (const name of wanted) {

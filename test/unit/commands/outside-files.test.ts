@@ -53,6 +53,7 @@ async function reasonFor(root: string, line: string, cwd = root): Promise<string
  * Lines of every day that name nothing outside of their project, whatever their words look like.
  */
 const EVERYDAY: Readonly<Record<string, readonly string[]>> = {
+  dotnet: ['dotnet build -c Release', 'dotnet test --no-logo', 'dotnet run -- --no-build'],
   node: [
     'npm ci && npm test',
     'npm run build -- --base=/app/ --mode production',
@@ -401,6 +402,13 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
       'app/b.json': '{"extends": "../base.json"}',
       'base.json': '{}',
     },
+  ],
+  ['dotnet test --no-build', '`dotnet test --no-build` needs what', {}],
+  ['dotnet test; dotnet test --no-restore', '`dotnet test --no-restore` needs what', {}],
+  [
+    'make',
+    '`dotnet build --no-restore` needs',
+    { 'app/Makefile': 'a:\n\tdotnet build --no-restore' },
   ],
   ['node a.js', 'node reads ../node_modules', { 'node_modules/x/index.js': '' }],
   [
