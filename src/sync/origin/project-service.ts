@@ -25,6 +25,7 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { whenResponsive } from '../../platform/files/user-files.ts';
+import { hasProgram } from '../../protocol/mesh/facts.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
@@ -279,7 +280,7 @@ export class ProjectService {
    * @param isOwnPath the node shows the project at its own path; without it, what it mostly does
    */
   placeDifference(
-    { survey, homes }: JobProject,
+    { survey, homes, calls }: JobProject,
     node: NodeId,
     isOwnPath = this.#options.link(node)?.ownPaths !== false,
   ): string | null {
@@ -291,10 +292,15 @@ export class ProjectService {
     // A node without a link has not told its homes, and gets no job anyway.
     const linked = link(node);
     const homesThere = linked === null ? homes : (linked.homes ?? null);
-    return (
-      libraryDifference(probe.facts(), there) ??
-      homeDifference(survey.recordedHomes, homes, homesThere)
-    );
+    // Each restore of dotnet notes the home in `obj`. That counts only where dotnet can run, since
+    // many projects in other languages have a binding for .NET that their users never build.
+    const mayRestore =
+      survey.hasDotnetProjects &&
+      (hasProgram(there, 'dotnet') || calls.some(({ program }) => program === 'dotnet'));
+    const recorded = mayRestore
+      ? ['account' as const, ...survey.recordedHomes]
+      : survey.recordedHomes;
+    return libraryDifference(probe.facts(), there) ?? homeDifference(recorded, homes, homesThere);
   }
 
   /** Whether a node's programs start here. Undefined unless both are Linuxes of one platform. */

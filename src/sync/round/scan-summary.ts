@@ -8,7 +8,7 @@ import { type Entries, ignoredRootOfEntry, type Entry } from '../../protocol/syn
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, textOfBytes } from '../../util/index.ts';
 import { nativePath, readByteText } from '../files/byte-files.ts';
-import { isCompiledSource } from '../rules/machine-code.ts';
+import { isCompiledSource, isDotnetProject } from '../rules/machine-code.ts';
 import { isBuildTreeFile, mentionsPath, replaceRoot } from '../rules/own-path.ts';
 import { type Installed, isVirtualEnv } from '../rules/sent-dependencies.ts';
 import type { ScanHere } from '../scan/scan-types.ts';
@@ -43,7 +43,7 @@ const summaries = new WeakMap<Entries, ScanSummary>();
 
 export interface ScanSummary extends Pick<
   Survey,
-  'ignoredFolders' | 'settings' | 'compiles' | 'installed' | 'recordedHomes'
+  'ignoredFolders' | 'settings' | 'compiles' | 'installed' | 'recordedHomes' | 'hasDotnetProjects'
 > {
   /** The ignored roots that hold machine code or a build tool's state, except dependencies. */
   readonly builds: ReadonlySet<string>;
@@ -59,6 +59,9 @@ export function summaryOfScan(scan: ScanHere, root: string): ScanSummary {
 const compiledSourcesIn = pathSearch<Entry>((_, path) => isCompiledSource(path));
 const cargoLocksIn = pathSearch<Entry>(
   (entry, path) => nameOf(path) === 'Cargo.lock' && (ignoredRootOfEntry(entry) ?? path) === path,
+);
+const dotnetProjectsIn = pathSearch<Entry>(
+  (entry, path) => isDotnetProject(path) && ignoredRootOfEntry(entry) === null,
 );
 const buildTreeFilesIn = pathSearch<Entry>((_, path) => isBuildTreeFile(path));
 const linksIn = pathSearch<Entry>(({ kind }) => kind === 'link');
@@ -94,6 +97,7 @@ function summarize(scan: ScanHere, root: string): ScanSummary {
     builds,
     installed,
     recordedHomes: homesRecordedBy(root, entries),
+    hasDotnetProjects: dotnetProjectsIn(entries).length > 0,
     ignoredFolders: ignoredRootsIn(entries).filter((path) => entries.get(path)?.kind === 'folder'),
     settings: likeliestSettings(settingsAndTestsIn(entries)).map((path) =>
       textOfBytes(`${root}/${path}`),

@@ -85,6 +85,8 @@ export const isUnportableContent = (head: string): boolean =>
 /** Whether a build tool notes absolute paths or its platform in a file of this name. */
 export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
+export const isDotnetProject = (path: string): boolean => /\.(?:cs|fs|vb)proj$/.test(path);
+
 const COMPILED_SOURCE =
   /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
 
@@ -93,4 +95,4 @@ const COMPILED_SOURCE =
  * describes such a build.
  */
 export const isCompiledSource = (path: string): boolean =>
-  COMPILED_SOURCE.test(path) || path.endsWith('CMakeLists.txt');
+  COMPILED_SOURCE.test(path) || path.endsWith('CMakeLists.txt') || isDotnetProject(path);

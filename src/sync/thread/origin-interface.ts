@@ -64,6 +64,8 @@ export interface Survey extends ProjectFacts {
   readonly builds: readonly string[];
   /** The folders outside of the project whose paths its builds record. */
   readonly recordedHomes: readonly (keyof Homes)[];
+  /** Its sources have a project file of .NET, such as `App.csproj`. */
+  readonly hasDotnetProjects: boolean;
   /**
    * The absolute paths of sent files that may hold addresses of servers: settings, then tests, the
    * topmost first.

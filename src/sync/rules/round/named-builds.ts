@@ -35,10 +35,18 @@ const TOOL_FILE =
  */
 const CARGO_FILE = /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/;
 
+/** What a restore of dotnet writes beside project.assets.json. It names the packages in the home. */
+const NUGET_FILE = /\.nuget\.(?:cache|dgspec\.json|g\.props|g\.targets)$|\.assets\.cache$/;
+
 export function isToolFile(entries: RoundScope['there'], path: string): boolean {
   const isCargos = (folder: string): boolean =>
     CARGO_FILE.test(path.slice(folder.length)) && entries.has(`${folder}/.fingerprint`);
-  return isBuildState(path) || TOOL_FILE.test(path) || foldersAbove(path).some(isCargos);
+  return (
+    isBuildState(path) ||
+    TOOL_FILE.test(path) ||
+    NUGET_FILE.test(path) ||
+    foldersAbove(path).some(isCargos)
+  );
 }
 
 /** Configuring a folder writes one of these into it. */

@@ -39,6 +39,7 @@ export const SURVEY: Survey = {
   ignoredFolders: [],
   builds: [],
   recordedHomes: [],
+  hasDotnetProjects: false,
   compiles: false,
   isBuildTreeInBuildFolder: false,
   costsWithoutTree: lacking(PROJECT_BYTES),

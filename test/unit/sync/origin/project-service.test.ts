@@ -421,6 +421,32 @@ test.each([
   },
 );
 
+test.each([
+  { line: 'dotnet build', objection: 'has its home folder at /Users/bob instead of /Users/ann' },
+  { line: 'dotnet test', objection: null },
+  { line: 'make', objection: null },
+])(
+  'the objection to `$line` in a project with parts of .NET, on a Mac with another home, is $objection',
+  async ({ line, objection }) => {
+    const rig = new Rig();
+    rig.scan = ok({ ...SURVEY, compiles: true, hasDotnetProjects: true });
+    rig.link = { homes: { account: '/Users/bob', cargo: '/Users/bob/.cargo' } };
+    const command = { kind: 'line', line } as const;
+    const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
+
+    const spec = specOf({ cwd: rig.root, target: { kind: 'bash' }, sync: SHIPPED, command });
+    const calls = classified.invocations.map(({ name }) => ({
+      program: name,
+      operands: [],
+      folder: rig.root,
+    }));
+    const env = { HOME: '/Users/ann' };
+    const scan = await rig.service.scanForPlacement(JOB, spec, { ...classified, calls, env });
+
+    expect(scan?.terms.whyBuildsInVain(WARM)).toBe(objection);
+  },
+);
+
 test('a scan that is a moment old is not made again before the files are sent', async () => {
   const rig = new Rig();
   await rig.terms();

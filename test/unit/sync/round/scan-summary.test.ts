@@ -32,3 +32,14 @@ test.each<{ project: string; files: Record<string, string>; homes: string[] }>([
   const bench = new Bench(temporary(), { '.gitignore': 'build\n', ...files }, []);
   expect(summaryOfScan(await bench.scan(), bench.root).recordedHomes).toEqual(homes);
 });
+
+test.each([
+  { file: 'src/App/App.fsproj', hasDotnetProjects: true },
+  { file: 'build/App.csproj', hasDotnetProjects: false },
+])(
+  'whether $file makes a project of .NET is $hasDotnetProjects',
+  async ({ file, hasDotnetProjects }) => {
+    const bench = new Bench(temporary(), { '.gitignore': 'build\n', [file]: '' }, []);
+    expect(summaryOfScan(await bench.scan(), bench.root)).toMatchObject({ hasDotnetProjects });
+  },
+);
