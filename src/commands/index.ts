@@ -49,6 +49,11 @@ export {
   NO_ENVIRONMENTS,
 } from './tools/outside-environments.ts';
 export { programsChosen } from './tools/chosen-programs.ts';
+export {
+  type CoverageTool,
+  coverageWithAbsolutePaths,
+  RELATIVE_FILES_REMEDY,
+} from './tools/coverage-paths.ts';
 export { callsOf } from './tools/followed-calls.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';

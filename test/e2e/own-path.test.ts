@@ -1,6 +1,8 @@
+import { execFileSync } from 'node:child_process';
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { lacks } from '../fixtures/needs.ts';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -137,6 +139,23 @@ describe('a command on another node', () => {
     expect(ran.stdout.toString()).toContain(`${link}\n${project}/sub\n${project}/sub\nhello\n`);
   });
 
+  it.skipIf(lacks('python3-coverage'))(
+    '`coverage run` leaves without a notice for a node that shows the project at its own path',
+    async () => {
+      const cwd = mesh.folder('measured');
+      writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n' });
+      mesh.node('here').setFacts({ cpu_percent: 99 });
+      const ran = await mesh
+        .node('here')
+        .run(['run', '--json', '--', 'python3-coverage run app.py'], { cwd });
+      mesh.node('here').setFacts({});
+      expect(JSON.parse(ran.stdout.toString())).toMatchObject({
+        executed_on: expect.not.stringMatching(/^here$/),
+        notices: [],
+      });
+    },
+  );
+
   it('a command on another node brings back what it writes at an absolute path of the project', async () => {
     expect((await there([`echo made > ${project}/out.txt`])).code).toBe(0);
     expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe('made\n');
@@ -204,6 +223,37 @@ describe('a command on a node that can make no namespaces', () => {
         (await run(['run', '--on', node, '--', `echo ${node} > ${project}/out.txt`])).code,
       ).toBe(0);
       expect(readFileSync(join(project, 'out.txt'), 'utf8')).toBe(`${node}\n`);
+    });
+  });
+
+  describe.skipIf(lacks('python3-coverage'))('a project that coverage.py measures', () => {
+    const LINE = 'python3-coverage run app.py';
+    const NOTICE = [expect.stringContaining('`relative_files = true`')];
+
+    async function measure(name: string, settings: string, flags: readonly string[] = []) {
+      const cwd = mesh.folder(name);
+      writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n', '.coveragerc': settings });
+      mesh.node('here').setFacts({ cpu_percent: 99 });
+      const ran = await run(['run', '--json', ...flags, '--', LINE], cwd);
+      return { cwd, result: JSON.parse(ran.stdout.toString()) as Record<string, unknown> };
+    }
+
+    it('`coverage run` keeps away from nodes without namespaces, and names the setting that lets it go', async () => {
+      const { result } = await measure('absolute', '');
+      expect(result).toMatchObject({ executed_on: 'here', notices: NOTICE });
+    });
+
+    it('`coverage run` on a named node without namespaces names the setting that its data needs', async () => {
+      const { result } = await measure('named', '', ['--on', 'apart']);
+      expect(result).toMatchObject({ executed_on: 'apart', notices: NOTICE });
+    });
+
+    it('`coverage report` reads here what a node without namespaces has measured with relative_files', async () => {
+      const { cwd, result } = await measure('relative', '[run]\nrelative_files = True\n');
+      expect(result).toMatchObject({ executed_on: expect.not.stringMatching('here'), notices: [] });
+      expect(String(execFileSync('python3-coverage', ['report'], { cwd }))).toMatch(
+        /^app\.py .*100%/m,
+      );
     });
   });
 

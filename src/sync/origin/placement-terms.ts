@@ -1,6 +1,7 @@
 // Tells the scheduler what a job's files mean for its placement: what keeps the job here, how many
 // bytes each node needs, and which nodes are better avoided.
 import { formatSize, namesOf, type NodeId, sumOf, textOfBytes } from '../../util/index.ts';
+import { RELATIVE_FILES_REMEDY } from '../../commands/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
@@ -54,9 +55,13 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const isBuildWantedHere =
     (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
     (scanned.wantsBuildHere && survey.builds.length > 0);
+  const ofCoverage =
+    scanned.coverage === 'coverage'
+      ? `the data of coverage names sources by their paths (${RELATIVE_FILES_REMEDY})`
+      : null;
 
   return {
-    needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)),
+    needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)) ?? ofCoverage,
     refusedBy: (node) => refusalOfDependencies(facts, node),
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),

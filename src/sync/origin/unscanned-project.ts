@@ -24,7 +24,7 @@ export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Pick<JobProject, 'view'> & {
+  Pick<JobProject, 'view' | 'coverage'> & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
     /** The submitter's environment. */
@@ -83,6 +83,7 @@ export async function describeUnscanned(
     homes: homesOf(classified.env ?? {}),
     containers: classified.containers,
     view: classified.view,
+    coverage: classified.coverage,
     toolVersions: new Map(),
   };
 }

@@ -1,6 +1,8 @@
 // The second step of preparing a job: which files would go with it, and what ties it to this
 // machine, such as a file outside of the project or a server on localhost.
 import {
+  type CoverageTool,
+  coverageWithAbsolutePaths,
   findLocalServers,
   gitReasonToStay,
   type ServerNeeds,
@@ -40,6 +42,7 @@ export interface ExaminedProject {
   readonly reasonOfCommand: ReasonToStay | null;
   readonly reasonsToStay: FoundReasons;
   readonly servers: ServerNeeds | null;
+  readonly coverage: CoverageTool | null;
 }
 
 export async function examineProject(
@@ -49,7 +52,15 @@ export async function examineProject(
   const { job, spec, classified, routing, viewNeeds, caller } = command;
   const { projects, environments } = context;
   const { mustLeave, isPlacedByUser, isTooShortToSend } = routing;
-  const needs = { ...classified, mustLeave, view: viewNeeds, calls: caller.calls, env: caller.env };
+  const coverage = await coverageWithAbsolutePaths(caller);
+  const needs = {
+    ...classified,
+    mustLeave,
+    coverage,
+    view: viewNeeds,
+    calls: caller.calls,
+    env: caller.env,
+  };
   const hasNodeToGoTo = !isTooShortToSend && projects.mayLeave(spec, needs);
 
   let roots: readonly string[] | null = null;
@@ -93,6 +104,7 @@ export async function examineProject(
       scan !== null || mayGoToCheckout ? (servers?.reasonToStay ?? null) : null,
     ],
     servers,
+    coverage,
   };
 }
 

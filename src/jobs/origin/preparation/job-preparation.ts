@@ -3,6 +3,7 @@ import {
   captureContext,
   type EnvironmentNeeds,
   noticesThere,
+  RELATIVE_FILES_REMEDY,
   toolSettings,
 } from '../../../commands/index.ts';
 import { installerAmong } from '../../../commands/rules/line-needs.ts';
@@ -25,8 +26,9 @@ import {
   runsInBackground,
 } from '../../../protocol/jobs/job-spec.ts';
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
+import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
-import type { JobId, NodeId } from '../../../util/index.ts';
+import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
@@ -100,7 +102,11 @@ export async function prepareJob(
   const { placement, settingsFault } = await requestForPlacement(findings, context);
   const leftOut = await leftOutNodes(findings, placement, checksOfGroup, context);
   const cwd = await describeDirectory(findings, context);
-  const notices = [...placementNotices(findings, context), ...faultNotices(settingsFault)];
+  const notices = [
+    ...placementNotices(findings, context),
+    ...coverageNotices(findings, context),
+    ...faultNotices(settingsFault),
+  ];
   const sentContext = await sentContextOf(findings, context);
   if (group !== undefined) checkItemsAreIndependent(command, notices);
   const containers = containerUseOf(command);
@@ -248,6 +254,26 @@ function placementNotices(
     mustLeave: routing.mustLeave,
   });
   return notice === null ? [] : [notice];
+}
+
+/** Says why `coverage` stays if no node of this platform shows the project at its own path. */
+function coverageNotices(
+  { command, project, reasonsToStay }: Findings,
+  { origin }: PreparationContext,
+): string[] {
+  const wouldLeave = command.routing.isFreeToChoose && firstReason(reasonsToStay) === null;
+  if (project.coverage !== 'coverage' || project.sentRoot === null || !wouldLeave) return [];
+
+  const nodes = origin.candidates();
+  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
+  const peers = nodes.filter(
+    ({ isSelf, reachable, facts }) => !isSelf && reachable && sharePlatform(facts, here),
+  );
+  if (peers.length === 0 || peers.some(({ ownPaths }) => ownPaths)) return [];
+  const names = namesOf(peers.map(({ name }) => name));
+  return [
+    `coverage does not go to ${names}, where the project has another path (${RELATIVE_FILES_REMEDY})`,
+  ];
 }
 
 const faultNotices = (settingsFault: string | null): string[] =>

@@ -1,4 +1,5 @@
 // Decides which dependencies a job's tree is sent and which its node installs, and tells the user.
+import { RELATIVE_FILES_REMEDY } from '../../../commands/index.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { ok, type Result } from '../../../util/index.ts';
 import { withoutInstallText } from '../../executor/prepare-texts.ts';
@@ -55,6 +56,7 @@ export function planStart(
   const notices = withheldIgnoredNotices(terms);
   if (whyNoInstall !== undefined && scanned.waitsForInstall([]))
     notices.push(withoutInstallText(whyNoInstall));
+  if (scanned.coverage && !grant.is_own_path) notices.push(coverageNotice(job.nodeName));
 
   const runsHere = projects.runsProgramsOf(job.node);
   const fit = {
@@ -63,6 +65,9 @@ export function planStart(
   };
   return ok({ terms: { ...terms, ...fit }, neededSteps, installSteps, notices });
 }
+
+const coverageNotice = (node: string): string =>
+  `${node} has the project at another path, so its data of coverage fits no \`coverage report\` here (${RELATIVE_FILES_REMEDY})`;
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {
   if (scan.isForOtherPlatform !== true) return [];

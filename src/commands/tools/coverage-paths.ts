@@ -1,0 +1,62 @@
+// coverage.py notes the absolute path of each source in its data, unless `relative_files` is set. Data
+// from a node that shows the project at another path ends a report here with "No source for code".
+import { resolve } from 'node:path';
+import { wordsIn } from '../rules/word-lists.ts';
+import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
+
+/**
+ * `coverage` passes its data from one command to the next, so it works only at the project's own path.
+ * `pytest --cov` prints its report itself, which is mostly all that is wanted of it.
+ */
+export type CoverageTool = 'coverage' | 'pytest --cov';
+
+export const RELATIVE_FILES_REMEDY =
+  "set `relative_files = true` in coverage.py's settings for `run`";
+
+const COVERAGE_PROGRAM = /^(?:python3-)?coverage(?:3|-3\.\d+)?$/;
+const COVERAGE_FILES = wordsIn('.coveragerc .coveragerc.toml setup.cfg tox.ini pyproject.toml');
+const PYTEST_FILES = wordsIn('pytest.ini pytest.toml setup.cfg tox.ini pyproject.toml');
+const RELATIVE_FILES = /^[^#;\n]*\brelative_files[ \t]*[=:][ \t]*(?:true|yes|on|1)\b/im;
+/** The value of `addopts` goes on in the lines that are indented. */
+const COV_IN_ADDOPTS = /^addopts\b(?:.|\r?\n[ \t])*?--cov(?![\w-])/m;
+
+/** The tool by which a command writes or reads data with absolute paths; null if it has none. */
+export async function coverageWithAbsolutePaths(caller: Caller): Promise<CoverageTool | null> {
+  const ofCoverage: ToolCall[] = [];
+  let hasPytestCov = false;
+  for (const call of caller.calls) {
+    const isCoverage = COVERAGE_PROGRAM.test(call.name);
+    if (!isCoverage && !(await isPytestCov(call, caller))) continue;
+    if (await hasRelativeFiles(call, caller)) continue;
+    if (isCoverage) ofCoverage.push(call);
+    else hasPytestCov = true;
+  }
+
+  // In `pytest --cov && coverage xml`, the report is made where the data was.
+  const runsCoverage = ofCoverage.some(({ operands }) => operands[0] === 'run');
+  if (hasPytestCov && !runsCoverage) return 'pytest --cov';
+  return ofCoverage.length > 0 ? 'coverage' : null;
+}
+
+async function isPytestCov(call: ToolCall, caller: Caller): Promise<boolean> {
+  if (call.program !== 'pytest' || call.words.includes('--no-cov')) return false;
+  if (call.words.some((word) => /^--cov(?:=|$)/.test(word))) return true;
+  return isInAnyFile(COV_IN_ADDOPTS, PYTEST_FILES, call, caller);
+}
+
+function hasRelativeFiles(call: ToolCall, caller: Caller): Promise<boolean> {
+  const namedFile =
+    plainOptionValue(call.words, /^--(?:rcfile|cov-config)$/) ??
+    { ...caller.env, ...call.variables }['COVERAGE_RCFILE'];
+  return isInAnyFile(RELATIVE_FILES, namedFile ? [namedFile] : COVERAGE_FILES, call, caller);
+}
+
+async function isInAnyFile(
+  pattern: RegExp,
+  files: readonly string[],
+  { folder }: ToolCall,
+  { reader }: Caller,
+): Promise<boolean> {
+  const texts = await Promise.all(files.map((file) => reader.text(resolve(folder, file))));
+  return texts.some((text) => text !== null && pattern.test(text));
+}
