@@ -1,5 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { ID_CHARS_SHOWN, type NodeId, olderNodeReport } from '../util/index.ts';
+import { formatSize, ID_CHARS_SHOWN, type NodeId, olderNodeReport } from '../util/index.ts';
 import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';
 import type {
@@ -120,6 +120,8 @@ export function statusReport(
     ...unseenMembers(mesh, self).map((member) => unseenReport(mesh, member)),
   ];
   const reachable = nodes.filter((node) => node.reachable);
+  const runsJobs = (member: { readonly id: NodeId }): boolean =>
+    reachable.some(({ id, roles }) => id === member.id && roles.includes('run'));
 
   return {
     mesh_id: mesh.id,
@@ -130,11 +132,20 @@ export function statusReport(
       ...reachable.flatMap(olderReleaseNotices),
       ...sameNameNotices(nodes.filter(({ state }) => state !== 'left')),
       ...clusterNotices([{ ...own, reachable: true }, ...others]),
+      ...others.filter(runsJobs).flatMap(lowDiskNotices),
       ...notices,
     ],
     nodes,
     nearby: mesh.nearby.list(nowMs, new Set(reachable.flatMap((node) => node.addresses))),
   };
+}
+
+function lowDiskNotices({ facts: { name }, load }: Pick<NodeView, 'facts' | 'load'>): string[] {
+  const roomBytes = load?.low_disk_bytes;
+  if (roomBytes === undefined) return [];
+  return [
+    `the disk of ${name} has only ${formatSize(roomBytes)} free, so commands may fail there: make room, as by \`meshwork workspaces rm\` on ${name}`,
+  ];
 }
 
 function ownReport(mesh: Mesh, self: Described): NodeReport {

@@ -1,8 +1,8 @@
 import { WakeLock } from '../platform/machine/wake-lock.ts';
-import { MeshError, cliCommand, VERSION } from '../util/index.ts';
+import { MeshError, cliCommand, GIB, VERSION } from '../util/index.ts';
 import { freeDiskSpace } from '../platform/files/disk-space.ts';
 import { every } from '../platform/intervals.ts';
-import { ifThere } from '../platform/files/if-there.ts';
+import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import type { Origin } from '../jobs/rules/scheduling/origin.ts';
@@ -31,10 +31,14 @@ const MEASUREMENT_AGE_MS_MAX = 100;
 /** A clock that jumps by more than this between two samples means that the machine slept. */
 const SLEPT_MS = 10_000;
 
+/** With less room than this, a check or build may well fail for lack of it. */
+const LOW_DISK_BYTES = GIB;
+
 interface Measured {
   readonly atMs: number;
   readonly machine: MeasuredLoad;
   readonly hasDiskSpace: boolean;
+  readonly roomForTreesBytes: number;
 }
 
 /**
@@ -102,12 +106,21 @@ export class OwnLoad {
     return space === null || space.bytes > 0;
   }
 
+  #roomForTreesBytes(): number {
+    const { trees, jobs } = this.#options.home;
+    // The folder of the trees is made with the first of them.
+    const space =
+      ifThere(() => freeDiskSpace(trees), UNREADABLE) ?? ifThere(() => freeDiskSpace(jobs));
+    return space === null ? Infinity : space.bytes + space.reserveBytes;
+  }
+
   #measureLoadAndDiskSpace(): Measured {
     if (this.#measured === null || nowMs() - this.#measured.atMs >= MEASUREMENT_AGE_MS_MAX)
       this.#measured = {
         atMs: nowMs(),
         machine: this.#options.probe.sampleLoad(),
         hasDiskSpace: this.#hasDiskSpace(),
+        roomForTreesBytes: this.#roomForTreesBytes(),
       };
     return this.#measured;
   }
@@ -120,6 +133,7 @@ export class OwnLoad {
     // Nodes that can't start commands or keep their output count as overloaded, so that others get
     // the jobs.
     const isImpaired = !executor.runnerAnswers || !measured.hasDiskSpace;
+    const { roomForTreesBytes: roomBytes } = measured;
     const keepFree = config.overloaded.keep_free;
 
     // A node that hands its commands to a cluster adapts this machine's load before it is reported.
@@ -133,6 +147,7 @@ export class OwnLoad {
       keep_free: isImpaired && keepFree === 'never' ? 'when_overloaded' : keepFree,
       ...(isDrained() ? { draining: true } : {}),
       ...(usableMemory === null ? {} : { memory_room_bytes: usableMemory }),
+      ...(roomBytes < LOW_DISK_BYTES ? { low_disk_bytes: Math.round(roomBytes) } : {}),
     });
   }
 

@@ -34,8 +34,9 @@ export interface ProtocolRange {
  *   record of an install travels.
  * - 9: a node's load tells the speed of a core, and when the node wants to be kept free. A node
  *   answers the question `upkeep`, and tells which containers mount nothing of a tree.
+ * - 10: a node's load tells if its disk is nearly full.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 9 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 10 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
@@ -184,6 +185,12 @@ export const LATER_FIELDS: LaterFields = {
     'job.refused': ['load.core_speed', 'load.keep_free'],
     'job.slot_free': ['load.core_speed', 'load.keep_free'],
     'query.answer': ['answer.containers.may_see_tree'],
+  },
+  10: {
+    'member.heartbeat': ['load.low_disk_bytes'],
+    'job.reserved': ['load.low_disk_bytes'],
+    'job.refused': ['load.low_disk_bytes'],
+    'job.slot_free': ['load.low_disk_bytes'],
   },
 };
 

@@ -3,8 +3,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, startProgram, TestMesh, type Ran } from '../fixtures/nodes.ts';
-import { stepsInOrder } from '../fixtures/shared-run.ts';
+import { sharedRun, stepsInOrder } from '../fixtures/shared-run.ts';
 import { someOf } from '../fixtures/soak.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 import { treesFolderOf } from '../fixtures/tree-places.ts';
 
 /** A shell line that puts a small disk there. */
@@ -35,6 +36,9 @@ describe('a node whose disk is full', () => {
 
   beforeAll(async () => {
     mesh = await TestMesh.start(['here', 'there'], {
+      env: {
+        here: { MESHWORK_CLASSES_HEAVY: 'node check.cjs', MESHWORK_OVERLOADED_KEEP_FREE: 'always' },
+      },
       launcherOf: (root) => ({
         here: after(`${small(`${root}/tight`, '1m')} && touch ${root}/tight/.meshworkignore`),
         there: after(
@@ -92,6 +96,41 @@ describe('a node whose disk is full', () => {
       (await mesh.node('here').status()).nodes.find(({ name }) => name === 'there')?.status;
     await expect.poll(statusOfThere).toBe('overloaded');
     execFileSync('nsenter', [`--target=${pid}`, '--mount', 'rm', `${home}/jobs/large`]);
+  });
+
+  it('`status` names a node whose disk is nearly full, and `workspaces rm`', async () => {
+    expect(await mesh.node('here').json(['status'])).toMatchObject({
+      notices: expect.arrayContaining([
+        expect.stringMatching(/^the disk of there has only .* free.*`meshwork workspaces rm`/),
+      ]),
+    });
+  });
+
+  const failedForLackOfRoom = sharedRun(async () => {
+    const cwd = mesh.folder('checked');
+    const checkThatWrites = (bytes: number): string =>
+      `const fs = require('node:fs');
+      try { fs.writeFileSync('scratch', Buffer.alloc(${bytes})); } finally { fs.rmSync('scratch'); }`;
+    const runCheck = async (bytes: number): Promise<unknown> => {
+      const Makefile = 'check:\n\t@node check.cjs\n';
+      writeTree(cwd, { '.meshworkignore': '', Makefile, 'check.cjs': checkThatWrites(bytes) });
+      const ran = await mesh.node('here').run(['run', '--json', '--', 'make check'], { cwd });
+      return JSON.parse(ran.stdout.toString());
+    };
+    await runCheck(1);
+    return { large: await runCheck(4 * BIG_BYTES), next: await runCheck(1) };
+  });
+
+  it('a trusted check that fails on a nearly full disk gets a second try', async () => {
+    expect((await failedForLackOfRoom()).large).toMatchObject({
+      return_code: 0,
+      attempts: 2,
+      notices: [expect.stringContaining('whose disk is nearly full')],
+    });
+  });
+
+  it('a node is not left out for a check that has failed on its nearly full disk', async () => {
+    expect((await failedForLackOfRoom()).next).toMatchObject({ executed_on: 'there' });
   });
 
   // The first step makes the disk of `tight` larger for good.

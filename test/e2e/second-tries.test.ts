@@ -17,6 +17,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import {
   cleanEnv,
   CLI,
+  isAlive,
   PATIENT,
   startProgram,
   TestMesh,
@@ -99,6 +100,7 @@ function project(program: string, files: Readonly<Record<string, string>> = {}, 
     untilRan: (count: number) => until(`try ${count} has begun`, () => ran().length >= count),
     signal: (name: string): void => writeFileSync(join(notes, name), ''),
     takeBackSignal: (name: string): void => rmSync(join(notes, name)),
+    hasNote: (name: string): boolean => existsSync(join(notes, name)),
     note: (name: string): string => readFileSync(join(notes, name), 'utf8'),
     text: (path: string): string => readFileSync(join(cwd, path), 'utf8'),
     run: async (...flags: string[]): Promise<RunObject> => {
@@ -674,6 +676,77 @@ describe('a command whose changes are held', () => {
       executed_on: 'tower',
       changes: { held_back: ['notes.txt'] },
     });
+  });
+});
+
+describe('a check that is lost while a machine sleeps', () => {
+  const HASTE = { ...LISTED, MESHWORK_JOBS_RECONNECT_S: '5' };
+  const FIXES = "fs.appendFileSync('notes.txt', '!'); fs.appendFileSync('report', '!');";
+  let sleepy: TestMesh;
+
+  beforeAll(async () => {
+    sleepy = await TestMesh.start(['desk', 'tower'], {
+      env: { desk: HASTE, tower: HASTE },
+      facts: { desk: { cpu_percent: 99 }, tower: TOWER },
+    });
+  });
+  afterAll(() => sleepy.stop());
+
+  /** Runs a command that hangs on `tower`, and stops one daemon until the other has given it up. */
+  async function sleepDuring(sleeper: 'desk' | 'tower', words: readonly string[]) {
+    const hangs = `fs.writeFileSync(notes + '/pid', String(process.pid)); waitFor('go');`;
+    const program = `${FIXES} console.log(fs.readFileSync(0, 'utf8')); if (node === 'tower') { ${hangs} }`;
+    const Makefile = 'check build:\n\t@node check.cjs\n';
+    const made = project(program, { Makefile, 'notes.txt': 'old', '.gitignore': 'report' });
+    const options = { ...made.options, input: 'the input' };
+    const running = sleepy.node('desk').start(['run', '--json', ...words], options);
+    await until('it hangs on tower', () => made.hasNote('pid') && made.note('pid') !== '');
+
+    const hasEndedThere = (): boolean => !isAlive(Number(made.note('pid')));
+    const daemon = Number(sleepy.node(sleeper).pid);
+    process.kill(daemon, 'SIGSTOP');
+    try {
+      await (sleeper === 'tower' ? running.done : until('tower has ended it', hasEndedThere));
+    } finally {
+      process.kill(daemon, 'SIGCONT');
+    }
+    const result = JSON.parse((await running.done).stdout.toString()) as RunObject;
+    await until('tower has ended it', hasEndedThere);
+    await sleepy.linked();
+    return { made, result };
+  }
+
+  describe.each(['desk', 'tower'] as const)('if %s sleeps', (sleeper) => {
+    const lost = sharedRun(async () => {
+      const { made, result } = await sleepDuring(sleeper, ['--auto', '--', 'make check']);
+      await sleepy.node('desk').must(['run', '--on', 'tower', '--', 'true'], made.options);
+      const explained = await sleepy
+        .node('desk')
+        .json(['explain', '--auto', '--', 'make check'], made.options);
+      return { result, explained, texts: ['notes.txt', 'report'].map(made.text) };
+    });
+
+    it('a lost check that left unasked runs here again with its input, and says so', async () => {
+      expect((await lost()).result).toMatchObject({
+        return_code: 0,
+        executed_on: 'desk',
+        stdout: 'on desk\nthe input\n',
+        notices: [expect.stringMatching(/^its run on tower was lost, so it was run here again/)],
+      });
+    });
+
+    it('the changes of a lost check never join those of its second try', async () => {
+      expect((await lost()).texts).toEqual(['old!', '!']);
+    });
+
+    it('the node on which a check was lost is not left out', async () => {
+      expect((await lost()).explained).toMatchObject({ would_run_on: 'tower' });
+    });
+  });
+
+  it('a build that is lost keeps its unknown outcome', async () => {
+    const { result } = await sleepDuring('tower', ['--auto', '--', 'make build']);
+    expect(result).toMatchObject({ reason: 'unknown', attempts: 1 });
   });
 });
 

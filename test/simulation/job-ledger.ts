@@ -17,6 +17,8 @@ export interface JobFacts {
   readonly locks?: readonly string[] | undefined;
   /** The name of the check that it is, if it is one. */
   readonly check?: string | undefined;
+  /** It is a check in the foreground that leaves unasked. */
+  readonly isUnaskedCheck?: boolean;
 }
 
 /** How a job ended, as its origin tells it. */
@@ -51,8 +53,9 @@ const hasFailed = (execution: Execution): boolean => (exitCodeOf(execution) ?? 0
  *
  * L1 An attempt is executed at most once, and a job at most `1 + retries` times. A check that
  *    has failed on another node may be executed once more, at its origin, and then nowhere else.
- * L2 Two attempts of one job never run at once, unless `retries` allowed it and the first's outcome
- *    was not known.
+ *    So may one in the foreground that left unasked, since it may have been lost.
+ * L2 Two attempts of one job never run at once, unless `retries` or such a check allowed it and
+ *    the first's outcome was not known.
  * L3 A job has one outcome. `unknown` may become one late result.
  * L4 What is told of an end is how that attempt ended; what is told to have never run never ran.
  * L5 No node runs more than its slots, nor more cpus than it has. A job inside another one may use
@@ -103,11 +106,12 @@ export class JobLedger {
     if (facts === undefined) this.#violation(`${job} was started and never submitted`);
     if (before.some((other) => other.attempt === attempt))
       this.#violation(`${job}/${attempt} was executed twice`);
-    const isSecondTry = node === facts?.origin && this.#hasFailedElsewhere(job);
+    const isSecondTry = node === facts?.origin && this.#mayHaveSecondTry(job);
     if (before.length > retries + Number(isSecondTry))
       this.#violation(`${job} was executed ${before.length + 1} times, retries ${retries}`);
     const alive = before.filter(({ endMs }) => endMs === null);
-    if (alive.length > 0 && retries === 0) this.#violation(`${job} runs twice at once`);
+    const mayOverlap = retries > 0 || (isSecondTry && facts?.isUnaskedCheck === true);
+    if (alive.length > 0 && !mayOverlap) this.#violation(`${job} runs twice at once`);
     const told = this.outcomes.get(job);
     const isToldAgain = this.#forgetful.has(job);
     if (told !== undefined && told.kind !== 'unknown' && !isToldAgain)
@@ -179,7 +183,7 @@ export class JobLedger {
     // A job that waited to be run again had been run; one whose origin lost its power may not know
     // that it was.
     const mayHaveRun = (this.jobs.get(job)?.retries ?? 0) > 0 || this.#forgetful.has(job);
-    const failedTries = Number(this.#hasFailedElsewhere(job));
+    const failedTries = Number(this.#mayHaveSecondTry(job));
     if (told.kind !== 'unknown' && this.executionsOf(job).length > failedTries && !mayHaveRun) {
       this.#violation(`${job} is ${told.kind} and ran`);
     }
@@ -219,10 +223,11 @@ export class JobLedger {
     });
   }
 
-  #hasFailedElsewhere(job: JobId): boolean {
+  #mayHaveSecondTry(job: JobId): boolean {
     const facts = this.jobs.get(job);
     if (facts?.check === undefined) return false;
-    return this.executionsOf(job).some((one) => one.node !== facts.origin && hasFailed(one));
+    const elsewhere = this.executionsOf(job).filter(({ node }) => node !== facts.origin);
+    return facts.isUnaskedCheck === true ? elsewhere.length > 0 : elsewhere.some(hasFailed);
   }
 
   #isWithin(job: JobId, other: JobId): boolean {

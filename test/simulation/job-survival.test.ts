@@ -80,6 +80,33 @@ describe('second tries', () => {
       expect(ledger.executions.length, 'some checks ran twice').toBeGreaterThan(ledger.jobs.size);
     },
   );
+
+  test.runIf(thorough).each(shareOfSeeds(0.2))(
+    'checks that left unasked get their verdicts, although their nodes stay away for minutes (seed %i)',
+    (seed) => {
+      const world = new JobWorld({ seed, nodes: [1, 3, 3].map((slots) => ({ slots, cores: 4 })) });
+      const { random, clock, ledger } = world;
+      const unasked = { durable: false, retries: 0, cpus: null, target: { kind: 'bash' } } as const;
+      for (let count = 0; count < 12; count++) {
+        const job = { ...unasked, durationMs: 10_000 + random.next() * 80_000 };
+        const files = random.next() < 0.5;
+        clock.at(1000 + count, () => world.submit(0, { ...job, files, check: randomCheck(world) }));
+      }
+      for (const node of [1, 2]) {
+        clock.at(5000 + random.next() * 4000, () => {
+          world.cut(0, node);
+          clock.after(70_000 + random.next() * 100_000, () => world.heal(0, node));
+        });
+      }
+
+      clock.run(6 * QUIET_MS);
+      expectSound(world, seed);
+      const ends = [...ledger.outcomes.values()].map((told) =>
+        told.kind === 'ended' && !told.late ? told.outcome.kind : 'no verdict',
+      );
+      expect(new Set(ends), `seed ${seed}`).toEqual(new Set(['exited']));
+    },
+  );
 });
 
 describe.runIf(thorough)('crashes, cuts and restarts with real journals', () => {

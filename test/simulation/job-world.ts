@@ -188,6 +188,7 @@ export class JobWorld {
       slotless,
       locks: setup.locks,
       check: setup.check?.name,
+      isUnaskedCheck: setup.check !== undefined && setup.target?.kind === 'bash' && !durable,
     });
     if (!durable) clients.set(job, { job, goneMs: null });
     const spec = specOf(setup);

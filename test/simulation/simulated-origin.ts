@@ -11,13 +11,17 @@ import type {
   Submission,
   UnresolvedAttempt,
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
-import type { EndedResult } from '../../src/jobs/origin/groups.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
-import { mayGetSecondTry, needsSecondTry } from '../../src/jobs/rules/tries/first-try.ts';
+import {
+  isLostCheck,
+  LOST,
+  mayGetSecondTry,
+  needsSecondTry,
+} from '../../src/jobs/rules/tries/first-try.ts';
 import { TrackRecord } from '../../src/jobs/rules/tries/track-record.ts';
 import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
-import { hasPassed, type JobMessage } from '../../src/protocol/jobs/jobs.ts';
+import { hasPassed, type JobMessage, type Outcome } from '../../src/protocol/jobs/jobs.ts';
 import { PLAIN_ATTEMPT } from '../fixtures/plain-spec.ts';
 import type { MemoryJournalFile } from '../fixtures/memory-journal.ts';
 import type { ToldOutcome } from './job-ledger.ts';
@@ -172,9 +176,10 @@ export class SimulatedOrigin {
     if (message.t === 'job.ended') {
       const { job, attempt } = message;
       const { open, finished } = this.#book;
-      const isOver = !open.has(job) && !this.#book.isUnresolved(job, attempt) && finished.has(job);
+      const isOver = !open.has(job) && finished.has(job);
+      const isRecorded = isOver || open.get(job)?.failed_try?.attempt === attempt;
       // It did not hear that its end is known.
-      if (isOver || open.get(job)?.failed_try?.attempt === attempt)
+      if (isRecorded && !this.#book.isUnresolved(job, attempt))
         return this.#around.send(from, { t: 'job.ack', job, attempt });
     }
     this.step({ kind: 'message', from, message });
@@ -232,38 +237,50 @@ export class SimulatedOrigin {
   }
 
   #finishOrTryHere(job: JobId, result: JobResult): void {
-    if (result.kind !== 'ended' || !this.#needsSecondTry(job, result))
-      return this.#finish(job, result);
+    if (!('place' in result)) return this.#finish(job, result);
+    const outcome = this.#outcomeToRepeat(job, result);
+    if (outcome === null) return this.#finish(job, result);
 
+    const { attempts: attempt, place } = result;
+    if (result.kind === 'unknown')
+      this.#book.note({ e: 'loose', job, attempt, place: placeEntryOf(place), unwanted: true });
     this.#later(this.#around.random.next() * TAKE_BACK_MS_MAX, () => {
       if (this.#book.open.get(job)?.cancel_asked === true) this.#finish(job, result);
-      else this.#queueSecondTry(job, result);
+      else this.#queueSecondTry(job, result, outcome);
     });
   }
 
-  #needsSecondTry(job: JobId, { place, ended }: EndedResult): boolean {
+  /** The outcome of an attempt that a second try is to follow; null if none does. */
+  #outcomeToRepeat(job: JobId, result: PlacedResult): Outcome | null {
     const { self, prepare, isCheck } = this.#around;
+    const { attempts: attempt, place } = result;
     const open = this.#book.open.get(job);
-    if (open === undefined || open.failed_try !== undefined || place.node === self) return false;
-    if (this.#track.hasPassedOn(keyOf(open.spec), place.node, '')) return false;
+    if (open === undefined || open.failed_try !== undefined || place.node === self) return null;
 
     const { placement } = prepare(job, open.spec);
-    const isFirstTry =
+    const mayRunHereAgain =
       mayGetSecondTry(open.spec, placement, { isCheckOrBuild: isCheck?.(job) === true }) &&
       this.machine.canRunHere(placement);
+    const isLost = isLostCheck(open.spec, { isRunToCheck: true }, result);
+    const isTrusted = this.#track.hasPassedOn(keyOf(open.spec), place.node, '');
+    const ofFirstTry = result.kind === 'ended' && !isTrusted ? result.ended.outcome : null;
+    const outcome = isLost ? LOST : ofFirstTry;
+    if (!mayRunHereAgain || outcome === null) return null;
+
     const circumstances = {
+      tookMs: 0,
       mayHaveTakenInput: false,
       isGivenUp: open.cancel_asked,
       mayHaveHadSecondTry: this.#book.mayHaveLostStart(job),
     };
-    return isFirstTry && needsSecondTry({ ...ended, tookMs: ended.duration_ms, ...circumstances });
+    return needsSecondTry({ attempt, outcome, ...circumstances }) ? outcome : null;
   }
 
-  #queueSecondTry(job: JobId, { place, ended: { attempt, outcome } }: EndedResult): void {
+  #queueSecondTry(job: JobId, { place, attempts: attempt }: PlacedResult, outcome: Outcome): void {
     const { node, name } = place;
     const failed_try = { attempt, node, name, outcome, lockfiles: '', kept: null };
     this.#book.note({ e: 'tried', job, failed_try, stdout_before: 0, stderr_before: 0 });
-    this.#acknowledge({ job, attempt, place });
+    if (!this.#book.isUnresolved(job, attempt)) this.#acknowledge({ job, attempt, place });
 
     const open = this.#book.open.get(job);
     if (open !== undefined)
@@ -413,6 +430,8 @@ export class SimulatedOrigin {
     });
   }
 }
+
+type PlacedResult = Extract<JobResult, { kind: 'ended' | 'unknown' }>;
 
 const keyOf = ({ command }: JobSpec): string => JSON.stringify(command);
 

@@ -130,6 +130,8 @@ export interface ActiveJob {
   prepared: PreparedJob | null;
   /** Null unless the present attempt is a first try. */
   firstTry: FirstTry | null;
+  /** The disk of its node was nearly full when its first try began. */
+  beganOnFullDisk?: boolean;
   /** What a first try has left of the time limit for the second; absent without a limit. */
   leftMs?: number;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */

@@ -126,7 +126,7 @@ function learnWhetherToStay(
  * Notes an attempt whose outcome is unknown, since it may still run. It is to be ended once its
  * node is in reach, unless its job is in the background and nobody has asked for the end.
  */
-function keepAttemptUnresolved(
+export function keepAttemptUnresolved(
   { store, followed }: SharedState,
   { job, spec, endRequest }: ActiveJob,
   attempt: number,

@@ -100,9 +100,9 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
 }
 
 function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: AttemptKey): boolean {
+  if (store.isUnresolved(job, attempt)) return false;
   const isFailedFirstTry = store.open.get(job)?.failed_try?.attempt === attempt;
-  if (isFailedFirstTry) return true;
-  return !jobs.has(job) && !store.isUnresolved(job, attempt) && store.finished.has(job);
+  return isFailedFirstTry || (!jobs.has(job) && store.finished.has(job));
 }
 
 const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean =>

@@ -10,7 +10,10 @@ import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import {
+  type EndedTry,
   ENDING_BYTES_MAX,
+  isLostCheck,
+  LOST,
   mayGetSecondTry,
   needsSecondTry,
   outcomeOfChecks,
@@ -27,6 +30,7 @@ import {
   failsHereTooText,
   noVerdictText,
   ranAgainAndStaysText,
+  ranAgainText,
   whyHeldStays,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
@@ -39,6 +43,7 @@ import {
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
+import { runTimeMs } from './records/job-records.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 
@@ -48,8 +53,16 @@ const KEPT_CHARS_MAX = 300;
 const failedTryOf = ({ store }: OriginServiceOptions, { job }: ActiveJob): FailedTry | undefined =>
   store.open.get(job)?.failed_try;
 
+type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_ms'>;
+
+/** An attempt that has ended, or that was lost. */
+export interface PastTry {
+  readonly place: AttemptPlace;
+  readonly ended: TryEnd;
+}
+
 /** How the checks of an attempt have ended. */
-export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: JobEnded): Outcome =>
+export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): Outcome =>
   outcomeOfChecks(ended, prepared?.checks, (streams?.unread.length ?? 0) > 0);
 
 /** Whether an attempt of the job would be a first try on a node that has never passed it. */
@@ -68,6 +81,9 @@ function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): 
   return mayHaveFirstTry(shared, active) && shared.origin.canRunHere(prepared.placement);
 }
 
+const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
+  origin.candidates().find(({ id }) => id === node)?.load?.low_disk_bytes !== undefined;
+
 /**
  * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
  * streams are opened.
@@ -77,7 +93,10 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  if (shared.track.hasPassedOn(tracked, node, prepared?.lockfiles)) return;
+  // On a disk that is nearly full, a command may fail although it has passed there before.
+  active.beganOnFullDisk = isDiskNearlyFull(shared, node);
+  if (!active.beganOnFullDisk && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles))
+    return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -87,7 +106,10 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   // A part's stdout waits all the same, since its output may yet call for a second try. Output that
   // this daemon does not see might do so, too.
   const seesOutput = streams !== null && !isFromEarlierDaemon(active);
-  const isPart = seesOutput && shared.track.hasPassedWholeOn(tracked, node, prepared?.lockfiles);
+  const isPart =
+    seesOutput &&
+    !active.beganOnFullDisk &&
+    shared.track.hasPassedWholeOn(tracked, node, prepared?.lockfiles);
   const firstTry = { holdsStdout: true, timer, signsOfLack: isPart ? new SignsOfLack() : null };
   active.firstTry = firstTry;
 
@@ -101,7 +123,7 @@ const hasFailedAsPart = (active: ActiveJob, ended: JobEnded): boolean =>
   active.firstTry?.signsOfLack?.isPlainFailure(outcomeOfTry(active, ended)) === true;
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
-function leftMsAfter({ spec, prepared }: ActiveJob, ended: JobEnded): number {
+function leftMsAfter({ spec, prepared }: ActiveJob, ended: TryEnd): number {
   const limitMs = Math.min(spec.timeout_ms ?? Infinity, prepared?.checks?.limitMs ?? Infinity);
   return Math.floor(limitMs - ended.duration_ms);
 }
@@ -183,7 +205,7 @@ export function isDueForSecondTry(
   { place, ended }: EndedResult,
   returned?: ReturnResult,
 ): boolean {
-  const { job, firstTry, endRequest, streams } = active;
+  const { firstTry } = active;
   const lacksProducts = returned?.lacksProducts === true;
   const hasHeldChanges =
     returned !== undefined && hasOwnChangeHeld(active, returned) && !hasDelivered(active, returned);
@@ -192,17 +214,40 @@ export function isDueForSecondTry(
   const isOnTrial = firstTry !== null && !hasFailedAsPart(active, ended);
   if (returned === undefined ? !isOnTrial : !mayMakeUp) return false;
 
-  return needsSecondTry({
+  const facts = factsOfTry(shared, active, { place, ended });
+  return needsSecondTry({ ...facts, lacksProducts, hasHeldChanges });
+}
+
+/**
+ * The attempt of a check that was lost, if a second try is to follow it; else null.
+ * @param draft the record that the job would get otherwise
+ */
+export function lostTryToRepeat(
+  shared: SharedState,
+  active: ActiveJob,
+  result: JobResult,
+  draft: JobRecord,
+): PastTry | null {
+  if (!('place' in result) || !isLostCheck(active.spec, active.prepared ?? {}, result)) return null;
+  const { place, attempts: attempt } = result;
+  if (!mayRunHereAgain(shared, active, place.node)) return null;
+
+  const tookMs = result.kind === 'ended' ? result.ended.duration_ms : runTimeMs(draft, Date.now());
+  const lost = { place, ended: { attempt, outcome: LOST, duration_ms: tookMs } };
+  return needsSecondTry(factsOfTry(shared, active, lost)) ? lost : null;
+}
+
+function factsOfTry(shared: SharedState, active: ActiveJob, { place, ended }: PastTry): EndedTry {
+  const { job, endRequest, streams } = active;
+  return {
     attempt: ended.attempt,
     outcome: outcomeOfTry(active, ended),
     tookMs: ended.duration_ms,
     leftMs: leftMsAfter(active, ended),
-    lacksProducts,
-    hasHeldChanges,
     mayHaveTakenInput: mayHaveTakenInput(active, place),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
     mayHaveHadSecondTry: shared.store.mayHaveLostStart(job),
-  });
+  };
 }
 
 function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
@@ -228,11 +273,12 @@ export interface TryAtHome {
  * @returns null if a second try might pass only because of what the first one has left
  */
 export async function takeBackFirstTry(
-  { projects, track }: SharedState,
+  shared: SharedState,
   active: ActiveJob,
-  { place, ended }: EndedResult,
+  { place, ended }: PastTry,
   { returned, endedMs, isFailedTry }: TryAtHome,
 ): Promise<FailedTry | null> {
+  const { projects, track } = shared;
   const { job, spec } = active;
   const cameHome = [...(returned?.changes.returned ?? []), ...(returned?.changes.deleted ?? [])];
   const takenBack = cameHome.length === 0 ? [] : await projects.takeBack(job, endedMs);
@@ -248,6 +294,7 @@ export async function takeBackFirstTry(
   const leftMs = leftMsAfter(active, ended);
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
+  const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
   const isHeld = isFailedTry !== true && hasOwnChangeHeld(active, returned);
   return {
     attempt: ended.attempt,
@@ -256,8 +303,17 @@ export async function takeBackFirstTry(
     outcome: outcomeOfTry(active, ended),
     lockfiles: await track.hashOfLockfiles(spec),
     ...(isHeld && { held: 'own' }),
+    ...(mishap !== undefined && { mishap }),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
+}
+
+function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): FailedTry['mishap'] {
+  if (past.ended.outcome === LOST) return 'lost';
+  // The disk may have filled up during the try, or may have got room again since.
+  const wasNearlyFull =
+    active.beganOnFullDisk === true || isDiskNearlyFull(shared, past.place.node);
+  return wasNearlyFull ? 'disk' : undefined;
 }
 
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
@@ -269,7 +325,9 @@ export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: F
   const passedOn = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
   const before = { stdout_before: passedOn.stdout, stderr_before: passedOn.stderr };
   shared.store.note({ e: 'tried', job, failed_try: failed, ...before });
-  shared.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
+  // An attempt that is unresolved has yet to tell of its end, which is acknowledged then.
+  if (!shared.store.isUnresolved(job, failed.attempt))
+    shared.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
 
   const line = betweenTriesText(failed);
   const wasStdoutShown = passedOn.stdout > 0 || active.spec.terminal !== null;
@@ -334,8 +392,11 @@ export function learnFromTries(
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
+  if (failed.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
+
   switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
+      if (failed.mishap === 'disk') return [ranAgainText(failed)];
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':

@@ -12,7 +12,7 @@ import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
 import { hasFailedByItself, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
-import { closeItems, closeJob } from './close-job.ts';
+import { closeItems, closeJob, keepAttemptUnresolved } from './close-job.ts';
 import { followContainers } from './container-ends.ts';
 import {
   begunEvent,
@@ -25,8 +25,10 @@ import {
 } from './groups.ts';
 import {
   isDueForSecondTry,
+  lostTryToRepeat,
   markIfChangesHeld,
   outcomeOfTry,
+  type PastTry,
   queueSecondTry,
   takeBackFirstTry,
   type TryAtHome,
@@ -73,12 +75,14 @@ export class OriginEnds {
     const items = result.kind === 'ended' ? this.#announceBegunItems(active, result) : [];
     const drafts = { job: this.#recordOf(active, result), items };
 
+    const lost = lostTryToRepeat(this.#shared, active, result, drafts.job);
+    if (lost !== null) return void this.#holdChangesAndRunHere(active, result, lost, drafts.job);
     if (result.kind !== 'ended') return this.#closeWithoutChanges(active, result, drafts);
 
-    const returns = this.#returnsIfRanInTree(result.ended, result.place);
     if (isDueForSecondTry(this.#shared, active, result))
-      return void this.#holdChangesAndRunHere(active, result, drafts, returns);
+      return void this.#holdChangesAndRunHere(active, result, result, drafts.job);
 
+    const returns = this.#returnsIfRanInTree(result.ended, result.place);
     const onContainers = followContainers(this.#shared, active, result);
     if (returns !== null) this.#bringChangesBack(active, result, drafts, returns, onContainers);
     else if (onContainers === null) this.#closeWithoutChanges(active, result, drafts);
@@ -200,24 +204,33 @@ export class OriginEnds {
       const onMark = markIfChangesHeld(this.#shared, active, result, returned);
       const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
       return isDueForSecondTry(this.#shared, active, result, returned)
-        ? this.#runHereAgain(active, result, records.job, { returned, endedMs: Date.now() })
+        ? this.#runHereAgain(active, result, result, records.job, { returned, endedMs: Date.now() })
         : this.#closeWithChanges(active, result, records, returned);
     });
   }
 
-  /** Has the changes of a failed first try held, before the second one begins. */
+  /** Has the changes of a try that has failed or was lost held, before the second one begins. */
   async #holdChangesAndRunHere(
     active: ActiveJob,
-    result: EndedResult,
-    { job: draft }: DraftRecords,
-    returns: Returns | null,
+    result: JobResult,
+    past: PastTry,
+    draft: JobRecord,
   ): Promise<void> {
     const endedMs = Date.now();
-    enterReturningStage(active, draft, result.place.name);
+    const key = { job: active.job, attempt: past.ended.attempt };
+    const returns = this.#returnsIfRanInTree(key, past.place);
+    enterReturningStage(active, draft, past.place.name);
     active.streams?.abortExecutorStreams();
+    // This is noted at once, since the node may be back with the end at any time.
+    if (result.kind === 'unknown')
+      keepAttemptUnresolved(this.#shared, active, key.attempt, past.place);
 
-    const returned = (await returns?.bringBack({ ...result.ended, isFailedTry: true })) ?? null;
-    await this.#runHereAgain(active, result, draft, { returned, endedMs, isFailedTry: true });
+    const returned =
+      result.kind === 'ended'
+        ? await returns?.bringBack({ ...result.ended, isFailedTry: true })
+        : returns?.abandon(key);
+    const atHome = { returned: returned ?? null, endedMs, isFailedTry: true } as const;
+    await this.#runHereAgain(active, result, past, draft, atHome);
   }
 
   /**
@@ -227,13 +240,14 @@ export class OriginEnds {
    */
   async #runHereAgain(
     active: ActiveJob,
-    result: EndedResult,
+    result: JobResult,
+    past: PastTry,
     draft: JobRecord,
     atHome: TryAtHome,
   ): Promise<void> {
     const { returned } = atHome;
     endPortAdvice(active);
-    const failedTry = await takeBackFirstTry(this.#shared, active, result, atHome);
+    const failedTry = await takeBackFirstTry(this.#shared, active, past, atHome);
     if (this.#shared.isDaemonEnding()) return;
 
     if (failedTry !== null && active.endRequest === null)

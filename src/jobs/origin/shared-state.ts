@@ -38,6 +38,7 @@ export interface ProjectSync {
     | 'notStarted'
     | 'bringBack'
     | 'bringBackSoFar'
+    | 'abandon'
     | 'holdLateChanges'
     | 'noticesOnUnknownOutcome'
     | 'giveUp'

@@ -57,6 +57,8 @@ const failedTrySchema = z.strictObject({
   lockfiles: z.string().max(64),
   /** It runs again since its changes were held. Only 1.5.0 has written `shared`. */
   held: z.enum(['own', 'shared']).optional(),
+  /** Set if the node has not shown what it can do: the try was lost, or its disk was nearly full. */
+  mishap: z.enum(['lost', 'disk']).optional(),
   /** Names the paths that came home while it ran and were not taken back; null if there are none. */
   kept: z.string().max(4096).nullable(),
 });

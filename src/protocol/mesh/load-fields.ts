@@ -65,6 +65,8 @@ export const LOAD_FIELDS = {
    * `when_overloaded`.
    */
   keep_free: { kind: 'text', later: true },
+  /** The room on the disk of the node's trees, if that is nearly full. Absent otherwise. */
+  low_disk_bytes: { kind: 'bytes', later: true },
 } as const satisfies Record<string, LoadField>;
 
 type Fields = typeof LOAD_FIELDS;

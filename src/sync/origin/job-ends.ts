@@ -206,8 +206,19 @@ export class JobEnds {
   }
 
   /**
+   * Notes that a lost attempt is replaced by a second try, so that later rounds hold all that it has
+   * changed.
+   * @returns what has come home of it so far; null if it has no tree
+   */
+  abandon(key: AttemptKey): ReturnResult | null {
+    this.#jobs.update(key, { stage: 'lost', isFailedTry: true });
+    const job = this.#jobs.get(key);
+    return job === null ? null : { changes: job.changes, notices: [], missing: null };
+  }
+
+  /**
    * Shelves the changes of an attempt that ended after it was given up.
-   * @returns a notice; null if the attempt had no tree, or has had its final round
+   * @returns a notice; null if the attempt had no tree, has had its final round, or was abandoned
    */
   holdLateChanges(key: Omit<JobEnd, 'outcome'>): string | null {
     const job = this.#jobs.get(key);
@@ -217,6 +228,8 @@ export class JobEnds {
     // The node has just come back, and its first link is often replaced by another.
     const neverAborted = new AbortController().signal;
     void this.#retryRound({ terms: job.terms, why: 'end' }, APPLY_TIMEOUT_MS, neverAborted);
+
+    if (job.isFailedTry === true) return null;
 
     const name = job.terms.nodeName;
     if (!job.isLive) return lateNotice(job.job, name);

@@ -57,6 +57,7 @@ export interface PreparedJob extends Submission {
   readonly silentPorts?: readonly NamedPort[] | undefined;
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
+  readonly isRunToCheck?: boolean;
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
@@ -119,6 +120,7 @@ export async function prepareJob(
     ...sentContext,
     ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
+    ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(command.workForm !== undefined && { workForm: command.workForm }),
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),

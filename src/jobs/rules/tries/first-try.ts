@@ -2,18 +2,23 @@
 //
 // A failure elsewhere counts only if that node has passed the command before, or a line of which it
 // is a part (see `signs-of-lack.ts`). Until then, the origin answers a failure by running the job
-// here, and only that result counts. It does the same
+// here, and only that result counts. It does the same for a failure on a disk that is nearly full,
 // for a build on any node that passes, but whose products don't become the ones here, and for
 // a command that left unasked, and whose changes are held.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
 //    or have lost their products, or have exited with changes held; and only if its input and
-//    enough of its time limit are left.
+//    enough of its time limit are left. A check in the foreground that left unasked also gets one
+//    if it was lost. Its first attempt may then still run, but none of its changes are wanted.
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import {
+  type JobSpec,
+  leavesOnlyIfWorthIt,
+  runsInBackground,
+} from '../../../protocol/jobs/job-spec.ts';
 import {
   ATTEMPTS_MAX,
   hasPassed,
@@ -23,6 +28,7 @@ import {
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { KIB, MIB, MS_PER_SECOND } from '../../../util/index.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
+import type { JobResult } from '../scheduling/origin-job.ts';
 import { whySecondTryStays } from './try-texts.ts';
 
 /**
@@ -89,10 +95,28 @@ export function outcomeOfChecks(
   return isUntold ? UNTOLD : { kind: 'exited', code: 0 };
 }
 
+/** Stands for the end of a lost check. Its node has ended it, or is told to once it is in reach. */
+export const LOST: Outcome = { kind: 'cancelled', code: null, signal: null };
+
+/**
+ * Whether a check has no verdict only because it has left: without a mesh it would have gone on
+ * when a machine slept. A background job does go on, and may yet bring its result.
+ * @param result of a job that nobody has cancelled
+ */
+export function isLostCheck(
+  spec: Pick<JobSpec, 'target' | 'durable'>,
+  { isRunToCheck = false }: { readonly isRunToCheck?: boolean },
+  result: JobResult,
+): boolean {
+  if (!isRunToCheck || !leavesOnlyIfWorthIt(spec) || runsInBackground(spec)) return false;
+  if (result.kind !== 'ended') return result.kind === 'unknown';
+  return ['cancelled', 'unknown'].includes(result.ended.outcome.kind);
+}
+
 /** What is known of a first try that has ended. */
 export interface EndedTry {
   readonly attempt: number;
-  /** As `outcomeOfChecks` gives it. */
+  /** As `outcomeOfChecks` gives it, or `LOST`. */
   readonly outcome: Outcome;
   readonly tookMs: number;
   /** The time that remains for a second try, since both tries share one time limit. */
@@ -114,7 +138,8 @@ export function needsSecondTry(ended: EndedTry): boolean {
   const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
   const lacksChanges =
     lacksProducts || (ended.hasHeldChanges === true && outcome.kind === 'exited');
-  const isInDoubt = hasFailedByItself(outcome) || outcome === UNTOLD || lacksChanges;
+  const lacksVerdict = outcome === UNTOLD || outcome === LOST;
+  const isInDoubt = hasFailedByItself(outcome) || lacksVerdict || lacksChanges;
   const hasTime = leftMs > ended.tookMs;
   if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;

@@ -25,6 +25,8 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 /** Completes "stays here because". */
 export function whySecondTryStays(failed: FailedTry): string {
   if (failed.held !== undefined) return whyHeldStays(failed.name);
+  if (failed.mishap === 'lost') return `its run on ${failed.name} was lost`;
+  if (failed.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;
@@ -48,6 +50,9 @@ export const failsHereTooText = (failed: FailedTry): string =>
 
 export const failedAsPartText = (name: string): string =>
   `it failed on ${name}, which has passed these tests as a whole; \`${cliCommand('run --local')}\` (in MCP: auto_route false) runs it here`;
+
+export const ranAgainText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so it was run here again, and only that run counts${keptText(failed)}`;
 
 export const noVerdictText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so only a run here counts${keptText(failed)}`;

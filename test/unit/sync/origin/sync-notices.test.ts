@@ -20,6 +20,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
       bringBackSoFar: () => Promise.reject(new Error('no job here is a group')),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
+      abandon: () => null,
       holdLateChanges: () => null,
       noticesOnUnknownOutcome: () => [],
       giveUp: ignore,

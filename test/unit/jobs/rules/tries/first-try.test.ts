@@ -6,11 +6,14 @@ import {
 } from '../../../../../src/commands/rules/placement-request.ts';
 import {
   type EndedTry,
+  isLostCheck,
+  LOST,
   mayGetSecondTry,
   needsSecondTry,
   outcomeOfChecks,
   verdictOf,
 } from '../../../../../src/jobs/rules/tries/first-try.ts';
+import type { JobResult } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import type { JobSpec } from '../../../../../src/protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../../../src/util/index.ts';
 import { SHIPPED } from '../../../../fixtures/plain-spec.ts';
@@ -59,6 +62,18 @@ it.each<{
   ).toBe(may);
 });
 
+it.each<{ job: string; spec?: Partial<JobSpec>; isRunToCheck?: boolean; is: boolean }>([
+  { job: 'a check that left unasked', is: true },
+  { job: 'a build', isRunToCheck: false, is: false },
+  { job: 'a check in the background', spec: { durable: true }, is: false },
+  { job: 'a check that `run` has sent', spec: { target: { kind: 'any' } }, is: false },
+  { job: 'a check on a named node', spec: { target: { kind: 'node', node: 'tower' } }, is: false },
+])('$job whose outcome is unknown is a lost check: $is', ({ spec, isRunToCheck = true, is }) => {
+  const unasked = { target: { kind: 'bash' }, durable: false } as const;
+  const unknown = { kind: 'unknown' } as JobResult;
+  expect(isLostCheck({ ...unasked, ...spec }, { isRunToCheck }, unknown)).toBe(is);
+});
+
 const FAILED: EndedTry = {
   attempt: 1,
   outcome: { kind: 'exited', code: 127 },
@@ -87,6 +102,12 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
   { end: 'timed out', ended: { outcome: { kind: 'timeout', ...STOPPED } }, needs: false },
   { end: 'was cancelled', ended: { outcome: { kind: 'cancelled', ...STOPPED } }, needs: false },
   { end: 'was lost', ended: { outcome: { kind: 'unknown', message: '' } }, needs: false },
+  { end: 'is a lost check', ended: { outcome: LOST }, needs: true },
+  {
+    end: 'is a lost check without its input',
+    ended: { outcome: LOST, mayHaveTakenInput: true },
+    needs: false,
+  },
   { end: 'failed, and may have taken input,', ended: { mayHaveTakenInput: true }, needs: false },
   { end: 'failed and left more time than it took', ended: { leftMs: 15_000 }, needs: true },
   { end: 'failed and left less time than it took', ended: { leftMs: 8000 }, needs: false },
