@@ -335,8 +335,16 @@ describe('a part of a line that a node has passed', () => {
     expect(await call(PART)).toMatchObject({
       return_code: 1,
       stdout: 'on tower\n',
-      notices: [expect.stringMatching(/^it failed on tower, .* run --local.*auto_route false/)],
+      notices: [expect.stringMatching(/^it failed on tower, .* --local .*auto_route false/)],
     });
+  });
+
+  it('a red part of `run --auto` says only once how to run it here', async () => {
+    const { options } = await afterGreenSuite(RED);
+    const { stderr } = await desk.run(['run', '--auto', '--', PART], options);
+    expect(stderr.toString()).toBe(
+      `meshwork: this ran on tower; \`MESHWORK=off ${PART}\` runs it here\n`,
+    );
   });
 
   it.each([

@@ -49,7 +49,7 @@ export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
 
 export const failedAsPartText = (name: string): string =>
-  `it failed on ${name}, which has passed these tests as a whole; \`${cliCommand('run --local')}\` (in MCP: auto_route false) runs it here`;
+  `it failed on ${name}, which has passed these tests as a whole; --local (in MCP: auto_route false) runs it here`;
 
 export const ranAgainText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it was run here again, and only that run counts${keptText(failed)}`;
