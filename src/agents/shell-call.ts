@@ -10,11 +10,16 @@ import {
 } from '../commands/rules/shell/shell-line.ts';
 import { leadingCdOf } from '../commands/rules/shell/leading-cd.ts';
 import { quoted } from '../util/index.ts';
-import { commandMayBeHeavy } from '../commands/rules/classify.ts';
+import { classOfCommand, commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
 import { saysCheckOrBuild } from '../commands/rules/classes/names.ts';
+import {
+  isListedAsHeavy,
+  listsWithProject,
+  type ProjectClasses,
+} from '../commands/rules/project-classes.ts';
 import { scriptsFrom } from './project-scripts.ts';
-import { takesLock } from './project-locks.ts';
+import { settingsAt, takesLock } from './project-settings.ts';
 
 export interface PlainCommand {
   readonly name: string;
@@ -176,7 +181,8 @@ export function rewriteLine(
   cwd: string,
   sessionShell: () => SessionShell,
 ): RewrittenLine | null {
-  if (!mayBeHeavy(text, cwd) && !takesLock(text, folderOf(text, cwd))) return null;
+  const settings = settingsAt(folderOf(text, cwd));
+  if (!mayBeHeavy(text, cwd, settings.classes) && !takesLock(text, settings)) return null;
 
   const { isZsh, defines } = sessionShell();
   const call = readShellCall(text, isZsh);
@@ -191,16 +197,19 @@ function folderOf(text: string, cwd: string): string {
 }
 
 /**
- * Classifies by the built-in lists. A package script counts by its text, as that of `pnpm tc` does,
+ * Classifies by the built-in lists and the project's. A package script counts by its text, as that of `pnpm tc` does,
  * or by its name alone, since `run --auto` reads more and may know better. So `build:dev` is also
  * tried with an empty text, without which it would be bound in doubt.
  */
-function mayBeHeavy(line: string, cwd: string): boolean {
+function mayBeHeavy(line: string, cwd: string, classes: ProjectClasses): boolean {
   const command = { kind: 'line', line } as const;
-  const lists = defaultClassLists;
+  const lists = listsWithProject(defaultClassLists, classes);
+  const byText = { lists, ...scriptsFrom(cwd) };
   const byName = (name: string): string | null => (saysCheckOrBuild(name) ? ':' : null);
   return (
     commandMayBeHeavy(command, { lists, scripts: byName }) ||
-    commandMayBeHeavy(command, { lists, ...scriptsFrom(cwd) })
+    commandMayBeHeavy(command, byText) ||
+    (isListedAsHeavy(command, classes, { cwd, resolve }) &&
+      classOfCommand(command, byText) === 'other')
   );
 }

@@ -10,6 +10,8 @@ export const OUTPUT_GLOBS_MAX = 64;
 export const GLOB_CHARS_MAX = 1024;
 export const INVITE_TTL_MS_MAX = DAY_MS;
 export const LOCKS_MAX = 32;
+/** The entries in each list of a project's `[classes]`. */
+export const PROJECT_CLASSES_MAX = 100;
 export const LOCK_NAME = /^\w[\w.:/@+-]{0,63}$/;
 export const LOCK_NAME_TEXT = 'a name of at most 64 letters, digits and _.:/@+-, such as test-db';
 

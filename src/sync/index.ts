@@ -27,7 +27,11 @@ export { LiveRounds } from './origin/live-rounds.ts';
 export { settingsOf } from './origin/joined-folders.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
 export { ProjectService } from './origin/project-service.ts';
-export { PROJECT_SETTINGS_NAME, readProjectLocks } from './origin/project-settings.ts';
+export {
+  checkProjectSettings,
+  PROJECT_SETTINGS_NAME,
+  readProjectLocks,
+} from './origin/project-settings.ts';
 export { RepeatedNotices } from './origin/start/repeated-notices.ts';
 export { reloadProjectInUse } from './origin/reload-in-use.ts';
 export { RoundQueue } from './origin/round-queue.ts';

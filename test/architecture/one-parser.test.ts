@@ -27,7 +27,7 @@ const SETTINGS_PATH =
  */
 const USES: Readonly<Record<string, string>> = {
   'agents/codex-hook.sh': 'asks whether it exists and is not empty',
-  'agents/project-locks.ts': 'has it parsed',
+  'agents/project-settings.ts': 'has it parsed',
   'agents/setup/codex.ts': 'means the config.toml of Codex',
   'agents/shims/lock-notes.ts': 'compares it with a copy',
   'agents/shims/note-locks.ts': 'copies it, and has it parsed',
@@ -47,6 +47,7 @@ const USES: Readonly<Record<string, string>> = {
   'daemon/own-load.ts': 'has it parsed',
   'daemon/doctor/stored-files.ts': 'has it parsed',
   'daemon/doctor/trial.ts': 'writes an empty one',
+  'daemon/doctor/unproven-scripts.ts': 'names it in its advice',
   'jobs/origin/history/project-locator.ts': 'asks whether it exists',
   'jobs/origin/preparation/job-locks.ts': 'asks whether it exists, and has it parsed',
   'mcp/callers/clients.ts': 'has the config.toml of Codex parsed',

@@ -6,7 +6,7 @@ import type { Check } from '../../src/protocol/doctor.ts';
 import { LONG_WORK_S } from '../../src/protocol/limits.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { temporaryFolders, writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
@@ -113,6 +113,40 @@ describe('before any run', () => {
   it('`explain` says how to let a command go that lacks evidence', async () => {
     expect(await desk.must(['explain', '--auto', '--', 'node render.js --new'], { cwd })).toMatch(
       /\(`meshwork run.*`, or \[classes\] heavy in config.toml, lets it go now\)/,
+    );
+  });
+});
+
+describe('with `[classes]` in the project', () => {
+  function setClasses(lists: string): void {
+    writeTree(cwd, { '.meshwork.toml': `[classes]\n${lists}\n` });
+    onTestFinished(() => writeTree(cwd, { '.meshwork.toml': '' }));
+  }
+
+  it('a check leaves at once with the line that `doctor` prints', async () => {
+    const { stdout } = await desk.run(['doctor'], { cwd });
+    setClasses(/heavy = .*/.exec(stdout.toString())?.[0] ?? '');
+    expect(await nodesOf('node scripts/check-db.js --listed')).toBe('tower desk');
+  });
+
+  it('a shim hands over a program that is listed as heavy', async () => {
+    setClasses('heavy = ["node simulate.js --listed"]');
+    const shims = await desk.must(['shims', 'bash'], { cwd });
+    const env = { MESHWORK_HOME: desk.home, QUICK: '1' };
+    await startProgram('bash', ['-c', `${shims}\nnode simulate.js --listed`], { cwd, env }).done;
+    expect(await desk.must(['jobs', '--all'])).toMatch(/tower.*node simulate.js --listed/);
+  });
+
+  it('no program gets a shim for being listed as heavy', async () => {
+    const before = await desk.must(['shims', 'bash'], { cwd });
+    setClasses('heavy = ["perl own.pl", "./python"]');
+    expect(await desk.must(['shims', 'bash'], { cwd })).toBe(before);
+  });
+
+  it('`run` keeps a command here that is listed as bound', async () => {
+    setClasses('bound = ["node render.js"]');
+    expect(await desk.must(['explain', '--', 'node render.js'], { cwd })).toContain(
+      '`node render.js` is bound by .meshwork.toml',
     );
   });
 });

@@ -1,7 +1,7 @@
-// A shim has to know within a millisecond whether its project gives locks to a program, and a shell
-// can't parse TOML. So `meshwork shim-locks ROOT` parses the project's settings and leaves a note:
-// one line of programs, then a copy of the settings. A note counts only while that copy equals the
-// settings. `mw_may_lock` of shim.sh reads it, too.
+// A shim has to know within a millisecond whether its project gives a lock to a call or lists it as
+// heavy, and a shell can't parse TOML. So `meshwork shim-locks ROOT` parses the project's settings
+// and leaves a note: one line of names, then a copy of the settings. A note counts only while that
+// copy equals the settings. `mw_may_lock` of shim.sh reads it, too.
 import { spawnSync } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
@@ -9,6 +9,12 @@ import { basename, join } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import type { Home } from '../../client/home-paths.ts';
+
+/**
+ * In a note's line, the programs with locks stand before this word, and the names from `heavy` after
+ * it. Only the former get shims of their own. A shim compares names without folders, so none is this.
+ */
+export const BEFORE_HEAVY_NAMES = '//';
 
 export const settingsFileOf = (root: string): string => join(root, '.meshwork.toml');
 
@@ -28,7 +34,8 @@ export function lockedPrograms(home: Home, cliPath: string, folder: string): str
   const root = rootWithSettings(folder);
   if (root === null) return [];
   const line = notedLine(home, root) ?? parsedLine(home, cliPath, root);
-  return line.split(/\s/).filter((word) => word !== '');
+  const [locked = ''] = line.split(` ${BEFORE_HEAVY_NAMES} `);
+  return locked.split(/\s/).filter((word) => word !== '');
 }
 
 /** The root of a folder's project, if that has settings. */

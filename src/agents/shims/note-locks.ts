@@ -1,5 +1,5 @@
-// `meshwork shim-locks HOME ROOT`, which only shims call: prints the programs to which a project
-// gives locks, and writes the note that lock-notes.ts describes.
+// `meshwork shim-locks HOME ROOT`, which only shims call: writes the note that lock-notes.ts
+// describes, and prints its line of names.
 import { mkdirSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls } from '../../util/index.ts';
@@ -13,7 +13,8 @@ import {
 import { ifThere, namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
 import { checkProjectSettings } from '../../client/project-settings.ts';
-import { contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';
+import { namesInLine } from '../../commands/rules/project-classes.ts';
+import { BEFORE_HEAVY_NAMES, contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';
 
 /** With more notes than this, all are removed. Each comes back when it is needed. */
 const NOTES_MAX = 256;
@@ -22,6 +23,8 @@ const UNWRITABLE = [...UNREADABLE, 'EROFS', 'ENOSPC', 'EDQUOT'];
 /** These words become names of files and of shell functions, so they must be plain. */
 const PLAIN_NAME = /^\w[\w.+-]*$/;
 const PLAIN_PATH = /^(?:\.\/)?\w[\w./+-]*$/;
+/** The name of a package script may have further signs, as in `gen:api`. */
+const ONE_WORD = /^[!-~]+$/;
 
 export async function noteLocksCommand([
   homePath = '',
@@ -42,7 +45,12 @@ export async function noteLocksCommand([
   }
 
   const patterns = patternsOf(Object.values(settings.value.locks).flat());
-  const line = [...new Set(patterns.flatMap(wordsFor))].join(' ');
+  const locked = [...new Set(patterns.flatMap(wordsFor))].join(' ');
+  const heavy = settings.value.classes.heavy
+    .flatMap(namesInLine)
+    .flatMap(withAliases)
+    .filter((name) => ONE_WORD.test(name));
+  const line = heavy.length === 0 ? locked : [locked, BEFORE_HEAVY_NAMES, ...heavy].join(' ');
   const noteFile = noteFileOf(resolveHome(homePath, process.env), root);
   if (copy !== null) ifThere(() => writeNote(noteFile, `${line}\n${copy}`), UNWRITABLE);
   process.stdout.write(`${line}\n`);

@@ -132,7 +132,7 @@ mw_read_text() {
 "; done
 }
 
-# This sets mw_locked to the programs to which the project at mw_root gives locks. They stand in a note, which counts
+# This sets mw_locked to the names that the project at mw_root locks or lists as heavy. They stand in a note, which counts
 # only while its copy of the settings is right (lock-notes.ts). Otherwise meshwork parses the settings, or names their fault.
 mw_find_locked() {
   mw_file=$mw_root/.meshwork.toml mw_note=$mw_home/shims/locks/${mw_root##*/}
@@ -146,7 +146,7 @@ mw_find_locked() {
   [ -x "$mw_node" ] && [ -f "$mw_cli" ] && mw_locked=$("$mw_node" "$mw_cli" shim-locks "$mw_home" "$mw_root" </dev/null)
 }
 
-# This succeeds if one of the words names a program to which the project gives locks. The daemon then judges the call.
+# This succeeds if one of the words is a name that the project locks or lists as heavy. The daemon then judges the call.
 mw_may_lock() {
   mw_root=$PWD
   until [ -f "$mw_root/.meshwork.toml" ]; do

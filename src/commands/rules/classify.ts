@@ -127,6 +127,10 @@ export function commandMayBeHeavy(command: Command, context: ClassContext): bool
   return mayWalkBeHeavy(walk, classOfLine(walk, context).class, context.lists);
 }
 
+/** Like `Classification.class`, and faster than `classify`. */
+export const classOfCommand = (command: Command, context: ClassContext): CommandClass =>
+  classOfLine(walkUpToSettings(command, context), context).class;
+
 /** Walks a command, but not into the package scripts whose class the user's settings give. */
 function walkUpToSettings(command: Command, context: ClassContext): Walk {
   return walkCommand(command, {

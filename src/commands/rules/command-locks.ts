@@ -26,7 +26,8 @@ function matcherOf(patterns: readonly string[]): (call: CalledProgram) => boolea
   return ({ name, args }) => matchClass(lists.value.settings, name, args) !== null;
 }
 
-function spellingsOf(pattern: string): string[] {
+/** A pattern names its program without a folder, and a package script with and without `run`. */
+export function spellingsOf(pattern: string): string[] {
   const withoutFolder = pattern.trim().replace(/^\S+/, baseName);
   return [
     withoutFolder.replace(RUN_OF_SCRIPT, '$1 '),

@@ -21,7 +21,7 @@ export interface WorkForm {
   readonly takesAnyOperands: boolean;
 }
 
-interface Place {
+export interface Place {
   readonly cwd: string;
   /** Makes a path absolute. */
   readonly resolve: (folder: string, path: string) => string;

@@ -14,7 +14,7 @@ import {
   type Walk,
   walkCommand,
 } from '../rules/shell/command-walk.ts';
-import { scriptCallOf } from '../rules/shell/package-scripts.ts';
+import { MANAGERS, scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { literal } from '../rules/shell/word-paths.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
@@ -44,7 +44,6 @@ const READERS: Readonly<Record<TaskFormat, StepReader>> = {
   composer: stepsOfComposer,
 };
 
-const MANAGERS = ['npm', 'pnpm', 'yarn', 'bun'];
 const CALLS_SCRIPTS = /npm|yarn|bun|run-[sp]|--run/;
 
 /** A step as it was walked. Its paths begin at the folder in which the call was started. */
@@ -122,10 +121,11 @@ function listedCallOf({ name, isPackageScript }: TaskStep, lists: ClassLists): s
   const spellings = MANAGERS.flatMap((manager) =>
     [['run', name], [name]].map((args) => ({ manager, args })),
   );
+  const tables = [lists.settings, lists.boundByProject ?? []].flat();
   const listed = spellings.find(
     ({ manager, args }) =>
       scriptCallOf(manager, args.map(literal)) !== null &&
-      matchClass(lists.settings, manager, args.map(literal))?.pattern.includes(' ') === true,
+      tables.some((table) => matchClass(table, manager, args.map(literal))?.pattern.includes(' ')),
   );
   return listed && withWords(listed.manager, listed.args);
 }

@@ -34,6 +34,7 @@ import {
   settingsFindings,
 } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
+import { unprovenScriptsFinding } from './unproven-scripts.ts';
 import { upkeepChecks } from './upkeep.ts';
 import { platformChecks } from './platforms.ts';
 import { MISSING, textIn } from '../../platform/files/if-there.ts';
@@ -102,6 +103,7 @@ async function machineFindings(
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
     ['time here', () => api && report && costlyFindings(api, report.id, home.config)],
+    ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],
   ];

@@ -47,13 +47,19 @@ export async function settingsFindings(
   }
 }
 
-/** Checks .meshwork.toml of the project in which the current directory lies. */
+/** The root of the project in which the current directory lies; null if there is none. */
+export function currentProjectRoot(): string | null {
+  const project = ifThere(() => findProject(process.cwd(), null, homeFolders([])));
+  return project?.ok === true ? (project.value?.root ?? null) : null;
+}
+
+/** Checks .meshwork.toml of the current project. */
 async function projectSettingsFaults(): Promise<Finding[]> {
   try {
-    const project = ifThere(() => findProject(process.cwd(), null, homeFolders([])));
-    if (project?.ok !== true || project.value === null) return [];
+    const root = currentProjectRoot();
+    if (root === null) return [];
 
-    const settings = await checkProjectSettings(project.value.root);
+    const settings = await checkProjectSettings(root);
     return settings.ok ? [] : [fault('settings', `${settings.error} ${SETTINGS_REMEDY}`)];
   } catch (error) {
     return [fault('settings', messageOf(error))];

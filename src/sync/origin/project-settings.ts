@@ -9,6 +9,7 @@ import {
   LOCK_NAME_TEXT,
   LOCKS_MAX,
   OUTPUT_GLOBS_MAX,
+  PROJECT_CLASSES_MAX,
 } from '../../protocol/limits.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
@@ -95,7 +96,19 @@ const locks = z
     text: `a table of at most ${LOCKS_MAX} lines such as db = ["npm test"], each with ${LOCK_NAME_TEXT}`,
   });
 
+const classList = (item: z.ZodType<string>, what: string) =>
+  z
+    .array(item)
+    .max(PROJECT_CLASSES_MAX)
+    .default([])
+    .register(accepts, { text: `a list of at most ${PROJECT_CLASSES_MAX} ${what}` });
+const pattern = z.string().refine((text) => patternFaults([text]).length === 0);
+
 const sections = {
+  classes: {
+    heavy: classList(line, 'shell lines such as "bin/lint"'),
+    bound: classList(pattern, 'commands by their first words, such as "npm run e2e"'),
+  },
   prepare: { run, inputs: paths, makes: paths },
   route: {
     // If it is absent, the setting of the machine holds.
@@ -120,6 +133,7 @@ const topLevel = { outputs: globListSchema(OUTPUT_GLOBS_MAX), locks };
 
 const projectSettingsSchema = z.strictObject({
   ...topLevel,
+  classes: z.strictObject(sections.classes).prefault({}),
   prepare: z.strictObject(sections.prepare).prefault({}),
   route: z.strictObject(sections.route).prefault({}),
   split: z.strictObject(sections.split).prefault({}),

@@ -104,3 +104,27 @@ describe('the scripts of package.json', () => {
     ]);
   });
 });
+
+describe('in a project with `[classes]`', () => {
+  const folder = temporaryFolders();
+  const SETTINGS = `[classes]
+heavy = ["./simulate all", "npm run gen", "./deploy.sh"]
+bound = ["make test-cloud", "npm run e2e"]
+`;
+
+  it.each([
+    { line: './simulate all 2>&1 | tail', isHandedOver: true },
+    { line: 'cd sub && pnpm lint', isHandedOver: true },
+    { line: 'npm run gen', isHandedOver: true },
+    { line: './simulate reset', isHandedOver: false },
+    { line: './deploy.sh', isHandedOver: false },
+    { line: 'make test-cloud', isHandedOver: false },
+    { line: 'pnpm e2e', isHandedOver: false },
+  ])('a hook hands over `$line`: $isHandedOver', ({ line, isHandedOver }) => {
+    const root = folder();
+    const scripts = { gen: 'node gen.js', e2e: 'jest', lint: 'eslint' };
+    writeTree(root, { '.meshwork.toml': SETTINGS, 'package.json': JSON.stringify({ scripts }) });
+    const shell = () => ({ isZsh: false, defines: () => false });
+    expect(rewriteLine(line, root, shell) !== null).toBe(isHandedOver);
+  });
+});

@@ -39,9 +39,11 @@ interface ClassedPattern {
 /** Patterns by the name of their program. */
 type PatternTable = Pick<ReadonlyMap<string, readonly ClassedPattern[]>, 'get'>;
 
-/** The user's patterns. If one of them matches, `builtInPatterns` are ignored. */
 export interface ClassLists {
+  /** The user's patterns. If one of them matches, `builtInPatterns` are ignored. */
   readonly settings: PatternTable;
+  /** The `bound` of the project's .meshwork.toml, which wins over both. */
+  readonly boundByProject?: PatternTable;
 }
 
 const CLASS_PATTERNS_MAX = 1000;

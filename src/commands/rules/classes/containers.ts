@@ -10,7 +10,7 @@ import { wordSet } from '../word-lists.ts';
 import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
 import { type EngineUse, engineUseOf, hasOwnWordOf, isCompose } from './engine-use.ts';
-import { classifyInvocation } from './invocation-class.ts';
+import { boundPatternOfProject, classifyInvocation } from './invocation-class.ts';
 
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
@@ -108,7 +108,9 @@ export function whyAlsoBound(calls: readonly SeenCall[], lists: ClassLists): str
     if (found?.class !== 'bound') continue;
 
     const { name, args } = call.invocation;
-    const isBoundByUser = matchClass(lists.settings, name, args) !== null;
+    const isBoundByUser =
+      matchClass(lists.settings, name, args) !== null ||
+      boundPatternOfProject(call.invocation, lists) !== null;
     const isOnlyAName = call.isRead === true && !runsUnknownProgram;
     const mayGoAlong = isContainerCall(call) || usesLocalPort(call) || isOnlyAName;
     if (isBoundByUser || !mayGoAlong) return found.reason;

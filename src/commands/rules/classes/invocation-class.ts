@@ -9,19 +9,46 @@ import {
   isStricter,
   matchClass,
 } from './class-lists.ts';
-import { classOfScriptCall, classOfUnknownProgram } from './named-work.ts';
+import { classOfScriptCall, classOfUnknownProgram, fileRunBy } from './named-work.ts';
 import { hasWatchOption, watchesAtTerminal } from './servers-and-watchers.ts';
 
 /**
  * The class of one command; null if it only runs other commands, which then decide, as with `env`.
- * The user's settings win over what its arguments say, and that wins over the built-in lists.
- * Names decide where the lists know nothing.
+ * What the project binds is bound, unless it is light: a pattern knows no folders, so that of
+ * `scripts/test` also fits the `test -d out` of any recipe.
  * @param isAttended a person sits at the command's terminal
  */
 export function classifyInvocation(
   invocation: Invocation,
   lists: ClassLists,
   isAttended = false,
+): ClassWithReason | null {
+  const found = classWithoutProject(invocation, lists, isAttended);
+  const pattern = found?.class === 'light' ? null : boundPatternOfProject(invocation, lists);
+  if (pattern === null) return found;
+  return { class: 'bound', reason: `\`${pattern}\` is bound by .meshwork.toml` };
+}
+
+/** The project's pattern that fits a call, or the file that it runs; null if none does. */
+export function boundPatternOfProject(
+  invocation: Invocation,
+  { boundByProject }: ClassLists,
+): string | null {
+  if (boundByProject === undefined) return null;
+  const { name, args } = invocation;
+  const file = fileRunBy(invocation) ?? name;
+  const ofFile = file === name ? null : matchClass(boundByProject, file, args.slice(1));
+  return (matchClass(boundByProject, name, args) ?? ofFile)?.pattern ?? null;
+}
+
+/**
+ * The user's settings win over what the arguments say, and that wins over the built-in lists. Names
+ * decide where the lists know nothing.
+ */
+function classWithoutProject(
+  invocation: Invocation,
+  lists: ClassLists,
+  isAttended: boolean,
 ): ClassWithReason | null {
   const bySettings = classBySettings(invocation, lists);
   if (bySettings !== null) return bySettings;

@@ -19,6 +19,8 @@ export interface ScriptCall {
   readonly mayBeExecutable: boolean;
 }
 
+export const MANAGERS: readonly string[] = ['npm', 'pnpm', 'yarn', 'bun'];
+
 const NPM_TEST = new Set(['test', 't', 'tst']);
 const NPM_RUN = new Set(['run', 'run-script', 'rum', 'urn']);
 const LIFECYCLE = new Set(['test', 'start', 'stop', 'restart']);

@@ -52,6 +52,7 @@ import {
   whyItMustLeave,
   workFormIn,
 } from './job-class.ts';
+import { listsFor } from './project-lists.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -115,6 +116,8 @@ export interface CallerInFolder extends Caller {
 export interface ExaminedCommand extends SubmittedCommand {
   /** The submitter's environment with the variables of `--env`. */
   readonly variables: ClientEnvironment;
+  /** Those of this machine, with what the job's project binds. */
+  readonly lists: ClassLists;
   readonly classified: Classification;
   readonly routing: Routing;
   /**
@@ -147,8 +150,9 @@ export async function examineCommand(
   const reader = new SmallFileReader();
   const variables = variablesOf(submitted);
 
+  const { lists, isListedAsHeavy } = await listsFor(spec, context.lists, reader);
   const [classified] = await Promise.all([
-    classifyInProject(spec, context.lists, environment, reader),
+    classifyInProject(spec, lists, environment, reader),
     // The history answers for the right project only once it has found that project.
     context.history.loadProject(spec.cwd),
   ]);
@@ -157,7 +161,7 @@ export async function examineCommand(
   const directInvocations = classified.invocations;
   const invocationsToFollow = mayRunElsewhere(routing) ? directInvocations : [];
   const machine = context.probe.facts();
-  const taskLists = taskListsOf(spec, context.lists);
+  const taskLists = taskListsOf(spec, lists);
   const caller = await followCalls(spec, invocationsToFollow, {
     env: variables,
     reader,
@@ -172,9 +176,7 @@ export async function examineCommand(
     socketUserOf(required, classified.containers);
   const containers = classified.containers !== null;
 
-  const tasks = routing.isFreeToChoose
-    ? await examineTasks(classified, caller, context.lists)
-    : null;
+  const tasks = routing.isFreeToChoose ? await examineTasks(classified, caller, lists) : null;
   const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
   const runsOnce = routing.mustLeave === 'containers' || evidence?.kind === 'none';
   const isCheckOrBuild = (tasks ?? classified).isCheckOrBuild && !runsOnce;
@@ -191,11 +193,13 @@ export async function examineCommand(
   const checks =
     mayBeCheck || mayEarnEvidence ? { ...lineChecksOf(spec.command), tests } : undefined;
   // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
-  const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, context.lists);
+  const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, lists);
   // A run without a job is known only by the exit code of its whole line.
   const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
-  const form = workFormIn(spec.cwd, classified, context.lists);
-  const worksLong = isProvable ? context.history.worksLong(spec.cwd, checks.command, form) : null;
+  const form = workFormIn(spec.cwd, classified, lists);
+  const worksLong = isProvable
+    ? isListedAsHeavy || context.history.worksLong(spec.cwd, checks.command, form)
+    : null;
   const isOverloaded = context.ownLoad().overloaded;
   const canRunHere =
     !mayEarnEvidence || (await canGatherEvidence(submitted, classified, caller, context));
@@ -203,6 +207,7 @@ export async function examineCommand(
   return {
     ...submitted,
     variables,
+    lists,
     classified: { ...classified, isCheckOrBuild },
     routing,
     caller,

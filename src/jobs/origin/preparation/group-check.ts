@@ -1,6 +1,5 @@
 // Commands may run as a group only if that changes nothing for any of them.
 import { callsOf, examineTasks } from '../../../commands/index.ts';
-import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
@@ -21,9 +20,8 @@ const notAlike = (): MeshError =>
 export async function checkItemsAreAlike(
   group: ExaminedCommand,
   project: ExaminedProject,
-  lists: ClassLists,
 ): Promise<Command[]> {
-  const { spec, environment, caller } = group;
+  const { spec, environment, caller, lists } = group;
   const checkItem = async (command: Command): Promise<Command[]> => {
     const item = { ...spec, command };
     const classified = await classifyInProject(item, lists, environment, caller.reader);

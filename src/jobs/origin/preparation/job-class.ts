@@ -44,6 +44,7 @@ import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import { requirementReasons } from '../../rules/scheduling/requirements.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import { locksOf } from './job-locks.ts';
+import { listsFor } from './project-lists.ts';
 
 const SCRIPT_FOLDERS_MAX = 16;
 /**
@@ -257,14 +258,16 @@ export async function classOf(
   isOverloaded: boolean,
 ): Promise<ApiResults['classify']> {
   const reader = new SmallFileReader();
-  const classified = await classifyInProject(spec, sources.lists, environment, reader);
+  const { lists, isListedAsHeavy } = await listsFor(spec, sources.lists, reader);
+  const classified = await classifyInProject(spec, lists, environment, reader);
   const { locks, settingsFault } = await locksOf(spec, reader, async () => classified);
   const { probe } = sources;
   const bareClients = await bareClientsOf(spec, classified, probe, environment);
   const mustLeave = await whyItMustLeave(spec, classified, probe, LOGIN_ENVIRONMENT, bareClients);
 
   const jobClass = classified.class;
-  const needsSlot = classified.mayBeHeavy || (await hasEarnedSlot(spec, classified, sources));
+  const needsSlot =
+    classified.mayBeHeavy || isListedAsHeavy || (await hasEarnedSlot(spec, classified, sources));
   const when = whenClassLeaves({ jobClass, target: { kind: 'bash' }, mustLeave });
   const isLight =
     when === 'if it cannot run here' || (when === 'if overloaded' && !isOverloaded && !needsSlot);

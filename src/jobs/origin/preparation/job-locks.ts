@@ -41,7 +41,10 @@ export async function locksOf(
  * The nearest folder at or above this one that has a file of project settings. Null if the search
  * first comes to the top of a git work tree, to the home directory or to `/`.
  */
-async function rootWithSettings(folder: string, reader: SmallFileReader): Promise<string | null> {
+export async function rootWithSettings(
+  folder: string,
+  reader: SmallFileReader,
+): Promise<string | null> {
   if (folder === '/' || folder === homedir()) return null;
   if (await reader.exists(join(folder, PROJECT_SETTINGS_NAME))) return folder;
   if (await reader.exists(join(folder, '.git'))) return null;

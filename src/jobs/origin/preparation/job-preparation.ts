@@ -90,8 +90,7 @@ export async function prepareJob(
 
   const command = await examineCommand({ job, spec, environment }, context);
   const project = await examineProject(command, context);
-  const checksOfGroup =
-    group === undefined ? [] : await checkItemsAreAlike(command, project, context.lists);
+  const checksOfGroup = group === undefined ? [] : await checkItemsAreAlike(command, project);
 
   const environments = await environmentNeedsOf(command, project, context);
   const ofEarlierRuns = command.routing.isFreeToChoose

@@ -1,4 +1,4 @@
-// Which other lines may leave unasked once a command has computed here.
+// Which other lines may leave unasked once a command has computed here, or its project lists it.
 import { join } from 'node:path';
 import { beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
@@ -96,7 +96,7 @@ const outerFormsOf = (line: string): string[] => [
   `cd . && ${line}`,
 ];
 
-describe.each([
+const FORMS = [
   {
     computed: './scripts/test.sh a',
     leaving: [
@@ -195,7 +195,9 @@ describe.each([
   },
   { computed: './solve', leaving: ['cd sub && ../solve'], staying: ['cd sub && ./solve'] },
   { computed: 'npm run gen a', leaving: ['CI=1 npm run gen a'], staying: ['npm run gen b'] },
-])('once `$computed` has computed here', ({ computed, leaving, staying }) => {
+];
+
+describe.each(FORMS)('once `$computed` has computed here', ({ computed, leaving, staying }) => {
   it.each(leaving)('`%s` may leave', async (line) => {
     const node = newNode();
     await node.pass(computed);
@@ -207,6 +209,74 @@ describe.each([
     await node.pass(computed);
     expect(await node.mayLeave(line)).toBe(false);
   });
+});
+
+/** Gives the project these `[classes]` until the test ends. */
+function setClasses({ heavy = [], bound = [] }: { heavy?: string[]; bound?: string[] }): void {
+  const lists = `heavy = ${JSON.stringify(heavy)}\nbound = ${JSON.stringify(bound)}\n`;
+  writeTree(root, { '.meshwork.toml': `[classes]\n${lists}` });
+  onTestFinished(() => writeTree(root, { '.meshwork.toml': '' }));
+}
+
+describe.each(FORMS)(
+  'if the project lists `$computed` as heavy',
+  ({ computed, leaving, staying }) => {
+    it.each([computed, ...leaving])('`%s` may leave at once', async (line) => {
+      setClasses({ heavy: [computed] });
+      expect(await newNode().mayLeave(line)).toBe(true);
+    });
+
+    it.each(staying)('`%s` still stays', async (line) => {
+      setClasses({ heavy: [computed] });
+      expect(await newNode().mayLeave(line)).toBe(false);
+    });
+  },
+);
+
+it.each(['./deploy.sh', './tool migrate', 'git push', 'pnpm test:then-gen', 'pytest && ./tool'])(
+  'the `heavy` of a project does not let `%s` go, since no run here would',
+  async (line) => {
+    setClasses({ heavy: [line] });
+    expect(await newNode().mayLeave(line)).toBe(false);
+  },
+);
+
+it('the `heavy` of a project holds in its folders below', async () => {
+  setClasses({ heavy: ['scripts/test.sh'] });
+  expect(await newNode().mayLeave('../scripts/test.sh b', join(root, 'sub'))).toBe(true);
+});
+
+it.each([
+  { bound: 'npm run lint', line: 'npm run lint' },
+  { bound: 'npm run lint', line: 'pnpm lint --fix' },
+  { bound: 'eslint', line: 'npm run lint' },
+  { bound: 'pytest tests/cloud*', line: 'uv run pytest -x tests/cloud/test_a.py' },
+  { bound: 'make test', line: 'make lint test' },
+  { bound: 'scripts/test.sh', line: 'bash scripts/test.sh a' },
+  { bound: './check.py', line: 'python check.py' },
+])(
+  '`$line` is bound if its project binds "$bound", even if it is also heavy',
+  async ({ bound, line }) => {
+    setClasses({ bound: [bound], heavy: [line] });
+    expect((await newNode().examine(line)).classified.class).toBe('bound');
+  },
+);
+
+it.each([
+  { bound: 'runner', line: 'make test' },
+  { bound: 'npm run lint', line: 'pnpm -r lint' },
+])('`$line` stays for what it runs if its project binds "$bound"', async ({ bound, line }) => {
+  setClasses({ bound: [bound] });
+  const { classified, tasks } = await newNode().examine(line);
+  expect(tasks?.bound?.reason ?? classified.reason).toContain('is bound by .meshwork.toml');
+});
+
+it.each([
+  { bound: 'pytest tests/cloud*', line: 'pytest tests/unit' },
+  { bound: 'scripts/test', line: 'test -d out && pytest' },
+])('`$line` may leave although its project binds "$bound"', async ({ bound, line }) => {
+  setClasses({ bound: [bound] });
+  expect(await newNode().mayLeave(line)).toBe(true);
 });
 
 describe.each(['pnpm test:nested', 'pnpm test:generated'])(

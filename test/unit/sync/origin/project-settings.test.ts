@@ -14,6 +14,7 @@ const folder = temporaryFolders();
 const DEFAULTS = {
   outputs: [],
   locks: {},
+  classes: { heavy: [], bound: [] },
   prepare: { run: null, inputs: [], makes: [] },
   route: {},
   split: { auto: false, independent: false, list: null, run: null, junit: null, command: null },

@@ -1,0 +1,117 @@
+// `doctor`'s advice on the scripts of this folder's project that only their names call checks or
+// builds. Each stays here until it has computed, unless the project's `[classes]` list it.
+import { existsSync } from 'node:fs';
+import { join, resolve } from 'node:path';
+import { jobTemplateOf } from '../../client/job-spec.ts';
+import { type ClassLists, classListsWith } from '../../commands/rules/classes/class-lists.ts';
+import { classOfFileName, VERBS } from '../../commands/rules/classes/names.ts';
+import { namesCheckOrBuild } from '../../commands/rules/classes/tasks.ts';
+import { isListedAsHeavy, listsWithProject } from '../../commands/rules/project-classes.ts';
+import { examineTasks } from '../../commands/task-findings.ts';
+import { readData, tableOf, valueAt } from '../../commands/tasks/task-call.ts';
+import { classifyInProject } from '../../jobs/origin/preparation/job-class.ts';
+import { namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { isProgram } from '../../platform/pass-through.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import { PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { checkProjectSettings, PROJECT_SETTINGS_NAME } from '../../sync/origin/project-settings.ts';
+import { countOf, quoteWord } from '../../util/index.ts';
+import { advice, type Finding } from './check.ts';
+import { currentProjectRoot } from './stored-files.ts';
+
+/** Each one costs the reading of all that it runs. */
+const EXAMINED_MAX = 64;
+const SCRIPT_FOLDERS = ['.', 'bin', 'script', 'scripts'];
+const SCRIPT_FILE = /^(.+)\.(?:sh|py|rb|[cm]?[jt]s)$/;
+const MAKE_TARGET = /^\w[\w-]*(?=:(?!=))/gm;
+/** A script such as `coverage` may only upload a report. No run of it would earn evidence. */
+const UPLOADER = /^(?:codecov|coveralls)\b/;
+
+/** Null outside of a project, if it has no such script, or if settings have a fault. */
+export async function unprovenScriptsFinding(
+  config: Pick<Config, 'classes'>,
+  root = currentProjectRoot(),
+): Promise<Finding | null> {
+  if (root === null) return null;
+  const settings = await checkProjectSettings(root);
+  const ofMachine = classListsWith(config.classes);
+  if (!settings.ok || !ofMachine.ok) return null;
+  const classes = { root, ...settings.value.classes };
+  const lists = listsWithProject(ofMachine.value, classes);
+
+  const reader = new SmallFileReader();
+  const named = [...(await namedTasksOf(root, reader)), ...namedFilesOf(root)];
+  const unproven: string[] = [];
+  for (const line of named.slice(0, EXAMINED_MAX)) {
+    const command = { kind: 'line', line } as const;
+    if (isListedAsHeavy(command, classes, { cwd: root, resolve })) continue;
+    if (await waitsForEvidence(command, root, lists, reader)) unproven.push(line);
+  }
+  if (unproven.length === 0) return null;
+
+  const lines = [...classes.heavy, ...unproven].slice(0, PROJECT_CLASSES_MAX);
+  const list = lines.map((line) => JSON.stringify(line)).join(', ');
+  return advice(
+    'own scripts',
+    `${root} has ${countOf(unproven.length, 'script')} that only a name calls a check or a build. Such a script runs here until it has computed. List those that don't act on this machine, and they may leave at once`,
+    `under [classes] in ${join(root, PROJECT_SETTINGS_NAME)}: heavy = [${list}]`,
+  );
+}
+
+/** The lines that call the package scripts and tasks which are named as checks or builds. */
+async function namedTasksOf(root: string, reader: SmallFileReader): Promise<string[]> {
+  const keysIn = async (file: string, ...table: string[]): Promise<string[]> =>
+    Object.keys(tableOf(valueAt(await readData(join(root, file), reader), ...table)));
+  const makefile = (await reader.text(join(root, 'Makefile'))) ?? '';
+
+  const namesByRunner = {
+    [`${managerOf(root)} run`]: await keysIn('package.json', 'scripts'),
+    composer: await keysIn('composer.json', 'scripts'),
+    poe: await keysIn('pyproject.toml', 'tool', 'poe', 'tasks'),
+    task: await keysIn('Taskfile.yml', 'tasks'),
+    make: [...new Set(makefile.match(MAKE_TARGET))],
+  };
+  return Object.entries(namesByRunner).flatMap(([runner, names]) =>
+    names.filter(namesCheckOrBuild).map((name) => `${runner} ${quoteWord(name)}`),
+  );
+}
+
+function managerOf(root: string): string {
+  if (existsSync(join(root, 'pnpm-lock.yaml'))) return 'pnpm';
+  return existsSync(join(root, 'yarn.lock')) ? 'yarn' : 'npm';
+}
+
+/** A file's line also holds if an interpreter runs it, as in `python build.py`. */
+function namedFilesOf(root: string): string[] {
+  const isScript = (folder: string, name: string): boolean => {
+    if (isProgram(join(root, folder, name))) return true;
+    // At the top, `test_models.py` is rather a file of tests.
+    const stem = SCRIPT_FILE.exec(name)?.[1];
+    return stem !== undefined && (folder !== '.' || VERBS.has(stem));
+  };
+  return SCRIPT_FOLDERS.flatMap((folder) =>
+    namesIn(join(root, folder), UNREADABLE)
+      .filter((name) => classOfFileName(name) === 'heavy' && isScript(folder, name))
+      .map((name) => `${folder}/${name}`),
+  );
+}
+
+/** Whether a run here would let a line leave. One that is bound or known gains nothing by `heavy`. */
+async function waitsForEvidence(
+  command: Command,
+  cwd: string,
+  lists: ClassLists,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  const template = jobTemplateOf({ cwd, env: {}, submitter: 'doctor', requires: {}, sync: {} });
+  const spec = { ...template, command, target: { kind: 'bash' } } as const;
+  const classified = await classifyInProject(spec, lists, null, reader);
+  if (classified.class === 'bound') return false;
+
+  const around = { cwd, reader, env: {}, taskLists: lists };
+  const { bound, unknown, evidence } = await examineTasks(classified, around, lists);
+  if (bound !== null || unknown !== null || evidence.kind !== 'name') return false;
+  return !UPLOADER.test(evidence.unknown ?? '');
+}
