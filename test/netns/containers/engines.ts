@@ -6,6 +6,7 @@ import { barePath } from '../../fixtures/bare-machine.ts';
 import { type Engines, IMAGE } from '../../fixtures/container-builder.ts';
 import type { ContainerRig, Said } from '../../fixtures/container-rig.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
+import { writeTree } from '../../fixtures/temporary-folder.ts';
 import { until } from '../../fixtures/until.ts';
 
 const PORT = 8093;
@@ -71,6 +72,16 @@ export function declareEngines(rig: ContainerRig, engines: Engines | null): void
 
     expect(await rig.onBuilder('docker ps -aq --no-trunc')).toBe(own);
     expect(stderr.toString()).toContain('no running engine for docker, but builder has');
+  });
+
+  it('`compose config` runs here with a closed engine, although .env is undecided', async () => {
+    const Makefile = 'lint:\n\t-@docker compose config -q\n\t@echo linted\n';
+    const project = rig.project({ ...SERVICE, Makefile, '.gitignore': '.env\n' });
+    writeTree(project, { '.env': 'PASSWORD=word\n' });
+
+    const ran = await run(project, closedEngine(), '--auto -- make lint');
+
+    expect(ran).toMatchObject({ code: 0, stdout: 'linted\n' });
   });
 
   it("the builder uses its own engine, whatever the shell's DOCKER_CONTEXT is", async () => {

@@ -60,6 +60,12 @@ export function declareRouting(rig: ContainerRig): void {
     ranOn('desk', await rig.bash(project, 'make lint'));
   });
 
+  it('a target whose alternatives all call docker goes to the builder', async () => {
+    const Makefile = `test:\n\t@docker start db 2>/dev/null || docker run --rm ${IMAGE} echo new\n`;
+
+    expect(ranOn('builder', await rig.bash(rig.project({ Makefile }), 'make test'))).toBe('new\n');
+  });
+
   it('`run --auto` sends a script that calls podman to the builder', async () => {
     const project = rig.project({
       'bin/greet': `#!/bin/sh\npodman run --rm ${IMAGE} echo hello\n`,
