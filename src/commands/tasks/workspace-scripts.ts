@@ -1,7 +1,7 @@
 // Reads the scripts that npm, pnpm, Yarn and Bun run in other packages: `pnpm -r test`.
 import { dirname, join, resolve } from 'node:path';
 import { operandsOf } from '../../settings/rules/command-pattern.ts';
-import { scriptCallOf } from '../rules/shell/package-scripts.ts';
+import { isRunAtTopLevel, scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {
@@ -14,7 +14,14 @@ import {
   unreadUnless,
   valuesAfter,
 } from './task-call.ts';
-import { asGuesses, findWorkspace, listed, packageIn, scriptSteps } from './workspace.ts';
+import {
+  asGuesses,
+  findWorkspace,
+  findWorkspaceRoot,
+  listed,
+  packageIn,
+  scriptSteps,
+} from './workspace.ts';
 
 const FOLDER_OPTION = /^(?:-C|--dir|--prefix|--cwd)$/;
 const FILTER_OPTION = /^(?:-F|--filter|--filter-prod)$/;
@@ -37,13 +44,18 @@ export async function stepsOfManager(call: TaskCall): Promise<readonly TaskStep[
 
   if (program === 'npm') {
     const { operands } = operandsOf(program, invocation.args);
-    const args = operands.slice(Math.max(operands.indexOf(script.name), 0) + 1);
-    const steps = await stepsOfScript(call, words, script.name, args);
+    const rest = operands.slice(Math.max(operands.indexOf(script.name), 0) + 1);
+    const steps = await stepsOfScript(call, words, script.name, rest);
     return unreadUnless(hasOnlyOptions(OPTIONS, words), steps);
   }
 
-  // Whether options after the script's name are the manager's differs between its versions.
   const args = script.args.map(({ text }) => text);
+  if (program === 'yarn' && isRunAtTopLevel(invocation.args)) {
+    const folder = (await findWorkspaceRoot(call)) ?? call.folder;
+    return stepsOfScript({ ...call, folder }, [], script.name, args);
+  }
+
+  // Whether options after the script's name are the manager's differs between its versions.
   const before = itemsBefore(words, (word) => word === script.name);
   const others = before.filter(
     (word) => !(before.includes('foreach') && FOREACH_OPTION.test(word)),

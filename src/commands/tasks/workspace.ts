@@ -95,16 +95,20 @@ export async function packageIn(place: Listed): Promise<Package> {
 }
 
 /** The nearest workspace at or above a folder; null if there is none, or if it can't be listed. */
-export async function findWorkspace({ folder, reader }: Place): Promise<Workspace | null> {
-  for (const here of withParents(folder)) {
-    const globs = await workspaceGlobs({ folder: here, reader });
-    if (globs.length === 0) continue;
+export async function findWorkspace(place: Place): Promise<Workspace | null> {
+  const folder = await findWorkspaceRoot(place);
+  if (folder === null) return null;
 
-    const [root, ...below] = await searchFolders(here, globs);
-    if (root === undefined) return null;
-    const packages = below.filter((one) => isPackageOf(here, globs, one)).map(packageIn);
-    return { root: await packageIn(root), packages: await Promise.all(packages) };
-  }
+  const globs = await workspaceGlobs({ ...place, folder });
+  const [root, ...below] = await searchFolders(folder, globs);
+  if (root === undefined) return null;
+  const packages = below.filter((one) => isPackageOf(folder, globs, one)).map(packageIn);
+  return { root: await packageIn(root), packages: await Promise.all(packages) };
+}
+
+export async function findWorkspaceRoot({ folder, reader }: Place): Promise<string | null> {
+  for (const here of withParents(folder))
+    if ((await workspaceGlobs({ folder: here, reader })).length > 0) return here;
   return null;
 }
 

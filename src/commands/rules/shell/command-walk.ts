@@ -19,7 +19,7 @@ import { quoteWord } from '../../../util/index.ts';
 import { type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
-import { type ScriptCall, scriptCallOf } from './package-scripts.ts';
+import { isRunAtTopLevel, type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import { assignmentsOf, hereDocOf, scriptOnInput, setsPath } from './simple-command.ts';
@@ -394,6 +394,9 @@ class Walker implements Walk {
     const called = mayBeFunction ? scope.functions.get(program.text) : undefined;
     if (called !== undefined) return this.followFunctionCall(called, argv, scope);
     if (program.dynamic) return this.addUnknownProgram(program, argv.slice(1), scope);
+    // Yarn puts a `run` into the PATH of scripts, which stands for `yarn run`.
+    if (isRunAtTopLevel(argv))
+      return this.followArgv([literal('yarn'), ...argv], scope, input, false);
 
     const scriptCall = scriptCallOf(canonicalName(nameOfProgram(argv)), argv.slice(1));
     if (scriptCall !== null) return this.followScriptCall(scriptCall, argv, scope);

@@ -57,6 +57,10 @@ const OTHER_PACKAGE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTabl
   bun: ['--cwd', '--filter', '-F', '--workspaces'],
 });
 
+/** Whether the words of Yarn ask for a script or a program of the workspace's root: `run -T tsc`. */
+export const isRunAtTopLevel = ([first, second]: readonly CommandArg[]): boolean =>
+  first?.text === 'run' && (second?.text === '-T' || second?.text === '--top-level');
+
 /** npm-run-all and its short forms, whose operands are all scripts. */
 export const RUN_ALL_PROGRAMS: readonly string[] = ['run-s', 'run-p', 'npm-run-all'];
 
@@ -93,7 +97,7 @@ export function scriptCallOf(manager: string, args: readonly CommandArg[]): Scri
   if (script === null) return null;
 
   const namesPackage =
-    (manager === 'yarn' && args[0]?.text === 'workspace') ||
+    (manager === 'yarn' && (args[0]?.text === 'workspace' || isRunAtTopLevel(args))) ||
     (OTHER_PACKAGE_OPTIONS.get(manager) ?? []).some((option) => options.has(option));
   return {
     label: script.label,
