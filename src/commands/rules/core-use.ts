@@ -1,11 +1,8 @@
 // How many cores a command can use, and how long it therefore takes on a machine. The command's words
 // give a first guess, which holds until the load of a node has shown better.
 import { CORES_MAX } from '../../protocol/mesh/facts.ts';
-import {
-  canonicalName,
-  type CommandClass,
-  operandsOf,
-} from '../../settings/rules/command-pattern.ts';
+import { canonicalName, type CommandClass } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from './operands.ts';
 import { isParallelBuild } from './parallel-builds.ts';
 import type { Invocation } from './shell/command-walk.ts';
 import { isTestRunner } from './test-runners.ts';

@@ -9,7 +9,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import { err, ok, type Result } from '../../util/index.ts';
 import { asksForHelpOrVersion } from './classes/class-by-operands.ts';
-import { goalsOf } from './classes/task-tools.ts';
+import { goalsOf } from './operands.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
 import { isPlainCommand } from './shell/shell-line.ts';

@@ -1,6 +1,7 @@
 // Tells what a command is run for. That decides whether it may run on a node whose build products
 // can't be brought back.
-import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from './operands.ts';
 import { isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
 import type { WorkingCommand } from './classes/invocation-class.ts';

@@ -1,7 +1,8 @@
 // Tells from a command's words whether it starts a test runner that `run --split` catches. A script
 // may hide one, so this only serves offers to the user, and guesses such as whose ports are
 // private.
-import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from './operands.ts';
 import type { Invocation } from './shell/command-walk.ts';
 
 const TEST_RUNNERS: ReadonlySet<string> = new Set(['ctest', 'jest', 'mocha', 'pytest', 'vitest']);

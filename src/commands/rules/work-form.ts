@@ -1,7 +1,8 @@
 // Tells which lines share the evidence that one of them has computed here. A check by name is the
 // same whichever tests it is given. A build by name and an unknown program are the same only with
 // the same words, variables and input, since these choose what they do: `./build.py flash`.
-import { baseName, canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { baseName, canonicalName } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from './operands.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { hasActingWord, isKnownTool, isNamedWork } from './classes/evidence.ts';
 import { classifyInvocation } from './classes/invocation-class.ts';

@@ -2,7 +2,8 @@
 // They count as those of a package script do. What can't be read counts as an unknown program.
 import { relative } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import { canonicalName, operandsOf } from '../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../rules/operands.ts';
 import { quoteWord, type Variables } from '../../util/index.ts';
 import { type ClassLists, matchClass } from '../rules/classes/class-lists.ts';
 import { TASK_TOOLS, type TaskFormat } from '../rules/classes/task-tools.ts';

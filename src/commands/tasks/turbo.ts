@@ -1,5 +1,5 @@
 // Reads the package scripts that `turbo run` starts, with those that they depend on.
-import { operandsOf } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../rules/operands.ts';
 import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {

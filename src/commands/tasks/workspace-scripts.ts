@@ -1,6 +1,6 @@
 // Reads the scripts that npm, pnpm, Yarn and Bun run in other packages: `pnpm -r test`.
 import { dirname, join, resolve } from 'node:path';
-import { operandsOf } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../rules/operands.ts';
 import { isRunAtTopLevel, scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';

@@ -11,7 +11,7 @@ import { sentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
-import { operandsOf } from '../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../../commands/rules/operands.ts';
 import { bounded, cliCommand, countOf, formatDuration, MS_PER_SECOND } from '../../util/index.ts';
 import { advice, type Finding, pass } from './check.ts';
 

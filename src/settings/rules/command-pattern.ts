@@ -91,153 +91,10 @@ export function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMa
   return new Map(Object.entries(entries));
 }
 
-/**
- * Options before a subcommand that take the next word, by tool, so that `git -C dir push` is seen
- * as `git push`.
- */
-const VALUED_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
-  git: ['-C', '-c', '--git-dir', '--work-tree', '--namespace', '--exec-path', '--config-env'],
-  make: ['-C', '--directory', '-f', '--file', '--makefile', '-I', '-o', '-W'],
-  ninja: ['-C', '-f', '-j', '-k', '-l', '-d', '-t', '-w'],
-  cargo: ['--manifest-path', '--target-dir', '--config', '-Z', '--color', '-C'],
-  go: ['-C'],
-  nix: ['--extra-experimental-features', '--experimental-features'],
-  npm: [
-    '--prefix',
-    '-C',
-    '-w',
-    '--workspace',
-    '--userconfig',
-    '--registry',
-    '--loglevel',
-    '--cache',
-  ],
-  yarn: ['--cwd'],
-  pnpm: ['-C', '--dir', '--filter', '-F', '--loglevel'],
-  bun: ['--cwd', '--config', '-c', '--filter', '-F'],
-  mvn: [
-    '-f',
-    '-pl',
-    '-P',
-    '-s',
-    '-gs',
-    '-T',
-    '-t',
-    '-l',
-    '-b',
-    '-rf',
-    '-D',
-    '--file',
-    '--projects',
-    '--settings',
-    '--threads',
-    '--log-file',
-    '--resume-from',
-    '--color',
-  ],
-  gradle: [
-    '-p',
-    '-x',
-    '-b',
-    '-c',
-    '-I',
-    '-g',
-    '-D',
-    '-P',
-    '-F',
-    '-M',
-    '--project-dir',
-    '--exclude-task',
-    '--build-file',
-    '--settings-file',
-    '--init-script',
-    '--gradle-user-home',
-    '--project-cache-dir',
-    '--include-build',
-    '--console',
-    '--warning-mode',
-    '--max-workers',
-    '--priority',
-    '--tests',
-    '--args',
-    '--configuration',
-    '--image',
-    '--task',
-  ],
-  sbt: [
-    '-mem',
-    '-jvm-debug',
-    '-java-home',
-    '--java-home',
-    '-sbt-version',
-    '--sbt-version',
-    '-sbt-dir',
-    '-ivy',
-  ],
-  mill: ['-j', '--jobs'],
-  pip: ['--python', '--log', '--proxy', '--cache-dir'],
-  uv: ['--project', '--directory', '--config-file', '--cache-dir', '-p', '--python', '--color'],
-  hatch: ['-e', '--env', '-p', '--project', '--config'],
-  pdm: ['-p', '--project', '-c', '--config'],
-  mise: ['-C', '--cd', '-E', '--env', '-j', '--jobs'],
-  poetry: ['-C', '--directory', '-P', '--project'],
-  bundle: ['--gemfile'],
-  terraform: ['-chdir'],
-  cmake: ['--preset'],
-  just: ['-f', '--justfile', '-d', '--working-directory'],
-  task: ['-t', '--taskfile', '-d', '--dir'],
-  turbo: ['--filter', '-F', '--concurrency', '--cache-dir', '--cwd'],
-  dotenv: ['-f', '--file'],
-  rake: ['-f', '--rakefile'],
-  php: ['-d', '-c'],
-  node: [
-    '-r',
-    '--require',
-    '--import',
-    '--loader',
-    '-C',
-    '--conditions',
-    '--env-file',
-    '--max-old-space-size',
-  ],
-  python: ['-W', '-X'],
-  flask: ['--app', '-A', '--env-file', '-e'],
-  celery: ['--app', '-A', '--broker', '-b', '--config', '--workdir'],
-  dotnet: ['--project'],
-  'idf.py': [
-    '-C',
-    '--project-dir',
-    '-B',
-    '--build-dir',
-    '-p',
-    '--port',
-    '-b',
-    '--baud',
-    '-D',
-    '-G',
-  ],
-  west: ['-z', '--zephyr-base'],
-  'arduino-cli': ['--config-file', '--config-dir', '--log-level', '--format'],
-});
-
 const OPTION_OFF = /=(?:false|0|no|off)$/;
 
 /** These take a toolchain as their first word: `cargo +nightly test`. */
 const RUSTUP_PROXIES = new Set(['cargo', 'rustc', 'rustdoc', 'rustfmt']);
-
-const valuedOptionsOf = (name: string): ReadonlySet<string> => new Set(VALUED_OPTIONS.get(name));
-
-/**
- * Index of the next argument from `at` on that is no option and no value of VALUED_OPTIONS. May lie
- * beyond the end.
- */
-export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {
-  const valued = valuedOptionsOf(name);
-  let next = at;
-  for (let arg = args[next]; arg?.text.startsWith('-') === true; arg = args[next])
-    next += valued.has(arg.text) ? 2 : 1;
-  return next;
-}
 
 /** How many first words only say where or with what a tool works, and not what it does. */
 function leadingWordsOf(name: string, args: readonly CommandArg[]): number {
@@ -247,9 +104,12 @@ function leadingWordsOf(name: string, args: readonly CommandArg[]): number {
   return RUSTUP_PROXIES.has(name) && first.startsWith('+') ? 1 : 0;
 }
 
-/** Sorts a command's words into operands and options. Values of VALUED_OPTIONS are neither. */
-export function operandsOf(name: string, args: readonly CommandArg[]): Operands {
-  const valued = valuedOptionsOf(name);
+/** Sorts a command's words into operands and options. The word after a `valued` one is neither. */
+export function sortWords(
+  name: string,
+  valued: readonly string[],
+  args: readonly CommandArg[],
+): Operands {
   const operands: string[] = [];
   const options = new Set<string>();
 
@@ -264,7 +124,7 @@ export function operandsOf(name: string, args: readonly CommandArg[]): Operands 
       // `--watch=false` does not count as `--watch`, but a pattern may name it in full.
       options.add(text);
       if (!OPTION_OFF.test(text)) options.add(text.split('=', 1)[0] ?? text);
-      if (valued.has(text)) at += 1;
+      if (valued.includes(text)) at += 1;
     }
   }
   return { operands, options };

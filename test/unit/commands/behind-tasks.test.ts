@@ -325,6 +325,38 @@ describe('a script that is named like a tool, behind `cd`', () => {
   });
 });
 
+describe('a script that calls a program of the root with the `run -T` of Yarn', () => {
+  const root = project({
+    'package.json': { workspaces: ['*'], scripts: { eslint: 'eslint . && git push' } },
+    'a/package.json': {
+      name: 'a',
+      scripts: {
+        build: 'run -T tsc -p .',
+        test: 'run --top-level jest',
+        lint: 'run -T eslint',
+        check: './run -T tsc',
+      },
+    },
+  });
+  const alone = project({ 'package.json': { scripts: { lint: 'run -T tsc', tsc: 'git push' } } });
+  expectVerdicts(root, {
+    leaves: 'cd a && yarn build; yarn workspace a test; yarn workspaces foreach -A run build',
+    'needs evidence': 'cd a && yarn check',
+    stays: 'cd a && yarn lint; cd a && yarn run -T eslint',
+  });
+  expectVerdicts(alone, { stays: 'yarn lint' });
+});
+
+describe('the spellings by which mise runs a task', () => {
+  const root = project({});
+  it.each(['mise run', 'mise r', 'mise tasks run', 'mise -C web tasks run'])(
+    '`%s` runs an unknown task',
+    async (spelling) => {
+      expect((await examine(`${spelling} report`, { cwd: root() })).unknown).toBe('mise report');
+    },
+  );
+});
+
 describe('the wildcard of concurrently', () => {
   const root = project({
     'package.json': { scripts: { 'test:unit': 'jest', 'test:db:fill': 'psql -f a.sql' } },

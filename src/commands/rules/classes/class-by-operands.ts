@@ -1,9 +1,6 @@
 // Classifies the commands whose class depends on their operands in ways that no pattern can express.
-import {
-  type CommandArg,
-  type CommandClass,
-  operandsOf,
-} from '../../../settings/rules/command-pattern.ts';
+import type { CommandArg, CommandClass } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import { byNames } from '../word-lists.ts';
 import { isListedAmong } from './class-lists.ts';
 import { classOfName, saysCheckOrBuild } from './names.ts';

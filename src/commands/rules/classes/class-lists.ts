@@ -10,8 +10,8 @@ import {
   patternMatches,
 } from '../../../settings/rules/command-pattern.ts';
 import { append, assert, err, ok, type Result, sumOf } from '../../../util/index.ts';
+import { goalsOf } from '../operands.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
-import { goalsOf } from './task-tools.ts';
 
 /** From the strictest class to the least strict. */
 const CLASS_ORDER: readonly CommandClass[] = ['bound', 'heavy', 'other', 'light'];

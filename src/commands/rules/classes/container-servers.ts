@@ -1,6 +1,7 @@
 // Recognises the calls of docker and its like that run until somebody ends them. Patterns can't, since
 // `-f` names a file before the subcommand, and says `--follow` after it.
-import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { wordSet } from '../word-lists.ts';

@@ -9,10 +9,13 @@
 // - `go generate` rewrites sources with whichever generators a machine has. Maven without a goal
 //   runs the `defaultGoal` of its pom, which is often a server.
 import { phrasesIn as list } from '../word-lists.ts';
-import { taskToolsThat } from './task-tools.ts';
+import { taskCallsThat, taskToolsThat } from './task-tools.ts';
 
 /** The patterns for some subcommands of one tool. */
 const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
+
+const taskCallsAmong = (name: 'builds' | 'checks' | 'other'): string[] =>
+  taskCallsThat(({ listedAmong }) => listedAmong === name);
 
 /**
  * Servers and watchers. They are bound, and their jobs are live: they run until somebody ends them.
@@ -251,9 +254,10 @@ const bound = [
 
 /** Heavy commands that are run for their pass or fail result, not for the files that they make. */
 const checks = [
+  ...taskCallsAmong('checks'),
   // tests
   ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
-    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, tox, nox, coverage, coverage run
+    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
     busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
@@ -288,19 +292,19 @@ export const smallSteps: readonly string[] = [...compileSteps, ...fileSteps];
 
 const builds = [
   ...compileSteps,
+  ...taskCallsAmong('builds'),
   // builds
-  ...list(`make, ninja, samu, cmake, meson, ctest, cpack, scons, waf, bazel, bazelisk, buck, buck2, pants, please, tup
-    xmake, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, b2, bjam, gn, colcon, catkin_make
-    mvn, mvn jib:buildTar, gradle, gradle installDist, gradle installShadowDist, gradle installBootDist
-    gradle jibBuildTar, ant, sbt, mill, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
-    xcodebuild, nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, earthly, please build, redo`),
+  ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, gn, colcon
+    catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
+    gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
+    nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, please build, redo`),
   ...of('cargo', 'build, b, test, t, check, c, clippy, bench'),
   ...of('cargo', 'doc, d, rustc, rustdoc, fix, fmt, nextest, miri, package'),
   ...of('cargo', 'llvm-cov, tarpaulin, audit, deny, udeps, hack'),
   ...of('cargo', 'machete, mutants, expand, bloat, cross, zigbuild, insta'),
   ...of(
     'cargo',
-    'flamegraph, criterion, make, xtask, fuzz, semver-checks, lipo, ndk, component, geiger, outdated',
+    'flamegraph, criterion, fuzz, semver-checks, lipo, ndk, component, geiger, outdated',
   ),
   ...of('go', 'build, test, vet, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
@@ -327,7 +331,7 @@ const builds = [
   'python */manage.py test',
   'rake assets:precompile',
   ...list(
-    'mage, wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
+    'wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
   ),
   ...list(
     'pio run, pio ci, pio check, idf.py build, idf.py all, idf.py app, west build, arduino-cli compile',
@@ -352,8 +356,7 @@ const builds = [
   ...list(`lingui extract, lingui compile, formatjs extract, formatjs compile, next typegen, nuxt prepare, nuxi prepare
     tsr generate, relay-compiler`),
   // several packages at once
-  ...list(`turbo, nx, lerna run, lage, rush build, rush rebuild, rush test, wireit, moon run
-    moon check, moon ci`),
+  ...list('rush build, rush rebuild, rush test, moon check, moon ci'),
   ...list('meson compile, meson setup, gcovr, lcov, genhtml'),
 ];
 
@@ -461,12 +464,14 @@ const light = [
 ];
 
 /** Exceptions from shorter patterns of the lists above. What they will run is unknown. */
-const other =
-  list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
+const other = [
+  ...taskCallsAmong('other'),
+  ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
   asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
-  uv tool run, hatch env run, mise run, mise r, mise tasks run, corepack pnpm, corepack yarn, corepack npm
+  uv tool run, hatch env run, corepack pnpm, corepack yarn, corepack npm
   cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
-  pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`);
+  pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
+];
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;
 

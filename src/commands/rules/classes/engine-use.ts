@@ -1,6 +1,7 @@
 // Tells which engine the calls of docker and its like need. That decides whether they may go to
 // another node from a machine that has the client, but whose engine is closed.
-import { type CommandArg, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import type { Variables } from '../../../util/index.ts';
 import { choosesEngine } from '../environment/variable-tables.ts';
 import type { Invocation } from '../shell/command-walk.ts';

@@ -1,5 +1,6 @@
 // Finds the package script or the file that a call runs, and the class that follows from its name.
-import { baseName, canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import { baseName, canonicalName } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import { type Invocation, isOwnFile } from '../shell/command-walk.ts';
 import { INTERPRETERS } from '../shell/inner-commands.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';

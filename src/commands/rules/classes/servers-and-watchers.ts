@@ -1,5 +1,6 @@
 // Recognises the commands that serve or watch, and so run until somebody ends them.
-import { canonicalName, operandsOf } from '../../../settings/rules/command-pattern.ts';
+import { canonicalName } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { asksForHelpOrVersion } from './class-by-operands.ts';

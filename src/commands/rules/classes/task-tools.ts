@@ -1,15 +1,12 @@
-// Lists the tools that run tasks, such as make and Gradle, and says which of their arguments are tasks.
-import {
-  type CommandArg,
-  type Operands,
-  operandsOf,
-} from '../../../settings/rules/command-pattern.ts';
+// Lists the tools that run tasks, such as make and Gradle. A tool's row says how its words are read,
+// which of them are tasks, and in which list of classes and of wrappers its calls stand.
+import { type CommandArg, sortWords } from '../../../settings/rules/command-pattern.ts';
 import { splitMakeOption } from '../recipes/recipes.ts';
 import { byNames, itemsBefore, wordsIn } from '../word-lists.ts';
 import { saysCheckOrBuild } from './names.ts';
 
 type Args = readonly CommandArg[];
-/** Picks the tasks from a tool's words. None means its default task, and null another use of it. */
+/** Picks the tasks from a tool's words, as `tasksIn` gives them. */
 type TaskReader = (tool: string, args: Args) => readonly string[] | null;
 
 /** The kinds of files whose tasks `src/commands/tasks` reads. */
@@ -17,6 +14,14 @@ export type TaskFormat = 'turbo' | 'nx' | 'poe' | 'task' | 'tox' | 'composer';
 
 interface TaskTool {
   readonly tasksIn: TaskReader;
+  /** If given, it runs tasks only after one of these, and `tasksIn` gets its other words. */
+  readonly subcommands?: readonly string[];
+  /** The options that take the next word, so that `make -C web` has no task `web`. */
+  readonly valuedOptions?: string;
+  /** The list of default-class-patterns.ts that has its calls with tasks. */
+  readonly listedAmong?: 'builds' | 'checks' | 'other';
+  /** A task may be named like the tool that it runs, and gets the tools that the project pins. */
+  readonly isWrapper?: boolean;
   readonly format?: TaskFormat;
   /** It knows goals such as `test` and `install`. Otherwise, only a task's name tells its class. */
   readonly isBuildTool?: boolean;
@@ -32,11 +37,12 @@ const JOBS_OPTION = /^(?:-[A-Za-z]*[jl]|--jobs|--load-average)$/;
 const ASSIGNMENT_OR_NUMBER = /^[\w.]+[+:?]?=|^[\d.]+$/;
 
 /** The operands, without assignments such as `CC=gcc` and the number in `-j $(nproc)`. */
-function allOperands(tool: string, args: Args): readonly string[] {
+export function allOperands(tool: string, args: Args): readonly string[] {
   const isCount = ({ dynamic }: CommandArg, at: number): boolean =>
     dynamic && JOBS_OPTION.test(args[at - 1]?.text ?? '');
   const counts = new Set(args.filter(isCount).map(({ text }) => text));
-  return operandsOf(tool, args).operands.filter(
+  const valued = wordsIn(TASK_TOOLS.get(tool)?.valuedOptions ?? '');
+  return sortWords(tool, valued, args).operands.filter(
     (word) => !ASSIGNMENT_OR_NUMBER.test(word) && !counts.has(word),
   );
 }
@@ -53,7 +59,8 @@ function tasksAmongArguments(tool: string, args: Args, path = /[./]/): readonly 
   return allOperands(tool, own).filter((word, at) => at === 0 || !isArgument(word));
 }
 
-const firstOperand: TaskReader = (tool, args) => allOperands(tool, args).slice(0, 1);
+const firstOperand = (tool: string, args: Args): readonly string[] =>
+  allOperands(tool, args).slice(0, 1);
 
 /** For a tool that has many other subcommands. */
 const firstIfCheckOrBuild: TaskReader = (tool, args) => {
@@ -61,18 +68,15 @@ const firstIfCheckOrBuild: TaskReader = (tool, args) => {
   return saysCheckOrBuild(first) ? [first] : null;
 };
 
-/** For a tool that runs a task only after one of these subcommands. */
-const taskAfter =
-  (...subcommands: readonly string[]): TaskReader =>
-  (tool, args) => {
-    const [first = '', ...rest] = allOperands(tool, args);
-    return subcommands.includes(first) ? rest.slice(0, 1) : null;
-  };
-
-const tasksAfterRun: TaskReader = (tool, args) => {
-  const rest = args.filter(({ text }) => text !== 'run');
-  return allOperands(tool, args)[0] === 'run' ? tasksAmongArguments(tool, rest) : null;
-};
+/** The words without the first of these subcommands that they begin with; null if there is none. */
+function wordsAfter(subcommands: readonly string[], tool: string, args: Args): Args | null {
+  const operands = allOperands(tool, args);
+  const words = subcommands
+    .map(wordsIn)
+    .find((one) => one.every((word, at) => word === operands[at]));
+  const places = words?.map((word) => args.findIndex(({ text }) => text === word));
+  return places === undefined ? null : args.filter((_, at) => !places.includes(at));
+}
 
 /** The values of an option that takes several: `-e a,b`, `-ea`, `--target=a`, `--target a b`. */
 export function valuesOf(option: RegExp, args: Args): string[] {
@@ -101,8 +105,9 @@ const nxTasks: TaskReader = (tool, args) => {
   const targets = valuesOf(isOfMany ? TARGET_OPTION : /^--target(?:=|$)/, args);
   if (targets.length > 0) return targets;
   // `run` takes a project, its target, and maybe a configuration: `web:build:production`.
-  const paths = taskAfter('run')(tool, args);
-  return paths?.map((path) => path.slice(path.indexOf(':') + 1)) ?? firstOperand(tool, args);
+  const paths = wordsAfter(['run'], tool, args);
+  if (paths === null) return firstOperand(tool, args);
+  return firstOperand(tool, paths).map((path) => path.slice(path.indexOf(':') + 1));
 };
 
 /** One word may hold several commands, each with versions before it: `clean; +core/publish`. */
@@ -139,11 +144,18 @@ function gradleTask(path: string): string {
 }
 
 const BUILD_TOOL = { tasksIn: allOperands, isBuildTool: true };
-const NATIVE = { ...BUILD_TOOL, makesMachineCode: true };
+const BUILDS = { ...BUILD_TOOL, listedAmong: 'builds' } as const;
+const NATIVE = { ...BUILDS, makesMachineCode: true };
+const RUNNER = { tasksIn: tasksAmongArguments, listedAmong: 'builds' } as const;
 
-export const TASK_TOOLS = byNames<TaskTool>({
-  make: { ...NATIVE, tasksIn: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)) },
-  'ninja samu scons waf': NATIVE,
+export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
+  make: {
+    ...NATIVE,
+    tasksIn: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)),
+    valuedOptions: '-C --directory -f --file --makefile -I -o -W',
+  },
+  ninja: { ...NATIVE, valuedOptions: '-C -f -j -k -l -d -t -w' },
+  'samu scons waf': NATIVE,
   'b2 bjam': {
     ...NATIVE,
     tasksIn: (tool, args) =>
@@ -151,75 +163,116 @@ export const TASK_TOOLS = byNames<TaskTool>({
   },
   'bazel bazelisk buck buck2 xmake': { ...NATIVE, tasksIn: firstOperand, takesSubcommand: true },
   'meson xcodebuild': { ...NATIVE, tasksIn: firstIfCheckOrBuild, takesSubcommand: true },
-  cmake: { ...NATIVE, tasksIn: targetsAfter('--build') },
+  cmake: { ...NATIVE, tasksIn: targetsAfter('--build'), valuedOptions: '--preset' },
   pio: { ...BUILD_TOOL, tasksIn: targetsAfter('run') },
-  west: { ...BUILD_TOOL, tasksIn: targetsAfter('build') },
-  'ant idf.py': BUILD_TOOL,
-  gradle: { ...BUILD_TOOL, plainName: gradleTask },
-  mvn: { ...BUILD_TOOL, plainName: mavenGoal },
-  sbt: { ...BUILD_TOOL, tasksIn: sbtTasks, plainName: lastPart },
-  mill: {
+  west: { ...BUILD_TOOL, tasksIn: targetsAfter('build'), valuedOptions: '-z --zephyr-base' },
+  'idf.py': {
     ...BUILD_TOOL,
+    valuedOptions: '-C --project-dir -B --build-dir -p --port -b --baud -D -G',
+  },
+  ant: BUILDS,
+  gradle: {
+    ...BUILDS,
+    plainName: gradleTask,
+    valuedOptions: `-p -x -b -c -I -g -D -P -F -M --project-dir --exclude-task
+      --build-file --settings-file --init-script --gradle-user-home --project-cache-dir
+      --include-build --console --warning-mode --max-workers --priority --tests --args
+      --configuration --image --task`,
+  },
+  mvn: {
+    ...BUILDS,
+    plainName: mavenGoal,
+    valuedOptions: `-f -pl -P -s -gs -T -t -l -b -rf -D --file --projects --settings
+      --threads --log-file --resume-from --color`,
+  },
+  sbt: {
+    ...BUILDS,
+    tasksIn: sbtTasks,
+    plainName: lastPart,
+    valuedOptions: `-mem -jvm-debug -java-home --java-home -sbt-version
+      --sbt-version -sbt-dir -ivy`,
+  },
+  mill: {
+    ...BUILDS,
     tasksIn: (tool, args) =>
       allOperands(tool, args).filter((_, at, all) => at === 0 || all[at - 1] === '+'),
     plainName: lastPart,
+    valuedOptions: '-j --jobs',
   },
-  pants: { ...BUILD_TOOL, tasksIn: firstOperand },
+  pants: { ...BUILDS, tasksIn: firstOperand },
 
-  just: { tasksIn: tasksAmongArguments, makesMachineCode: true },
-  task: { tasksIn: tasksAmongArguments, makesMachineCode: true, format: 'task' },
-  'mage lage': { tasksIn: tasksAmongArguments },
+  just: {
+    tasksIn: tasksAmongArguments,
+    makesMachineCode: true,
+    valuedOptions: '-f --justfile -d --working-directory',
+  },
+  task: {
+    tasksIn: tasksAmongArguments,
+    makesMachineCode: true,
+    format: 'task',
+    valuedOptions: '-t --taskfile -d --dir',
+  },
+  'mage lage': RUNNER,
   // Their tasks have dots, as in `docs.publish`.
   'invoke inv': { tasksIn: (tool, args) => tasksAmongArguments(tool, args, /\//) },
-  rake: { tasksIn: allOperands },
+  rake: { tasksIn: allOperands, valuedOptions: '-f --rakefile' },
   poe: { tasksIn: firstOperand, format: 'poe' },
-  'earthly rush wireit': { tasksIn: firstOperand },
-  tox: { tasksIn: sessions, format: 'tox' },
-  nox: { tasksIn: sessions },
+  'earthly wireit': { ...RUNNER, tasksIn: firstOperand },
+  rush: { tasksIn: firstOperand },
+  tox: { tasksIn: sessions, listedAmong: 'checks', format: 'tox' },
+  nox: { tasksIn: sessions, listedAmong: 'checks' },
   turbo: {
-    tasksIn: (tool, args) => tasksAfterRun(tool, args) ?? tasksAmongArguments(tool, args),
+    ...RUNNER,
+    tasksIn: (tool, args) => tasksAmongArguments(tool, wordsAfter(['run'], tool, args) ?? args),
     format: 'turbo',
+    valuedOptions: '--filter -F --concurrency --cache-dir --cwd',
   },
-  nx: { tasksIn: nxTasks, format: 'nx' },
-  lerna: { tasksIn: tasksAfterRun, format: 'nx' },
-  moon: { tasksIn: tasksAfterRun },
-  mise: { tasksIn: taskAfter('run', 'r') },
+  nx: { ...RUNNER, tasksIn: nxTasks, format: 'nx' },
+  lerna: { ...RUNNER, subcommands: ['run'], format: 'nx' },
+  moon: { ...RUNNER, subcommands: ['run'] },
+  mise: {
+    tasksIn: firstOperand,
+    subcommands: ['run', 'r', 'tasks run'],
+    listedAmong: 'other',
+    isWrapper: true,
+    valuedOptions: '-C --cd -E --env -j --jobs',
+  },
   composer: {
-    tasksIn: (tool, args) =>
-      taskAfter('run', 'run-script')(tool, args) ?? firstIfCheckOrBuild(tool, args),
+    tasksIn: (tool, args) => {
+      const rest = wordsAfter(['run', 'run-script'], tool, args);
+      return rest === null ? firstIfCheckOrBuild(tool, args) : firstOperand(tool, rest);
+    },
     format: 'composer',
   },
-  deno: { tasksIn: taskAfter('task') },
-  cargo: { tasksIn: taskAfter('make', 'xtask') },
+  deno: { tasksIn: firstOperand, subcommands: ['task'] },
+  cargo: {
+    ...RUNNER,
+    tasksIn: firstOperand,
+    subcommands: ['make', 'xtask'],
+    valuedOptions: '--manifest-path --target-dir --config -Z --color -C',
+  },
 });
+
+/** None means the tool's default task, and null that the call runs no tasks. */
+export function tasksIn(tool: string, args: Args): readonly string[] | null {
+  const entry = TASK_TOOLS.get(tool);
+  const rest = entry?.subcommands === undefined ? args : wordsAfter(entry.subcommands, tool, args);
+  return entry === undefined || rest === null ? null : entry.tasksIn(tool, rest);
+}
+
+/** The words with which the calls of some tools begin if they run tasks: `make`, `mise run`. */
+export const taskCallsThat = (fits: (tool: TaskTool) => boolean): string[] =>
+  taskToolsThat(fits).flatMap(
+    (name) => TASK_TOOLS.get(name)?.subcommands?.map((one) => `${name} ${one}`) ?? name,
+  );
 
 export const taskToolsThat = (fits: (tool: TaskTool) => boolean): string[] =>
   [...TASK_TOOLS].flatMap(([name, tool]) => (fits(tool) ? name : []));
 
 /** The tasks of a call whose classes only their names tell. */
 export function namedTasksOf(tool: string, args: Args): readonly string[] {
-  const entry = TASK_TOOLS.get(tool);
-  return entry?.isBuildTool === true ? [] : (entry?.tasksIn(tool, args) ?? []);
+  return TASK_TOOLS.get(tool)?.isBuildTool === true ? [] : (tasksIn(tool, args) ?? []);
 }
 
 export const plainNameOf = (tool: string, task: string): string =>
   TASK_TOOLS.get(tool)?.plainName?.(task) ?? task;
-
-/**
- * What class patterns are held against, each in all its spellings: the whole command, and each of
- * its tasks. So `make all install` counts as `make install`, but `mise run x` not as `mise x`.
- */
-export function goalsOf(tool: string, args: Args): readonly (readonly Operands[])[] {
-  const command = operandsOf(tool, args);
-  const entry = TASK_TOOLS.get(tool);
-  const tasks = entry?.tasksIn(tool, args) ?? [];
-  if (tasks.length === 0) return [[command]];
-
-  // What looks like the argument of a task may be another task.
-  const words = allOperands(tool, args);
-  const possibleTasks = words[0] === tasks[0] ? words : [];
-  const ofTasks = [...new Set(entry?.isBuildTool === true ? tasks : possibleTasks)].map((task) =>
-    [task, plainNameOf(tool, task)].map((name) => ({ ...command, operands: [name] })),
-  );
-  return [[command], ...ofTasks];
-}

@@ -5,15 +5,14 @@ import type { Invocation } from '../shell/command-walk.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
 import { isUsualGoal, saysCheckOrBuild, saysMore } from './names.ts';
-import { plainNameOf, TASK_TOOLS } from './task-tools.ts';
+import { plainNameOf, TASK_TOOLS, tasksIn } from './task-tools.ts';
 
 /** Stands for the tasks that `xargs make` gets from its input. */
 const FROM_INPUT = '…';
 
 /** The tasks that a call asks for: none for its default task, and null if it runs no tasks. */
 export function tasksOf({ name, args, pathsFromInput }: Invocation): readonly string[] | null {
-  const tool = canonicalName(name);
-  const tasks = TASK_TOOLS.get(tool)?.tasksIn(tool, args) ?? null;
+  const tasks = tasksIn(canonicalName(name), args);
   const isInputAppended = pathsFromInput?.token === null;
   return tasks?.length === 0 && isInputAppended ? [FROM_INPUT] : tasks;
 }

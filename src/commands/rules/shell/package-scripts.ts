@@ -1,9 +1,6 @@
 // Recognises calls of package scripts, such as `npm run build`.
-import {
-  type CommandArg,
-  lookupTable,
-  operandsOf,
-} from '../../../settings/rules/command-pattern.ts';
+import { type CommandArg, lookupTable } from '../../../settings/rules/command-pattern.ts';
+import { operandsOf } from '../operands.ts';
 import { wordSet } from '../word-lists.ts';
 
 export interface ScriptCall {

@@ -1,5 +1,6 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
 // says for each where among its words that command stands.
+import { taskCallsThat } from '../classes/task-tools.ts';
 import { byNames, phrasesIn, wordsIn } from '../word-lists.ts';
 
 export interface Wrapper {
@@ -331,7 +332,10 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'infisical run': { valueOptions: ['--env', '--path'] },
   'direnv exec, rustup run': { operands: 1, hasOwnSearchPath: true },
   'mise exec, mise x': { ...OWN_TOOLS, operands: ANY_NUMBER, lineOptions: ['-c', '--command'] },
-  'mise run, mise r, mise tasks run, nix run': { ...TASKS, ...OWN_TOOLS },
+  [['nix run', ...taskCallsThat(({ isWrapper }) => isWrapper === true)].join()]: {
+    ...TASKS,
+    ...OWN_TOOLS,
+  },
   'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, composer exec, pnpm exec, yarn exec, bun x':
     {
       hasOwnSearchPath: true,

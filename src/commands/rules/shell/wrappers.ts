@@ -1,5 +1,6 @@
 // Finds the command that a wrapper runs, by the entries of wrapper-table.ts.
-import { type CommandArg, nextOperand } from '../../../settings/rules/command-pattern.ts';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
+import { nextOperand } from '../operands.ts';
 import { splitAtEquals } from '../../../util/index.ts';
 import { type Wrapper, WRAPPERS } from './wrapper-table.ts';
 

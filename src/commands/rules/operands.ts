@@ -1,0 +1,71 @@
+// Tells the operands of a command from the values of its options, for the tools that are known.
+import { type CommandArg, type Operands, sortWords } from '../../settings/rules/command-pattern.ts';
+import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-tools.ts';
+import { byNames, wordsIn } from './word-lists.ts';
+
+/**
+ * Options before a subcommand that take the next word, so that `git -C dir push` is seen as
+ * `git push`. Those of a tool with tasks stand in its row of TASK_TOOLS.
+ */
+const VALUED_OPTIONS = byNames({
+  git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
+  go: '-C',
+  nix: '--extra-experimental-features --experimental-features',
+  npm: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
+  yarn: '--cwd',
+  pnpm: '-C --dir --filter -F --loglevel',
+  bun: '--cwd --config -c --filter -F',
+  pip: '--python --log --proxy --cache-dir',
+  uv: '--project --directory --config-file --cache-dir -p --python --color',
+  hatch: '-e --env -p --project --config',
+  pdm: '-p --project -c --config',
+  poetry: '-C --directory -P --project',
+  bundle: '--gemfile',
+  terraform: '-chdir',
+  dotenv: '-f --file',
+  php: '-d -c',
+  node: `-r --require --import --loader -C --conditions --env-file
+      --max-old-space-size`,
+  python: '-W -X',
+  flask: '--app -A --env-file -e',
+  celery: '--app -A --broker -b --config --workdir',
+  dotnet: '--project',
+  'arduino-cli': '--config-file --config-dir --log-level --format',
+});
+
+const valuedOptionsOf = (name: string): readonly string[] =>
+  wordsIn(TASK_TOOLS.get(name)?.valuedOptions ?? VALUED_OPTIONS.get(name) ?? '');
+
+export const operandsOf = (name: string, args: readonly CommandArg[]): Operands =>
+  sortWords(name, valuedOptionsOf(name), args);
+
+/** The index of the next operand from `at` on. It may lie beyond the end. */
+export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {
+  const valued = valuedOptionsOf(name);
+  let next = at;
+  for (let arg = args[next]; arg?.text.startsWith('-') === true; arg = args[next])
+    next += valued.includes(arg.text) ? 2 : 1;
+  return next;
+}
+
+/**
+ * What class patterns are held against, each in all its spellings: the whole command, and each of
+ * its tasks. So `make all install` counts as `make install`, but `mise run x` not as `mise x`.
+ */
+export function goalsOf(
+  tool: string,
+  args: readonly CommandArg[],
+): readonly (readonly Operands[])[] {
+  const command = operandsOf(tool, args);
+  const entry = TASK_TOOLS.get(tool);
+  const tasks = tasksIn(tool, args) ?? [];
+  if (tasks.length === 0) return [[command]];
+
+  // What looks like the argument of a task may be another task.
+  const words = allOperands(tool, args);
+  const possibleTasks = words[0] === tasks[0] ? words : [];
+  const ofTasks = [...new Set(entry?.isBuildTool === true ? tasks : possibleTasks)].map((task) =>
+    [task, plainNameOf(tool, task)].map((name) => ({ ...command, operands: [name] })),
+  );
+  return [[command], ...ofTasks];
+}
