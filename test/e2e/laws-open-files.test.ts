@@ -90,6 +90,16 @@ describe('a starting command', () => {
     );
   });
 
+  it('a starting command is told of a log that a server here keeps open, but not to run again', async () => {
+    const p = await inProcess.project({ '.gitignore': '*.log\n' });
+    await p.here.appendAndKeepOpen('dev.log', 'started\n');
+    await runThere(p, 'echo tested >> dev.log');
+    await p.here.appendAndKeepOpen('dev.log', 'served\n');
+    expect((await runThere(p, 'echo tested >> dev.log')).notices).toContain(
+      'dev.log is missing or older on n1, since a program here is writing to it',
+    );
+  });
+
   it('a starting command is told of a deletion that has to wait for a writer there', async () => {
     const p = await inProcess.project({ a: 'a\n' });
     const job = await p.start('n1');

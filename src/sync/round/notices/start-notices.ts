@@ -14,6 +14,7 @@ import {
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import {
   type EndpointName,
+  isLog,
   pathsWhere,
   type States,
   withWholeUnits,
@@ -114,6 +115,8 @@ function causesOf(request: RoundRequest, { states, scans }: Situation, decided: 
   return [
     causeAt(states.collidingNames, 'the disk there takes each for another name of the project'),
     causeAt(overBudget, whyOverBudget(request.nodeName, scans.skewMs)),
+    openLogsCause(decided, 'there'),
+    openLogsCause(decided, 'here'),
     openFilesCause(decided, 'there'),
     openFilesCause(decided, 'here'),
     causeAt(scans.there.excluded.keys(), 'something that does not travel is in the way there'),
@@ -148,6 +151,10 @@ function causeAt(paths: Iterable<string>, text: string): Cause {
   const roots = new Set(paths);
   return { explains: (path) => isWithin(path, roots), text };
 }
+
+/** A server never closes its log, and no verdict hangs on one, so another run is not advised. */
+const openLogsCause = ({ open }: Decided, side: EndpointName): Cause =>
+  causeAt(open[side].filter(isLog), `a program ${side} is writing to it`);
 
 function openFilesCause({ open, units }: Decided, side: EndpointName): Cause {
   const names = namesOfPaths(open[side], OPEN_FILES_NAMED_MAX);
