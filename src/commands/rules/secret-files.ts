@@ -86,6 +86,12 @@ export function holdsSecret(path: string, text: string): boolean {
 export type SecretDecision = 'send' | 'skip';
 
 /**
+ * Follows the advice on how to decide. A model would otherwise run the command itself, which is not
+ * for it to do, and is refused inside a job. Not every agent can be told from a person.
+ */
+export const ASK_YOUR_USER = 'If you are an agent, ask your user to decide and to run the command';
+
+/**
  * The decisions that people made about a project's untracked secrets, by path relative to its root.
  * A path that ends in a slash is a folder: its decision holds for all secrets below, future ones
  * too, unless a nearer folder or the file itself has another one. Paths are bytes, or text if a

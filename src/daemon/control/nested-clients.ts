@@ -1,5 +1,6 @@
 // What a client may ask of the daemon if it runs inside a job.
 import type { JobId } from '../../util/index.ts';
+import { ASK_YOUR_USER } from '../../commands/rules/secret-files.ts';
 import type { ParentJob } from '../../jobs/index.ts';
 import type { ApiErrorBody } from '../../protocol/control-reports.ts';
 import type { ApiRequest } from '../../protocol/control-requests.ts';
@@ -71,6 +72,10 @@ export function refusalInsideJob(
   if (request.method === 'submit') {
     const why = `it is ${depth} jobs deep, and jobs in jobs go ${NESTING_MAX} deep at most; nothing was run`;
     return depth < NESTING_MAX ? null : refusal('nested_too_deep', why);
+  }
+  if (request.method === 'secrets') {
+    const why = `a job cannot decide about secrets; nothing was done. ${ASK_YOUR_USER}`;
+    return refusal('not_permitted', why);
   }
   if (!isAboutJob(request))
     return refusal('not_permitted', 'a job cannot steer the mesh; nothing was done');

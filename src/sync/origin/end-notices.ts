@@ -1,9 +1,10 @@
 // What the user is told at the end of a job about files that did not travel.
 import { cliCommand, type JobId, namesOf } from '../../util/index.ts';
+import { ASK_YOUR_USER } from '../../commands/rules/secret-files.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import { otherPlaceText } from '../thread/origin-interface.ts';
 import { fromOwnFolder } from './joined-folders.ts';
-import { secretsCommand } from './secret-decisions.ts';
+import { choiceText } from './secret-decisions.ts';
 import type { TreeJob } from './tree-jobs.ts';
 
 const WITHHELD_NAMES_MAX = 4;
@@ -49,8 +50,8 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
   const hasFailed = outcome.kind !== 'exited' || outcome.code !== 0;
   const names = withheld.map((path) => fromOwnFolder(terms.scan.project, path));
   const shown = names.slice(0, WITHHELD_NAMES_MAX);
-  const [verb, pronoun] = names.length === 1 ? ['was', 'it'] : ['were', 'them'];
-  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: \`${secretsCommand('send', shown)}\` sends ${pronoun}, \`${secretsCommand('skip', shown)}\` ends this notice`;
+  const verb = names.length === 1 ? 'was' : 'were';
+  const secrets = `${namesOf(shown, names.length)} ${verb} not sent: ${choiceText(shown)}. ${ASK_YOUR_USER}`;
   return [hasFailed ? `the command failed, and ${secrets}` : secrets];
 }
 

@@ -6,6 +6,7 @@ import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
 import { firstReason, type ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
+import { ASK_YOUR_USER } from '../../commands/rules/secret-files.ts';
 import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import { mentionsPath } from '../rules/own-path.ts';
@@ -16,7 +17,7 @@ import type { SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import type { ProductsAt } from './project-registry.ts';
-import { secretsCommand } from './secret-decisions.ts';
+import { choiceText, secretsCommand } from './secret-decisions.ts';
 import { whyUnsynced } from './unsynced-paths.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -223,7 +224,6 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
 
 function undecidedText(files: readonly string[]): string {
   const shown = files.slice(0, NAMES_SHOWN_MAX);
-  const [verb, pronoun] = files.length === 1 ? ['is', 'it'] : ['are', 'them'];
-  const choice = `\`${secretsCommand('send', shown)}\` sends ${pronoun} along, \`${secretsCommand('skip', shown)}\` leaves ${pronoun} out`;
-  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choice})`;
+  const verb = files.length === 1 ? 'is' : 'are';
+  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choiceText(shown)}). ${ASK_YOUR_USER}`;
 }

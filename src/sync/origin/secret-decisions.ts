@@ -212,3 +212,9 @@ export function secretsCommand(decision: SecretDecision, names: readonly string[
   const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
   return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
+
+/** Both commands for undecided files, with what each of them means. */
+export function choiceText(names: readonly string[]): string {
+  const pronoun = names.length === 1 ? 'it' : 'them';
+  return `\`${secretsCommand('send', names)}\` copies ${pronoun} to the other machines, \`${secretsCommand('skip', names)}\` lets commands run there without ${pronoun}`;
+}

@@ -3,6 +3,7 @@
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
+import { ASK_YOUR_USER } from '../secret-files.ts';
 import type { Submitter } from './sent-variables.ts';
 import {
   describesMachine,
@@ -59,7 +60,7 @@ export function stayForVariables(
     decision === 'send'
       ? `sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`
       : 'lets it run elsewhere without';
-  return { kind: 'secret variable', text: `${cause} (\`${command}\` ${effect})` };
+  return { kind: 'secret variable', text: `${cause} (\`${command}\` ${effect}). ${ASK_YOUR_USER}` };
 }
 
 /** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */
