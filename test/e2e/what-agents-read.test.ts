@@ -1,6 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, isAlive, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -120,6 +121,97 @@ it("a failed command names the withheld variables that its output or the project
 it("`secrets` does not list an agent's key, although the project mentions it", async () => {
   expect((await withWithheldVariables()).listed).not.toContain('ANTHROPIC');
 });
+
+const withUndecidedFile = sharedRun(async () => {
+  const cwd = project('undecided', 'true', { '.env': 'TOKEN=hush\n' });
+  const session = await McpSession.start(mesh.node('desk').home, cwd);
+  onTestFinished(() => session.close());
+  const call = async (name: string, args = {}) => (await session.call(name, args)).document;
+  const skip = `'${process.execPath}' '${CLI}' secrets skip .env`;
+  return {
+    cluster_bash: await call('cluster_bash', { command: 'make check' }),
+    offload_to: await call('offload_to', { node_id: 'tower', command: 'make check' }),
+    decidedByModel: await call('cluster_bash', { command: skip }),
+  };
+});
+
+it.each(['cluster_bash', 'offload_to'] as const)(
+  '%s tells the model to ask its user about an undecided file, with what each command does',
+  async (tool) => {
+    expect((await withUndecidedFile())[tool]['notices']).toEqual([
+      expect.stringMatching(
+        /send \.env[^`]*` copies it.*skip \.env[^`]*` .*without it.*ask your user/,
+      ),
+    ]);
+  },
+);
+
+it('a model that decides about a secret through cluster_bash is told to ask its user', async () => {
+  expect((await withUndecidedFile()).decidedByModel['stderr']).toContain('ask your user');
+});
+
+const VALUE = 'https://hush.example.test';
+
+/** A project with the real vite, whose `.env` sets this variable and is skipped. */
+async function bundledWithout(variable: string) {
+  const vite = resolve('node_modules/vite/bin/vite.js');
+  const cwd = project(`bundle-${variable}`, 'true', {
+    '.gitignore': 'dist\n.env\n',
+    '.env': `${variable}=${VALUE}\n`,
+    'package.json': '{"scripts":{"build":"vite build"}}',
+    'node_modules/.bin/vite': `#!/usr/bin/env node\nimport(${JSON.stringify(vite)});\n`,
+    'index.html': '<script type="module" src="/main.js"></script>',
+    'main.js': 'console.log(`API=${import.meta.env.VITE_API}`);',
+  });
+  await typed(cwd, 'git init -q; chmod +x node_modules/.bin/vite; meshwork secrets skip .env');
+  const run = async (words: string): Promise<RunObject> =>
+    JSON.parse(await typed(cwd, `meshwork run --json ${words}`)) as RunObject;
+  return {
+    built: await run('-- npm run build'),
+    bundle: await typed(cwd, 'cat dist/assets/*.js'),
+    checked: await run('-- make check'),
+    builtAgain: await run('--on tower -- npm run build'),
+    idle: await run('--on tower -- make -o check'),
+  };
+}
+
+const forBundle = sharedRun(() => bundledWithout('VITE_API'));
+const forServer = sharedRun(() => bundledWithout('DATABASE_URL'));
+const NAMES_SKIPPED = expect.stringMatching(/^it was built without \.env, which is skipped/);
+
+it('a build stays here if a skipped file sets a variable for its bundle', async () => {
+  expect(await forBundle()).toMatchObject({
+    built: { executed_on: 'desk', notices: [expect.stringMatching(/^ran here: \.env is skipped/)] },
+    bundle: expect.stringContaining(`API=${VALUE}`),
+  });
+});
+
+it('a check leaves without a notice, although a skipped file sets a variable for a bundle', async () => {
+  expect((await forBundle()).checked).toMatchObject({ executed_on: 'tower', notices: [] });
+});
+
+it('a build on a named node names the skipped file that sets a variable for its bundle', async () => {
+  expect((await forBundle()).builtAgain.notices).toContainEqual(NAMES_SKIPPED);
+});
+
+it('a build that makes nothing does not name a skipped file', async () => {
+  expect((await forServer()).idle).toMatchObject({ return_code: 0, notices: [] });
+});
+
+it('no result of a build shows a value of a skipped file', async () => {
+  const { built, builtAgain } = await forBundle();
+  expect(JSON.stringify([built, builtAgain])).not.toContain('hush');
+});
+
+it.each(['built', 'builtAgain'] as const)(
+  'a build leaves without a skipped file that has nothing for a bundle, and names it (%s)',
+  async (run) => {
+    expect((await forServer())[run]).toMatchObject({
+      executed_on: 'tower',
+      notices: expect.arrayContaining([NAMES_SKIPPED]),
+    });
+  },
+);
 
 it('a command whose server was ended on another node runs here the next time, where the server lives on', async () => {
   // It writes to the command's output all the time, so a closed pipe would end it.

@@ -46,6 +46,7 @@ export const KINDS_OF_REASONS = {
   'only a name': { code: 'files' },
 
   'secret file': { code: 'secrets' },
+  'skipped file': { code: 'secrets' },
   'unsent path': { code: 'sync' },
   'unsent mode': { code: 'files' },
   'large ignored files': { code: 'products' },

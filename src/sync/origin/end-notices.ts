@@ -5,11 +5,15 @@ import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import { otherPlaceText } from '../thread/origin-interface.ts';
 import { fromOwnFolder } from './joined-folders.ts';
 import { choiceText } from './secret-decisions.ts';
+import { builtWithoutNotice } from './skipped-files.ts';
 import type { TreeJob } from './tree-jobs.ts';
 
 const WITHHELD_NAMES_MAX = 4;
 
-type EndedJob = Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'>;
+type EndedJob = Pick<
+  TreeJob,
+  'withheld' | 'skipped' | 'hasRewritten' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'
+>;
 
 /**
  * Why the changes of a command that did not end by itself are held. The text completes "… is held,
@@ -41,7 +45,11 @@ export function heldNotice(job: JobId, name: string, why: string): string {
  * may have missed.
  */
 export function notSentNotices(job: EndedJob, outcome: Outcome): string[] {
-  return [...withheldSecretsNotices(job, outcome), ...unsentBuildsNotices(job, outcome)];
+  return [
+    ...withheldSecretsNotices(job, outcome),
+    ...skippedNotices(job),
+    ...unsentBuildsNotices(job, outcome),
+  ];
 }
 
 function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome): string[] {
@@ -53,6 +61,12 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
   const verb = names.length === 1 ? 'was' : 'were';
   const secrets = `${namesOf(shown, names.length)} ${verb} not sent: ${choiceText(shown)}. ${ASK_YOUR_USER}`;
   return [hasFailed ? `the command failed, and ${secrets}` : secrets];
+}
+
+function skippedNotices({ skipped = [], hasRewritten, changes, terms }: EndedJob): string[] {
+  const haveProductsCome = changes.returned.length > 0 || hasRewritten === true;
+  if (skipped.length === 0 || !haveProductsCome) return [];
+  return [builtWithoutNotice(terms.scan.project, skipped)];
 }
 
 function unsentBuildsNotices(job: EndedJob, outcome: Outcome): string[] {

@@ -25,6 +25,8 @@ const NAMES_SHOWN_MAX = 5;
 interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly scanned: JobProject;
   readonly purpose: Purpose;
+  /** What `whyBundleStays` has found. */
+  readonly reasonOfBundle: ReasonToStay | null;
   readonly acceptsAnyPlatform: boolean;
   /** `route.os` of config.toml. */
   readonly machinesRouteOs: () => 'same' | 'any';
@@ -44,6 +46,7 @@ type Transfer = SendCosts['withBuilds'];
 export const whyProjectStays = (facts: PlacementFacts): ReasonToStay | null =>
   firstReason([
     whySecretsOrLinksKeepHere(facts.scanned),
+    facts.reasonOfBundle,
     whyUnsynced(facts.scanned),
     whyTooLargeForAll(facts),
   ]);

@@ -57,6 +57,7 @@ import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { ScanQueue } from './scan-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
+import { whyBundleStays } from './skipped-files.ts';
 import { checkSyncGlobs, outputGlobsOf } from './typed-globs.ts';
 import {
   budgetOf,
@@ -169,9 +170,12 @@ export class ProjectService {
   ): Promise<PlacementScan> {
     const { registry, receiverOf, home, config } = this.#options;
     const installDifferences = await this.installs.differences(scanned);
+    // A build that can't run here, as one of an image without an engine, only gets the notice.
+    const canRunHere = classified.mustLeave === undefined;
     const facts = {
       scanned,
       purpose: classified.purpose,
+      reasonOfBundle: canRunHere ? await whyBundleStays(scanned, classified.env ?? {}) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       machinesRouteOs: () => currentRouteOs(home.config, config),
       installDifferences,

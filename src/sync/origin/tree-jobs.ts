@@ -42,6 +42,10 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly asked: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];
+  /** The secrets that the user has skipped, if the job is a build. */
+  readonly skipped?: readonly string[];
+  /** Files have come home with the content that they had here, which `changes` does not show. */
+  readonly hasRewritten?: boolean;
   /** The build folders that the job did not get, since they would not work on its node. */
   readonly boundHere: readonly string[];
   /** Whether the job's command names one of the folders in `boundHere`. */

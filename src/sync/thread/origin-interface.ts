@@ -309,6 +309,8 @@ export interface RoundOutcome {
   /** When the round began, in ms since 1970. Later rounds of the tree have later times. */
   readonly atMs: number;
   readonly changes: Changes;
+  /** Files were written anew there with the content that they had, which `changes` does not show. */
+  readonly hasRewrites?: boolean;
   readonly notices: readonly string[];
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice?: readonly string[];

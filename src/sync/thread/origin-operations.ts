@@ -110,7 +110,8 @@ export class OriginOperations {
 
       const jobs = request.jobs.map(({ job }) => job);
       await this.#writeLogs.afterRound(store, { jobs, changes: outcome.changes, rewrites });
-      return keepWithinLimit(store, request, outcome);
+      const hasRewrites = rewrites.there.length > 0;
+      return keepWithinLimit(store, request, { ...outcome, hasRewrites });
     });
   }
 

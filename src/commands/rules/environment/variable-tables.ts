@@ -115,6 +115,10 @@ export const mayBeUserSet = matcherOf(
 );
 export const namesToolFolder = matcherOf(TOOL_PLACES);
 export const isForBundles = matcherOf(FOR_BUNDLES);
+/** Whether a bundler takes this variable from a `.env` file into what it builds. */
+export const isReadByBundlers = matcherOf(
+  `${FOR_BUNDLES} REACT_APP_* VUE_APP_* NUXT_PUBLIC_* EXPO_PUBLIC_* GATSBY_* STORYBOOK_*`,
+);
 
 /**
  * Rust targets for WebAssembly and bare metal. If one were not sent, the node would silently build

@@ -22,6 +22,7 @@ import { buildsNamedBy, type JobProject } from '../job-project.ts';
 import { consentedPaths, redirectedPaths, withheldFrom } from '../named-paths.ts';
 import { rootsOf } from '../joined-folders.ts';
 import type { TreeJob } from '../tree-jobs.ts';
+import { skippedFromBuild } from '../skipped-files.ts';
 import type { JobStartsOptions, LeasedJob, TreeGrant } from './start-types.ts';
 
 const WITHHELD_MAX = 64;
@@ -196,6 +197,7 @@ export function treeJobOf(
     ...consentedPaths(scanned.typed, project.root, folder, spec.group?.commands.length),
     redirected: redirectedPaths(scanned.typed, project.root, folder),
     withheld: withheldOf(scanned),
+    skipped: skippedFromBuild(scanned),
     boundHere,
     namesBuild: buildsNamedBy(scanned).some((build) => boundHere.includes(build)),
     stage: 'running',
