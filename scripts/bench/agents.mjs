@@ -13,10 +13,11 @@ import { chooseTests, installZod, passedIn, VERSIONS } from './zod.mjs';
 
 const ROUNDS = 3;
 const TURNS = 3;
-const CHECK = ['npm', 'test'];
+export const CHECK = ['npm', 'test'];
 const TEST_FILES = ['string', 'number', 'object', 'checks', 'codec'].map(
   (name) => `src/v4/mini/tests/${name}.test.ts`,
 );
+export const testFilesAt = (scale) => TEST_FILES.slice(0, scaled(TEST_FILES.length, scale));
 /**
  * How long each agent thinks before each of its edits. The times differ, so that the agents do not
  * move in step, and they are the same for all three ways. Each round shifts their order by one.
@@ -88,7 +89,7 @@ export async function makeAgents(bed, count, scale) {
   const { here, path, programs } = bed;
   const project = path('zod');
   await installZod(programs, project);
-  chooseTests(project, TEST_FILES.slice(0, scaled(TEST_FILES.length, scale)));
+  chooseTests(project, testFilesAt(scale));
   appendFileSync(join(project, TEST_FILES[0]), PRINTS_NODE);
   await makeRepository(here, project, []);
   const tests = passedIn(await WAYS.plain(bed, project));

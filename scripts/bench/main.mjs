@@ -33,6 +33,7 @@ import { shortCommand } from './short-command.mjs';
 import { smallProject } from './small-project.mjs';
 import { split } from './split.mjs';
 import { streams } from './streams.mjs';
+import { testFirst } from './test-first.mjs';
 import { abandonTestbeds } from './testbed.mjs';
 import { takingTurns } from './turns.mjs';
 import { unequal } from './unequal.mjs';
@@ -45,7 +46,14 @@ import { usualProject } from './usual-project.mjs';
  * These run first, and alone: they depend on the machine's load, or read the PSS, and other daemons
  * would change both.
  */
-const ALONE = { agents, 'idle-mesh': idleMesh, 'usual-project': usualProject, overhead, unequal };
+const ALONE = {
+  agents,
+  'test-first': testFirst,
+  'idle-mesh': idleMesh,
+  'usual-project': usualProject,
+  overhead,
+  unequal,
+};
 /** These spend most of their time in pauses, which they share. The first one has a long pause. */
 const PAUSING = { 'short-command': shortCommand, 'live-job': liveJob, unchanged };
 /** These fill the long pause, one after the other. The longest come first, so it is hardly overrun. */
