@@ -8,7 +8,7 @@ import { classOfFileName, VERBS } from '../../commands/rules/classes/names.ts';
 import { namesCheckOrBuild } from '../../commands/rules/classes/tasks.ts';
 import { isListedAsHeavy, listsWithProject } from '../../commands/rules/project-classes.ts';
 import { examineTasks } from '../../commands/task-findings.ts';
-import { readData, tableOf, valueAt } from '../../commands/tasks/task-call.ts';
+import { readData, textsOf, valueAt } from '../../commands/tasks/task-call.ts';
 import { classifyInProject } from '../../jobs/origin/preparation/job-class.ts';
 import { namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
@@ -17,7 +17,7 @@ import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { checkProjectSettings, PROJECT_SETTINGS_NAME } from '../../sync/origin/project-settings.ts';
-import { countOf, quoteWord } from '../../util/index.ts';
+import { countOf, isTable, quoteWord } from '../../util/index.ts';
 import { advice, type Finding } from './check.ts';
 import { currentProjectRoot } from './stored-files.ts';
 
@@ -62,20 +62,25 @@ export async function unprovenScriptsFinding(
 
 /** The lines that call the package scripts and tasks which are named as checks or builds. */
 async function namedTasksOf(root: string, reader: SmallFileReader): Promise<string[]> {
-  const keysIn = async (file: string, ...table: string[]): Promise<string[]> =>
-    Object.keys(tableOf(valueAt(await readData(join(root, file), reader), ...table)));
-  const makefile = (await reader.text(join(root, 'Makefile'))) ?? '';
+  /** The keys of a table, or the items of a list. */
+  const namesAt = async (file: string, ...path: string[]): Promise<string[]> => {
+    const value = valueAt(await readData(join(root, file), reader), ...path);
+    return isTable(value) ? Object.keys(value) : textsOf(value);
+  };
+  const makefile = await reader.text(join(root, 'Makefile'));
 
   const namesByRunner = {
-    [`${managerOf(root)} run`]: await keysIn('package.json', 'scripts'),
-    composer: await keysIn('composer.json', 'scripts'),
-    poe: await keysIn('pyproject.toml', 'tool', 'poe', 'tasks'),
-    task: await keysIn('Taskfile.yml', 'tasks'),
-    make: [...new Set(makefile.match(MAKE_TARGET))],
+    [`${managerOf(root)} run`]: await namesAt('package.json', 'scripts'),
+    composer: await namesAt('composer.json', 'scripts'),
+    poe: await namesAt('pyproject.toml', 'tool', 'poe', 'tasks'),
+    task: await namesAt('Taskfile.yml', 'tasks'),
+    'tox -e': await namesAt('tox.toml', 'env_list'),
+    make: [...new Set(makefile?.match(MAKE_TARGET))],
   };
-  return Object.entries(namesByRunner).flatMap(([runner, names]) =>
+  const lines = Object.entries(namesByRunner).flatMap(([runner, names]) =>
     names.filter(namesCheckOrBuild).map((name) => `${runner} ${quoteWord(name)}`),
   );
+  return makefile === null ? lines : [...lines, 'make'];
 }
 
 function managerOf(root: string): string {

@@ -22,7 +22,9 @@ it.each([
   { line: './build.py', files: { 'build.py': '', 'test_models.py': '' } },
   { line: 'npm run test', files: { 'package.json': manifest({ test: 'node run.js' }) } },
   { line: 'composer test', files: { 'composer.json': manifest({ test: 'php run.php' }) } },
-  { line: 'make check', files: { Makefile: '.PHONY: check\ncheck:\n\t./runner\n' } },
+  { line: 'make check', files: { Makefile: 'app:\n\tcc a.c\ncheck:\n\t./runner\n' } },
+  { line: 'make', files: { Makefile: '.PHONY: app\napp:\n\t./pack\n' } },
+  { line: 'tox -e py312', files: { 'tox.toml': 'env_list = ["py312"]\nnew_key = 1\n' } },
 ])('`doctor` advises to list `$line`', async ({ line, files }) => {
   expect(await advisedLine(files)).toBe(`heavy = ["${line}"]`);
 });
