@@ -1,6 +1,6 @@
 // Foresees whether Claude Code would ask the user before it runs a shell line. A hook that rewrites a
 // line also allows it, so it must leave every line alone about which Claude Code would ask.
-import { literalPattern } from '../util/index.ts';
+import { fitsWildcards } from '../util/index.ts';
 import type { ClaudeRules } from './claude-settings.ts';
 import type { PlainCommand, ShellCall } from './shell-call.ts';
 import { defaultClassPatterns } from '../commands/rules/classes/default-class-patterns.ts';
@@ -109,15 +109,11 @@ function allows(rule: string, { text }: PlainCommand): boolean {
 
   const pattern = found[1] ?? '*';
   const start = pattern.replace(/(?::| )\*$/, '');
-  const moreWords = start === pattern ? '' : '(?: .*)?';
-  return new RegExp(`^${globRegExpSource(start)}${moreWords}$`, 's').test(text);
+  const patterns = start === pattern ? [pattern] : [start, `${start} *`];
+  return patterns.some((one) => fitsWildcards(withSingleSpaces(one), withSingleSpaces(text)));
 }
 
-const globRegExpSource = (glob: string): string =>
-  glob
-    .split('*')
-    .map((text) => literalPattern(text).replaceAll(/\s+/g, String.raw`\s+`))
-    .join('.*');
+const withSingleSpaces = (text: string): string => text.replaceAll(/\s+/g, ' ');
 
 /**
  * Whether a `deny` or `ask` rule could match any part of a line. A false match is the safe error
@@ -125,21 +121,27 @@ const globRegExpSource = (glob: string): string =>
  */
 function mayForbid(rule: string, line: string, cwd: string, isPlain: boolean): boolean {
   const [tool = '', ...rest] = rule.trim().split('(');
-  const toolPattern = new RegExp(`^${globRegExpSource(tool)}$`);
   const pattern = rest.join('(').replace(/\)$/, '');
 
-  if (toolPattern.test('Bash')) return mayMatchCommand(pattern, line);
-  if (!FILE_TOOLS.some((name) => toolPattern.test(name))) return false;
+  if (fitsWildcards(tool, 'Bash')) return mayMatchCommand(pattern, line);
+  if (!FILE_TOOLS.some((name) => fitsWildcards(tool, name))) return false;
   // A line that is not plain may compute the name of any file.
   return !isPlain || mayMatchFile(pattern, line, cwd);
 }
 
+const WORD_START = /(?<![\w.-])/g;
+
 /** Searches for the pattern's start anywhere in the line, not only where a command begins. */
 function mayMatchCommand(pattern: string, line: string): boolean {
   const withoutOuterStars = pattern.replace(/:?[\s*]*$/, '').replace(/^\*\s*/, '');
-  const wordStart = pattern.startsWith('*') ? '' : String.raw`(?<![\w.-])`;
-  const search = new RegExp(wordStart + globRegExpSource(withoutOuterStars), 's');
-  return search.test(line) || search.test(withoutQuotes(line));
+  const wanted = withSingleSpaces(`${withoutOuterStars}*`);
+  const isIn = (text: string): boolean =>
+    pattern.startsWith('*')
+      ? fitsWildcards(`*${wanted}`, text)
+      : [...text.matchAll(WORD_START)].some(({ index }) =>
+          fitsWildcards(wanted, text.slice(index)),
+        );
+  return [line, withoutQuotes(line)].map(withSingleSpaces).some(isIn);
 }
 
 /** For a pattern such as `./secrets/**`, searches folder and line for its longest name, `secrets`. */

@@ -22,6 +22,7 @@ export * from './median.ts';
 export * from './meshwork-command.ts';
 export * from './option-words.ts';
 export * from './package-stores.ts';
+export * from './path-pattern.ts';
 export * from './paths.ts';
 export * from './platform-alias.ts';
 export * from './random.ts';

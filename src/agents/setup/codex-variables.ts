@@ -1,6 +1,6 @@
 // Which of the user's variables Codex gives to its shell. It starts an MCP server with hardly any,
 // so setup lists these for meshwork's server: its commands then get the same, and no others.
-import { isTable } from '../../util/index.ts';
+import { fitsWildcards, isTable } from '../../util/index.ts';
 
 /** Codex's `shell_environment_policy`. Its patterns know `*` and `?`, and ignore case. */
 export interface EnvironmentPolicy {
@@ -47,7 +47,10 @@ const filtersThat = (action: 'include' | 'exclude', { filters }: EnvironmentPoli
     .map(([pattern]) => pattern);
 
 const matchesAny = (name: string, patterns: readonly string[]): boolean =>
-  patterns.some((pattern) => {
-    const escaped = pattern.replaceAll(/[^\w*?]/g, String.raw`\$&`);
-    return new RegExp(`^${escaped.replaceAll('?', '.').replaceAll('*', '.*')}$`, 'i').test(name);
-  });
+  patterns.some((pattern) =>
+    fitsWildcards(
+      pattern.toUpperCase(),
+      name.toUpperCase(),
+      (sign, one) => sign === '?' || sign === one,
+    ),
+  );

@@ -1,6 +1,6 @@
 // Matches paths against ignore files, by the rules of gitignore(5).
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { matchesPath, pathPattern, type PathPattern } from './path-pattern.ts';
+import { matchesPath, pathPattern, type PathPattern } from '../../util/index.ts';
 
 /** The text of a pattern before its first wildcard. Git compares it as plain text. */
 const LITERAL_START = /^[^\\*?[]*/;

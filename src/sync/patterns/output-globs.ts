@@ -1,5 +1,10 @@
-import { bytesOfText } from '../../util/index.ts';
-import { matchesPath, mayMatchBelow, type PathPattern, pathPattern } from './path-pattern.ts';
+import {
+  bytesOfText,
+  matchesPath,
+  mayMatchBelow,
+  type PathPattern,
+  pathPattern,
+} from '../../util/index.ts';
 
 const ALTERNATIVES_MAX = 64;
 

@@ -1,5 +1,5 @@
 // Tables of the environment variables that are not sent to other nodes, by the reason why not.
-import type { Variables } from '../../../util/index.ts';
+import { fitsWildcards, type Variables } from '../../../util/index.ts';
 
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
 const MACHINE_OR_SESSION = [
@@ -100,9 +100,15 @@ const OF_AGENTS = [
 ].join(' ');
 
 /** Makes a test for names that are listed with spaces between them. `*` stands for any text. */
-const matcherOf = (names: string, flags = ''): ((name: string) => boolean) => {
-  const pattern = new RegExp(`^(?:${names.replaceAll('*', '.*').replaceAll(' ', '|')})$`, flags);
-  return (name) => pattern.test(name);
+const matcherOf = (names: string): ((name: string) => boolean) => {
+  const patterns = names.split(' ').filter((one) => one.includes('*'));
+  const whole = new Set(names.split(' '));
+  return (name) => whole.has(name) || patterns.some((one) => fitsWildcards(one, name));
+};
+
+const inAnyCase = (names: string): ((name: string) => boolean) => {
+  const fits = matcherOf(names.toUpperCase());
+  return (name) => fits(name.toUpperCase());
 };
 
 export const describesMachine = matcherOf(MACHINE_OR_SESSION);
@@ -151,16 +157,16 @@ const namesBuildHelper = matcherOf(BUILD_HELPERS);
 export const loginFitsOnePlatform = (name: string, value: string): boolean =>
   fitsOnePlatform(name, value) || namesBuildHelper(name);
 
-export const isNamedLikeSecret = matcherOf(SECRET, 'i');
+export const isNamedLikeSecret = inAnyCase(SECRET);
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
-const isOfAgent = matcherOf(OF_AGENTS, 'i');
+const isOfAgent = inAnyCase(OF_AGENTS);
 
 /** The agent or provider to which a variable belongs, such as `openai` for OPENAI_BASE_URL. */
 export function providerOf(name: string): string | null {
   if (!isOfAgent(name)) return null;
-  const pattern = OF_AGENTS.split(' ').find((one) => matcherOf(one, 'i')(name));
+  const pattern = OF_AGENTS.split(' ').find((one) => fitsWildcards(one, name.toUpperCase()));
   const words = pattern?.toLowerCase().match(/[a-z]+/g);
   return words?.at(-1) ?? null;
 }

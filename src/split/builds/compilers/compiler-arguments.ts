@@ -67,7 +67,7 @@ const PLAIN_VALUE = /^(?!$|[-=@]|\$SYSROOT)/;
 /** The value of these options is always the next argument. */
 const BEFORE_VALUE = new Set(['--sysroot', '-arch', '-target', '--param']);
 
-/** The names of options that begin with -f. Each may have a value, and `*` stands for any rest. */
+/** The names of options that begin with -f. Each may have a value, and `.*` stands for any rest. */
 const FEATURES = [
   'PIC',
   'PIE',
@@ -84,17 +84,17 @@ const FEATURES = [
   'asynchronous-unwind-tables',
   'unwind-tables',
   'omit-frame-pointer',
-  'visibility*',
+  'visibility.*',
   'function-sections',
   'data-sections',
-  'strict-*',
+  'strict-.*',
   'wrapv',
   'trapv',
   'signed-char',
   'unsigned-char',
   'short-enums',
   'short-wchar',
-  'stack-protector*',
+  'stack-protector.*',
   'stack-clash-protection',
   'cf-protection',
   'trivial-auto-var-init',
@@ -107,12 +107,12 @@ const FEATURES = [
   'excess-precision',
   'float-store',
   'unsafe-math-optimizations',
-  'unroll-*',
-  'inline*',
-  'tree-*',
-  'align-*',
+  'unroll-.*',
+  'inline.*',
+  'tree-.*',
+  'align-.*',
   'vectorize',
-  'merge-*',
+  'merge-.*',
   'semantic-interposition',
   'tls-model',
   'openmp',
@@ -124,18 +124,18 @@ const FEATURES = [
   'sized-deallocation',
   'aligned-new',
   'threadsafe-statics',
-  'template-*',
-  'constexpr-*',
+  'template-.*',
+  'constexpr-.*',
   'ms-extensions',
   'gnu89-inline',
   'diagnostics-color',
   'color-diagnostics',
-  'diagnostics-show-*',
+  'diagnostics-show-.*',
   'message-length',
   'max-errors',
   'error-limit',
 ];
-const FEATURE = new RegExp(`^-f(?:${FEATURES.join('|').replaceAll('*', '.*')})(?:=|$)`);
+const FEATURE = new RegExp(`^-f(?:${FEATURES.join('|')})(?:=|$)`);
 
 const PLAIN_OPTIONS = new Set([
   '-pipe',

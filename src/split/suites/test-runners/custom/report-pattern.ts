@@ -5,9 +5,9 @@ import { existsSync, mkdirSync, readFileSync, realpathSync, rmSync, writeFileSyn
 import { dirname, join, normalize } from 'node:path';
 import {
   append,
+  fitsWildcards,
   holdsPath,
   literalGlob,
-  literalPattern,
   quoteWord,
 } from '../../../../util/index.ts';
 import { ifThere, UNREADABLE } from '../../../../platform/files/if-there.ts';
@@ -85,11 +85,13 @@ export class ReportPattern {
    * only a report.
    */
   #mayWrite(path: string): boolean {
-    const fitting = new RegExp(`^${this.#pattern.split('*').map(literalPattern).join('[^/]*')}$`);
+    // With as many slashes as the pattern has, no `*` can stand for one.
+    const hasItsDepth = path.split('/').length === this.#pattern.split('/').length;
     const nearestExisting =
       withParents(join(this.#root, path)).find((one) => existsSync(one)) ?? '/';
     return (
-      fitting.test(path) &&
+      hasItsDepth &&
+      fitsWildcards(this.#pattern, path) &&
       holdsPath(this.#root, realpathSync(nearestExisting)) &&
       this.#isFreeForReport(path)
     );

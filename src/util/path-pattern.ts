@@ -152,6 +152,13 @@ export function mayMatchBelow({ segments }: PathPattern, folder: readonly string
   return true;
 }
 
+/** Matches a text that is no path. `*` stands for any text, and each other sign for itself. */
+export const fitsWildcards = (
+  pattern: string,
+  text: string,
+  fits = (sign: string, character: string): boolean => sign === character,
+): boolean => matchesAll(pattern, text, '*', fits);
+
 const matchesName = (tokens: readonly Token[], name: string): boolean =>
   matchesAll(tokens, name, ANY_CHARACTERS, matchesCharacter);
 
@@ -160,7 +167,7 @@ const matchesName = (tokens: readonly Token[], name: string): boolean =>
  * other step one.
  */
 function matchesAll<Step, Star>(
-  steps: readonly (Step | Star)[],
+  steps: ArrayLike<Step | Star>,
   subject: ArrayLike<string>,
   star: Star,
   fits: (step: Step, one: string) => boolean,
