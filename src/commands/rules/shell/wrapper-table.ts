@@ -48,79 +48,21 @@ type WordsAsLines =
   /** The first word is a line. */
   | 'first';
 
-const SUDO_VALUE_OPTIONS = [
-  '-u',
-  '--user',
-  '-g',
-  '--group',
-  '-h',
-  '--host',
-  '-p',
-  '--prompt',
-  '-C',
-  '-r',
-  '-t',
-  '-U',
-  '-D',
-  '--chdir',
-  '-R',
-  '--chroot',
-  '-T',
-];
+const SUDO_VALUE_OPTIONS = wordsIn(`-u --user -g --group -h --host -p --prompt -C -r -t -U -D
+  --chdir -R --chroot -T`);
 /**
  * For `operands`: the inner command follows an option or `--`, and all words before that name the
  * environment.
  */
 const ANY_NUMBER = Number.POSITIVE_INFINITY;
 const UV_RUN = {
-  valueOptions: [
-    '-w',
-    '--with',
-    '--with-editable',
-    '--with-requirements',
-    '-p',
-    '--python',
-    '--python-platform',
-    '--extra',
-    '--no-extra',
-    '--group',
-    '--no-group',
-    '--only-group',
-    '--package',
-    '--directory',
-    '--project',
-    '--env-file',
-    '--config-file',
-    '--cache-dir',
-    '--color',
-    '--index',
-    '--default-index',
-    '-i',
-    '--index-url',
-    '--extra-index-url',
-    '-f',
-    '--find-links',
-    '-P',
-    '--upgrade-package',
-    '--reinstall-package',
-    '--refresh-package',
-    '--index-strategy',
-    '--keyring-provider',
-    '--resolution',
-    '--prerelease',
-    '--exclude-newer',
-    '--link-mode',
-    '-C',
-    '--config-setting',
-    '--no-binary-package',
-    '--no-build-package',
-    '--allow-insecure-host',
-    '--from',
-    '-c',
-    '--constraints',
-    '-b',
-    '--overrides',
-  ],
+  valueOptions: wordsIn(`-w --with --with-editable --with-requirements -p --python
+    --python-platform --extra --no-extra --group --no-group --only-group --package --directory
+    --project --env-file --config-file --cache-dir --color --index --default-index -i
+    --index-url --extra-index-url -f --find-links -P --upgrade-package --reinstall-package
+    --refresh-package --index-strategy --keyring-provider --resolution --prerelease
+    --exclude-newer --link-mode -C --config-setting --no-binary-package --no-build-package
+    --allow-insecure-host --from -c --constraints -b --overrides`),
   hasOwnSearchPath: true,
 } as const;
 const TASKS = { hasOwnSearchPath: true, runsTasks: true } as const;
@@ -144,83 +86,15 @@ const GO_TOOL = {
 const TOOL_IN_GO_PACKAGE = /^[\w-]+\.[^@]*?\/([^/@]+)(?:\/v\d+)?(?:@.*)?$/;
 
 export const PARALLEL: Wrapper = {
-  valueOptions: [
-    '-j',
-    '--jobs',
-    '-P',
-    '--max-procs',
-    '--joblog',
-    '--results',
-    '--res',
-    '--delay',
-    '--retries',
-    '--timeout',
-    '-a',
-    '--arg-file',
-    '-n',
-    '-N',
-    '--max-args',
-    '--max-replace-args',
-    '-L',
-    '--max-lines',
-    '-s',
-    '--max-chars',
-    '-d',
-    '--delimiter',
-    '-E',
-    '-I',
-    '--rpl',
-    '--colsep',
-    '-C',
-    '--halt',
-    '--halt-on-error',
-    '--header',
-    '--block',
-    '--block-size',
-    '--recstart',
-    '--recend',
-    '--tagstring',
-    '--tagstr',
-    '--tmpdir',
-    '--tempdir',
-    '--workdir',
-    '--wd',
-    '--env',
-    '--nice',
-    '--load',
-    '--memfree',
-    '--memsuspend',
-    '--limit',
-    '--profile',
-    '-J',
-    '--trim',
-    '--id',
-    '--semaphorename',
-    '--semaphoretimeout',
-    '--st',
-    '--termseq',
-    '--total-jobs',
-    '--total',
-    '--transferfile',
-    '--tf',
-    '--return',
-    '--trc',
-    '--basefile',
-    '--bf',
-    '--arg-sep',
-    '--arg-file-sep',
-    '--process-slot-var',
-    '--compress-program',
-    '--decompress-program',
-    '--filter',
-    '--group-by',
-    '--template',
-    '--tmpl',
-    '-S',
-    '--sshlogin',
-    '--slf',
-    '--sshloginfile',
-  ],
+  valueOptions: wordsIn(`-j --jobs -P --max-procs --joblog --results --res --delay --retries
+    --timeout -a --arg-file -n -N --max-args --max-replace-args -L --max-lines -s --max-chars -d
+    --delimiter -E -I --rpl --colsep -C --halt --halt-on-error --header --block --block-size
+    --recstart --recend --tagstring --tagstr --tmpdir --tempdir --workdir --wd --env --nice
+    --load --memfree --memsuspend --limit --profile -J --trim --id --semaphorename
+    --semaphoretimeout --st --termseq --total-jobs --total --transferfile --tf --return --trc
+    --basefile --bf --arg-sep --arg-file-sep --process-slot-var --compress-program
+    --decompress-program --filter --group-by --template --tmpl -S --sshlogin --slf
+    --sshloginfile`),
 };
 
 const BY_NAMES: Readonly<Record<string, Wrapper>> = {
@@ -243,26 +117,8 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   eval: { lines: 'joined' },
   trap: { lines: 'first' },
   xargs: {
-    valueOptions: [
-      '-I',
-      '-J',
-      '-R',
-      '-S',
-      '-n',
-      '-P',
-      '-L',
-      '-d',
-      '-a',
-      '-E',
-      '-s',
-      '--max-args',
-      '--max-procs',
-      '--max-lines',
-      '--delimiter',
-      '--arg-file',
-      '--max-chars',
-      '--process-slot-var',
-    ],
+    valueOptions: wordsIn(`-I -J -R -S -n -P -L -d -a -E -s --max-args --max-procs --max-lines
+      --delimiter --arg-file --max-chars --process-slot-var`),
     lines: 'joined',
   },
   watch: { valueOptions: ['-n', '--interval', '-q', '--equexit'], lines: 'joined' },
@@ -294,21 +150,8 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'perf stat': { valueOptions: ['-e', '-o', '-r', '-C', '-p'] },
   'perf record': { valueOptions: ['-e', '-o', '-F', '-C', '-p', '-c'] },
   hyperfine: {
-    valueOptions: [
-      '-w',
-      '-r',
-      '-m',
-      '-M',
-      '-s',
-      '-p',
-      '-c',
-      '-n',
-      '--warmup',
-      '--runs',
-      '--prepare',
-      '--setup',
-      '--export-json',
-    ],
+    valueOptions: wordsIn(`-w -r -m -M -s -p -c -n --warmup --runs --prepare --setup
+      --export-json`),
     lines: 'each',
   },
   'coverage run': {
