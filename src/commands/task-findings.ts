@@ -33,7 +33,7 @@ import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
-import { UNREAD } from './tasks/task-call.ts';
+import { UNKNOWN, UNREAD } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -98,8 +98,11 @@ function withHelpersOfChecks(
 const byNameOf = (what: string, unknown: string): Evidence => ({
   kind: 'name',
   what,
-  ...(!unknown.startsWith(UNREAD) && { unknown }),
+  ...(!isStandIn(unknown) && { unknown }),
 });
+
+/** A reader has put these words in the place of what it does not know, so they tell a user nothing. */
+const isStandIn = (words: string): boolean => words.startsWith(UNREAD) || words.startsWith(UNKNOWN);
 
 /** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
 export async function isKnownDespiteDev(
@@ -186,7 +189,7 @@ function evidenceOf(
   if (isNamedWork(invocation, lists, openTasks)) return byNameOf(wordsOf(call), found.what);
   const script = asShortLine(invocation.via ?? call.name);
   if (isInKnownScript(invocation.scripts)) return byNameOf(script, found.what);
-  return found.what.startsWith(UNREAD) ? evidenceAbout(call, 'none') : found;
+  return isStandIn(found.what) ? evidenceAbout(call, 'none') : found;
 }
 
 const evidenceAbout = (call: ToolCall, kind: Evidence['kind']): Evidence =>

@@ -65,9 +65,10 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   if (names.length > ENVIRONMENTS_MAX || names.some((name) => name === 'ALL' || isComputed(name)))
     return [];
 
+  // Each option can also be given by a variable, such as TOX_OVERRIDE.
   const isKnownCall =
     words.every((word) => !word.startsWith('-') || KNOWN_OPTION.test(word)) &&
-    !('TOX_OVERRIDE' in call.env);
+    !hasWord(/^TOX_/, Object.keys(call.env));
   return (names.length > 0 ? names : ['py']).map((name) => {
     const settingOf = (...keys: string[]): string[] =>
       keys.flatMap((key) => config.lookup(name, key));
@@ -246,7 +247,7 @@ function substitute(
     if (/^env_?python$/.test(kind)) return 'python';
     if (/^env_?name$/.test(kind)) return environment;
     if (/^(?:toxinidir|tox_root)$/.test(kind)) return '.';
-    if (kind === 'tty') return '';
+    if (kind === 'tty' && /^--colou?r[\w=]*:?$/.test(rest)) return '';
     return kind === '/' ? kind : UNKNOWN;
   };
 

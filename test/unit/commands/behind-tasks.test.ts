@@ -693,8 +693,13 @@ env_base.check = { factors = [["a", "b"]], commands = [["twine", "upload", "dist
     leaves: 'tox -qe py312; tox -qre lint; tox p -e py312,lint; tox -p auto -e py312 -v',
     'needs evidence': `tox -e test-mac; tox -e test-only; tox -e test-setup; tox -e test-report
       tox -e test-file; tox -e docs; cd base && tox -e check-a; tox -e py312 --workdir /opt/tox
-      TOX_OVERRIDE=testenv.commands=./fill tox -e py312`,
+      TOX_WORK_DIR=/opt/tox tox -e py312; TOX_OVERRIDE=testenv.commands=./fill tox -e py312`,
     stays: 'tox -qe release; tox --workdir /opt/tox -e release',
+  });
+
+  it('a line for one platform is not named as an unknown program', async () => {
+    const { evidence } = await examine('tox -e test-mac', { cwd: root() });
+    expect(evidence).toEqual({ kind: 'name', what: 'tox -e test-mac' });
   });
 });
 
