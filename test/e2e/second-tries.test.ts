@@ -356,6 +356,17 @@ describe('a part of a line that a node has passed', () => {
     expect({ code, stdout: stdout.toString() }).toEqual({ code: 0, stdout: 'on desk\n' });
   });
 
+  it('a part that goes on in the background gets its second try, since its output is not read', async () => {
+    const refused = "waitFor('go'); console.log('Connection refused'); fail();";
+    const made = await afterGreenSuite(
+      `if (node === 'tower' && fs.existsSync('red')) { ${refused} }`,
+    );
+    const left = await agent.call('cluster_bash', { command: PART, cwd: made.cwd, wait_s: 2 });
+    made.signal('go');
+    const ended = await desk.run(['wait', String(left.document['job_id'])], made.options);
+    expect(ended.code).toBe(0);
+  });
+
   it('a part that then passes here ends the trust for all parts of the line', async () => {
     const made = await afterGreenSuite(`if (node === 'tower') ${RED}`);
     await made.call(PART);

@@ -104,10 +104,9 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
   // A part's stdout waits all the same, since its output may yet call for a second try. Output that
-  // this daemon does not see might do so, too.
-  const seesOutput = streams !== null && !isFromEarlierDaemon(active);
+  // an earlier daemon has read might have done so, too.
   const isPart =
-    seesOutput &&
+    !isFromEarlierDaemon(active) &&
     !active.beganOnFullDisk &&
     shared.track.hasPassedWholeOn(tracked, node, prepared?.lockfiles);
   const firstTry = { holdsStdout: true, timer, signsOfLack: isPart ? new SignsOfLack() : null };
@@ -118,8 +117,12 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   streams?.keepEndings(ENDING_BYTES_MAX);
 }
 
-/** Whether a first try has failed, and that counts because it is a part of what its node has passed. */
+/**
+ * Whether a first try has failed, and that counts because it is a part of what its node has passed.
+ * A job that has gone to the background has no streams, so the rest of its output was not searched.
+ */
 const hasFailedAsPart = (active: ActiveJob, ended: JobEnded): boolean =>
+  active.streams !== null &&
   active.firstTry?.signsOfLack?.isPlainFailure(outcomeOfTry(active, ended)) === true;
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
