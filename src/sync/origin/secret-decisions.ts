@@ -181,7 +181,7 @@ const workTreeKey = (shared: string, root: string): string =>
   shared === root ? root : `${shared} for ${root}`;
 
 const workTreeKeysIn = (all: StoredDecisions, shared: string): string[] =>
-  Object.keys(all).filter((key) => key.startsWith(workTreeKey(shared, '')));
+  Object.keys(all).filter((key) => key.startsWith(`${shared} for /`));
 
 const overrule = (weaker: Decisions, stronger: Decisions): Decisions => ({
   ...withoutSending(weaker, [stronger]),

@@ -8,9 +8,10 @@ import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { err, ok, type Result } from '../../../../src/util/result.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
-import { namedPaths } from '../../../../src/sync/origin/job-project.ts';
+import { type JobProject, namedPaths } from '../../../../src/sync/origin/job-project.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { whyBundleStays } from '../../../../src/sync/origin/skipped-files.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
 import type {
@@ -497,6 +498,19 @@ test('an undecided secret keeps a command here, with advice on how to decide', a
 test('the advice on undecided secrets writes their names as a shell needs them', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] }));
   expect(terms?.reasonToStay?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
+});
+
+test.each([
+  { text: 'A=1\r\nexport NEXT_PUBLIC_API = x\r\n', env: {}, stays: true },
+  { text: '\uFEFFREACT_APP_API=x', env: {}, stays: true },
+  { text: '# VITE_API=x\nMY_VITE_API=x', env: {}, stays: false },
+  { text: 'export VITE_API=x', env: { VITE_API: 'x' }, stays: false },
+])('a skipped file with $text keeps a build with $env here: $stays', async (row) => {
+  const root = folder();
+  writeFileSync(join(root, '.env'), row.text);
+  const survey = { ...SURVEY, withheld: ['.env'] };
+  const build = { project: { root }, purpose: 'build', survey } as unknown as JobProject;
+  expect((await whyBundleStays(build, row.env)) !== null).toBe(row.stays);
 });
 
 test('a link that leads out of the project keeps a command here', async () => {

@@ -130,6 +130,13 @@ it('a `skip` holds in a work tree that was moved, after a `send` in another', as
   expect(await decisionIn('moved')).toBe('skip');
 });
 
+it('a decision does not hold for a folder whose name begins that of its project', async () => {
+  const { decide, decisionIn, sh } = repository();
+  sh(`mkdir notes 'notes for work'`);
+  await decide('notes for work', 'send');
+  expect(await decisionIn('notes')).toBeNull();
+});
+
 it('a decision outlasts the work tree in which it was made', async () => {
   const { decide, decisionIn, sh } = repository();
   await decide('one', 'skip');
