@@ -10,10 +10,8 @@ import type { TreeJob } from './tree-jobs.ts';
 
 const WITHHELD_NAMES_MAX = 4;
 
-type EndedJob = Pick<
-  TreeJob,
-  'withheld' | 'skipped' | 'hasRewritten' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'
->;
+type EndedJob = Pick<TreeJob, 'withheld' | 'boundHere' | 'namesBuild' | 'terms' | 'changes'> &
+  Pick<TreeJob, 'skipped' | 'hasRewritten' | 'isFailedTry'>;
 
 /**
  * Why the changes of a command that did not end by itself are held. The text completes "… is held,
@@ -63,9 +61,11 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
   return [hasFailed ? `the command failed, and ${secrets}` : secrets];
 }
 
-function skippedNotices({ skipped = [], hasRewritten, changes, terms }: EndedJob): string[] {
+/** A failed try gets none, since the second try builds here with the file. */
+function skippedNotices(job: EndedJob): string[] {
+  const { skipped = [], hasRewritten, isFailedTry, changes, terms } = job;
   const haveProductsCome = changes.returned.length > 0 || hasRewritten === true;
-  if (skipped.length === 0 || !haveProductsCome) return [];
+  if (skipped.length === 0 || !haveProductsCome || isFailedTry === true) return [];
   return [builtWithoutNotice(terms.scan.project, skipped)];
 }
 

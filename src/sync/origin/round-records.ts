@@ -231,7 +231,7 @@ function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Parti
   const notices = [...news.notices, ...unmatchedNotices(job, outcome)];
   return {
     ...withNews(job, { ...news, notices }),
-    hasRewritten: outcome.hasRewrites === true && job.isFailedTry !== true,
+    hasRewritten: outcome.hasRewrites === true,
     stage: outcome.hasPending ? 'partly returned' : 'returned',
   };
 }

@@ -44,7 +44,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly withheld: readonly string[];
   /** The secrets that the user has skipped, if the job is a build. */
   readonly skipped?: readonly string[];
-  /** Files have come home with the content that they had here, which `changes` does not show. */
+  /** The job has written files anew with the content that they had, which `changes` does not show. */
   readonly hasRewritten?: boolean;
   /** The build folders that the job did not get, since they would not work on its node. */
   readonly boundHere: readonly string[];
