@@ -100,6 +100,16 @@ describe('a program that was built here', () => {
     expect(await seenBy(IMAGE)).toBe('none');
   });
 
+  it.each([
+    { head: 'FROM scratch', seen: 'none' },
+    { head: 'ARG TARGETARCH', seen: 'arm' },
+    { head: 'FROM --platform=linux/arm64 scratch', seen: 'arm' },
+  ])('for another processor is seen as $seen after `$head`', async ({ head, seen }) => {
+    const { p, seenBy } = await builtHere({ Dockerfile: `${head}\nCOPY bin/app /app\n` });
+    await p.here.only(link('arm', 'bin/app', String.raw`${ELF}${'-'.repeat(14)}\267\0`));
+    expect(await seenBy(IMAGE)).toBe(seen);
+  });
+
   it('is named in a notice if an image alone is built, and would miss it', async () => {
     const { p } = await builtHere(NAMES_IT);
     await p.here.only(link('mac', 'bin/app', MACH_O));

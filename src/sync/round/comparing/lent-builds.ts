@@ -36,6 +36,8 @@ const LENT_MAX: Budget = { bytesMax: 256 * MIB, filesMax: 20_000 };
 const IMAGE_FILE_BYTES_MAX = 64 * KIB;
 const IMAGE_FILES_MAX = BODY_BYTES_MAX / IMAGE_FILE_BYTES_MAX;
 const EXECUTABLE_BITS = 0o111;
+/** Such a Dockerfile may be for other processors than its command names, as under `buildx bake`. */
+const CHOOSES_PLATFORM = /\bTARGET(?:ARCH|PLATFORM)\b|--platform=linux/;
 
 const imageFilesIn = pathSearch<Entry>((_, path) => IMAGE_FILE.test(path));
 
@@ -94,7 +96,8 @@ function builtIn(entries: Entries, { here, there }: Scans, { unportable }: Round
 async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise<Loan> {
   const { request, syncState } = round;
   const { here, there, unportable } = scope;
-  const useOf = contextUseOf(await readImageFiles(round, scans));
+  const imageFiles = await readImageFiles(round, scans);
+  const useOf = contextUseOf(imageFiles);
   const isLaterThere = (path: string): boolean =>
     here.has(path) && timeOf(there.get(path)) - scans.skewMs * 1000 > timeOf(here.get(path));
   const isOutdated = (path: string): boolean =>
@@ -104,7 +107,9 @@ async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise
   const due = builtIn(here, scans, scope).filter(isDue);
   const isNamed = (path: string): boolean => useOf(path) === 'named';
   const candidates = due.filter((path) => isNamed(path) || mayBeCode(scope, path));
-  const foreign = await foreignProgramsAmong(round, scope, candidates);
+  const isForAnyArch = [...imageFiles.values()].some((text) => CHOOSES_PLATFORM.test(text));
+  const archs = isForAnyArch ? ARCH_NAMES : request.imageArchs;
+  const foreign = await foreignProgramsAmong(round, scope, candidates, archs);
   const wanted = due.filter((path) => !foreign.has(path));
 
   const tooLarge = setsOverBudget(ignoredFileSetsOf(scope, wanted), LENT_MAX);
@@ -176,11 +181,11 @@ async function foreignProgramsAmong(
   round: RoundSetup,
   { here }: RoundScope,
   paths: readonly string[],
+  archs = round.request.imageArchs ?? ARCH_NAMES,
 ): Promise<Set<string>> {
   if (paths.length === 0) return new Set();
-  const { imageArchs = ARCH_NAMES } = round.request;
   const heads = await readHeads(round, here, paths.slice(0, LENT_MAX.filesMax), PLATFORM_BYTES);
-  return new Set(paths.filter((path) => cannotRunInImage(heads.get(path) ?? '', imageArchs)));
+  return new Set(paths.filter((path) => cannotRunInImage(heads.get(path) ?? '', archs)));
 }
 
 async function readHeads(
