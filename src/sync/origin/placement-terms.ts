@@ -27,6 +27,7 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly purpose: Purpose;
   /** What `whyBundleStays` has found. */
   readonly reasonOfBundle: ReasonToStay | null;
+  readonly canRunHere: boolean;
   readonly acceptsAnyPlatform: boolean;
   /** `route.os` of config.toml. */
   readonly machinesRouteOs: () => 'same' | 'any';
@@ -60,7 +61,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
     (scanned.wantsBuildHere && survey.builds.length > 0);
   const ofCoverage =
-    scanned.coverage === 'coverage'
+    scanned.coverage === 'coverage' && facts.canRunHere
       ? `the data of coverage names sources by their paths (${RELATIVE_FILES_REMEDY})`
       : null;
 

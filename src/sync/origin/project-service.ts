@@ -175,6 +175,7 @@ export class ProjectService {
     const facts = {
       scanned,
       purpose: classified.purpose,
+      canRunHere,
       reasonOfBundle: canRunHere ? await whyBundleStays(scanned, classified.env ?? {}) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       machinesRouteOs: () => currentRouteOs(home.config, config),

@@ -692,3 +692,21 @@ test.each([
     path.slice(1),
   );
 });
+
+test.each([
+  { mustLeave: undefined, needsOwnPath: true },
+  { mustLeave: 'containers', needsOwnPath: false },
+] as const)(
+  'whether `coverage` that must leave for $mustLeave needs the own path: $needsOwnPath',
+  async ({ mustLeave, needsOwnPath }) => {
+    const rig = new Rig();
+    const command = { kind: 'line', line: 'coverage run -m pytest' } as const;
+    const classified = classify(command, { lists: defaultClassLists, scripts: () => null });
+    const spec = specOf({ cwd: rig.root, target: { kind: 'bash' }, sync: SHIPPED, command });
+
+    const facts = { ...classified, mustLeave, coverage: 'coverage' } as const;
+    const scan = await rig.service.scanForPlacement(JOB, spec, facts);
+
+    expect(typeof scan?.terms.needsOwnPath === 'string').toBe(needsOwnPath);
+  },
+);
