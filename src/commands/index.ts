@@ -58,7 +58,11 @@ export { callsOf } from './tools/followed-calls.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';
 export { testSelectionOf } from './tools/suite-paths.ts';
-export { doesOnlyManageContainers, surelyCallsContainerTool } from './tools/sure-calls.ts';
+export {
+  doesOnlyManageContainers,
+  surelyCallsContainerTool,
+  withoutUnreachedSweeps,
+} from './tools/sure-calls.ts';
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';

@@ -5,10 +5,16 @@ import type { SmallFileReader } from '../../platform/files/small-file-reader.ts'
 import type { Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { CONTAINER_TOOLS, containersOf, isContainerCall } from '../rules/classes/containers.ts';
+import { sweeps } from '../rules/classes/engine-use.ts';
 import { isChange, type NamedFile } from '../rules/line-needs.ts';
 import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
 import { type Invocation, type Step, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
-import { hasSureProgram, surelyReaches, typedStepsOf } from '../rules/shell/sure-steps.ts';
+import {
+  callsWithin,
+  hasSureProgram,
+  surelyReaches,
+  typedStepsOf,
+} from '../rules/shell/sure-steps.ts';
 import { keyOfTasks, walkTasks } from '../tasks/followed-tasks.ts';
 import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
@@ -50,6 +56,33 @@ export function doesOnlyManageContainers(
 ): boolean {
   const changesFiles = files.some(isChange) || calls.some(({ changes = [] }) => changes.length > 0);
   return !changesFiles && containersOf(calls, lists)?.onlyManages === true;
+}
+
+/** A clean-up keeps its command here. But one in `./dev.sh clean` says nothing of `./dev.sh up`. */
+export async function withoutUnreachedSweeps(
+  calls: readonly ToolCall[],
+  reader: SmallFileReader,
+  env: Variables,
+): Promise<ToolCall[]> {
+  const isSweep = (invocation: Invocation): boolean =>
+    isContainerCall({ invocation }) && sweeps(invocation);
+  const sweeping = calls.filter(({ invocation }) => isSweep(invocation));
+
+  const harmless = new Set<ToolCall | undefined>();
+  for (const caller of new Set(sweeping.flatMap((call) => call.caller ?? []))) {
+    const source = await sourceOf(caller, reader);
+    if (source?.goals !== null) continue;
+    const scripts = lookupIn(await readScripts(caller.folder, reader));
+    const { course } = walkCommand(
+      { kind: 'line', line: source.text },
+      { env: { ...env, ...caller.variables }, scripts },
+    );
+    // A script is followed only for the first of its calls.
+    const uses = calls.filter(({ program }) => program === caller.program);
+    const reached = uses.flatMap(({ words }) => callsWithin(course, words));
+    if (!reached.some(isSweep)) harmless.add(caller);
+  }
+  return calls.filter((call) => !sweeping.includes(call) || !harmless.has(call.caller));
 }
 
 const isTypedContainerCall = (invocation: Invocation): boolean =>

@@ -29,7 +29,9 @@ const PRUNES = wordSet('prune reset');
 /** A container that was started with `--rm` is removed when it stops. */
 const REMOVES = wordSet('rm rmi remove stop kill down');
 const ALL_OPTION = /^(?:-f?af?|--all)$/;
-const SUBSTITUTION = /\$\(|`/;
+const SUBSTITUTION = /^(?:\$\(|`)/;
+/** A word such as `app-$TAG` is a name, whatever fills its rest. */
+const BEGINS_AS_NAME = /^\w\S*$/;
 
 interface ContainerCall {
   readonly invocation: Invocation;
@@ -51,7 +53,7 @@ export function engineUseOf(calls: readonly ContainerCall[]): EngineUse {
  * node's own containers and volumes. Compose finds only those of its project, unless `xargs` hands
  * it one project after the other.
  */
-function sweeps(invocation: Invocation): boolean {
+export function sweeps(invocation: Invocation): boolean {
   const removes = hasOwnWordOf(REMOVES, invocation);
   if (removes && invocation.pathsFromInput !== null) return true;
   if (isCompose(invocation)) return false;
@@ -62,7 +64,7 @@ function sweeps(invocation: Invocation): boolean {
 const mayStandForAll = (arg: CommandArg): boolean =>
   ALL_OPTION.test(arg.text) ||
   SUBSTITUTION.test(arg.text) ||
-  pathsOf(arg).some((value) => value.includes(PLACEHOLDER.unknown));
+  pathsOf(arg).some((value) => value.includes(PLACEHOLDER.unknown) && !BEGINS_AS_NAME.test(value));
 
 function setsUpEngine({ invocation: { args }, variables = {} }: ContainerCall): boolean {
   const first = args[0]?.text ?? '';

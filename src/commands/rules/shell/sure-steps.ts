@@ -35,11 +35,50 @@ const LONE_VARIABLE = /^"?\$(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})"?$/;
 
 /** @param subcommand the first operand, if the line is a script that is called with one */
 export function surelyReaches(line: Step, isCall: Wanted['isCall'], subcommand?: string): boolean {
-  const choiceOf = ({ word, items }: Case): CaseItem | undefined =>
-    isFirstParameter(word.text, line)
-      ? items.find(({ pattern }) => pattern.some(({ value }) => value === subcommand))
-      : undefined;
+  const choiceOf = (node: Case): CaseItem | undefined => branchOf(node, line, subcommand);
   return new Ways({ isCall, choiceOf }).outcomeOf(line) === 'reaches';
+}
+
+const branchOf = ({ word, items }: Case, line: Step, subcommand?: string): CaseItem | undefined =>
+  isFirstParameter(word.text, line)
+    ? items.find(({ pattern }) => pattern.some(({ value }) => value === subcommand))
+    : undefined;
+
+/**
+ * The calls that a script may reach with these operands. That leaves out the other branches of its
+ * `case $1` and the functions that they call, unless something names them, as by `"$0" clean`.
+ */
+export function callsWithin(line: Step, operands: readonly string[]): Invocation[] {
+  const others = stepsIn(line).flatMap(({ node, steps }) => {
+    const branch = node?.type === 'Case' ? branchOf(node, line, operands[0]) : undefined;
+    return branch
+      ? steps.filter((one) => one.node?.type === 'CaseItem' && one.node !== branch)
+      : [];
+  });
+  const theirWords = others.flatMap((other) => stepsIn(other)).flatMap(wordsOf);
+  const theirFunctions = stepsIn(line).filter(
+    ({ node }) => node?.type === 'Function' && theirWords.includes(node.name.value),
+  );
+
+  let skipped = [...others, ...theirFunctions];
+  for (;;) {
+    const reached = stepsIn(line, skipped);
+    const words = new Set([...operands, ...reached.flatMap(wordsOf)]);
+    const unnamed = skipped.filter((step) => !namesOf(step).some((name) => words.has(name)));
+    if (unnamed.length === skipped.length) return reached.flatMap(({ calls }) => calls);
+    skipped = unnamed;
+  }
+}
+
+const stepsIn = (step: Step, skipped: readonly Step[] = []): Step[] =>
+  skipped.includes(step) ? [] : [step, ...step.steps.flatMap((one) => stepsIn(one, skipped))];
+
+const wordsOf = ({ node }: Step): string[] =>
+  node?.type === 'Command' ? [nameOf(node), ...node.args.map((word) => readWord(word).text)] : [];
+
+function namesOf({ node }: Step): string[] {
+  if (node?.type === 'Function') return [node.name.value];
+  return node?.type === 'CaseItem' ? node.pattern.map(({ value }) => value) : [];
 }
 
 const variableOf = (word: string): string | undefined =>

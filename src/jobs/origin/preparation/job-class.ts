@@ -8,6 +8,7 @@ import {
   readScripts,
   surelyCallsContainerTool,
   toolsAsCalled,
+  withoutUnreachedSweeps,
 } from '../../../commands/index.ts';
 import {
   type ClassContext,
@@ -117,7 +118,11 @@ export async function classifyInProject(
       ...search,
       (call, line) => isContainerServer(call) && waitsFor(call, line),
     ));
-  return classifyWithKnownScripts({ calls, isContainerToolSure, isContainerServerSure });
+  return classifyWithKnownScripts({
+    calls: await withoutUnreachedSweeps(calls, reader, variables),
+    isContainerToolSure,
+    isContainerServerSure,
+  });
 }
 
 const keyOf = ({ directory, assigned, argv }: Invocation): string =>

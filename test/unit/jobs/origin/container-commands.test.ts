@@ -90,6 +90,21 @@ restart:
 \tdocker rm -f $(NAME)
 \tdocker run -d --name $(NAME) postgres
 `,
+    'tagged/Makefile': `TAG := $(shell git rev-parse HEAD)
+restart:
+\tdocker rm -f app-$(TAG)
+\tdocker run -d --name app-$(TAG) app
+`,
+    'scripts/dev': `#!/bin/sh
+wipe() { docker system prune -f; }
+case $1 in
+up) docker compose up -d;;
+clean) docker volume prune -f;;
+wipe) wipe;;
+reset) "$0" clean; docker compose up -d;;
+fresh) wipe; docker compose up -d;;
+esac
+`,
     'scripts/asks.sh': 'command -v docker || echo none\n',
     'package.json': JSON.stringify({ scripts: { test: 'make test', stack: 'docker compose up' } }),
   });
@@ -282,6 +297,12 @@ describe('a machine whose engine is closed', () => {
     'docker ps -aq | while read id; do docker rm -f "$id"; done',
     "sh -c 'docker rm -f $(docker ps -aq)'",
     'cd engine && make clean',
+    'scripts/dev clean',
+    'scripts/dev reset',
+    'scripts/dev fresh',
+    'scripts/dev up clean',
+    'scripts/dev up && scripts/dev wipe',
+    'docker compose up -d && scripts/dev "$TASK"',
   ])('`%s` would remove what another node has, and stays on it', async (line) => {
     const { mustLeave, jobClass, reasonToStay } = await placementOf(line, closed);
 
@@ -299,6 +320,8 @@ describe('a machine whose engine is closed', () => {
     'docker exec app rm $(cat files)',
     'docker build -t app:$(git describe) .',
     'cd engine && make restart',
+    'cd tagged && make restart',
+    'scripts/dev up',
   ])('`%s` removes at most what it names, and leaves it', async (line) => {
     expect((await placementOf(line, closed)).mustLeave).toBeDefined();
   });
