@@ -221,6 +221,19 @@ describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, configured here 
   });
 });
 
+describe.skipIf(lacks('Linux', 'make', 'gcc'))('configure, run here earlier', () => {
+  it('a header that differs between the machines is not called out of date', async () => {
+    const cwd = project({
+      'main.c': 'int main() {}',
+      Makefile: 'build/p: main.c\n\tcc -o $@ main.c\n',
+      configure: 'mkdir -p build; cd build; echo "$HOME" | tee config.h config.status config.log',
+    });
+    shell(cwd, 'sh configure; make');
+    await edit(cwd, { 'README.md': 'new' });
+    expect(await resultOn('older', cwd, 'sh configure && make')).toEqual(UP_TO_DATE);
+  });
+});
+
 describe.skipIf(lacks('Linux', 'cmake', 'make', 'gcc'))('CMake, never configured here', () => {
   const builtOnOlder = sharedRun(async () => {
     const cwd = project({

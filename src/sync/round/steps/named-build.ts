@@ -1,6 +1,5 @@
 // Finds what is to be fetched after a build on a named node, and what can't come and so fails the
 // command. `src/sync/rules/round/named-builds.ts` has the rule.
-import { posix } from 'node:path';
 import { escapeControls, pathWord, textOfBytes } from '../../../util/index.ts';
 import { OLDEST_US } from '../../rules/round/file-times.ts';
 import {
@@ -100,9 +99,7 @@ async function reportOutdatedFolders(
     const programs = await machineCodeAmong(tree, filesOf(there, differing));
 
     const name = textOfBytes(folder) || '.';
-    const remedy = states.here.has(posix.join(folder, 'CMakeCache.txt'))
-      ? `run \`cmake ${pathWord(name)}\` here, in the project's folder,`
-      : 'build it here once';
+    const remedy = `run \`cmake ${pathWord(name)}\` here, in the project's folder,`;
     report.notifyIfAny(
       differing.filter((path) => !programs.has(path)),
       (names) =>

@@ -126,9 +126,10 @@ const TEST_LIST = /(?:^|\/)CTestTestfile\.cmake$/;
 const C_CODE = /\.(?:[ch](?:pp|xx)?|cc|hh)$/;
 
 /**
- * By each folder that was configured here, the files that the node has configured from later sources.
- * They are not fetched, since they may as well hold what was found on that machine. If they differ
- * from those here, the folder here is out of date.
+ * By each folder that CMake has configured here, the files that the node has configured from later
+ * sources. They are not fetched, since they may as well hold what was found on that machine. If they
+ * differ from those here, the folder here is out of date. `meson test` and `make check` bring their
+ * folders up to date by themselves, and `ctest` does not.
  *
  * An edit of C code changes only a copy of that file or, by a glob, the list of tests. Without this
  * exception, each edit would make a `config.h` that differs between the machines look outdated.
@@ -148,7 +149,8 @@ export function configuredFromLaterSources(
   const byFolder = new Map<string, string[]>();
   for (const [folder, configuredUs] of timesHere) {
     const isSubBuild = foldersAbove(folder).some((above) => timesHere.has(above));
-    if (configuredUs <= OLDEST_US || isSubBuild) continue;
+    const isOfCMake = here.has(folder === '' ? 'CMakeCache.txt' : `${folder}/CMakeCache.txt`);
+    if (configuredUs <= OLDEST_US || isSubBuild || !isOfCMake) continue;
 
     const edits = pathsWhere(
       here,
