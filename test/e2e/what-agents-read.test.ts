@@ -190,6 +190,23 @@ it('a check leaves without a notice, although a skipped file sets a variable for
   expect((await forBundle()).checked).toMatchObject({ executed_on: 'tower', notices: [] });
 });
 
+it.each([
+  { line: 'npx tsc -b', where: 'tower' },
+  { line: 'npm run ci', where: 'tower' },
+  { line: 'npx tsc -b && npx vite build', where: 'here' },
+])('`$line` is routed to $where if a skipped file sets a variable for a bundle', async (row) => {
+  const cwd = project(`types-${row.line.length}`, 'true', {
+    '.env': `VITE_API=${VALUE}\n`,
+    'package.json': '{"scripts":{"ci":"tsc && make check"}}',
+    'node_modules/.bin/tsc': '',
+    'node_modules/.bin/vite': '',
+  });
+  await typed(cwd, 'git init -q; chmod +x node_modules/.bin/*; meshwork secrets skip .env');
+  expect(await mesh.node('desk').json(['explain', '--', row.line], { cwd })).toMatchObject({
+    route: expect.stringMatching(`^${row.where}:`),
+  });
+});
+
 it('a build on a named node names the skipped file that sets a variable for its bundle', async () => {
   expect((await forBundle()).builtAgain.notices).toContainEqual(NAMES_SKIPPED);
 });

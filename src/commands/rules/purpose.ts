@@ -47,6 +47,14 @@ export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
 
+const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
+
+/** Only tsconfig.json tells whether `tsc` checks or builds, and it makes no bundle either way. */
+export const onlyChecksOrRunsTsc = (working: readonly WorkingCommand[]): boolean =>
+  working
+    .filter((one) => one.class !== 'light' && !TYPESCRIPT_COMPILERS.has(one.invocation.name))
+    .every((one) => (purposeOf(one) ?? 'check') === 'check');
+
 interface Line {
   readonly purpose: Purpose;
   readonly invocations: readonly Invocation[];

@@ -21,6 +21,7 @@ import {
   type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
+import { isRunToBuild } from '../../commands/rules/purpose.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -172,11 +173,13 @@ export class ProjectService {
     const installDifferences = await this.installs.differences(scanned);
     // A build that can't run here, as one of an image without an engine, only gets the notice.
     const canRunHere = classified.mustLeave === undefined;
+    const mayBundle = classified.onlyChecksOrRunsTsc !== true || isRunToBuild(classified);
     const facts = {
       scanned,
       purpose: classified.purpose,
       canRunHere,
-      reasonOfBundle: canRunHere ? await whyBundleStays(scanned, classified.env ?? {}) : null,
+      reasonOfBundle:
+        canRunHere && mayBundle ? await whyBundleStays(scanned, classified.env ?? {}) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       machinesRouteOs: () => currentRouteOs(home.config, config),
       installDifferences,

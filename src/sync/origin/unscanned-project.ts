@@ -24,6 +24,7 @@ export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
+  Partial<Pick<Classification, 'onlyChecksOrRunsTsc'>> &
   Pick<JobProject, 'view' | 'coverage'> & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
