@@ -184,21 +184,22 @@ const workTreeKeysIn = (all: StoredDecisions, shared: string): string[] =>
   Object.keys(all).filter((key) => key.startsWith(`${shared} for /`));
 
 const overrule = (weaker: Decisions, stronger: Decisions): Decisions => ({
-  ...withoutSending(weaker, [stronger]),
+  ...withoutSending(weaker, [new DecidedSecrets(stronger)]),
   ...stronger,
 });
 
-const withSkipWinning = (all: readonly Decisions[]): Decisions =>
-  Object.fromEntries(all.flatMap((decided) => Object.entries(withoutSending(decided, all))));
+function withSkipWinning(all: readonly Decisions[]): Decisions {
+  const decided = all.map((one) => new DecidedSecrets(one));
+  return Object.fromEntries(all.flatMap((one) => Object.entries(withoutSending(one, decided))));
+}
 
 const skips = (decided: DecidedSecrets, key: string): boolean =>
   (decided.ofName(key) ?? decided.ofFolders(key)) === 'skip';
 
 /** The decisions, except those that would send what one of the others skips. */
-function withoutSending(decisions: Decisions, others: readonly Decisions[]): Decisions {
-  const decided = others.map((other) => new DecidedSecrets(other));
+function withoutSending(decisions: Decisions, others: readonly DecidedSecrets[]): Decisions {
   const kept = Object.entries(decisions).filter(
-    ([key, decision]) => decision === 'skip' || !decided.some((other) => skips(other, key)),
+    ([key, decision]) => decision === 'skip' || !others.some((other) => skips(other, key)),
   );
   return Object.fromEntries(kept);
 }
