@@ -444,6 +444,8 @@ export interface ApiResults {
     readonly names_runner?: true;
     /** They name a build tool that runs several compilers at once. */
     readonly names_build?: true;
+    /** They name a command that the project's `[classes]` bind. */
+    readonly names_bound?: true;
     readonly locks?: readonly string[];
   };
   readonly cancel: {

@@ -33,6 +33,10 @@ export async function splitJobOf(
 ): Promise<SplitJob | string> {
   // The daemon refuses this if the project's settings are wrong. The job itself reports that later.
   const classified = await api.call('classify', { spec: asked }).catch(nullIfRefused);
+  // A part calls the runner itself, so the project's pattern for a script would not keep it here.
+  if (classified?.names_bound === true && asked.target.kind !== 'node')
+    return 'the suite runs whole: .meshwork.toml binds it to this machine';
+
   const spec = { ...asked, locks: (classified ?? asked).locks?.slice() };
   const whyWhole = await whyNotFromHere(api, spec, classified?.names_runner === true);
   if (whyWhole !== null) return `the suite runs whole: ${whyWhole}`;

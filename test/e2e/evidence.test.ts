@@ -149,6 +149,22 @@ describe('with `[classes]` in the project', () => {
       '`node render.js` is bound by .meshwork.toml',
     );
   });
+
+  it.each([
+    ['runs whole and here', [], /^(?:desk\n)+$/],
+    ['is sent to a node that is named', ['--on', 'tower'], /tower/],
+  ])('with `--split`, a suite that is listed as bound %s', async (_, flags, nodes) => {
+    const root = mesh.folder(`cloud-${flags.length}`);
+    const notes = join(mesh.folder('notes'), `cloud-${flags.length}`);
+    const test = `require('node:fs').appendFileSync(${JSON.stringify(notes)}, require('node:path').basename(process.env.MESHWORK_HOME) + '\\n');`;
+    writeTree(root, {
+      '.meshwork.toml': '[classes]\nbound = ["npm run cloud"]\n',
+      'package.json': JSON.stringify({ scripts: { cloud: 'node --test' } }),
+      ...Object.fromEntries(['a', 'b', 'c', 'd'].map((name) => [`${name}.test.js`, test])),
+    });
+    await desk.must(['run', '--split', ...flags, '--', 'npm run cloud'], { cwd: root });
+    expect(readFileSync(notes, 'utf8')).toMatch(nodes);
+  });
 });
 
 describe('after one run here', () => {

@@ -18,6 +18,7 @@ import {
 import { type ClassLists, matchClass } from '../../../commands/rules/classes/class-lists.ts';
 import { CONTAINER_TOOLS, isContainerCall } from '../../../commands/rules/classes/containers.ts';
 import { isContainerServer } from '../../../commands/rules/classes/container-servers.ts';
+import { boundPatternOfProject } from '../../../commands/rules/classes/invocation-class.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import { isParallelBuild } from '../../../commands/rules/parallel-builds.ts';
@@ -279,6 +280,7 @@ export async function classOf(
   const belongsHere = when === 'never' || (isLight && !hasRequirements(spec.requires));
   // Only a job can hold a lock, or tell of a fault in the project's settings or of a missing engine.
   const needsJob = locks.length > 0 || settingsFault !== null || mayMissEngine(classified, probe);
+  const isBound = (call: Invocation): boolean => boundPatternOfProject(call, lists) !== null;
 
   return {
     class: jobClass,
@@ -288,6 +290,7 @@ export async function classOf(
     ...(locks.length > 0 && { locks }),
     ...(classified.invocations.some(isTestRunner) && { names_runner: true }),
     ...(classified.invocations.some(isParallelBuild) && { names_build: true }),
+    ...(jobClass === 'bound' && classified.invocations.some(isBound) && { names_bound: true }),
   };
 }
 
