@@ -145,9 +145,11 @@ function isUnreadStep({ isUnread = false, lines, folder, variables = {} }: TaskS
 
 /** The step as a shell script, in which each line has a shell of its own. */
 function scriptOf(step: TaskStep): string {
-  const exports = Object.entries(step.variables ?? {})
+  const assignments = Object.entries(step.variables ?? {})
     .filter(([name]) => VARIABLE_NAME.test(name))
-    .map(([name, value]) => `export ${name}=${quoteWord(value)}`);
+    .map(([name, value]) => `${name}=${quoteWord(value)}`);
+  // One command sets them all, since only so many commands of a line are followed.
+  const exports = assignments.length === 0 ? [] : [`export ${assignments.join(' ')}`];
   const lines = isUnreadStep(step) ? [...step.lines, UNREAD] : step.lines;
   return [...exports, ...lines.map((line) => `(${line}\n)`)].join('\n');
 }

@@ -37,7 +37,8 @@ const SUBCOMMANDS =
 const OPTIONS =
   wordSet(`t target targets p project projects c configuration prod all exclude base head
   files uncommitted untracked parallel maxParallel nxBail skipNxCache skipRemoteCache verbose
-  outputStyle tui cloud scope ignore since stream concurrency includeDependencies includeDependents`);
+  outputStyle tui cloud scope ignore since stream concurrency includeDependencies includeDependents
+  private prefix watch`);
 const OF_MANY = /^(?:run-many|affected(?::.*)?)$/;
 
 /** What the words of a call ask for. */

@@ -31,7 +31,7 @@ const WITH_ROOT = /^(?:--include-workspace-root|-iwr|foreach)$/;
 const WITH_ROOT_SETTING = /^include-?workspace-?root\W+true/im;
 const OPTIONS = wordSet(`-C --dir --prefix --cwd -F --filter --filter-prod -w --workspace -r
   --recursive -ws --workspaces --workspace-root --include-workspace-root -iwr --if-present -s --silent
-  --loglevel --reporter --color --no-color --stream --aggregate-output --parallel --sequential --sort
+  --quiet --loglevel --reporter --color --no-color --stream --aggregate-output --parallel --sequential --sort
   --no-sort --bail --no-bail --workspace-concurrency --elide-lines --bun`);
 /** Those of `yarn workspaces foreach`, whose letters may stand together. */
 const FOREACH_OPTION =

@@ -203,7 +203,8 @@ describe('a workspace of npm, Yarn, Bun or Lerna', () => {
     leaves: `npm test; npm run build -w @acme/ui; npm test --workspace=apps/web -- a.ts; npm test -w apps
       npm run lint --workspaces --if-present; npm --prefix apps/web test; yarn workspace web test
       yarn workspace web tsc; yarn workspaces foreach -A run lint; yarn --cwd apps/web build
-      bun run --filter '*' lint; bun --filter web test; lerna run lint; lerna run test --scope web`,
+      bun run --filter '*' lint; bun --filter web test; lerna run lint; lerna run test --scope web
+      lerna run lint --no-private --no-prefix; npm test -w web --quiet`,
     'needs evidence':
       'npm test -ws; yarn workspace @acme/db test; bun -F @acme/db test; lerna run test',
     stays: 'npm run build -w packages; yarn workspaces run build; lerna run build',
@@ -260,12 +261,13 @@ describe('a workspace of nx', () => {
       nx lint api; npm run lint; nx affected -t lint --base=main; nx affected:lint; nx check web
       nx run-many -t test build -p web ui; nx run-many --target=test --projects=tag:scope:web
       nx run-many -t test --exclude api,cli; nx run cli:test:js; nx verify api; cd apps/web && nx test
-      nx test --project=web; nx run-many -t build --exclude='apps/a*'; nx run web:test:ci`,
+      nx test --project=web; nx run-many -t build --exclude='apps/a*'; nx run web:test:ci
+      nx test web --watch=false; nx test web --no-watch`,
     'needs evidence': `nx test api; nx test cli; nx run-many -t test; nx affected -t test; nx test nobody
       nx run-many -t test -p 'a*'; nx verify api --command=x; nx format:write
       nx run-many -t test --exclude='cli,a*,!api'`,
     stays: `nx build api; nx affected -t build; nx integration web; nx e2e web; nx run api:verify:prod
-      nx verify api -c prod; nx run web:test:live`,
+      nx verify api -c prod; nx run web:test:live; nx test web --watch; nx test web --watch=true`,
   });
 
   it('a script that [classes] names counts behind nx', async () => {
@@ -415,6 +417,15 @@ describe('a Taskfile that takes in the tasks of another without a prefix', () =>
   cluster: kind create cluster`,
   });
   expectVerdicts(root, { leaves: 'task test', 'needs evidence': 'task lint', stays: 'task e2e' });
+});
+
+describe('a Taskfile with many variables and many tasks', () => {
+  const names = Array.from({ length: 24 }, (_, at) => `part${at}`);
+  const each = (value: string) => Object.fromEntries(names.map((name) => [name, value]));
+  const root = project({
+    'Taskfile.yml': { env: each('1'), tasks: { ...each('go test'), test: { deps: names } } },
+  });
+  expectVerdicts(root, { leaves: 'task test' });
 });
 
 describe('a workspace of 300 packages', () => {
