@@ -74,18 +74,31 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const counted = isGenerated
     ? []
     : shellLines.filter((_, at) => ofTasks.has(distinctLines[at] ?? ''));
+  const unneeded = shellLines.filter((_, at) => !needed.has(distinctLines[at] ?? ''));
+  const removals = expanded.flatMap((line) => removalsInFunctionsOf(line.text));
 
   return {
-    lines: shellLines,
+    lines: [...shellLines, ...removals],
     ofTasks: new Set(counted),
     isWhole: isGenerated ? goals.every(isUsualGoal) : !lacksRule && counted.length === ofTasks.size,
-    guessed: new Set(shellLines.filter((_, at) => !needed.has(distinctLines[at] ?? ''))),
+    guessed: new Set([...unneeded, ...removals]),
     usedVariables: new Set([...ofBuiltInRules, ...expanded].flatMap((one) => one.ofEnvironment)),
     goalKinds: isGenerated
       ? new Map(goals.map((goal) => [goal, 'generated']))
       : kindsOf(goals, rules),
     exported: exportedOf(variables),
   };
+}
+
+const REMOVAL_AS_ARGUMENT = /,[\s@-]*((?:docker|podman) (?:\w+ )?(?:rmi?|stop|kill)) [^,;]*\$/g;
+
+/**
+ * Make's functions are not read, so `$(foreach c,$(shell docker ps -aq),docker rm $(c);)` would look
+ * like a mere question, and empty the engine of another node. Its removal is added as a guess.
+ */
+function removalsInFunctionsOf(line: string): string[] {
+  if (!line.includes('$(shell ')) return [];
+  return [...line.matchAll(REMOVAL_AS_ARGUMENT)].map(([, removal]) => `${removal} $LISTED`);
 }
 
 /** Unless the makefile names one, this is the first target that is neither special nor a pattern. */

@@ -86,6 +86,14 @@ lint:
 clean:
 \tdocker compose down
 \tdocker rm -f $(IDS)
+each:
+\t$(foreach c,$(shell docker ps -aq),docker rm $(c);)
+any:
+\tdocker compose down
+\t$(if $(IDS), @docker container rm -f $(IDS))
+named:
+\tdocker compose down
+\t$(foreach c,db web,docker rm $(c);)
 restart:
 \tdocker rm -f $(NAME)
 \tdocker run -d --name $(NAME) postgres
@@ -297,6 +305,8 @@ describe('a machine whose engine is closed', () => {
     'docker ps -aq | while read id; do docker rm -f "$id"; done',
     "sh -c 'docker rm -f $(docker ps -aq)'",
     'cd engine && make clean',
+    'cd engine && make each',
+    'cd engine && make any',
     'scripts/dev clean',
     'scripts/dev reset',
     'scripts/dev fresh',
@@ -320,6 +330,7 @@ describe('a machine whose engine is closed', () => {
     'docker exec app rm $(cat files)',
     'docker build -t app:$(git describe) .',
     'cd engine && make restart',
+    'cd engine && make named',
     'cd tagged && make restart',
     'scripts/dev up',
   ])('`%s` removes at most what it names, and leaves it', async (line) => {
