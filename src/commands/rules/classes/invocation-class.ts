@@ -1,6 +1,8 @@
 // Finds the class of one call of a program, and the reason for it.
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
+import { scriptCallOf } from '../shell/package-scripts.ts';
+import { literal } from '../shell/word-paths.ts';
 import { asksForHelpOrVersion, type ClassWithReason } from './class-by-operands.ts';
 import {
   builtInPatterns,
@@ -29,7 +31,7 @@ export function classifyInvocation(
   return { class: 'bound', reason: `\`${pattern}\` is bound by .meshwork.toml` };
 }
 
-/** The project's pattern that fits a call, or the file that it runs; null if none does. */
+/** The project's pattern that fits a call, or the script or file that it runs; null if none does. */
 export function boundPatternOfProject(
   invocation: Invocation,
   { boundByProject }: ClassLists,
@@ -38,7 +40,11 @@ export function boundPatternOfProject(
   const { name, args } = invocation;
   const file = fileRunBy(invocation) ?? name;
   const ofFile = file === name ? null : matchClass(boundByProject, file, args.slice(1));
-  return (matchClass(boundByProject, name, args) ?? ofFile)?.pattern ?? null;
+  const script = scriptCallOf(name, args);
+  const ofScript =
+    script &&
+    matchClass(boundByProject, 'npm', [...['run', script.name].map(literal), ...script.args]);
+  return (matchClass(boundByProject, name, args) ?? ofScript ?? ofFile)?.pattern ?? null;
 }
 
 /**

@@ -249,6 +249,8 @@ it('the `heavy` of a project holds in its folders below', async () => {
 it.each([
   { bound: 'npm run lint', line: 'npm run lint' },
   { bound: 'npm run lint', line: 'pnpm lint --fix' },
+  { bound: 'npm run lint', line: 'npm run-script lint' },
+  { bound: 'npm run lint', line: 'node --run lint' },
   { bound: 'eslint', line: 'npm run lint' },
   { bound: 'pytest tests/cloud*', line: 'uv run pytest -x tests/cloud/test_a.py' },
   { bound: 'make test', line: 'make lint test' },
