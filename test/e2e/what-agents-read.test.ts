@@ -2,6 +2,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
+import { MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, isAlive, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -15,7 +16,8 @@ let mesh: TestMesh;
 let shims: string;
 
 beforeAll(async () => {
-  const facts = { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } };
+  const tools = { ...MACHINE_TOOLS, zig: '0.13.0' };
+  const facts = { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1, tools } };
   mesh = await TestMesh.start(['desk', 'tower'], { facts, upFlags: { desk: ['--slots', '1'] } });
   shims = await mesh.node('desk').must(['shims', 'bash']);
 });
@@ -204,6 +206,14 @@ it.each([
   await typed(cwd, 'git init -q; chmod +x node_modules/.bin/*; meshwork secrets skip .env');
   expect(await mesh.node('desk').json(['explain', '--', row.line], { cwd })).toMatchObject({
     route: expect.stringMatching(`^${row.where}:`),
+  });
+});
+
+it('a skipped file keeps no build on a machine that lacks its tool', async () => {
+  const cwd = project('backend', 'true', { '.env': `VITE_API=${VALUE}\n` });
+  await typed(cwd, 'git init -q; meshwork secrets skip .env');
+  expect(await mesh.node('desk').json(['explain', '--', 'zig build'], { cwd })).toMatchObject({
+    would_run_on: 'tower',
   });
 });
 

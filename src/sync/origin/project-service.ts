@@ -172,7 +172,7 @@ export class ProjectService {
     const { registry, receiverOf, home, config } = this.#options;
     const installDifferences = await this.installs.differences(scanned);
     // A build that can't run here, as one of an image without an engine, only gets the notice.
-    const canRunHere = classified.mustLeave === undefined;
+    const canRunHere = classified.mustLeave === undefined && classified.lacksToolHere !== true;
     const mayBundle = classified.onlyChecksOrRunsTsc !== true || isRunToBuild(classified);
     const facts = {
       scanned,

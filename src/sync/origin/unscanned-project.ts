@@ -30,6 +30,8 @@ export type CommandFacts = ClassifiedCommand &
     readonly calls?: readonly ProgramCall[];
     /** The submitter's environment. */
     readonly env?: Variables;
+    /** It is a build, and only other nodes have one of its tools. */
+    readonly lacksToolHere?: boolean;
   };
 
 export interface Submission {

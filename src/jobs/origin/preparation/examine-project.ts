@@ -21,11 +21,13 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
+import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
+import { findToolsHere } from './job-class.ts';
 
 export interface ExaminedProject {
   /** The folders that would be sent; null if there are none. */
@@ -57,6 +59,7 @@ export async function examineProject(
     ...classified,
     mustLeave,
     coverage,
+    lacksToolHere: await buildsWithToolOfOthers(command, context),
     view: viewNeeds,
     calls: caller.calls,
     env: caller.env,
@@ -106,6 +109,24 @@ export async function examineProject(
     servers,
     coverage,
   };
+}
+
+/** Whether the command is a build that calls a tool which only other nodes have. */
+async function buildsWithToolOfOthers(
+  { spec, classified, variables }: ExaminedCommand,
+  { origin, probe }: PreparationContext,
+): Promise<boolean> {
+  if (classified.purpose !== 'build') return false;
+  const isOfAnyNode = (tool: string): boolean =>
+    origin.candidates().some(({ facts }) => hasProgram(facts, tool));
+  const tools = classified.tools.filter(
+    (tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool),
+  );
+  if (tools.length === 0) return false;
+
+  // The submitter's PATH may have more than this node's facts tell.
+  const found = await findToolsHere(tools, spec.cwd, probe, variables);
+  return tools.some((tool) => !found.includes(tool));
 }
 
 /**
