@@ -4,19 +4,20 @@ import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
 import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
 
-/** What takes longest begins first, since it would run on alone: tests of real machines, then of real daemons. */
-const FIRST = ['netns', 'e2e/cli-ending', 'e2e', 'mesh', 'contract', 'smoke'];
-const rank = ({ moduleId }: TestSpecification): number => {
-  const found = FIRST.findIndex((name) => relative('test', moduleId).startsWith(name));
-  return found === -1 ? FIRST.length : found;
-};
+/** The seconds that the files of the built product's tests take. The others are short. */
+const TIMES = JSON.parse(
+  readFileSync(new URL('test/times.json', import.meta.url), 'utf8'),
+) as Record<string, number>;
+const secondsOf = ({ moduleId }: TestSpecification): number =>
+  TIMES[relative('test', moduleId).replace(/\.test\.ts$/, '')] ?? 0;
 
+/** What takes longest begins first, since it would run on alone. */
 class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    return (await super.sort(files)).toSorted((a, b) => rank(a) - rank(b));
+    return (await super.sort(files)).toSorted((a, b) => secondsOf(b) - secondsOf(a));
   }
 
-  /** Deals the files out like cards, by suite and size, so that all shares take about as long. */
+  /** Deals the files out like cards, by time and size, so that all shares take about as long. */
   override async shard(files: TestSpecification[]): Promise<TestSpecification[]> {
     const { index, count } = this.ctx.config.shard ?? { index: 1, count: 1 };
     // Every machine must find the same order, so the durations that vitest remembers don't count.
@@ -24,7 +25,9 @@ class LongestFirst extends BaseSequencer {
     return files
       .toSorted(
         (a, b) =>
-          rank(a) - rank(b) || bytesOf(b) - bytesOf(a) || (a.moduleId < b.moduleId ? -1 : 1),
+          secondsOf(b) - secondsOf(a) ||
+          bytesOf(b) - bytesOf(a) ||
+          (a.moduleId < b.moduleId ? -1 : 1),
       )
       .filter((_, at) => at % count === index - 1);
   }

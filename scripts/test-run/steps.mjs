@@ -19,14 +19,11 @@ const WORKERS_MAX = 8;
 export const workersFor = (perCore) =>
   Math.min(WORKERS_MAX, Math.ceil(availableParallelism() * perCore));
 
-function printSlowest(files) {
-  const timed = files.map(({ name, startTime, endTime }) => ({
-    name: relative('.', name),
-    seconds: (endTime - startTime) / 1000,
-  }));
-  const slowest = timed.toSorted((a, b) => b.seconds - a.seconds).slice(0, SLOWEST_SHOWN);
+/** @param {Map<string, number>} secondsOfFiles */
+function printSlowest(secondsOfFiles) {
+  const slowest = [...secondsOfFiles].toSorted(([, a], [, b]) => b - a).slice(0, SLOWEST_SHOWN);
   console.log('The test files that took longest:');
-  for (const { name, seconds } of slowest)
+  for (const [name, seconds] of slowest)
     console.log(`${seconds.toFixed(0).padStart(5)} s  ${name}`);
 }
 
@@ -48,6 +45,8 @@ export class Steps {
   failed = 0;
   /** The titles of the steps that have failed. */
   failures = [];
+  /** How long each test file took when it first ran, by its path. */
+  secondsOfFiles = new Map();
   #folder;
   #environment;
   /** For each step that runs: the function that ends it, and resolves once it has ended. */
@@ -83,19 +82,21 @@ export class Steps {
    */
   async test(title, words, { node = process.execPath, env = {}, workers, showsSlowest = false }) {
     const report = join(this.#folder, `${title.replaceAll(' ', '-')}.json`);
+    const timesFile = `${report}.times`;
     const vitest = [
       node,
       'node_modules/vitest/vitest.mjs',
       'run',
       '--reporter=dot',
       '--reporter=./scripts/test-run/early-failures.mjs',
+      '--reporter=./scripts/test-run/file-times.mjs',
       '--reporter=json',
       `--outputFile.json=${report}`,
       `--maxWorkers=${workers}`,
     ];
     const environment = { ...this.#environment, MESHWORK_TEST_BUILT: '1', NO_COLOR: '1', ...env };
     const isGood = await this.#run(title, [...vitest, ...words], {
-      env: environment,
+      env: { ...environment, TEST_TIMES_FILE: timesFile },
       isLive: true,
     });
     if (!existsSync(report)) {
@@ -106,7 +107,9 @@ export class Steps {
     const { numPassedTests, numFailedTests, testResults } = JSON.parse(
       readFileSync(report, 'utf8'),
     );
-    if (showsSlowest) printSlowest(testResults);
+    const times = Object.entries(JSON.parse(readFileSync(timesFile, 'utf8')));
+    this.secondsOfFiles = new Map([...times, ...this.secondsOfFiles]);
+    if (showsSlowest) printSlowest(this.secondsOfFiles);
     printFailed(testResults);
     this.passed += numPassedTests;
     // Vitest can fail outside of any test: in a setup, or by an error that nobody handled.

@@ -3,18 +3,12 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 
-/** By what the tests need them for. */
-const PACKAGES = {
-  // main.mjs installs the first package ahead of the others.
-  systems: ['debootstrap'],
-  basics: ['git', 'bash', 'procps', 'util-linux', 'tzdata', 'acl', 'shellcheck'],
-  networks: ['iproute2', 'nftables', 'avahi-daemon', 'avahi-utils', 'dbus', 'openssh-server'],
-  services: ['systemd', 'postgresql', 'munge', 'slurm-client', 'slurmd', 'slurmctld'],
+/** Every long run installs these: they are small, and many tests use them. */
+const BASICS = {
+  system: ['git', 'bash', 'procps', 'util-linux', 'tzdata', 'acl', 'systemd', 'shellcheck'],
+  networks: ['iproute2', 'nftables'],
   terminals: ['zsh', 'fish', 'busybox', 'tmux', 'vim-tiny'],
-  disks: ['exfat-fuse', 'exfatprogs', 'bindfs'],
-  compilers: ['gcc', 'g++', 'libc6-dev', 'clang', 'clang-19', 'clang-tools-19', 'distcc', 'ccache'],
-  builds: ['make', 'cmake', 'ninja-build', 'meson', 'maven', 'composer'],
-  arm64: ['gcc-aarch64-linux-gnu', 'libc6-dev-arm64-cross', 'qemu-user'],
+  builds: ['gcc', 'g++', 'libc6-dev', 'make', 'cmake', 'ninja-build'],
   python: [
     'python3-venv',
     'python3-setuptools',
@@ -22,8 +16,23 @@ const PACKAGES = {
     'python3-pytest-cov',
     'python3-coverage',
   ],
-  browsers: ['chromium', 'firefox-esr'],
   others: ['sqlite3', 'parallel', 'libarchive-tools', 'rsync', 'patch', 'ripgrep'],
+};
+
+/** The further packages, by the names under which test/tools.json lists the tests that need them. */
+export const PACKAGES = {
+  // install.mjs installs the first package ahead of the others.
+  debian13: ['debootstrap'],
+  arm64: ['gcc-aarch64-linux-gnu', 'libc6-dev-arm64-cross', 'qemu-user'],
+  avahi: ['avahi-daemon', 'avahi-utils', 'dbus'],
+  browsers: ['chromium', 'firefox-esr'],
+  compilers: ['clang', 'clang-19', 'clang-tools-19', 'distcc', 'ccache', 'meson'],
+  composer: ['composer'],
+  disks: ['exfat-fuse', 'exfatprogs', 'bindfs'],
+  maven: ['maven'],
+  postgresql: ['postgresql'],
+  slurm: ['munge', 'slurm-client', 'slurmd', 'slurmctld'],
+  sshd: ['openssh-server'],
 };
 
 /** A package asks this program whether it may start its service: see invoke-rc.d(8). */
@@ -45,10 +54,14 @@ export const canBootstrapDebian13 = () =>
   /^VERSION_CODENAME=bookworm$/m.test(readFileSync('/etc/os-release', 'utf8')) &&
   spawnSync('unshare', ['--mount', 'true']).status === 0;
 
-/** The packages that this run is to install. Only root on a system with apt installs any. */
-export function missingPackages() {
+/**
+ * The packages that this run is to install. Only root on a system with apt installs any.
+ * @param {string[]} needs names of test/tools.json
+ */
+export function missingPackages(needs) {
   if (!canUseApt()) return [];
-  const wanted = Object.values(PACKAGES).flat();
+  const further = Object.entries(PACKAGES).filter(([need]) => needs.includes(need));
+  const wanted = [...further.flatMap(([, names]) => names), ...Object.values(BASICS).flat()];
   const states = outputOf('dpkg-query', '-W', '-f=${Package} ${db:Status-Status}\n', ...wanted);
   return wanted.filter((name) => !states.split('\n').includes(`${name} installed`));
 }

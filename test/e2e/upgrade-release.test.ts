@@ -13,6 +13,7 @@ import {
   buildAt,
   EIGHTH_RELEASE,
   hasCommit,
+  NINTH_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
 } from '../fixtures/other-builds.ts';
@@ -26,8 +27,9 @@ import { until } from '../fixtures/until.ts';
 const EARLIER = [
   { version: '1.2.0', commit: SIXTH_RELEASE },
   { version: '1.3.0', commit: SEVENTH_RELEASE },
+  { version: '1.4.0', commit: EIGHTH_RELEASE },
 ];
-const PREVIOUS = { version: '1.4.0', commit: EIGHTH_RELEASE };
+const PREVIOUS = { version: '1.5.0', commit: NINTH_RELEASE };
 const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [

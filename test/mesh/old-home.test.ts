@@ -11,6 +11,7 @@ import {
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   hasCommit,
+  NINTH_RELEASE,
   RELEASED,
   SECOND_RELEASE,
   SEVENTH_RELEASE,
@@ -28,8 +29,9 @@ const EARLIER = [
   FIFTH_RELEASE,
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
+  EIGHTH_RELEASE,
 ];
-const RELEASES = [...someOf(EARLIER, 4), EIGHTH_RELEASE].filter(hasCommit);
+const RELEASES = [...someOf(EARLIER, 4), NINTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:

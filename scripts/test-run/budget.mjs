@@ -1,0 +1,57 @@
+// Chooses the tests of the built product for `scripts/test --ci`, so that it ends in time whatever
+// has changed.
+import { createHash } from 'node:crypto';
+import { builtTests, needsOf, readTable } from './test-files.mjs';
+
+/** The commit of 1.5.0. */
+export const LAST_RELEASE = '8f3411da2';
+
+/** The times of test/times.json are those of a slow machine on which this many files ran at once. */
+const FILES_AT_ONCE = 4;
+/**
+ * What the tests of the built product may take there, in seconds. The rest of the 45 minutes goes to
+ * installing, the static checks and the tests in one process, and leaves room for a slow day.
+ */
+export const BUDGET_S = 24 * 60;
+
+/** Every run takes these, although they build an earlier release. */
+const UPGRADES = ['e2e/upgrade-release'];
+
+/**
+ * @param {string[]} names of tests
+ * @returns {number} the seconds that they take together. One without a time counts as the longest
+ */
+export function secondsOf(names) {
+  const times = readTable('times');
+  const longest = Math.max(...Object.values(times));
+  return names.reduce((sum, name) => sum + (times[name] ?? longest), 0) / FILES_AT_ONCE;
+}
+
+/**
+ * @param {string[]} names
+ * @param {string} seed
+ */
+function shuffled(names, seed) {
+  const lotOf = (name) => createHash('sha256').update(`${seed} ${name}`).digest().readUInt32BE();
+  return names.toSorted((a, b) => lotOf(a) - lotOf(b));
+}
+
+/**
+ * Takes all tests with plain daemons. Of the costly ones, which test/tools.json lists, it takes the
+ * touched ones and then others, each in the order of the seed, as long as they fit.
+ * @param {string[]} touched names of tests
+ * @param {string} seed
+ * @returns {{ chosen: string[], leftOut: string[] }}
+ */
+export function chooseWithinBudget(touched, seed) {
+  const isCostly = (name) => needsOf([name]).length > 0 && !UPGRADES.includes(name);
+  const costly = shuffled(builtTests().filter(isCostly), seed);
+  const chosen = builtTests().filter((name) => !isCostly(name));
+
+  const touchedFirst = [
+    ...costly.filter((name) => touched.includes(name)),
+    ...costly.filter((name) => !touched.includes(name)),
+  ];
+  for (const name of touchedFirst) if (secondsOf([...chosen, name]) <= BUDGET_S) chosen.push(name);
+  return { chosen, leftOut: builtTests().filter((name) => !chosen.includes(name)) };
+}

@@ -1,0 +1,139 @@
+/**
+ * The tables by which `scripts/test --ci` and `--changed` choose tests are complete. This file
+ * imports plain JavaScript, so tsconfig.json leaves it out.
+ */
+import { readFileSync } from 'node:fs';
+import { describe, expect, it } from 'vitest';
+import {
+  BUDGET_S,
+  chooseWithinBudget,
+  LAST_RELEASE,
+  secondsOf,
+} from '../../scripts/test-run/budget.mjs';
+import { PACKAGES } from '../../scripts/test-run/system-packages.mjs';
+import {
+  builtTests,
+  inProcessTests,
+  matcherOf,
+  needsOf,
+  pathOf,
+  pathsBelow,
+  readTable,
+} from '../../scripts/test-run/test-files.mjs';
+import {
+  CONDA_TOOLS,
+  DEBIAN_13,
+  DEBIAN_TOOLS,
+  NEWEST_NODE,
+  NPM_TOOLS,
+} from '../../scripts/test-run/tools.mjs';
+import { testsTouchedBy } from '../../scripts/test-run/touched-tests.mjs';
+import { INSTALLED_IN } from '../fixtures/real-tools.ts';
+import { drawSeed } from '../fixtures/seed.ts';
+
+const BUILT = builtTests();
+const ALL = [...inProcessTests(), ...BUILT];
+const SOURCE = [
+  ...['src', 'scripts', 'docs', 'integrations'].flatMap(pathsBelow),
+  'README.md',
+  'package.json',
+];
+const SUBJECTS = Object.values(readTable('subjects'));
+
+const textOf = (name) => readFileSync(pathOf(name), 'utf8');
+const matchingNothing = (patterns, texts) =>
+  patterns.filter((pattern) => !texts.some(matcherOf([pattern])));
+
+describe('test/subjects.json', () => {
+  it('each file of built tests is reached from the source that it tests: else list it in test/subjects.json', () => {
+    const reached = SUBJECTS.flatMap(({ source, tests }) => {
+      const changed = SOURCE.find(matcherOf(source));
+      return testsTouchedBy([changed]).filter(matcherOf(tests));
+    });
+    expect(BUILT.filter((name) => !reached.includes(name))).toEqual([]);
+  });
+
+  it('each pattern of a subject matches a file', () => {
+    for (const { source, tests } of SUBJECTS)
+      expect([...matchingNothing(source, SOURCE), ...matchingNothing(tests, BUILT)]).toEqual([]);
+  });
+
+  it.each([
+    { changed: 'src/sync/round/round.ts', test: 'e2e/laws-merges' },
+    { changed: 'src/split/suites/summary.ts', test: 'e2e/split-vitest' },
+    { changed: 'src/agents/shims/shim.sh', test: 'e2e/shims' },
+    { changed: 'src/sync/executor/compose/names.sh', test: 'netns/containers' },
+    { changed: 'src/jobs/rules/scheduling/ranking.ts', test: 'e2e/cli-placement' },
+    { changed: 'test/netns/containers/two-macs.ts', test: 'netns/containers' },
+    { changed: 'test/fixtures/booted-machine.sh', test: 'netns/booted' },
+    { changed: 'test/e2e/ui.test.ts', test: 'e2e/ui' },
+  ])('a change of $changed touches $test', ({ changed, test }) => {
+    expect(testsTouchedBy([changed])).toContain(test);
+  });
+
+  it('a change of one subject leaves the tests of others out', () => {
+    expect(testsTouchedBy(['src/web/server.ts'])).toEqual(['e2e/ui']);
+  });
+
+  it('source that no subject lists touches every test', () => {
+    expect(testsTouchedBy(['src/a-new-folder/file.ts'])).toEqual(BUILT);
+  });
+});
+
+describe('test/tools.json', () => {
+  const table = readTable('tools');
+
+  it('each tool that a run can install is listed with the tests that need it', () => {
+    const tables = [PACKAGES, NPM_TOOLS, NEWEST_NODE, CONDA_TOOLS, DEBIAN_TOOLS, DEBIAN_13];
+    const needs = ['earlier releases', 'basic tools, at length', ...tables.flatMap(Object.keys)];
+    expect(new Set(Object.keys(table))).toEqual(new Set(needs));
+  });
+
+  it('each pattern of a tool matches a file', () => {
+    expect(matchingNothing(Object.values(table).flat(), ALL)).toEqual([]);
+  });
+
+  it('a test that asks for a fetched tool is listed under it in test/tools.json', () => {
+    const unlisted = ALL.flatMap((name) =>
+      [...textOf(name).matchAll(/toolFolder\('([^']+)'\)/g)]
+        .flatMap(([, program]) => INSTALLED_IN[program]?.split('/')[0] ?? [])
+        .filter((tool) => !needsOf([name]).includes(tool))
+        .map((tool) => `${name} needs ${tool}`),
+    );
+    expect(unlisted).toEqual([]);
+  });
+
+  it('a test that builds an earlier release is listed as costly in test/tools.json', () => {
+    const building = BUILT.filter((name) => textOf(name).includes('buildAt('));
+    expect(building.filter((name) => !needsOf([name]).includes('earlier releases'))).toEqual([]);
+  });
+});
+
+describe('the run for each change', () => {
+  const isPlain = (name) => needsOf([name]).length === 0;
+
+  it('each file of built tests has its time: else run `scripts/test --ci --record`', () => {
+    expect(Object.keys(readTable('times'))).toEqual(BUILT);
+  });
+
+  it('the run for each change keeps to its budget after a change of every subject', () => {
+    const { chosen } = chooseWithinBudget(BUILT, String(drawSeed()));
+    expect(secondsOf(chosen)).toBeLessThanOrEqual(BUDGET_S);
+  });
+
+  it('the run for each change has all tests with plain daemons, and the upgrade', () => {
+    const { leftOut } = chooseWithinBudget([], String(drawSeed()));
+    expect(leftOut.filter((name) => isPlain(name) || name === 'e2e/upgrade-release')).toEqual([]);
+  });
+
+  it('the run for each change has room for any one costly file that a change touches', () => {
+    const seed = String(drawSeed());
+    const isLeftOut = (name) => chooseWithinBudget([name], seed).leftOut.includes(name);
+    expect(BUILT.filter((name) => !isPlain(name) && isLeftOut(name))).toEqual([]);
+  });
+
+  it('the run for each change counts changes from the release that its test of upgrades starts with', () => {
+    const builds = readFileSync('test/fixtures/other-builds.ts', 'utf8');
+    expect([...builds.matchAll(/_RELEASE = '(\w+)'/g)].at(-1)?.[1]).toBe(LAST_RELEASE);
+  });
+});
