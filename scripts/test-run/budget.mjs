@@ -12,7 +12,7 @@ const FILES_AT_ONCE = 4;
  * What the tests of the built product may take there, in seconds. The rest of the 45 minutes goes to
  * installing, the static checks and the tests in one process, and leaves room for a slow day.
  */
-export const BUDGET_S = 24 * 60;
+export const BUDGET_S = 25 * 60;
 
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];

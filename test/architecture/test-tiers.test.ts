@@ -71,6 +71,12 @@ describe('test/subjects.json', () => {
     expect(testsTouchedBy([changed])).toContain(test);
   });
 
+  it('a change of the scheduler touches each test that asks for a route: else list it in test/subjects.json', () => {
+    const touched = testsTouchedBy(['src/jobs/rules/scheduling/placement.ts']);
+    const asking = BUILT.filter((name) => /\bexplain(_route)?['" ]|--auto\b/.test(textOf(name)));
+    expect(asking.filter((name) => !touched.includes(name))).toEqual([]);
+  });
+
   it('a change of one subject leaves the tests of others out', () => {
     expect(testsTouchedBy(['src/web/server.ts'])).toEqual(['e2e/ui']);
   });
