@@ -198,11 +198,15 @@ describe.each(RELEASES)('the upgrade of a mesh of $version', ({ version, commit 
     },
   );
 
-  it('`status` advises the upgrade of a node of an earlier release', async () => {
-    expect((await upgradeOfMesh()).notices).toContainEqual(
-      expect.stringMatching(`tower has the older version ${version}.*\`meshwork .*upgrade tower`),
-    );
-  });
+  // Until the next release, this build has the version of the last one.
+  it.runIf(version !== VERSION)(
+    '`status` advises the upgrade of a node of an earlier release',
+    async () => {
+      expect((await upgradeOfMesh()).notices).toContainEqual(
+        expect.stringMatching(`tower has the older version ${version}.*\`meshwork .*upgrade tower`),
+      );
+    },
+  );
 
   it('`upgrade` takes a node of an earlier release to this version while its jobs run', async () => {
     expect((await upgradeOfMesh()).upgrade).toMatchObject({
