@@ -36,6 +36,15 @@ const WITHOUT_VIEWS = [
   'sh',
 ];
 
+/** A daemon reads its facts once a second, so a command that follows at once may find it idle. */
+async function overloadHere(mesh: TestMesh): Promise<void> {
+  const here = mesh.node('here');
+  here.setFacts({ cpu_percent: 99 });
+  await here.sees('its own load', ({ nodes }) =>
+    nodes.some(({ name, status }) => name === 'here' && status === 'overloaded'),
+  );
+}
+
 describe('a command on another node', () => {
   let mesh: TestMesh;
   let project: string;
@@ -144,7 +153,7 @@ describe('a command on another node', () => {
     async () => {
       const cwd = mesh.folder('measured');
       writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n' });
-      mesh.node('here').setFacts({ cpu_percent: 99 });
+      await overloadHere(mesh);
       const ran = await mesh
         .node('here')
         .run(['run', '--json', '--', 'python3-coverage run app.py'], { cwd });
@@ -233,7 +242,7 @@ describe('a command on a node that can make no namespaces', () => {
     async function measure(name: string, settings: string, flags: readonly string[] = []) {
       const cwd = mesh.folder(name);
       writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n', '.coveragerc': settings });
-      mesh.node('here').setFacts({ cpu_percent: 99 });
+      await overloadHere(mesh);
       const ran = await run(['run', '--json', ...flags, '--', LINE], cwd);
       return { cwd, result: JSON.parse(ran.stdout.toString()) as Record<string, unknown> };
     }
