@@ -32,7 +32,11 @@ function bench(words: string, env: Record<string, string> = {}) {
 }
 
 it.runIf(canRun).each([
-  { words: '--only nothing', env: {}, message: 'there is no part nothing: give agents, idle-mesh' },
+  {
+    words: '--only nothing',
+    env: {},
+    message: 'there is no part nothing: give agents, test-first',
+  },
   {
     words: '--only builds',
     env: { PATH: '/nowhere' },
