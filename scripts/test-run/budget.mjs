@@ -9,10 +9,10 @@ export const LAST_RELEASE = '8f3411da2';
 /** The times of test/times.json are those of a slow machine on which this many files ran at once. */
 const FILES_AT_ONCE = 4;
 /**
- * What the tests of the built product may take there, in seconds. The rest of the 45 minutes goes to
- * installing, the static checks and the tests in one process, and leaves room for a slow day.
+ * What the tests of the built product may take there, in seconds. Installing, the static checks and
+ * the tests in one process add 9 minutes. The rest of the 45 is for days on which it is a third slower.
  */
-export const BUDGET_S = 25 * 60;
+export const BUDGET_S = 22 * 60;
 
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];
