@@ -9,7 +9,13 @@ import { VERSION } from '../../src/util/index.ts';
 import { findEngines, IMAGE } from '../fixtures/container-builder.ts';
 import { ContainerRig } from '../fixtures/container-rig.ts';
 import { CLI } from '../fixtures/nodes.ts';
-import { buildAt, EIGHTH_RELEASE, hasCommit, SEVENTH_RELEASE } from '../fixtures/other-builds.ts';
+import {
+  buildAt,
+  EIGHTH_RELEASE,
+  hasCommit,
+  NINTH_RELEASE,
+  SEVENTH_RELEASE,
+} from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
@@ -23,6 +29,7 @@ const LONG_JOB = 'echo begun; until [ -e gate ]; do sleep 0.1; done; echo made >
 const RELEASES = [
   { version: '1.3.0', commit: SEVENTH_RELEASE, followsContainers: false },
   { version: '1.4.0', commit: EIGHTH_RELEASE, followsContainers: true },
+  { version: '1.5.0', commit: NINTH_RELEASE, followsContainers: true },
 ].filter(({ commit }) => hasCommit(commit));
 type Release = (typeof RELEASES)[number];
 
