@@ -333,16 +333,23 @@ describe('answers', () => {
         ...ended,
       });
     let isLying = true;
-    link.answer('query.ask', ({ id }) => {
-      if (!isLying) return;
+    const lie = ({ id }: Message): void => {
       const answer = { kind: 'records', records: [forged()], more: 0, dropped_ms: null };
-      link.send({ t: 'query.answer', id, answer });
-      process.kill(daemonPid(friend), 'SIGCONT');
-    });
+      if (isLying) link.send({ t: 'query.answer', id, answer });
+    };
     try {
-      // A lie that comes a tenth of a second after the truth is heard by nobody: it comes first.
+      // After the first answer, the node waits only a tenth of a second for others. So it hears
+      // none until it is stopped, and goes on once both the lie and the truth are in its sockets.
       process.kill(daemonPid(friend), 'SIGSTOP');
-      const cancelled = await target.run(['cancel', job.id]);
+      const cancelling = target.run(['cancel', job.id]);
+      await link.next('query.ask');
+      process.kill(daemonPid(target), 'SIGSTOP');
+      link.answer('query.ask', lie);
+      process.kill(daemonPid(friend), 'SIGCONT');
+      await friend.status();
+      process.kill(daemonPid(target), 'SIGCONT');
+
+      const cancelled = await cancelling;
       expect(cancelled.code).toBe(125);
       expect(cancelled.stderr.toString()).toMatch(/each say that job/);
       for (const words of [
@@ -359,7 +366,7 @@ describe('answers', () => {
       }
     } finally {
       isLying = false;
-      process.kill(daemonPid(friend), 'SIGCONT');
+      for (const node of [friend, target]) process.kill(daemonPid(node), 'SIGCONT');
     }
     expect((await job.end()).out).toBe('1\n2\n');
 
