@@ -325,20 +325,20 @@ export class ProjectService {
    */
   async scanForStamp(spec: JobSpec): Promise<string | null> {
     const surveyed = await this.#surveyAround(spec, { isBusy: false, wantsStamp: true });
-    return surveyed?.survey.stamp ?? null;
+    return surveyed?.stamp ?? null;
   }
 
   /** A hash of the lockfiles of the command's project; '' if no project can be scanned. */
   async hashOfLockfiles(spec: JobSpec): Promise<string> {
     // The files are read anew, so the file watcher is good enough for finding them.
     const surveyed = await this.#surveyAround(spec, { isBusy: true });
-    return surveyed?.survey.lockfileHash ?? '';
+    return surveyed?.lockfileHash ?? '';
   }
 
   async #surveyAround(
     { cwd, sync }: JobSpec,
     wanted: Pick<SurveyRequest, 'isBusy' | 'wantsStamp'>,
-  ): Promise<{ readonly project: Project; readonly survey: Survey } | null> {
+  ): Promise<Survey | null> {
     try {
       const found = await this.#options.files.findProject(cwd, sync?.root ?? null);
       if (!found.ok || found.value === null) return null;
@@ -346,7 +346,7 @@ export class ProjectService {
       const scan = this.scanRequest(found.value, await settingsOf(found.value));
       const request = { ...wanted, scan, budget: null, nodesWithTree: [] };
       const scanned = await this.#options.files.survey(request);
-      return scanned.ok ? { project: found.value, survey: scanned.value } : null;
+      return scanned.ok ? scanned.value : null;
     } catch (error) {
       this.#options.log.warn('a project cannot be scanned', { cwd, error: messageOf(error) });
       return null;

@@ -163,13 +163,11 @@ const fromBody = (bytes: Uint8Array): number => bytes.length;
  * The segments of `Endpoint.stage` for bytes that the receiver has. It refuses a piece that does
  * not fit its read buffer.
  */
-const fromOwnFile = (source: Piece): Piece[] => piecesOf(source, BATCH_BYTES);
-
-function piecesOf({ path, offset, size }: Piece, bytesMax: number): Piece[] {
-  return Array.from({ length: Math.ceil(size / bytesMax) }, (_, index) => ({
+function fromOwnFile({ path, offset, size }: Piece): Piece[] {
+  return Array.from({ length: Math.ceil(size / BATCH_BYTES) }, (_, index) => ({
     path,
-    offset: offset + index * bytesMax,
-    size: Math.min(bytesMax, size - index * bytesMax),
+    offset: offset + index * BATCH_BYTES,
+    size: Math.min(BATCH_BYTES, size - index * BATCH_BYTES),
   }));
 }
 
