@@ -516,7 +516,7 @@ type Answer = Result<Served, TreeFault>;
 const faultOf = (error: unknown): Answer =>
   err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
 
-function frameOf(answer: Answer, mayCompress: boolean): Uint8Array {
+export function frameOf(answer: Answer, mayCompress: boolean): Uint8Array {
   if (answer.ok) {
     const { value, body } = answer.value;
     return encodeCallFrame({ value: { value }, body, mayCompress });

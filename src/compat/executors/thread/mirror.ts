@@ -2,11 +2,7 @@ import { mkdirSync, readFileSync, rmSync, statSync, utimesSync, writeFileSync } 
 import { join } from 'node:path';
 import { bytesOfText, err, messageOf } from '../../../util/index.ts';
 import { sanitiseGitConfig } from '../../../protocol/sync/git-config.ts';
-import {
-  FAULT_CHARS_MAX,
-  type TreeCall,
-  type TreeFault,
-} from '../../../protocol/sync/tree-calls.ts';
+import type { TreeCall, TreeFault } from '../../../protocol/sync/tree-calls.ts';
 import { lstatOrNull, readBytes } from '../../../sync/files/byte-files.ts';
 import { GIT_INDEX_BYTES_MAX, normalisedIndex } from '../../../sync/git/index-file.ts';
 import { identityOf } from '../../../sync/scan/disk-facts.ts';
@@ -14,13 +10,14 @@ import { ignoreGitOrDiskFailure } from '../../../sync/repository/failure.ts';
 import { GitEndpoint } from '../../../sync/repository/git-endpoint.ts';
 import { GitLink } from '../../../sync/repository/git-link.ts';
 import { NodeRepository } from '../../../sync/repository/node-repository.ts';
-import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../../../sync/endpoint/call-frame.ts';
+import { decodeCallFrame, NO_BYTES } from '../../../sync/endpoint/call-frame.ts';
 import { SpareTrees } from '../../../sync/trees/spare-trees.ts';
 import { TreeQuota } from '../../../sync/trees/tree-quota.ts';
 import { TreeServer } from '../../../sync/trees/tree-server.ts';
 import { PRIVATE_FOLDER_MODE, Tree } from '../../../sync/trees/tree.ts';
 import { TreeRegistry } from '../../../sync/trees/tree-registry.ts';
 import type { MirrorKey } from '../../thread-interface.ts';
+import { frameOf } from '../../../sync/thread/executor-operations.ts';
 import { mirrorsIn } from '../../../sync/thread/origin-operations.ts';
 import { decodeManifest, type Manifest } from '../../packs/manifest-codec.ts';
 import { ifThere, namesIn } from '../../../platform/files/if-there.ts';
@@ -132,14 +129,11 @@ export class Mirror {
     const served = await this.server
       .serve(withoutRefresh, body)
       .catch((error: unknown) => err<TreeFault>({ code: 'io', message: messageOf(error) }));
-    if (!served.ok) return faultFrameOf(served.error);
+    const mayCompress = false;
+    if (served.ok) return frameOf(served, mayCompress);
 
-    const answer = served.value;
-    return encodeCallFrame({
-      value: { value: answer.value },
-      body: answer.body,
-      mayCompress: false,
-    });
+    const message = `its copy of the project on this machine failed: ${served.error.message}`;
+    return frameOf(err({ ...served.error, message }), mayCompress);
   }
 
   /**
@@ -160,12 +154,6 @@ export class Mirror {
     await this.server.endpoint.finish();
     this.server.scanner.flush();
   }
-}
-
-function faultFrameOf(cause: TreeFault): Uint8Array {
-  const message = `its copy of the project on this machine failed: ${cause.message}`;
-  const fault = { ...cause, message: message.slice(0, FAULT_CHARS_MAX) };
-  return encodeCallFrame({ value: { fault }, body: NO_BYTES, mayCompress: false });
 }
 
 export const safeConfig = (content: Buffer): Buffer =>
