@@ -1,7 +1,7 @@
 // Gathers what `rules/check/proofs.ts` needs besides the two walks. It reads ignore files and the
 // heads of built files anew, and takes the terms of the last round from their record.
 import { posix } from 'node:path';
-import { bytesOfText, holdsPath, normalisedText } from '../../util/index.ts';
+import { bytesOfText, holdsPath, normalisedText, sumOf } from '../../util/index.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import { childPath, folderOf, isPortableLink, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -158,9 +158,8 @@ function exceedsBudget(budget: Budget | null, scope: RoundScope, disks: BothDisk
     return state?.kind === 'file' ? state.size : 0;
   };
   const waiting = [...scope.changed, ...scope.overBudget.flatMap(({ paths }) => paths)];
-  const bytes = waiting.reduce(
-    (sum, path) => sum + Math.max(sizeOn(disks.here, path), sizeOn(disks.there, path)),
-    0,
+  const bytes = sumOf(waiting, (path) =>
+    Math.max(sizeOn(disks.here, path), sizeOn(disks.there, path)),
   );
   return bytes > budget.bytesMax || waiting.length > budget.filesMax;
 }

@@ -43,7 +43,7 @@ import {
   PLAIN_EXCLUDES,
   PLAIN_IGNORED,
 } from '../../../sync/rules/dependency-recipes.ts';
-import { foldersAbove, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
+import { foldersAboveAll, isSame, seemsTheSame } from '../../../sync/rules/round/path-states.ts';
 import { IGNORE_FILE } from '../../../sync/scan/folder-contents.ts';
 import type { Scan, ScanHere } from '../../../sync/scan/scan-types.ts';
 import type { RoundRequest } from '../../../sync/thread/origin-interface.ts';
@@ -234,7 +234,7 @@ class ManifestBuilder {
    * empty folders.
    */
   finish(): ManifestEntry[] {
-    const foldersWithContent = new Set(this.#entries.flatMap(({ path }) => foldersAbove(path)));
+    const foldersWithContent = foldersAboveAll(this.#entries.map(({ path }) => path));
     const entries = sortEntries(this.#entries.filter(({ path }) => !foldersWithContent.has(path)));
 
     const takesStashLog = this.#protocol > 1;

@@ -46,7 +46,7 @@ export class PackApplier {
     this.#pack = pack;
     this.#fetched = fetched;
     this.#base = new Map(base.entries.map((entry) => [entry.path, entry]));
-    this.#baseFolders = new Set(base.entries.flatMap(({ path }) => foldersAbove(path)));
+    this.#baseFolders = foldersAboveAll(this.#base.keys());
     this.#syncState = context.store.syncState(context.request.node, context.request.tree);
     this.#reported = new StoredMap(join(context.mirror.meta, 'told'));
     this.#writer = new TreeWriter(context.mirror.root);
