@@ -7,7 +7,7 @@ import {
   type Random,
 } from '../util/index.ts';
 import type { LoadedIdentity } from './identity/identity.ts';
-import { type Identity, isSignedBy, nodeIdOf, signText } from './identity/signatures.ts';
+import { type Identity, isSignedBy, signText } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
 import type {
   Member,
@@ -181,7 +181,6 @@ export class Mesh {
       keyPem,
       certPem,
       nodeId: this.identity.nodeId,
-      nodeIdOf,
       authorize: (peer) => this.#trustIn(peer),
       hello: () => ({
         mesh: this.id,

@@ -96,7 +96,7 @@ function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
     if (key.peer === local.nodeId && expectedPeer === null)
       return { kind: 'other', message: `${at} is this node itself` };
 
-    const trust = local.authorize(key.peer, key.spki);
+    const trust = local.authorize(key.peer);
     if (trust === 'trusted') return null;
     return {
       kind: 'untrusted',
@@ -179,7 +179,7 @@ function tryConnect(
     });
     socket.once('close', () => (pipe === null ? settle('cut') : pipe.end()));
     socket.once('secureConnect', () => {
-      const key = peerKeyOf(socket, local.nodeIdOf);
+      const key = peerKeyOf(socket);
       if (key === null)
         return fail({ kind: 'wrong_key', message: `${at} shows no key of a kind that nodes have` });
       const failure = checkKey(key);

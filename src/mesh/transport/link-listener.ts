@@ -171,9 +171,9 @@ export class LinkListener {
     if (inbound === undefined) return void socket.destroy();
 
     const { local, peerLimits } = this.#options;
-    const key = peerKeyOf(socket, local.nodeIdOf);
+    const key = peerKeyOf(socket);
     inbound.key = key;
-    if (key !== null && local.authorize(key.peer, key.spki) === 'trusted') {
+    if (key !== null && local.authorize(key.peer) === 'trusted') {
       const release = peerLimits.admitSocket(key.peer, performance.now());
       inbound.trust(release);
       if (release === null) {

@@ -2,6 +2,7 @@
 import { constants, type KeyObject } from 'node:crypto';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';
+import { nodeIdOf } from '../identity/signatures.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
 import { DOUBLES_PROTOCOL } from '../../protocol/mesh/doubles.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/mesh/hello.ts';
@@ -15,8 +16,7 @@ export interface LocalPeer {
   readonly keyPem: string;
   readonly certPem: string;
   readonly nodeId: NodeId;
-  readonly nodeIdOf: (spki: Uint8Array) => NodeId;
-  readonly authorize: (peer: NodeId, spki: Uint8Array) => Trust;
+  readonly authorize: (peer: NodeId) => Trust;
   /** Called for every hello, since the facts change. */
   readonly hello: () => HelloFacts;
   /** While this is true, no hello goes to a node that does not know of doubles. */
@@ -71,7 +71,7 @@ export const tlsOptionsOf = (local: LocalPeer) =>
   }) satisfies ConnectionOptions;
 
 /** Null if the other side sent no certificate, or one whose key is neither Ed25519 nor P-256. */
-export function peerKeyOf(socket: TLSSocket, nodeIdOf: LocalPeer['nodeIdOf']): PeerKey | null {
+export function peerKeyOf(socket: TLSSocket): PeerKey | null {
   const key = publicKeyOf(socket);
   if (key === null) return null;
   const isP256 =

@@ -62,7 +62,7 @@ function requestedKind({ url, method, headers }: IncomingMessage): Checked<Upgra
 /** Any stranger may ask to pair. */
 function checkJoiner(key: PeerKey, local: LocalPeer): Checked<Upgrade> {
   if (key.peer === local.nodeId) return refuse(403, 'self');
-  if (local.authorize(key.peer, key.spki) === 'revoked') return refuse(403, 'revoked');
+  if (local.authorize(key.peer) === 'revoked') return refuse(403, 'revoked');
   return ok({ kind: 'pair', key });
 }
 
@@ -76,7 +76,7 @@ function checkPeer(
   // A double of this node may link, so that both learn of each other, if its release knows of that.
   if (key.peer === local.nodeId && newest < DOUBLES_PROTOCOL) return refuse(403, 'self');
 
-  const trust = local.authorize(key.peer, key.spki);
+  const trust = local.authorize(key.peer);
   if (trust === 'revoked') return refuse(403, 'revoked');
   if (trust !== 'trusted') return refuse(403, 'untrusted');
   if (avoidsProtocol(local, newest)) return refuse(503, 'earlier_release');

@@ -10,7 +10,7 @@ import type {
   PeerRefusal,
   Trust,
 } from '../../../../src/mesh/transport/link-interface.ts';
-import { type TestIdentity, testNodeIdOf } from '../../../fixtures/test-certificate.ts';
+import type { TestIdentity } from '../../../fixtures/test-certificate.ts';
 
 export const MESH = base32(new Uint8Array(32).fill(1)) as MeshId;
 export const OTHER_MESH = base32(new Uint8Array(32).fill(2)) as MeshId;
@@ -58,7 +58,6 @@ export async function startPeer(
     keyPem: identity.keyPem,
     certPem: identity.certPem,
     nodeId: identity.nodeId,
-    nodeIdOf: testNodeIdOf,
     authorize: (peer) => trust.get(peer) ?? 'unknown',
     hello: () => peer.hello,
     log,
