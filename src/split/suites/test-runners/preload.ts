@@ -6,7 +6,7 @@ import { CannotSplit, type ThisMachine } from '../test-runner.ts';
 import type { PlacedProgram } from './program-files.ts';
 
 /** A test as the programs report it. Its unit is a file, relative to the call's folder. */
-export const reportedCase = z
+const reportedCase = z
   .object({
     unit: z.string(),
     name: z.string(),
@@ -17,6 +17,11 @@ export const reportedCase = z
     selector: z.array(z.string()).default([]),
   })
   .transform((test) => ({ ...test, file: test.unit }));
+
+export const runSchema = z.object({
+  ran: z.array(z.tuple([z.string(), z.number()])),
+  cases: z.array(reportedCase),
+});
 
 /**
  * Runs a test runner whose preload only lists.

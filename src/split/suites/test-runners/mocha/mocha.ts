@@ -19,7 +19,7 @@ import {
 } from '../../test-runner.ts';
 import { countsOf } from '../../verdict.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
-import { askPreload, namesAbsolutePath, reportedCase } from '../preload.ts';
+import { askPreload, namesAbsolutePath, runSchema } from '../preload.ts';
 import { type PlacedProgram, Program } from '../program-files.ts';
 import PROGRAM from './mocha.program.cjs' with { type: 'text' };
 
@@ -48,9 +48,7 @@ const listingSchema = z.object({
   exitCodeIsOne: z.boolean(),
   settings: z.string(),
 });
-const reportSchema = z.object({
-  ran: z.array(z.tuple([z.string(), z.number()])),
-  cases: z.array(reportedCase),
+const reportSchema = runSchema.extend({
   /** The process ended in the midst of the run, or mocha gave up after an uncaught error. */
   isCutShort: z.boolean(),
   /** Names a failure that belongs to no file, such as that of a root hook. */

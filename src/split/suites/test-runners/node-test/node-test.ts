@@ -16,7 +16,7 @@ import {
   type ThisMachine,
   type WholeRun,
 } from '../../test-runner.ts';
-import { askPreload, namesAbsolutePath, reportedCase } from '../preload.ts';
+import { askPreload, namesAbsolutePath, runSchema } from '../preload.ts';
 import { type PlacedProgram, Program } from '../program-files.ts';
 import PROGRAM from './node-test.program.cjs' with { type: 'text' };
 
@@ -38,10 +38,6 @@ const listingSchema = z.object({
   workers: z.number().nullable(),
   hasGlobalSetup: z.boolean(),
   settings: z.string(),
-});
-const reportSchema = z.object({
-  ran: z.array(z.tuple([z.string(), z.number()])),
-  cases: z.array(reportedCase),
 });
 const recordingsSchema = z.array(z.tuple([z.string(), z.unknown()]));
 
@@ -107,7 +103,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
 }
 
 function readReport(text: string): Report {
-  const { ran, cases } = reportSchema.parse(JSON.parse(text));
+  const { ran, cases } = runSchema.parse(JSON.parse(text));
   return { ran: new Map(ran), cases };
 }
 
