@@ -13,6 +13,7 @@ import {
   parseJson,
   withoutShims,
 } from '../util/index.ts';
+import { ifThere } from '../platform/files/if-there.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, waitUntil } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
@@ -99,11 +100,14 @@ export function otherNodeHome(home: Home): string | null {
   return null;
 }
 
-/** The processes that run a daemon of this home, also those that hang before they have its lock. */
-export const daemonsOf = (home: Home): number[] =>
-  system
-    .ownCommandLines()
-    .flatMap(({ pid, line }) => (DAEMON_LINE.exec(line)?.[1] === home.path ? [pid] : []));
+/** Kills the daemons of this home, also those that hang before they have its lock. */
+export async function killDaemonsOf(home: Home): Promise<void> {
+  for (const { pid, line } of system.ownCommandLines()) {
+    if (DAEMON_LINE.exec(line)?.[1] !== home.path) continue;
+    ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
+    await waitForExit(pid);
+  }
+}
 
 interface LaunchOptions {
   readonly waitMsMax?: number;

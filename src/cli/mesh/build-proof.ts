@@ -5,9 +5,9 @@ import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'nod
 import { join } from 'node:path';
 import { execa } from 'execa';
 import { MeshError, MS_PER_SECOND, withoutShims } from '../../util/index.ts';
-import { ifThere, textIn } from '../../platform/files/if-there.ts';
+import { textIn } from '../../platform/files/if-there.ts';
 import { PROOF_MS_MAX } from '../../client/program-folder.ts';
-import { daemonsOf, resolveHome, waitForExit } from '../../client/daemon-control.ts';
+import { killDaemonsOf, resolveHome } from '../../client/daemon-control.ts';
 
 const DOWN_MS_MAX = 15 * MS_PER_SECOND;
 /** TMPDIR is not used, since it may lie in a project, or be too long for the path of a socket. */
@@ -81,10 +81,7 @@ class ScratchMesh {
   /** The build may be broken, so a daemon that `down` does not end is killed. */
   async #stop(name: NodeName): Promise<void> {
     await this.#spawn(name, ['down'], AbortSignal.timeout(DOWN_MS_MAX), '');
-    for (const pid of daemonsOf(resolveHome(this.#homeOf(name), {}))) {
-      ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
-      await waitForExit(pid);
-    }
+    await killDaemonsOf(resolveHome(this.#homeOf(name), {}));
   }
 
   #spawn(name: NodeName, words: readonly string[], cancelSignal: AbortSignal, input: string) {

@@ -19,10 +19,9 @@ import { type CliContext, withApi, askDaemon } from '../command-context.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import {
   checkSettings,
-  daemonsOf,
   ensureDaemon,
   installedService,
-  waitForExit,
+  killDaemonsOf,
   type Home,
 } from '../../client/daemon-control.ts';
 import { handOver, type HandOver } from './restart-command.ts';
@@ -201,10 +200,7 @@ async function startOnProbation(home: Home, start: DaemonStart): Promise<string>
 
 async function replaceFailedDaemon(home: Home, start: DaemonStart): Promise<void> {
   // A daemon that hangs is killed, not asked to stop: that would end the jobs.
-  for (const pid of daemonsOf(home)) {
-    ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
-    await waitForExit(pid);
-  }
+  await killDaemonsOf(home);
   await whenSocketIsClosed(home);
 
   const { api } = await ensureDaemon(home, start);
