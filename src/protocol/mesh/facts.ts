@@ -45,6 +45,10 @@ export const factsSchema = z.object({
 export type Facts = z.infer<typeof factsSchema>;
 export type OsName = Facts['os'];
 export type ArchName = Facts['arch'];
+export const IMAGE_PLATFORMS: Record<ArchName, string> = {
+  x64: 'linux/amd64',
+  arm64: 'linux/arm64',
+};
 
 const loadValues = {
   percent: z.number().min(0).max(100),

@@ -110,6 +110,16 @@ describe('a program that was built here', () => {
     expect(await seenBy(IMAGE)).toBe(seen);
   });
 
+  it.each([
+    { platform: 'linux/amd64', seen: 'none' },
+    { platform: 'linux/arm64', seen: 'arm' },
+  ])('for another processor is seen as $seen if compose names $platform', async (row) => {
+    const compose = `services: { app: { build: ., platform: ${row.platform} } }`;
+    const { p, seenBy } = await builtHere({ ...NAMES_IT, 'compose.yaml': compose });
+    await p.here.only(link('arm', 'bin/app', String.raw`${ELF}${'-'.repeat(14)}\267\0`));
+    expect(await seenBy(as('docker compose build'))).toBe(row.seen);
+  });
+
   it('is named in a notice if an image alone is built, and would miss it', async () => {
     const { p } = await builtHere(NAMES_IT);
     await p.here.only(link('mac', 'bin/app', MACH_O));

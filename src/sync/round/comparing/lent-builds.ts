@@ -2,7 +2,7 @@
 // program for Linux in `bin`. So the tree is lent such files for a command that may build an image.
 // It loses them before a command without containers, whose build would take them for its own, unless
 // a container may still use them.
-import { ARCH_NAMES } from '../../../protocol/mesh/facts.ts';
+import { ARCH_NAMES, type ArchName, IMAGE_PLATFORMS } from '../../../protocol/mesh/facts.ts';
 import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
 import { BODY_BYTES_MAX } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
@@ -38,8 +38,11 @@ const IMAGE_FILES_MAX = BODY_BYTES_MAX / IMAGE_FILE_BYTES_MAX;
 const EXECUTABLE_BITS = 0o111;
 /** Such a Dockerfile may be for other processors than its command names, as under `buildx bake`. */
 const CHOOSES_PLATFORM = /\bTARGET(?:ARCH|PLATFORM)\b|--platform=linux/;
+/** These files of compose and bake may name a processor, as in `platform: linux/amd64`. */
+const PLATFORM_FILE = /(?:compose[^/]*\.ya?ml|docker-bake[^/]*)$/;
 
 const imageFilesIn = pathSearch<Entry>((_, path) => IMAGE_FILE.test(path));
+const platformFilesIn = pathSearch<Entry>((_, path) => PLATFORM_FILE.test(path));
 
 const isAlike = (one: MaybeEntry, other: MaybeEntry): boolean =>
   seemsTheSame(one, other) ? modeOf(one) === modeOf(other) : isSame(one, other);
@@ -96,7 +99,7 @@ function builtIn(entries: Entries, { here, there }: Scans, { unportable }: Round
 async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise<Loan> {
   const { request, syncState } = round;
   const { here, there, unportable } = scope;
-  const imageFiles = await readImageFiles(round, scans);
+  const imageFiles = await readProjectFiles(round, scans, imageFilesIn);
   const useOf = contextUseOf(imageFiles);
   const isLaterThere = (path: string): boolean =>
     here.has(path) && timeOf(there.get(path)) - scans.skewMs * 1000 > timeOf(here.get(path));
@@ -108,7 +111,7 @@ async function lend(round: RoundSetup, scans: Scans, scope: RoundScope): Promise
   const isNamed = (path: string): boolean => useOf(path) === 'named';
   const candidates = due.filter((path) => isNamed(path) || mayBeCode(scope, path));
   const isForAnyArch = [...imageFiles.values()].some((text) => CHOOSES_PLATFORM.test(text));
-  const archs = isForAnyArch ? ARCH_NAMES : request.imageArchs;
+  const archs = isForAnyArch ? ARCH_NAMES : await namedArchs(round, scans);
   const foreign = await foreignProgramsAmong(round, scope, candidates, archs);
   const wanted = due.filter((path) => !foreign.has(path));
 
@@ -163,8 +166,21 @@ function noticesOf(
   return [...report.notices];
 }
 
-async function readImageFiles(round: RoundSetup, { here }: Scans): Promise<Map<string, string>> {
-  const paths = imageFilesIn(here.entries).filter(
+/** The processors of the node, of the command, and of the project's files for compose and bake. */
+async function namedArchs(round: RoundSetup, scans: Scans): Promise<ArchName[]> {
+  const { imageArchs = ARCH_NAMES } = round.request;
+  const text = [...(await readProjectFiles(round, scans, platformFilesIn)).values()].join('\n');
+  return ARCH_NAMES.filter(
+    (arch) => imageArchs.includes(arch) || text.includes(IMAGE_PLATFORMS[arch]),
+  );
+}
+
+async function readProjectFiles(
+  round: RoundSetup,
+  { here }: Scans,
+  pathsIn: typeof imageFilesIn,
+): Promise<Map<string, string>> {
+  const paths = pathsIn(here.entries).filter(
     (path) => !here.isDependencyFolder(ignoredRootOfEntry(here.entries.get(path)) ?? ''),
   );
   return readHeads(round, here.entries, paths.slice(0, IMAGE_FILES_MAX), IMAGE_FILE_BYTES_MAX);
