@@ -27,7 +27,7 @@ import {
 } from './rules/classes/evidence.ts';
 import { classifyInvocation, workingCommandsOf } from './rules/classes/invocation-class.ts';
 import { isWorkButForDev } from './rules/classes/names.ts';
-import { TASK_TOOLS } from './rules/classes/task-tools.ts';
+import { TASK_TOOLS, UNREAD_VALUES } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
@@ -102,7 +102,8 @@ const byNameOf = (what: string, unknown: string): Evidence => ({
 });
 
 /** A reader has put these words in the place of what it does not know, so they tell a user nothing. */
-const isStandIn = (words: string): boolean => words.startsWith(UNREAD) || words.startsWith(UNKNOWN);
+const isStandIn = (words: string): boolean =>
+  [UNREAD, UNREAD_VALUES, UNKNOWN].some((standIn) => words.startsWith(standIn));
 
 /** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
 export async function isKnownDespiteDev(

@@ -2,12 +2,11 @@
 // They count as those of a package script do. What can't be read counts as an unknown program.
 import { relative } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
-import { operandsOf } from '../rules/operands.ts';
 import { quoteWord, type Variables } from '../../util/index.ts';
 import { type ClassLists, matchClass } from '../rules/classes/class-lists.ts';
-import { TASK_TOOLS, type TaskFormat } from '../rules/classes/task-tools.ts';
+import { TASK_TOOLS, type TaskFormat, UNREAD_VALUES } from '../rules/classes/task-tools.ts';
 import { isInSettings } from '../rules/classes/tasks.ts';
+import { choosesEngine } from '../rules/environment/variable-tables.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import {
   type Invocation,
@@ -20,15 +19,16 @@ import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { literal } from '../rules/shell/word-paths.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { readScripts } from '../tools/project-files.ts';
-import { readsOf } from '../rules/tools/tool-reads.ts';
 import { stepsOfComposer, stepsOfPoe } from './named-tasks.ts';
 import { stepsOfNx } from './nx.ts';
 import { stepsOfManager } from './workspace-scripts.ts';
 import {
+  MAY_LEAD_OUT,
   splitArguments,
   type StepReader,
   type TaskStep,
   UNKNOWN,
+  UNKNOWN_WORD,
   UNREAD,
   withWords,
 } from './task-call.ts';
@@ -52,8 +52,11 @@ export interface TaskWalk {
   readonly asWalked: Walk;
   /** Its commands, as those of a package script. */
   readonly invocations: readonly Invocation[];
+  /** Where it begins, and then where the steps begin for which it stands. */
+  readonly directories: string[];
   readonly isGuess: boolean;
   readonly isUnread: boolean;
+  readonly hasUnknownValues: boolean;
   readonly changes: readonly NamedFile[];
 }
 
@@ -103,18 +106,23 @@ export async function walkTasks(
 /** Hundreds of packages have the same few scripts, so one stands for all that are alike. */
 async function walkSteps(steps: readonly TaskStep[], context: TaskContext): Promise<TaskWalk[]> {
   const walks: TaskWalk[] = [];
-  const walked = new Set<string>();
+  const walked = new Map<string, TaskWalk>();
   for (const step of steps) {
     const likeness = JSON.stringify({ ...step, folder: step.folder.split('/').length });
-    if (walked.has(likeness)) continue;
+    const alike = walked.get(likeness);
+    alike?.directories.push(directoryOf(step, context));
+    if (alike !== undefined) continue;
 
     const walk = await walkStep(step, context);
     walks.push(walk);
     const callsScripts = step.lines.some((line) => CALLS_SCRIPTS.test(line));
-    if (!callsScripts && !walk.invocations.some(dependsOnFolder)) walked.add(likeness);
+    if (!callsScripts && !walk.invocations.some(dependsOnFolder)) walked.set(likeness, walk);
   }
   return walks;
 }
+
+const directoryOf = (step: TaskStep, { folder }: TaskContext): string =>
+  `./${relative(folder, step.folder)}`;
 
 /** The call by which `[classes]` names a package script, with whichever manager. */
 function listedCallOf({ name, isPackageScript }: TaskStep, lists: ClassLists): string | undefined {
@@ -131,17 +139,25 @@ function listedCallOf({ name, isPackageScript }: TaskStep, lists: ClassLists): s
   return listed && withWords(listed.manager, listed.args);
 }
 
-/** An address, a path that leads out of the folder, or a value that only a shell knows. */
-const MAY_LEAD_OUT = /[$~]|\.\.\/|(?:^|[\s:=,])\//;
+const ADDRESS_OR_COMPUTED = /:\/\/|\$/;
 const VARIABLE_NAME = /^[A-Za-z_]\w*$/;
 
-/** Any program may heed any variable, so one is known only if it can't name a thing outside. */
+/** Any program may heed any variable, so one is known only if it names no path outside, and no engine. */
 function isUnreadStep({ isUnread = false, lines, folder, variables = {} }: TaskStep): boolean {
   const isPlain = ([name, value]: [string, string]): boolean =>
-    VARIABLE_NAME.test(name) && !MAY_LEAD_OUT.test(value.replaceAll(folder, '.'));
-  const hasUnknownTemplate = [folder, ...lines].some((text) => text.includes(UNKNOWN));
+    VARIABLE_NAME.test(name) &&
+    !choosesEngine(name) &&
+    !MAY_LEAD_OUT.test(value.replaceAll(folder, '.'));
+  const hasUnknownTemplate = [folder, ...lines].some((text) =>
+    text.replaceAll(UNKNOWN_WORD, '').includes(UNKNOWN),
+  );
   return isUnread || hasUnknownTemplate || !Object.entries(variables).every(isPlain);
 }
+
+const hasUnknownValues = (step: TaskStep): boolean =>
+  step.hasUnknownValues === true ||
+  step.lines.some((line) => line.includes(UNKNOWN_WORD)) ||
+  Object.values(step.variables ?? {}).some((value) => ADDRESS_OR_COMPUTED.test(value));
 
 /** The step as a shell script, in which each line has a shell of its own. */
 function scriptOf(step: TaskStep): string {
@@ -150,7 +166,9 @@ function scriptOf(step: TaskStep): string {
     .map(([name, value]) => `${name}=${quoteWord(value)}`);
   // One command sets them all, since only so many commands of a line are followed.
   const exports = assignments.length === 0 ? [] : [`export ${assignments.join(' ')}`];
-  const lines = isUnreadStep(step) ? [...step.lines, UNREAD] : step.lines;
+  const lines = [...step.lines];
+  if (isUnreadStep(step)) lines.push(UNREAD);
+  else if (hasUnknownValues(step)) lines.push(UNREAD_VALUES);
   return [...exports, ...lines.map((line) => `(${line}\n)`)].join('\n');
 }
 
@@ -158,7 +176,7 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
   const { reader, env, lists } = context;
   const text = listedCallOf(step, lists) ?? scriptOf(step);
   const scripts = lookupIn(CALLS_SCRIPTS.test(text) ? await readScripts(step.folder, reader) : {});
-  const directory = `./${relative(context.folder, step.folder)}`;
+  const directory = directoryOf(step, context);
 
   const walk = walkCommand(
     { kind: 'line', line: `cd ${quoteWord(directory)}\n${text}` },
@@ -176,32 +194,24 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
     hasOwnSearchPath: one.onPath || one.hasOwnSearchPath,
   }));
   const changes = needsOf(walk).files.filter(isChange);
+  // A word may be empty on another node, and then `rm -r {{.DIR}}/cache` leads out of the project.
+  const changesUnknownPlace = changes.some(({ path }) => path.startsWith('…'));
   return {
     asWalked: walk,
     invocations,
+    directories: [directory],
     changes,
     isGuess: step.isGuess === true,
-    isUnread: isUnreadStep(step),
+    isUnread: isUnreadStep(step) || (hasUnknownValues(step) && changesUnknownPlace),
+    hasUnknownValues: hasUnknownValues(step),
   };
 }
 
-/**
- * Whether it runs files or tasks of its folder that the walk has not followed, or whether a file
- * there says where it writes, as a tsconfig.json does for tsc.
- */
+/** Whether it runs files or tasks of its folder that the walk has not followed. */
 function dependsOnFolder(invocation: Invocation): boolean {
   const { name } = invocation;
   const runsFile = isCalledByPath(invocation) || name === 'source' || name === '.';
-  const runsTasks = TASK_TOOLS.has(name) || readerOf(name, invocation) !== undefined;
-  return runsFile || runsTasks || hasOutputsInFiles(invocation);
-}
-
-function hasOutputsInFiles({ name, args }: Invocation): boolean {
-  const program = canonicalName(name);
-  const line = args.map(({ text }) => text).join(' ');
-  return readsOf(program, operandsOf(program, args).operands[0])
-    .flatMap(({ outputs = [] }) => outputs)
-    .some(({ files, onlyForWords }) => files !== undefined && onlyForWords?.test(line) !== false);
+  return runsFile || TASK_TOOLS.has(name) || readerOf(name, invocation) !== undefined;
 }
 
 /** Is the same for the commands of different packages of which one can stand for all. */

@@ -8,10 +8,12 @@ import {
   hasOnlyKeys,
   listOf,
   readData,
+  readDotenvs,
   type Table,
   tableOf,
   type TaskCall,
   type TaskStep,
+  textOfValue,
   textsOf,
   UNKNOWN,
   UNREAD,
@@ -34,7 +36,7 @@ const nameAndArguments = ({ invocation }: TaskCall): string[] =>
     .map(({ text }) => text)
     .filter((word) => !/^(?:--|-[qv]+|--(?:quiet|verbose|no-ansi|no-interaction))$/.test(word));
 
-const POE_KEYS = wordSet('tasks env executor verbosity poetry_command poetry_hooks');
+const POE_KEYS = wordSet('tasks env envfile executor verbosity poetry_command poetry_hooks');
 const POE_TASK_KEYS = wordSet(`cmd shell ref sequence parallel deps cwd env help interpreter
   default_item_type ignore_fail executor verbosity use_exec empty_glob`);
 
@@ -78,10 +80,17 @@ export async function stepsOfPoe(call: TaskCall): Promise<readonly TaskStep[]> {
       ...inner,
     ]);
   };
-  const steps = stepsOf(task, 'cmd', { cwd: folder, variables: variablesOf(settings['env']) });
-  return unreadUnless(hasOnlyKeys(POE_KEYS, settings), steps).filter(
-    ({ lines }) => lines.length > 0,
-  );
+  const { envfile, ...rest } = tableOf(task);
+  const dotenvs = [settings['envfile'], envfile]
+    .flatMap(listOf)
+    .map((path) => resolve(folder, textOfValue(path)));
+  const variables = variablesOf(settings['env']);
+  const steps = stepsOf(isTable(task) ? rest : task, 'cmd', { cwd: folder, variables })
+    .filter(({ lines }) => lines.length > 0)
+    .map((step) => ({ ...step, hasUnknownValues: dotenvs.length > 0 }));
+  const isKnown =
+    hasOnlyKeys(POE_KEYS, settings) && (await readDotenvs(dotenvs, folder, call)) !== null;
+  return unreadUnless(isKnown, steps);
 }
 
 /** A `cmd` of poe may have several lines, with comments. */

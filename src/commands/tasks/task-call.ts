@@ -9,7 +9,8 @@ import { parse as parseJsonc, type ParseError } from 'jsonc-parser';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { isTable, quoteWord, RecentMap, type Variables } from '../../util/index.ts';
+import { holdsPath, isTable, quoteWord, RecentMap, type Variables } from '../../util/index.ts';
+import { choosesEngine } from '../rules/environment/variable-tables.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { itemsBefore } from '../rules/word-lists.ts';
 
@@ -39,6 +40,8 @@ export interface TaskStep {
    * they are no evidence for sending it, and it is not sure to run them.
    */
   readonly isUnread?: boolean;
+  /** Its lines are known, but they get values that are not, as from a dotenv file. */
+  readonly hasUnknownValues?: boolean;
   /** The call may not run it, as with a filter that can't be resolved. */
   readonly isGuess?: boolean;
 }
@@ -51,6 +54,12 @@ export const UNREAD = 'unread-task';
 
 /** Stands for the value of a template that is not known. A step that has it is unread. */
 export const UNKNOWN = '$UNKNOWN';
+
+/** Stands for a value that is not known either, but is taken for a plain word, such as a tag. */
+export const UNKNOWN_WORD = `${UNKNOWN}_WORD`;
+
+/** Matches a path that leads out of the folder, and what a shell may make one of. */
+export const MAY_LEAD_OUT = /\$(?!UNKNOWN_WORD|COMPUTED)|~|\.\.\/|(?:^|[\s:=,"'])\/(?!\/\w)/;
 
 export const unreadUnless = (isKnown: boolean, steps: readonly TaskStep[]): readonly TaskStep[] =>
   isKnown ? steps : steps.map((step) => ({ ...step, isUnread: true }));
@@ -156,6 +165,24 @@ function tomlOf(text: string): Table {
     if (error instanceof TomlError) return {};
     throw error;
   }
+}
+
+const DOTENV_LINE = /^\uFEFF?[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:](.*)/gm;
+
+/**
+ * The variables of dotenv files. Null if a file can't go along to another node, or if it chooses an
+ * engine: where that file is skipped, the task would act on the node's own engine instead.
+ */
+export async function readDotenvs(
+  paths: readonly string[],
+  root: string,
+  { reader }: TaskCall,
+): Promise<Variables | null> {
+  if (paths.some((path) => /[$~]/.test(path) || !holdsPath(root, path))) return null;
+  const texts = await Promise.all(paths.map((path) => reader.text(path)));
+  const lines = [...texts.toReversed().join('\n').matchAll(DOTENV_LINE)];
+  const variables = Object.fromEntries(lines.map(([, name = '', value = '']) => [name, value]));
+  return Object.keys(variables).some(choosesEngine) ? null : variables;
 }
 
 /** The nearest file at or above a folder that has one of these names. */

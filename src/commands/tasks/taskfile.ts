@@ -1,5 +1,7 @@
 // Reads the tasks of a Taskfile. A task that names another becomes a call of `task`, and is read as such.
 import { dirname, join, resolve } from 'node:path';
+import type { Variables } from '../../util/index.ts';
+import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import { stepsOfTaskipy } from './named-tasks.ts';
 import {
@@ -7,7 +9,9 @@ import {
   hasOnlyKeys,
   isComputed,
   listOf,
+  MAY_LEAD_OUT,
   readData,
+  readDotenvs,
   type Table,
   tableOf,
   type TaskCall,
@@ -15,6 +19,7 @@ import {
   textOfValue,
   textsOf,
   UNKNOWN,
+  UNKNOWN_WORD,
   UNREAD,
   unreadUnless,
   valueAt,
@@ -28,11 +33,11 @@ const TASKFILES = ['', '.dist'].flatMap((dist) =>
 /** With any other option, Task may read another file, or run nothing. */
 const PLAIN_OPTION = /^(?:-[fpsvx]|--(?:force|parallel|silent|verbose|exit-code))$/;
 const FILE_KEYS = wordSet(
-  'version includes vars env tasks output method silent run interval set shopt',
+  'version includes vars env dotenv tasks output method silent run interval set shopt',
 );
 const INCLUDE_KEYS = wordSet('taskfile dir optional internal aliases vars flatten');
-const TASK_KEYS = wordSet(`cmd cmds deps dir vars env preconditions requires desc summary label
-  aliases internal sources generates method run prefix silent ignore_error failfast set shopt`);
+const TASK_KEYS = wordSet(`cmd cmds deps dir vars env dotenv interactive preconditions requires desc
+  summary label aliases internal sources generates method run prefix silent ignore_error failfast set shopt`);
 /** Those of an entry of `cmds` or `deps`. */
 const ENTRY_KEYS = wordSet('cmd task vars defer silent ignore_error set shopt');
 /** How often a variable may hold another one. */
@@ -124,22 +129,31 @@ async function stepsInIncluded(
   return unreadUnless(hasOnlyKeys(INCLUDE_KEYS, included) && dir?.includes('{{') !== true, steps);
 }
 
-function stepsOf(
+async function stepsOf(
   task: unknown,
   name: string,
   file: Taskfile,
-  { env }: TaskCall,
-): readonly TaskStep[] {
+  call: TaskCall,
+): Promise<readonly TaskStep[]> {
   const ofFiles = file.outer.flatMap((data) => [data['env'], data['vars']]);
   const tables = [...ofFiles, valueAt(task, 'env'), valueAt(task, 'vars')].map(tableOf);
-  // A template also finds the caller's variables, which the other node may not get.
-  const ofCaller = Object.fromEntries(Object.keys(env).map((key) => [key, UNKNOWN]));
   const scopes = [
-    ofCaller,
-    { TASKFILE_DIR: dirname(file.path) },
+    asUnknown({ HOME: '~', ...call.env }),
+    { TASKFILE_DIR: dirname(file.path), PWD: call.folder },
     ...tables.toSpliced(-1, 0, file.given),
   ];
   const filled = (text: string): string => fillTemplate(text, scopes, VARIABLE_DEPTH_MAX);
+
+  const root = String(file.given['ROOT_DIR']);
+  const folder = resolve(file.folder, filled(textsOf(valueAt(task, 'dir'))[0] ?? '.'));
+  const dotenvsOf = (data: unknown, from: string): string[] =>
+    textsOf(valueAt(data, 'dotenv')).map((path) => resolve(from, filled(path)));
+  const dotenvs = [
+    ...file.outer.flatMap((data) => dotenvsOf(data, root)),
+    ...dotenvsOf(task, folder),
+  ];
+  const ofDotenvs = await readDotenvs(dotenvs, root, call);
+  scopes.unshift(asUnknown(ofDotenvs ?? {}));
 
   const callOf = (entry: unknown): string => {
     const [other = UNKNOWN] = textsOf(valueAt(entry, 'task') ?? entry).map(filled);
@@ -162,19 +176,31 @@ function stepsOf(
     .map((one) => filled(textsOf(valueAt(one, 'cmd') ?? one)[0] ?? UNREAD));
 
   const isKnown =
+    ofDotenvs !== null &&
     file.outer.every((data) => hasOnlyKeys(FILE_KEYS, data)) &&
     hasOnlyKeys(TASK_KEYS, task) &&
     [...deps, ...written, ...entries].every((entry) => hasOnlyKeys(ENTRY_KEYS, entry));
   const environment = [...file.outer, task].map((one) => tableOf(valueAt(one, 'env')));
-  const variables = variablesOf(Object.assign({}, ...environment), filled);
-  const folder = resolve(file.folder, filled(textsOf(valueAt(task, 'dir'))[0] ?? '.'));
+  const assigned = environment
+    .flatMap(Object.entries)
+    .map(([key, value]) => [key, textsOf(valueAt(value, 'sh')).map(standInFor)[0] ?? value]);
+  const variables = variablesOf(Object.fromEntries(assigned), filled);
+  const hasUnknownValues = dotenvs.length > 0 || valueAt(task, 'interactive') === true;
   const questions = questionsOf(task, entries, tables).map(filled);
   return unreadUnless(isKnown, [
-    { name, folder: String(file.given['ROOT_DIR']), lines: calls },
+    { name, folder: root, lines: calls },
     { name, folder, lines: questions, isGuess: true },
-    { name, folder, lines: isComputed(folder) ? [UNREAD] : lines, variables },
+    { name, folder, lines: isComputed(folder) ? [UNREAD] : lines, variables, hasUnknownValues },
   ]);
 }
+
+/** What a container tool prints may be all that its engine has, and the task may then remove that. */
+const standInFor = (command: string): string =>
+  [...CONTAINER_TOOLS].some((tool) => command.includes(tool)) ? UNKNOWN : UNKNOWN_WORD;
+
+/** Templates also find the variables of the caller and of dotenv files, which a node may not get. */
+const asUnknown = (variables: Variables): Table =>
+  variablesOf(variables, (value) => (MAY_LEAD_OUT.test(value) ? UNKNOWN : UNKNOWN_WORD));
 
 /**
  * The commands of conditions and of computed variables. They only ask something, so a task does not
@@ -208,7 +234,7 @@ const PRINTS_PLAIN_WORDS = /^(?:git (?:describe|rev-parse|rev-list|log|tag|branc
  * @param scopes tables of variables, the strongest last
  */
 function fillTemplate(text: string, scopes: readonly Table[], depthLeft: number): string {
-  const valueOf = (expression: string): string => {
+  const valueOf = (expression: string, isFolder: boolean): string => {
     if (expression.trim() === 'exeExt') return '';
     // Each branch gets a line of its own, so that a bound command in it is seen.
     if (CONTROL_WORD.test(expression)) return ` ${UNKNOWN}\n`;
@@ -216,7 +242,10 @@ function fillTemplate(text: string, scopes: readonly Table[], depthLeft: number)
     const [, name = '', fallback] = VARIABLE.exec(expression) ?? [];
     const scope = scopes.findLast((one) => Object.hasOwn(one, name));
     const value = scope?.[name];
-    if (PRINTS_PLAIN_WORDS.test(textOfValue(valueAt(value, 'sh')))) return '$COMPUTED';
+    const [command] = textsOf(valueAt(value, 'sh'));
+    if (PRINTS_PLAIN_WORDS.test(command ?? '')) return '$COMPUTED';
+    if (command !== undefined) return isFolder ? UNKNOWN : standInFor(command);
+    if (name !== '' && (value ?? fallback) === undefined) return UNKNOWN_WORD;
 
     const inner = textOfValue(value === '' || value === undefined ? (fallback ?? value) : value);
     // In `A: '{{.A | default "x"}}'`, the inner name means that of a weaker scope.
@@ -226,6 +255,8 @@ function fillTemplate(text: string, scopes: readonly Table[], depthLeft: number)
   };
   const filled = text
     .replaceAll(CHOICE_OF_OPTIONS, '$1')
-    .replaceAll(/\{\{-?([^{}]*?)-?\}\}/g, (_, expression: string) => valueOf(expression));
+    .replaceAll(/\{\{-?([^{}]*?)-?\}\}(?=(\/?))/g, (_, expression: string, next: string) =>
+      valueOf(expression, next === '/'),
+    );
   return filled.length > LINE_CHARS_MAX ? UNKNOWN : filled.replaceAll('{{', UNKNOWN);
 }

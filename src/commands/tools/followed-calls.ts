@@ -46,7 +46,7 @@ export interface Source {
   readonly folder?: string;
 }
 
-type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller'>;
+type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller' | 'directories'>;
 
 /** What a makefile or a shell script runs. */
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
@@ -127,15 +127,22 @@ export async function callsOf(
 }
 
 function followedOf(walks: readonly TaskWalk[]): Followed {
-  const all = walks.flatMap(({ invocations, isGuess }) =>
-    invocations.map((invocation) => ({ invocation, isGuess, isOfTask: true })),
-  );
+  const byLikeness = new Map<string, FoundCall>();
+  for (const { invocations, isGuess, directories: starts } of walks) {
+    for (const invocation of invocations) {
+      const key = `${isGuess} ${likenessOf(invocation)}`;
+      const [ownStart = ''] = starts;
+      const own = starts.flatMap(
+        (start) => invocation.directory?.replace(ownStart, () => start) ?? [],
+      );
+      const directories = [...(byLikeness.get(key)?.directories ?? []), ...own];
+      byLikeness.set(key, { invocation, isGuess, isOfTask: true, directories });
+    }
+  }
   return {
     ...asOneRecipe(''),
     isWhole: !walks.some(({ asWalked }) => asWalked.hasSyntaxError || asWalked.hasHitLimit),
-    calls: [
-      ...new Map(all.map((one) => [`${one.isGuess} ${likenessOf(one.invocation)}`, one])).values(),
-    ],
+    calls: [...byLikeness.values()],
     changes: walks.flatMap((walk) => walk.changes),
   };
 }

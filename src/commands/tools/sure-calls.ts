@@ -4,7 +4,12 @@ import { homedir } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
-import { CONTAINER_TOOLS, containersOf, isContainerCall } from '../rules/classes/containers.ts';
+import {
+  CONTAINER_TOOLS,
+  containersOf,
+  isContainerCall,
+  runsUnknownProgram,
+} from '../rules/classes/containers.ts';
 import { sweeps } from '../rules/classes/engine-use.ts';
 import { isChange, type NamedFile } from '../rules/line-needs.ts';
 import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
@@ -15,8 +20,8 @@ import {
   surelyReaches,
   typedStepsOf,
 } from '../rules/shell/sure-steps.ts';
-import { keyOfTasks, walkTasks } from '../tasks/followed-tasks.ts';
-import { FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
+import { keyOfTasks, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
+import { callsOf, FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { readScripts } from './project-files.ts';
 import { callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
@@ -40,7 +45,15 @@ export async function surelyCallsContainerTool(
   if (line.invocations.some((one) => isTypedContainerCall(one) && counts(one, line.course)))
     return true;
 
-  const search = new Search(reader, env, lists, counts);
+  // No value makes `docker build -t app:{{.TAG}} .` do without docker. But it may choose what an
+  // unknown program acts on, and that program would go along to the engine's node.
+  const acceptsUnknownValues =
+    lists !== null &&
+    !runsUnknownProgram(await callsOf(line.invocations, cwd, reader, env, lists), lists);
+  const isCertain = ({ isGuess, isUnread, hasUnknownValues }: TaskWalk): boolean =>
+    !isGuess && !isUnread && (acceptsUnknownValues || !hasUnknownValues);
+
+  const search = new Search(reader, env, lists, counts, isCertain);
   const sure = await search.sureCallsOf(line, { cwd, inherited: {} });
   return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
 }
@@ -58,7 +71,10 @@ export function doesOnlyManageContainers(
   return !changesFiles && containersOf(calls, lists)?.onlyManages === true;
 }
 
-/** A clean-up keeps its command here. But one in `./dev.sh clean` says nothing of `./dev.sh up`. */
+/**
+ * A clean-up keeps its command here, and the calls of a script include those of all its branches. So
+ * a `prune` under `./dev.sh clean` would also keep `./dev.sh up` from the engine, and is left out.
+ */
 export async function withoutUnreachedSweeps(
   calls: readonly ToolCall[],
   reader: SmallFileReader,
@@ -77,7 +93,7 @@ export async function withoutUnreachedSweeps(
       { kind: 'line', line: source.text },
       { env: { ...env, ...caller.variables }, scripts },
     );
-    // A script is followed only for the first of its calls.
+    // A script is followed only once, so its calls stand for each use of it in the command.
     const uses = calls.filter(({ program }) => program === caller.program);
     const reached = uses.flatMap(({ words }) => callsWithin(course, words));
     if (!reached.some(isSweep)) harmless.add(caller);
@@ -93,12 +109,20 @@ class Search {
   readonly #env: Variables;
   readonly #lists: ClassLists | null;
   readonly #counts: Filter;
+  readonly #isCertain: (walk: TaskWalk) => boolean;
   /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
   readonly #known = new Map<string, boolean>();
   readonly #tasksRead = new Set<string>();
   #callsLeft = CALLS_MAX;
 
-  constructor(reader: SmallFileReader, env: Variables, lists: ClassLists | null, counts: Filter) {
+  constructor(
+    reader: SmallFileReader,
+    env: Variables,
+    lists: ClassLists | null,
+    counts: Filter,
+    isCertain: (walk: TaskWalk) => boolean,
+  ) {
+    this.#isCertain = isCertain;
     this.#counts = counts;
     this.#lists = lists;
     this.#reader = reader;
@@ -149,7 +173,7 @@ class Search {
         ? await walkTasks(program, invocation, context)
         : [];
     if (walks.length > 0) this.#tasksRead.add(key);
-    for (const walk of walks.filter(({ isGuess, isUnread }) => !isGuess && !isUnread)) {
+    for (const walk of walks.filter(this.#isCertain)) {
       const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });
       if (surelyReaches(walk.asWalked.course, (call) => sure.has(call))) return true;
     }

@@ -35,6 +35,8 @@ export interface ToolCall extends SeenCall {
   readonly changes?: readonly NamedFile[];
   /** The call in whose makefile or script it stands. */
   readonly caller?: ToolCall | undefined;
+  /** One call stands for those of all packages that are alike. They run in these directories. */
+  readonly directories?: readonly string[];
   /** It stands in no recipe of a file, and in no assignment of a makefile. */
   readonly isOfTask?: boolean;
   /** Nothing that its tasks or its script run is missing among the calls. */

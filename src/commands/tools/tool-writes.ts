@@ -1,5 +1,6 @@
 // Finds what a command changes outside the project through its tools' settings, its makefiles and its
 // scripts.
+import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
@@ -9,7 +10,7 @@ import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { OWN_FOLDER } from '../rules/tools/setting-values.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
 import { type Chosen, chosenFor } from './tool-choices.ts';
-import type { Caller, ToolCall } from './tool-calls.ts';
+import { type Caller, callOf, type ToolCall } from './tool-calls.ts';
 
 const OUTPUTS_SHOWN_MAX = 3;
 const LEADS_OUT = /^[~/]|^(?:[^*]*\/)?\.\.(?:\/|$)/;
@@ -61,12 +62,24 @@ interface Output {
 async function outputsOutside(job: JobFolders, caller: Omit<Caller, 'machine'>): Promise<Output[]> {
   const byPath = new Map<string, Output>();
   for (const call of caller.calls) {
-    for (const output of await outputsOf(call, job, caller)) {
-      if (byPath.has(output.path) || holdsPath('/dev', output.path)) continue;
-      if (!isInProject(job, await realPathOf(output.path))) byPath.set(output.path, output);
-    }
+    const outputs = await Promise.all(
+      inEachPackage(call).map((one) => outputsOf(one, job, caller)),
+    );
+    for (const output of outputs.flat())
+      if (!byPath.has(output.path) && !holdsPath('/dev', output.path))
+        byPath.set(output.path, output);
   }
-  return [...byPath.values()];
+
+  const realPaths = await Promise.all([...byPath.keys()].map(realPathOf));
+  return [...byPath.values()].filter((_, at) => !isInProject(job, realPaths[at] ?? ''));
+}
+
+/** Packages with the same script still have their own settings, such as a tsconfig.json. */
+function inEachPackage(call: ToolCall): ToolCall[] {
+  const { invocation, caller, variables, directories = [] } = call;
+  if (caller === undefined || directories.length <= 1) return [call];
+  const start = { cwd: caller.folder, inherited: variables };
+  return directories.map((directory) => callOf({ ...invocation, directory }, start, homedir()));
 }
 
 async function outputsOf(

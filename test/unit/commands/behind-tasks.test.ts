@@ -653,11 +653,14 @@ test-outside = { cmd = "pytest --cov", env = { COVERAGE_FILE = "/opt/coverage" }
 test-item = { sequence = [{ cmd = "pytest", capture_stdout = "/opt/log" }] }
 _login = "aws sso login"
 image = "docker build ."
+stack = { cmd = "docker compose up -d", envfile = ".env" }
+prod = { cmd = "docker compose up -d", envfile = "prod.env" }
 [tool.poe.tasks.fixtures]
 control.cmd = "printenv MODE"
 switch = [{ case = "docker", cmd = "docker compose run app ./fill" }, { cmd = "./fill" }]
 [tool.taskipy.tasks]
 lint = { cmd = "ruff check .", shell = "other" }`,
+    'prod.env': 'DOCKER_HOST=ssh://prod',
     'file/pyproject.toml': '[tool.poe]\nenvfile = ".env"\ntasks.test = "pytest"',
   });
 
@@ -666,7 +669,7 @@ lint = { cmd = "ruff check .", shell = "other" }`,
     'needs evidence': `poe test-env; poe test-file; poe test-outside; poe test-item; task lint
       cd file && poe test`,
   });
-  expectSureOfDocker(root, { sure: 'poe image', unsure: 'poe fixtures' });
+  expectSureOfDocker(root, { sure: 'poe image; poe stack', unsure: 'poe fixtures; poe prod' });
 });
 
 describe('environments of tox with options, keys and templates that are not known', () => {
@@ -768,5 +771,21 @@ describe('a workspace whose packages have the same script', () => {
 
   it('the folder of products counts for each package', async () => {
     expect(await outsideChangeOf('npm run build --workspaces', root())).toContain('/opt/site');
+  });
+});
+
+describe('a workspace of 200 packages that each call tsc three times', () => {
+  const scripts = { build: 'tsc -p esm.json && tsc -p cjs.json && cd types && tsc' };
+  const packages = Array.from({ length: 200 }, (_, at) => [`p/${at}/package.json`, { scripts }]);
+  const root = project({
+    ...Object.fromEntries(packages),
+    'package.json': { workspaces: ['p/*'] },
+    'p/98/types/tsconfig.json': { compilerOptions: { outDir: '/opt/types' } },
+  });
+
+  expectVerdicts(root, { leaves: 'pnpm -r build' });
+
+  it('the folder of products counts for a late package, too', async () => {
+    expect(await outsideChangeOf('pnpm -r build', root())).toContain('/opt/types');
   });
 });

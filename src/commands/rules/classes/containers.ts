@@ -1,6 +1,6 @@
 // Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
-import { ARCH_NAMES, type ArchName } from '../../../protocol/mesh/facts.ts';
+import { ARCH_NAMES, type ArchName, IMAGE_PLATFORMS } from '../../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
@@ -11,6 +11,7 @@ import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
 import { type EngineUse, engineUseOf, hasOwnWordOf, isCompose } from './engine-use.ts';
 import { boundPatternOfProject, classifyInvocation } from './invocation-class.ts';
+import { UNREAD_VALUES } from './task-tools.ts';
 
 export const CONTAINER_TOOLS: ReadonlySet<string> = new Set([...CONTAINER_CLIENTS, 'buildah']);
 /** The subcommands that leave images on their machine, which later commands will look for. */
@@ -22,7 +23,6 @@ const STARTS_SERVICES = wordSet('up watch');
 const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
   config pull version info wait`);
-const PLATFORM_NAMES: Record<ArchName, string> = { x64: 'linux/amd64', arm64: 'linux/arm64' };
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
 
 /** A program that a command runs, maybe by way of a makefile or a shell script. */
@@ -92,26 +92,29 @@ export const isContainerCall = ({ invocation }: SeenCall): boolean =>
 const otherWorkOf = (calls: readonly SeenCall[], lists: ClassLists): SeenCall[] =>
   calls.filter((call) => {
     const found = classifyInvocation(call.invocation, lists)?.class ?? 'light';
-    return found !== 'light' && !isContainerCall(call) && call.isRead !== true;
+    const isWork = found !== 'light' && call.invocation.name !== UNREAD_VALUES;
+    return isWork && !isContainerCall(call) && call.isRead !== true;
   });
+
+export const runsUnknownProgram = (calls: readonly SeenCall[], lists: ClassLists): boolean =>
+  otherWorkOf(calls, lists).some(
+    (call) => classifyInvocation(call.invocation, lists)?.class === 'other' && !usesLocalPort(call),
+  );
 
 /** Why the first call is bound that could not go along to the engine's node; null if all could. */
 export function whyAlsoBound(calls: readonly SeenCall[], lists: ClassLists): string | null {
-  const classOf = ({ invocation }: SeenCall) => classifyInvocation(invocation, lists);
   // As for a package script, a name such as `make up` binds only the programs that no list knows.
-  const runsUnknownProgram = otherWorkOf(calls, lists).some(
-    (call) => classOf(call)?.class === 'other' && !usesLocalPort(call),
-  );
+  const doNamesBind = runsUnknownProgram(calls, lists);
 
   for (const call of calls) {
-    const found = classOf(call);
-    if (found?.class !== 'bound') continue;
+    const found = classifyInvocation(call.invocation, lists);
+    if (found?.class !== 'bound' || call.invocation.name === UNREAD_VALUES) continue;
 
     const { name, args } = call.invocation;
     const isBoundByUser =
       matchClass(lists.settings, name, args) !== null ||
       boundPatternOfProject(call.invocation, lists) !== null;
-    const isOnlyAName = call.isRead === true && !runsUnknownProgram;
+    const isOnlyAName = call.isRead === true && !doNamesBind;
     const mayGoAlong = isContainerCall(call) || usesLocalPort(call) || isOnlyAName;
     if (isBoundByUser || !mayGoAlong) return found.reason;
   }
@@ -128,7 +131,7 @@ function usesLocalPort({ invocation: { name, args } }: SeenCall): boolean {
 
 function namesArch({ invocation: { args }, variables = {} }: SeenCall, arch: ArchName): boolean {
   const words = [...args.map(({ text }) => text), variables['DOCKER_DEFAULT_PLATFORM'] ?? ''];
-  return words.some((word) => word.includes(PLATFORM_NAMES[arch]));
+  return words.some((word) => word.includes(IMAGE_PLATFORMS[arch]));
 }
 
 /** Compose builds an image that is missing before it runs a container of it. */

@@ -26,7 +26,7 @@ const ASKS_CLIENT =
   /^(?:-v|--version|(?:compose )?(?:\w+ )?--help|(?:help|buildx version|buildx bake.* --print)\b.*|)$/;
 const ASKS_COMPOSE = wordSet('config convert version');
 const PRUNES = wordSet('prune reset');
-/** A container that was started with `--rm` is removed when it stops. */
+/** `stop` and `kill` count, since a container that was started with `--rm` is removed when it stops. */
 const REMOVES = wordSet('rm rmi remove stop kill down');
 const ALL_OPTION = /^(?:-f?af?|--all)$/;
 const SUBSTITUTION = /^(?:\$\(|`)/;
@@ -39,7 +39,10 @@ interface ContainerCall {
   readonly isGuess?: boolean;
 }
 
-/** A clean-up counts even if it is only a guess, since a mistake about it can't be undone. */
+/**
+ * A guess is a call that may not run, as when a makefile computes its prerequisites. A clean-up counts
+ * even then: staying costs one failed command, but what it removes on another node is lost.
+ */
 export function engineUseOf(calls: readonly ContainerCall[]): EngineUse {
   const known = calls.filter(({ isGuess }) => isGuess !== true);
   if (calls.some(({ invocation }) => sweeps(invocation))) return 'sweeps';

@@ -12,6 +12,12 @@ type TaskReader = (tool: string, args: Args) => readonly string[] | null;
 /** The kinds of files whose tasks `src/commands/tasks` reads. */
 export type TaskFormat = 'turbo' | 'nx' | 'poe' | 'task' | 'tox' | 'composer';
 
+/**
+ * A reader adds this program to a task whose commands it knows, but not all of their values. A check
+ * then needs evidence, as with any unknown program. But it does not keep a task from docker's engine.
+ */
+export const UNREAD_VALUES = 'unread-values';
+
 interface TaskTool {
   readonly tasksIn: TaskReader;
   /** If given, it runs tasks only after one of these, and `tasksIn` gets its other words. */

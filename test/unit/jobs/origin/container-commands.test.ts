@@ -65,6 +65,41 @@ lint:
   ruff check
 `;
 
+const TASKFILE = `dotenv: [.env]
+env:
+  DATABASE_URL: postgres://db/app
+  UID: { sh: id -u }
+vars:
+  COMMIT: { sh: git rev-parse HEAD | cut -c1-7 }
+  VERSION: { sh: cat VERSION }
+  GOPATH: { sh: go env GOPATH }
+tasks:
+  up: docker compose up -d
+  image: docker build -t {{.REGISTRY}}/app:{{.TAG}} .
+  stamped: docker build -t app:{{.COMMIT}} -t app:{{.VERSION}} .
+  shell: { interactive: true, cmds: ['docker run -it -v {{.PWD}}:/src app sh'] }
+  compile: go build -o bin/app
+  all: { deps: [compile], cmds: [{ task: image }, { task: up }] }
+  fill: ./fill
+  fixtures: { deps: [up], cmds: [./fill] }
+  both: { deps: [up, fill] }
+  runner: '{{.RUNNER | default "docker run app"}} ./fill'
+  choice: '{{if .TAG}}docker compose up -d{{end}}'
+  guarded: { if: test -n "$TAG", cmds: [docker compose up -d] }
+  cached: { status: [test -f done], cmds: [docker build .] }
+  mac: { platforms: [darwin], cmds: [docker build .] }
+  home: docker build -o {{.HOME}}/out .
+  backup: docker save -o {{.BACKUPS}}/app.tar app
+  tool: docker build -o {{.GOPATH}}/bin .
+  fresh: ['rm -rf {{.REGISTRY}}/cache', docker build .]
+  prod: { dotenv: [prod.env], cmds: [docker compose up -d] }
+  remote: { env: { DOCKER_HOST: 'ssh://prod' }, cmds: [docker compose up -d] }
+  wipe: { env: { IDS: { sh: docker ps -aq } }, cmds: [docker rm -f $IDS] }
+  last: { vars: { ID: { sh: docker ps -lq } }, cmds: ["docker rm -f '{{.ID}}'"] }
+  each: { vars: { IDS: { sh: cat ids } }, cmds: ['docker rm -f {{.IDS}}'] }
+  shared: { dotenv: [../.env], cmds: [docker compose up -d] }
+`;
+
 let cwd: string;
 beforeAll(() => {
   cwd = folderOfRun('containers-');
@@ -72,6 +107,9 @@ beforeAll(() => {
     Makefile: MAKEFILE,
     justfile: JUSTFILE,
     'sub/a.txt': '',
+    'tasks/Taskfile.yml': TASKFILE,
+    'tasks/.env': 'REGISTRY=example.org/acme\nRUNNER=env\nBACKUPS="/srv/backups"\n',
+    'tasks/prod.env': 'export DOCKER_HOST=ssh://prod\n',
     'prod/Makefile': 'export DOCKER_HOST = ssh://prod\nlogs:\n\tdocker logs app\n',
     'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
     'scripts/db': '#!/bin/sh\ndocker compose exec db psql\n',
@@ -235,6 +273,26 @@ describe('a command that calls docker', () => {
   });
 });
 
+describe('a Taskfile with a dotenv file and other values that are not known', () => {
+  const mustLeaveFor = async (line: string) => (await placementOf(`cd tasks && ${line}`)).mustLeave;
+
+  it.each(['task up', 'task image', 'TAG=v1 task image', 'task stamped', 'task shell', 'task all'])(
+    '`%s` leaves a machine without docker',
+    async (line) => expect(await mustLeaveFor(line)).toBe('containers'),
+  );
+
+  it.each(
+    [
+      { why: 'also runs an unknown program', tasks: ['fixtures', 'both', 'runner'] },
+      { why: 'may do without docker', tasks: ['choice', 'guarded', 'cached', 'mac'] },
+      { why: 'may change files outside', tasks: ['home', 'backup', 'tool', 'fresh'] },
+      { why: 'may be meant for another engine', tasks: ['prod', 'remote', 'shared'] },
+    ].flatMap(({ why, tasks }) => tasks.map((task) => [task, why])),
+  )('`task %s` %s, and stays', async (task) =>
+    expect(await mustLeaveFor(`task ${task}`)).toBeUndefined(),
+  );
+});
+
 it('a machine without a client cleans up the engine that it uses', async () => {
   const { mustLeave } = await placementOf('docker rm -f $(docker ps -aq); docker volume prune');
 
@@ -307,6 +365,9 @@ describe('a machine whose engine is closed', () => {
     'cd engine && make clean',
     'cd engine && make each',
     'cd engine && make any',
+    'cd tasks && task wipe',
+    'cd tasks && task last',
+    'cd tasks && task each',
     'scripts/dev clean',
     'scripts/dev reset',
     'scripts/dev fresh',
