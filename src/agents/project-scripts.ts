@@ -1,9 +1,14 @@
 // Reads a project's package scripts for a hook, which has no daemon and must answer at once.
 import { join, resolve } from 'node:path';
+import { valuesOf } from '../commands/rules/classes/task-tools.ts';
 import type { ClassContext } from '../commands/rules/classify.ts';
+import { walkCommand } from '../commands/rules/shell/command-walk.ts';
+import { scriptCallOf } from '../commands/rules/shell/package-scripts.ts';
 import { lookupIn, scriptsOf } from '../commands/rules/shell/script-texts.ts';
 import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
 import { withParents } from '../platform/files/with-parents.ts';
+import type { Command } from '../protocol/jobs/job-spec.ts';
+import { quoteWord } from '../util/index.ts';
 
 type Lookup = ClassContext['scripts'];
 
@@ -25,3 +30,15 @@ function nearestScripts(folder: string): Lookup {
   }
   return () => null;
 }
+
+const FOLDER_OPTION = /^(?:-C|--dir|--prefix|--cwd)(?:=|$)/;
+
+/** A walk follows `cd web && npm run tc` but not `pnpm -C web tc`, so this rewrites such calls. */
+export const callsOfOtherFolders = (command: Command): Command[] =>
+  walkCommand(command).invocations.flatMap(({ name, args, directory }) => {
+    const script = scriptCallOf(name, args);
+    const [folder] = valuesOf(FOLDER_OPTION, args);
+    if (script === null || folder === undefined) return [];
+    const steps = [directory ?? '.', folder].map((one) => `cd ${quoteWord(one)}`);
+    return { kind: 'line', line: [...steps, `npm run ${quoteWord(script.name)}`].join(' && ') };
+  });

@@ -9,6 +9,7 @@ import {
   readWord,
 } from '../commands/rules/shell/shell-line.ts';
 import { leadingCdOf } from '../commands/rules/shell/leading-cd.ts';
+import type { Command } from '../protocol/jobs/job-spec.ts';
 import { quoted } from '../util/index.ts';
 import { classOfCommand, commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
@@ -18,7 +19,7 @@ import {
   listsWithProject,
   type ProjectClasses,
 } from '../commands/rules/project-classes.ts';
-import { scriptsFrom } from './project-scripts.ts';
+import { callsOfOtherFolders, scriptsFrom } from './project-scripts.ts';
 import { settingsAt, takesLock } from './project-settings.ts';
 
 export interface PlainCommand {
@@ -197,19 +198,20 @@ function folderOf(text: string, cwd: string): string {
 }
 
 /**
- * Classifies by the built-in lists and the project's. A package script counts by its text, as that of `pnpm tc` does,
- * or by its name alone, since `run --auto` reads more and may know better. So `build:dev` is also
- * tried with an empty text, without which it would be bound in doubt.
+ * Classifies by the built-in lists and the project's. A package script counts if its text is heavy,
+ * as with `pnpm tc`. It also counts if only its name is, since `run --auto` reads more and decides.
+ * For that, the script gets a text that does nothing: without one, `build:dev` would be bound.
  */
 function mayBeHeavy(line: string, cwd: string, classes: ProjectClasses): boolean {
   const command = { kind: 'line', line } as const;
   const lists = listsWithProject(defaultClassLists, classes);
   const byText = { lists, ...scriptsFrom(cwd) };
   const byName = (name: string): string | null => (saysCheckOrBuild(name) ? ':' : null);
-  return (
-    commandMayBeHeavy(command, { lists, scripts: byName }) ||
-    commandMayBeHeavy(command, byText) ||
-    (isListedAsHeavy(command, classes, { cwd, resolve }) &&
-      classOfCommand(command, byText) === 'other')
-  );
+  const isHeavyByText = (one: Command): boolean => commandMayBeHeavy(one, byText);
+  if (commandMayBeHeavy(command, { lists, scripts: byName }) || isHeavyByText(command)) return true;
+
+  const hasHeavyPart =
+    isListedAsHeavy(command, classes, { cwd, resolve }) ||
+    callsOfOtherFolders(command).some(isHeavyByText);
+  return hasHeavyPart && classOfCommand(command, byText) === 'other';
 }

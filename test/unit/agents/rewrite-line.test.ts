@@ -85,13 +85,22 @@ describe('the scripts of package.json', () => {
     'pnpm both',
     'pnpm test -t publish',
     'cd ../../app && yarn tc',
+    'cd ../.. && pnpm -C app tc',
+    'cd ../.. && timeout 60 npm run fix --prefix=app | tail',
   ])('the hook hands over %j, whose script is heavy', (line) => {
     expect(isHandedOver(line)).toBe(true);
   });
 
-  it.each(['pnpm hello', 'pnpm ship', 'pnpm tc && git push', 'cd ../.. && pnpm tc'])(
-    'the hook leaves %j as typed, which runs no heavy script or a bound command',
-    (line) => expect(isHandedOver(line)).toBe(false),
+  it.each([
+    'pnpm hello',
+    'pnpm ship',
+    'pnpm tc && git push',
+    'cd ../.. && pnpm tc',
+    'pnpm -C .. hello',
+    'pnpm -C .. ship',
+    'pnpm -C .. tc && git push',
+  ])('the hook leaves %j as typed, which runs no heavy script or a bound command', (line) =>
+    expect(isHandedOver(line)).toBe(false),
   );
 
   it('the hook hands over a script that is named as a check, whatever it runs', () => {
