@@ -108,7 +108,7 @@ export function runnerCallOf(
   const around = counted.flatMap((one, at) => [
     folderOf(one),
     ...Object.entries(one.assigned).flat(),
-    ...(one === call ? [call.name] : ownWordsOf(one, counted[at + 1])),
+    ...(one === call ? textsOf(call.argv).slice(0, 1) : ownWordsOf(one, counted[at + 1])),
     ';',
   ]);
   const runner = canonicalName(call.name);
@@ -180,8 +180,8 @@ export function selectionOf(call: RunnerCall, isInSuite: (path: string) => boole
   const withValues = sortWords(call, true);
   const readings = [withValues, sortWords(call, false)];
 
-  // Several paths or names add up. So all of them are removed or none, or else `pytest a` would
-  // answer for `pytest a b`.
+  // Each further path or name adds tests. So all of them are removed or none: if only `b` were, a
+  // pass of `pytest a` would vouch for `pytest a b`, which runs more.
   const wholes = readings.flatMap(({ others, paths, names }) => {
     const files = paths.map((path) => path.replace(/::.*/s, ''));
     const all = files.every(isInSuite) ? [syntax.allPaths ?? []] : [];

@@ -96,6 +96,7 @@ it.each([
   ['pnpm test:nx x.test.ts', 'pnpm test:nx'],
   ['npx jest --selectProjects unit e2e', 'npx jest --selectProjects unit'],
   ['pytest -m slow', 'pytest'],
+  ['.venv39/bin/pytest tests/test_x.py', '.venv/bin/pytest'],
   ['pytest tests/test_x.py', 'pytest -m "not slow"'],
   ['pytest tests/test_x.py', 'pytest --collect-only'],
   ['SLOW=1 pytest tests/test_x.py', 'pytest'],
