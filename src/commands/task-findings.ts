@@ -13,7 +13,7 @@ import {
   isListedWork,
 } from './rules/classes/checks-and-builds.ts';
 import { KNOWN_BY_COMMANDS } from './rules/classes/class-by-operands.ts';
-import type { ClassLists } from './rules/classes/class-lists.ts';
+import { type ClassLists, matchClass } from './rules/classes/class-lists.ts';
 import { whyAlsoBound } from './rules/classes/containers.ts';
 import {
   type Evidence,
@@ -33,6 +33,7 @@ import { asShortLine, type Classification } from './rules/classify.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
+import { literal } from './rules/shell/word-paths.ts';
 import { UNKNOWN, UNREAD } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
@@ -163,7 +164,7 @@ async function examineCall(
   const unlisted = unknownTasks.filter((task) => !isInSettings(invocation, lists, [task]));
   const named = tasks.filter((task) => !files.has(task) && !unnamed.includes(task));
 
-  const boundReason = whyBound(inner, lists);
+  const boundReason = whyBound(inner, lists) ?? whyReachedTaskIsBound(calls, lists);
   const isHeldHere = boundReason !== undefined && !isInSettings(invocation, lists);
   return {
     bound: isHeldHere ? { call: label(tasks), reason: asShortLine(boundReason) } : null,
@@ -259,6 +260,18 @@ const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undef
   calls
     .map((call) => classifyInvocation(call.invocation, lists))
     .find((found) => found?.class === 'bound')?.reason;
+
+/** A project's "make cloud" also binds `make test` if that needs `cloud`, though no call names it. */
+function whyReachedTaskIsBound(calls: Calls, { boundByProject }: ClassLists): string | undefined {
+  if (boundByProject === undefined) return undefined;
+  const [match] = calls.flatMap(({ program, reachedTasks = [] }) =>
+    reachedTasks.flatMap((task) => {
+      const words = program === 'tox' ? ['-e', task] : [task];
+      return matchClass(boundByProject, program, words.map(literal)) ?? [];
+    }),
+  );
+  return match && `\`${match.pattern}\` is bound by .meshwork.toml`;
+}
 
 async function seenToRun(
   invocation: Invocation,

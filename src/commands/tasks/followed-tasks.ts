@@ -49,6 +49,7 @@ const CALLS_SCRIPTS = /npm|yarn|bun|run-[sp]|--run/;
 
 /** A step as it was walked. Its paths begin at the folder in which the call was started. */
 export interface TaskWalk {
+  readonly task: string;
   readonly asWalked: Walk;
   /** Its commands, as those of a package script. */
   readonly invocations: readonly Invocation[];
@@ -197,6 +198,7 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
   // A word may be empty on another node, and then `rm -r {{.DIR}}/cache` leads out of the project.
   const changesUnknownPlace = changes.some(({ path }) => path.startsWith('…'));
   return {
+    task: step.name,
     asWalked: walk,
     invocations,
     directories: [directory],

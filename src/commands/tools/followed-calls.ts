@@ -144,6 +144,7 @@ function followedOf(walks: readonly TaskWalk[]): Followed {
     isWhole: !walks.some(({ asWalked }) => asWalked.hasSyntaxError || asWalked.hasHitLimit),
     calls: [...byLikeness.values()],
     changes: walks.flatMap((walk) => walk.changes),
+    reachedTasks: walks.map((walk) => walk.task),
   };
 }
 
@@ -152,6 +153,7 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   isRead: followed.calls.some(({ isGuess }) => isGuess !== true),
   changes: followed.changes,
   goalKinds: followed.goalKinds,
+  reachedTasks: followed.reachedTasks,
   usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
 });
 
@@ -295,4 +297,5 @@ const asOneRecipe = (script: string): Recipes => ({
   usedVariables: new Set(),
   exported: {},
   goalKinds: new Map(),
+  reachedTasks: [],
 });

@@ -43,6 +43,7 @@ export interface ToolCall extends SeenCall {
   readonly isReadWhole?: boolean;
   /** For make: what its makefile says of the goals. */
   readonly goalKinds?: Recipes['goalKinds'];
+  readonly reachedTasks?: Recipes['reachedTasks'];
   /**
    * The variables that the line, a makefile or the call's words set. What only a shell knows is
    * `${UNKNOWN}`.

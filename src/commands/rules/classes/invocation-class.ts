@@ -1,5 +1,9 @@
 // Finds the class of one call of a program, and the reason for it.
-import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
+import {
+  type CommandClass,
+  patternMatches,
+  sortWords,
+} from '../../../settings/rules/command-pattern.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { literal } from '../shell/word-paths.ts';
@@ -44,7 +48,15 @@ export function boundPatternOfProject(
   const ofScript =
     script &&
     matchClass(boundByProject, 'npm', [...['run', script.name].map(literal), ...script.args]);
-  return (matchClass(boundByProject, name, args) ?? ofScript ?? ofFile)?.pattern ?? null;
+  // `matchClass` skips the values of options, so by it `make -C api test` would not fit itself.
+  const withValues = boundByProject
+    .get(name)
+    ?.find(
+      ({ pattern }) =>
+        pattern.options.length > 0 && patternMatches(pattern, sortWords(name, [], args)),
+    );
+  const match = matchClass(boundByProject, name, args) ?? ofScript ?? ofFile;
+  return match?.pattern ?? withValues?.pattern.source ?? null;
 }
 
 /**

@@ -42,6 +42,8 @@ export interface Recipes {
   readonly exported: Variables;
   /** What the makefile says of the goals. One for which it has no rule is absent. */
   readonly goalKinds: ReadonlyMap<string, GoalKind>;
+  /** The goals, and all tasks that they need. */
+  readonly reachedTasks: readonly string[];
 }
 
 /** In a generated makefile, only the build folder shows which goals are files. */
@@ -64,7 +66,7 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
   const { variables, rules, shellCommands } = makefile;
 
   const targets = goals.length > 0 ? goals : [defaultGoalOf(makefile)];
-  const { lines, ofTasks, lacksRule, mayCompile } = linesFor(targets, rules, mayMake);
+  const { lines, ofTasks, lacksRule, mayCompile, reachedTasks } = linesFor(targets, rules, mayMake);
   const needed = new Set(linesFor(targets, rules, fitsPattern).lines);
   const distinctLines = [...new Set([...shellCommands, ...lines])].slice(0, LINES_MAX);
   const expanded = distinctLines.map((line) => variables.expand(line));
@@ -87,6 +89,7 @@ export function recipesOf(text: string, operands: readonly string[], env: Variab
       ? new Map(goals.map((goal) => [goal, 'generated']))
       : kindsOf(goals, rules),
     exported: exportedOf(variables),
+    reachedTasks,
   };
 }
 
@@ -189,7 +192,7 @@ function mayMake(pattern: string, target: string): boolean {
 const outsideGlobOf = (pattern: string): string | null =>
   OUTSIDE_PATH.test(pattern) ? `${startOf(pattern)}*` : null;
 
-interface Lines extends Pick<Recipes, 'lines' | 'ofTasks'> {
+interface Lines extends Pick<Recipes, 'lines' | 'ofTasks' | 'reachedTasks'> {
   /** A target with a plain name has no rule, as if that were in a file that is not read. */
   readonly lacksRule: boolean;
   /** Make may compile by a built-in rule. */
@@ -231,7 +234,7 @@ function linesFor(
     }
   }
   const lacksRule = [...wanted].some((target) => /^[\w-]+$/.test(target) && !rules.has(target));
-  return { lines, ofTasks, lacksRule, mayCompile };
+  return { lines, ofTasks, lacksRule, mayCompile, reachedTasks: [...wanted] };
 }
 
 /** Whether no recipe makes a target that looks like something which a compiler makes. */

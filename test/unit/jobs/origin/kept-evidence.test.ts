@@ -52,6 +52,8 @@ beforeAll(() => {
     Makefile: '.PHONY: test lint build\ntest lint build:\n\t./runner $@ $(ARGS)\n',
     'scripts/test.sh': './runner "$@"\n',
     'sub/Makefile': '.PHONY: test\ntest:\n\t./runner\n',
+    'api/Makefile': '.PHONY: test unit cloud\ntest: unit cloud\nunit cloud:\n\tpytest -m $@\n',
+    'tox.ini': '[tox]\nenvlist = py,cloud\n[testenv]\ncommands = pytest\n',
     'sub/scripts/test.sh': './runner "$@"\n',
   });
 });
@@ -256,6 +258,9 @@ it.each([
   { bound: 'make test', line: 'make lint test' },
   { bound: 'scripts/test.sh', line: 'bash scripts/test.sh a' },
   { bound: './check.py', line: 'python check.py' },
+  { bound: 'make -C api test', line: 'make -C api test -j4' },
+  { bound: 'pnpm --filter api test', line: 'pnpm --filter api test a.test.ts' },
+  { bound: 'npm test -w api', line: 'npm run test -w api' },
 ])(
   '`$line` is bound if its project binds "$bound", even if it is also heavy',
   async ({ bound, line }) => {
@@ -267,6 +272,9 @@ it.each([
 it.each([
   { bound: 'runner', line: 'make test' },
   { bound: 'npm run lint', line: 'pnpm -r lint' },
+  { bound: 'make cloud', line: 'make -C api test' },
+  { bound: 'tox -e cloud', line: 'tox' },
+  { bound: 'tox -e cloud', line: 'tox -e py,cloud' },
 ])('`$line` stays for what it runs if its project binds "$bound"', async ({ bound, line }) => {
   setClasses({ bound: [bound] });
   const { classified, tasks } = await newNode().examine(line);
@@ -276,6 +284,10 @@ it.each([
 it.each([
   { bound: 'pytest tests/cloud*', line: 'pytest tests/unit' },
   { bound: 'scripts/test', line: 'test -d out && pytest' },
+  { bound: 'make cloud', line: 'make -C api unit' },
+  { bound: 'make api', line: 'make -C api unit' },
+  { bound: 'make -C web unit', line: 'make -C api unit' },
+  { bound: 'tox -e cloud', line: 'tox -e py' },
 ])('`$line` may leave although its project binds "$bound"', async ({ bound, line }) => {
   setClasses({ bound: [bound] });
   expect(await newNode().mayLeave(line)).toBe(true);
