@@ -12,7 +12,8 @@ import type { Home } from '../../client/home-paths.ts';
 
 /**
  * In a note's line, the programs with locks stand before this word, and the names from `heavy` after
- * it. Only the former get shims of their own. A shim compares names without folders, so none is this.
+ * it. Only the former get shims of their own. No call can match this word by mistake, since a shim
+ * cuts the folders off each word before it compares.
  */
 export const BEFORE_HEAVY_NAMES = '//';
 

@@ -103,8 +103,8 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
     active.streams?.releaseStdout();
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  // A part's stdout waits all the same, since its output may yet call for a second try. Output that
-  // an earlier daemon has read might have done so, too.
+  // A part's stdout waits all the same, since a sign of lack in its output still brings a second try.
+  // A job of an earlier daemon is not trusted as a part: that daemon may have read the sign.
   const isPart =
     !isFromEarlierDaemon(active) &&
     !active.beganOnFullDisk &&
@@ -171,8 +171,9 @@ function hasOwnChangeHeld({ spec, prepared }: ActiveJob, returned?: ReturnResult
 
 /**
  * Whether an attempt with held changes has given its user something that a second try would give
- * again. The sources that came with the held changes don't count, since all of them are taken back
- * before the job ends. Products and logs can't be, and others may have read what came earlier.
+ * again. The sources that came in the last round don't count, since all of them are taken back before
+ * the job ends. Products and logs can't be taken back, and sources of an earlier round may have been
+ * read by now.
  */
 function hasDelivered({ streams }: ActiveJob, returned: ReturnResult): boolean {
   const { returned: written, deleted, more = NONE_OMITTED } = returned.changes;

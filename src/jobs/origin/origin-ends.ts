@@ -221,7 +221,8 @@ export class OriginEnds {
     const returns = this.#returnsIfRanInTree(key, past.place);
     enterReturningStage(active, draft, past.place.name);
     active.streams?.abortExecutorStreams();
-    // This is noted at once, since the node may be back with the end at any time.
+    // The node may be back with the attempt's end at any time. Unless the attempt is noted by then,
+    // that end would be taken for a repeated one, and its changes would not be held.
     if (result.kind === 'unknown')
       keepAttemptUnresolved(this.#shared, active, key.attempt, past.place);
 

@@ -41,7 +41,8 @@ export async function withCdAsCwd<Arguments extends LineArguments>(
   const to = await repositoryOf(cwd);
   if (from === null || to === null || !from.worktrees.includes(to.workTreeRoot)) return args;
 
-  // Within one work tree, a relative `cd` leaves as it is, and `outputs` begin at the start.
+  // Within one work tree, a line with a relative `cd` can leave as it is. And `outputs` are relative
+  // to the folder before the `cd`, so another `cwd` would make them name other files.
   const isWithinWorkTree = start !== null && from.workTreeRoot === to.workTreeRoot;
   if (isWithinWorkTree && (isRelative || args.outputs !== undefined)) return args;
   return { ...args, command: args.command.slice(cd.end), cwd };

@@ -50,7 +50,7 @@ export function tierOf({ node, score }: Scored, expected: Expectation): 0 | 1 | 
 }
 
 function isShortOfMemory({ load }: Candidate, expected: Expectation): boolean {
-  // A node that lacks the memory of `--mem` is not ranked at all.
+  // With `--mem` the command is known to fit, since a node that lacks so much is not ranked at all.
   if (load === null || expected.reservesMemory === true) return false;
   const { memoryPeakBytes } = expected;
   if (memoryPeakBytes !== undefined) return load.memory_available_bytes < memoryPeakBytes;
