@@ -87,7 +87,7 @@ export type SecretDecision = 'send' | 'skip';
 
 /**
  * Follows the advice on how to decide. A model would otherwise run the command itself, which is not
- * for it to do, and is refused inside a job. Not every agent can be told from a person.
+ * for it to do, and is refused inside a job. People read it, too, since some agents look like them.
  */
 export const ASK_YOUR_USER = 'If you are an agent, ask your user to decide and to run the command';
 

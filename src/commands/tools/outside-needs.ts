@@ -9,7 +9,7 @@ export interface OutsideNeed {
   readonly text: string;
   /** The file above the project, which several tools may read. */
   readonly path?: string;
-  /** Set if it lies in the `node_modules` of a checkout above this work tree: the path to that. */
+  /** The path to the `node_modules` of a checkout above this work tree, if the need lies there. */
   readonly packagesOfCheckout?: string;
 }
 

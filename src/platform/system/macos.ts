@@ -84,7 +84,7 @@ export class Macos implements System {
   readonly foldsNames = true;
   readonly watchesRecursively = true;
   readonly protectsOwnPrograms = true;
-  /** They are numbered from 100 on. Lower numbers are real networks, as that over Thunderbolt. */
+  /** macOS numbers these from 100 on. A lower number is a real network, as over Thunderbolt. */
   readonly guestBridges = /^bridge1\d\d$/;
   readonly socketPathBytesMax = 103;
   readonly serviceManager = 'launchd';

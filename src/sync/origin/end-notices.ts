@@ -61,7 +61,7 @@ function withheldSecretsNotices({ withheld, terms }: EndedJob, outcome: Outcome)
   return [hasFailed ? `the command failed, and ${secrets}` : secrets];
 }
 
-/** A failed try gets none, since the second try builds here with the file. */
+/** A failed try gets no such notice, since the second try builds here with the file. */
 function skippedNotices(job: EndedJob): string[] {
   const { skipped = [], hasRewritten, isFailedTry, changes, terms } = job;
   const haveProductsCome = changes.returned.length > 0 || hasRewritten === true;

@@ -25,7 +25,7 @@ const NAMES_SHOWN_MAX = 5;
 interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly scanned: JobProject;
   readonly purpose: Purpose;
-  /** What `whyBundleStays` has found. */
+  /** Set if the job is a build whose bundle would lack the variables of a skipped file. */
   readonly reasonOfBundle: ReasonToStay | null;
   readonly canRunHere: boolean;
   readonly acceptsAnyPlatform: boolean;

@@ -43,8 +43,8 @@ export class WorkTrees {
   }
 
   /**
-   * The `others` of a located folder as they are now. A missing work tree counts for as long as git
-   * records it, since its disk may only be unplugged.
+   * A located folder's counterparts in the other work trees that exist now. A missing work tree counts
+   * for as long as git records it, since its disk may only be unplugged.
    */
   async presentOthersOf(folder: string): Promise<string[]> {
     const around = this.#around(folder);

@@ -64,7 +64,7 @@ export interface Survey extends ProjectFacts {
   readonly builds: readonly string[];
   /** The folders outside of the project whose paths its builds record. */
   readonly recordedHomes: readonly (keyof Homes)[];
-  /** Its sources have a project file of .NET, such as `App.csproj`. */
+  /** Whether the sources have a project file of .NET, such as `App.csproj`. */
   readonly hasDotnetProjects: boolean;
   /**
    * The absolute paths of sent files that may hold addresses of servers: settings, then tests, the
@@ -285,7 +285,7 @@ export interface NoticeFact {
 /** What is known of the changes that a round has held for one reason. */
 export interface HeldFact {
   readonly isForItself: boolean;
-  /** One of so many jobs has made them. */
+  /** How many jobs may have made the changes. */
   readonly jobs: number;
   /** This field and the next are absent in what 1.5.0 has stored. */
   readonly hasTrackedFile?: boolean;

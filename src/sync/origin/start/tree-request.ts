@@ -156,7 +156,7 @@ export function treeTermsOf(
     placeDifference,
     isOwnPath: grant.is_own_path,
     containerWork: spec.serves === undefined ? containerWorkOf(containers) : 'other',
-    // The engines of a Mac run the programs of both processors.
+    // Only Linux sets a limit, since the engines of a Mac emulate the other processor.
     imageArchs:
       machine?.os === 'linux' ? [machine.arch, ...(containers?.namedArchs ?? [])] : undefined,
     budget,

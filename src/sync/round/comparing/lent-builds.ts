@@ -79,7 +79,8 @@ export async function planLoan(
   const changed = scope.passedOver.filter(isLent);
   const foreign = await foreignProgramsAmong(round, scope, changed);
   const toSend = changed.filter((path) => isFileOrLink(scope.here.get(path)) && !foreign.has(path));
-  // A build for this machine outdates the copy, but must not take it from a running container.
+  // A program that was built anew for this machine can't replace its copy, which is then outdated.
+  // The copy is removed only while no job runs, since a job's container may still use it.
   const isIdle = round.request.jobs.every(({ stage }) => stage !== 'running');
   const isGone = (path: string): boolean => !scope.here.has(path) || (isIdle && foreign.has(path));
   const toWithdraw = isStart ? changed.filter(isGone) : [];

@@ -35,7 +35,10 @@ const TOOL_FILE =
  */
 const CARGO_FILE = /^\/(?:(?:\.fingerprint|build|incremental)\/|deps\/.*\.)/;
 
-/** What a restore of dotnet writes beside project.assets.json. It names the packages in the home. */
+/**
+ * A restore of dotnet writes these files beside project.assets.json. They name packages by their paths
+ * in the node's home. With them, `dotnet test` here would find no test framework, and run no test.
+ */
 const NUGET_FILE = /\.nuget\.(?:cache|dgspec\.json|g\.props|g\.targets)$|\.assets\.cache$/;
 
 export function isToolFile(entries: RoundScope['there'], path: string): boolean {
