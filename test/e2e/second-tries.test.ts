@@ -758,6 +758,12 @@ describe('a check that is lost while a machine sleeps', () => {
       expect((await lost()).texts).toEqual(['old!', '!']);
     });
 
+    it('the journal notes a loss where release 1.5.0 passes over unknown fields', async () => {
+      await lost();
+      const journal = readFileSync(join(sleepy.node('desk').home, 'jobs/origin.journal'), 'utf8');
+      expect(journal).toMatch(/"outcome":\{[^}]*"mishap":"lost"/);
+    });
+
     it('the node on which a check was lost is not left out', async () => {
       expect((await lost()).explained).toMatchObject({ would_run_on: 'tower' });
     });

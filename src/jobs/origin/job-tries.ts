@@ -3,7 +3,7 @@
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
-import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
+import type { FailedTry, Mishap } from '../../protocol/jobs/journal-entries.ts';
 import { isUnchanged, NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import type { HeldFact, ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
@@ -304,15 +304,14 @@ export async function takeBackFirstTry(
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
-    outcome: outcomeOfTry(active, ended),
+    outcome: { ...outcomeOfTry(active, ended), ...(mishap !== undefined && { mishap }) },
     lockfiles: await track.hashOfLockfiles(spec),
     ...(isHeld && { held: 'own' }),
-    ...(mishap !== undefined && { mishap }),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
 
-function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): FailedTry['mishap'] {
+function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap {
   if (past.ended.outcome === LOST) return 'lost';
   // The disk may have filled up during the try, or may have got room again since.
   const wasNearlyFull =
@@ -396,11 +395,11 @@ export function learnFromTries(
 
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
-  if (failed.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
+  if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 
   switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
-      if (failed.mishap === 'disk') return [ranAgainText(failed)];
+      if (failed.outcome.mishap === 'disk') return [ranAgainText(failed)];
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':

@@ -46,19 +46,25 @@ const placeEntrySchema = z.strictObject({
 });
 export type PlaceEntry = z.infer<typeof placeEntrySchema>;
 
+/**
+ * Set if a node has not shown what it can do: the try was lost, or its disk was nearly full. It is a
+ * part of the outcome, since only there does 1.5.0 pass over an unknown field. Anywhere else, a user
+ * who goes back would be told that the journal is damaged.
+ */
+const mishapSchema = z.object({ mishap: z.enum(['lost', 'disk']).optional() });
+export type Mishap = z.infer<typeof mishapSchema>['mishap'];
+
 /** A first try that has failed on another node, so that its job runs here again. */
 const failedTrySchema = z.strictObject({
   attempt: attemptShape.attempt,
   node: nodeIdSchema,
   name: z.string().max(63),
   /** That of its checks, which may differ from that of its line. */
-  outcome: outcomeSchema,
+  outcome: outcomeSchema.and(mishapSchema),
   /** A hash of the project's lockfiles at that time. */
   lockfiles: z.string().max(64),
   /** It runs again since its changes were held. Only 1.5.0 has written `shared`. */
   held: z.enum(['own', 'shared']).optional(),
-  /** Set if the node has not shown what it can do: the try was lost, or its disk was nearly full. */
-  mishap: z.enum(['lost', 'disk']).optional(),
   /** Names the paths that came home while it ran and were not taken back; null if there are none. */
   kept: z.string().max(4096).nullable(),
 });

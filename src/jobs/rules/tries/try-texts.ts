@@ -25,8 +25,8 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 /** Completes "stays here because". */
 export function whySecondTryStays(failed: FailedTry): string {
   if (failed.held !== undefined) return whyHeldStays(failed.name);
-  if (failed.mishap === 'lost') return `its run on ${failed.name} was lost`;
-  if (failed.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
+  if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
+  if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;
