@@ -16,8 +16,12 @@ let mesh: TestMesh;
 let shims: string;
 
 beforeAll(async () => {
-  const tools = { ...MACHINE_TOOLS, zig: '0.13.0' };
-  const facts = { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1, tools } };
+  const ofTower = { zig: '0.13.0', dotnet: '8.0.100', gradle: '8.5', java: '21.0.1' };
+  const ofBoth = Object.entries(MACHINE_TOOLS).filter(([name]) => !(name in ofTower));
+  const facts = {
+    desk: { cpu_percent: 99, tools: Object.fromEntries(ofBoth) },
+    tower: { cpu_percent: 1, tools: { ...MACHINE_TOOLS, ...ofTower } },
+  };
   mesh = await TestMesh.start(['desk', 'tower'], { facts, upFlags: { desk: ['--slots', '1'] } });
   shims = await mesh.node('desk').must(['shims', 'bash']);
 });
@@ -196,10 +200,13 @@ it.each([
   { line: 'npx tsc -b', where: 'tower' },
   { line: 'npm run ci', where: 'tower' },
   { line: 'npx tsc -b && npx vite build', where: 'here' },
+  { line: 'make ci', where: 'tower' },
+  { line: 'make all', where: 'here' },
 ])('`$line` is routed to $where if a skipped file sets a variable for a bundle', async (row) => {
   const cwd = project(`types-${row.line.length}`, 'true', {
     '.env': `VITE_API=${VALUE}\n`,
     'package.json': '{"scripts":{"ci":"tsc && make check"}}',
+    Makefile: 'check:\n\t@true\nci:\n\tnpx tsc\nall: ci\n\tnpx vite build\n',
     'node_modules/.bin/tsc': '',
     'node_modules/.bin/vite': '',
   });
@@ -209,13 +216,17 @@ it.each([
   });
 });
 
-it('a skipped file keeps no build on a machine that lacks its tool', async () => {
-  const cwd = project('backend', 'true', { '.env': `VITE_API=${VALUE}\n` });
-  await typed(cwd, 'git init -q; meshwork secrets skip .env');
-  expect(await mesh.node('desk').json(['explain', '--', 'zig build'], { cwd })).toMatchObject({
-    would_run_on: 'tower',
-  });
-});
+it.each(['zig build', 'gradle assemble', 'dotnet build && dotnet test --no-build'])(
+  'neither a skipped file nor a restore keeps `%s` on a machine that lacks its tool',
+  async (line) => {
+    const cwd = project(`backend-${line.length}`, 'true', { '.env': `VITE_API=${VALUE}\n` });
+    await typed(cwd, 'git init -q; meshwork secrets skip .env');
+    const withoutTools = { cwd, env: { PATH: cwd } };
+    expect(await mesh.node('desk').json(['explain', '--', line], withoutTools)).toMatchObject({
+      would_run_on: 'tower',
+    });
+  },
+);
 
 it('a build on a named node names the skipped file that sets a variable for its bundle', async () => {
   expect((await forBundle()).builtAgain.notices).toContainEqual(NAMES_SKIPPED);

@@ -12,7 +12,7 @@ import { type CoreUse, coreUseByWords } from './core-use.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
 import { isInSettings, unknownTasksOf } from './classes/tasks.ts';
 import { type LineNeeds, needsOf } from './line-needs.ts';
-import { onlyChecksOrRunsTsc, type Purpose, purposeOfAll } from './purpose.ts';
+import { type Purpose, purposeOfAll } from './purpose.ts';
 import {
   type Invocation,
   type TypedCommands,
@@ -52,7 +52,6 @@ export interface Classification extends LineNeeds {
   /** The line runs a known server or watcher, whatever class the settings give that. */
   readonly servesOrWatches: boolean;
   readonly purpose: Purpose;
-  readonly onlyChecksOrRunsTsc: boolean;
   /** How its words say that it uses cores; null if they don't. */
   readonly coreUse: CoreUse | null;
   /**
@@ -98,7 +97,6 @@ export function classify(command: Command, context: ClassContext): Classificatio
       working.flatMap((one) => (one.class === 'light' ? [] : one.invocation)),
     ),
     purpose: hasPurpose ? purposeOfAll(working) : 'other',
-    onlyChecksOrRunsTsc: onlyChecksOrRunsTsc(working),
     isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
     isCheckOrBuildButForTasks,
     mayBeHeavy: mayWalkBeHeavy(walk, lineClass, lists),

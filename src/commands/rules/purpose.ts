@@ -2,9 +2,9 @@
 // can't be brought back.
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
-import { isListedAmong } from './classes/class-lists.ts';
+import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
-import type { WorkingCommand } from './classes/invocation-class.ts';
+import { type WorkingCommand, workingCommandsOf } from './classes/invocation-class.ts';
 import { FILE_RUNNERS, fileRunBy } from './classes/named-work.ts';
 import { saysBuild, saysCheck } from './classes/names.ts';
 import { TASK_TOOLS } from './classes/task-tools.ts';
@@ -47,20 +47,12 @@ export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
 
-const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
-
-/** Only tsconfig.json tells whether `tsc` checks or builds, and it makes no bundle either way. */
-export const onlyChecksOrRunsTsc = (working: readonly WorkingCommand[]): boolean =>
-  working
-    .filter((one) => one.class !== 'light' && !TYPESCRIPT_COMPILERS.has(one.invocation.name))
-    .every((one) => (purposeOf(one) ?? 'check') === 'check');
-
 interface Line {
   readonly purpose: Purpose;
   readonly invocations: readonly Invocation[];
 }
 
-const runsBuildScript = ({ invocations }: Line): boolean =>
+const runsBuildScript = ({ invocations }: Pick<Line, 'invocations'>): boolean =>
   invocations.some((one) => [...one.scripts, fileRunBy(one) ?? ''].some(saysBuild));
 
 /** Whether a line is a check that runs no script such as `build` on the way. */
@@ -70,6 +62,30 @@ export const onlyChecks = (line: Line): boolean =>
 /** Whether a line is run for what it builds, be that machine code or not. */
 export const isRunToBuild = (line: Line): boolean =>
   line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
+
+const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
+
+/**
+ * By their words, `make ci` and `tsc -b` count as builds. Yet a command makes no bundle if all its
+ * work is done by checks and by `tsc`. A task or script that is named as a build is taken at its word.
+ * @param calls those of the command, with all that its makefiles and scripts run
+ */
+export function mayMakeBundle(
+  calls: readonly { readonly invocation: Invocation; readonly isReadWhole?: boolean }[],
+  lists: ClassLists,
+): boolean {
+  const invocations = calls.map(({ invocation }) => invocation);
+  const hasBuildTask = invocations.some((one) => tasksOf(one)?.some(saysBuild) === true);
+  if (hasBuildTask || runsBuildScript({ invocations })) return true;
+
+  const unread = invocations.filter((_, at) => calls[at]?.isReadWhole !== true);
+  const work = workingCommandsOf({ invocations: unread }, lists).filter(
+    (one) => one.class !== 'light',
+  );
+  const makesNone = (one: WorkingCommand): boolean =>
+    TYPESCRIPT_COMPILERS.has(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
+  return work.length === 0 || !work.every(makesNone);
+}
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
 export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));

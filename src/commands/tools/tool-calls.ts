@@ -62,6 +62,11 @@ export interface Caller {
   readonly env: Variables;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly reader: SmallFileReader;
+  /**
+   * The command's tools that only other nodes have. Here it would end with "command not found", so a
+   * mere precaution must not keep it here.
+   */
+  readonly toolsOfOthers?: readonly string[] | undefined;
 }
 
 const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--project)$/;

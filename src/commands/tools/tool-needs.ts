@@ -32,10 +32,10 @@ const NEEDS_SHOWN_MAX = 3;
 export async function whatIsOutside(
   job: JobFolders,
   files: readonly NamedFile[],
-  { calls, reader, env, machine }: Caller,
+  { calls, reader, env, machine, toolsOfOthers = [] }: Caller,
 ): Promise<ReasonToStay | null> {
   const named = await filesOutside(job, files);
-  const needs = await needsOfTools(calls, { job, reader, env, machine });
+  const needs = await needsOfTools(calls, toolsOfOthers, { job, reader, env, machine });
 
   const ofPackages = named.length === 0 ? whyPackagesKeepHere(needs) : null;
   if (ofPackages !== null) return ofPackages;
@@ -76,13 +76,15 @@ type Check = Promise<OutsideNeed | null>;
 
 async function needsOfTools(
   calls: readonly ToolCall[],
+  toolsOfOthers: readonly string[],
   search: NeedSearch,
 ): Promise<OutsideNeed[]> {
   const manifests = new ManifestWalk(search);
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
-    checks.push(Promise.resolve(sshAddressOf(call, search) ?? skippedRestoreOf(call)));
+    const ofRestore = toolsOfOthers.includes('dotnet') ? null : skippedRestoreOf(call);
+    checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofRestore));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;
@@ -108,7 +110,7 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
 function skippedRestoreOf({ program, operands, words }: ToolCall): OutsideNeed | null {
   if (program !== 'dotnet') return null;
   const ownWords = itemsBefore(words, (word) => word === '--');
-  const option = ownWords.find((word) => word === '--no-build' || word === '--no-restore');
+  const option = ownWords.find((word) => /^--no-(?:build|restore)(?:[:=][Tt]rue)?$/.test(word));
   if (option === undefined) return null;
   const call = `dotnet ${operands[0] ?? ''} ${option}`;
   return { text: `\`${call}\` needs what an earlier restore has left on this machine` };

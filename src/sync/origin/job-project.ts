@@ -2,7 +2,7 @@
 import { join, relative, resolve } from 'node:path';
 import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
 import { tasksOf } from '../../commands/rules/classes/tasks.ts';
-import type { CoverageTool } from '../../commands/index.ts';
+import type { Caller, CoverageTool } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { isRunToBuild, isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
@@ -66,6 +66,7 @@ export interface JobProject extends Scanned {
   readonly view?: ViewNeeds | undefined;
   /** The tool by which the command uses data of coverage.py that has absolute paths. */
   readonly coverage?: CoverageTool | null | undefined;
+  readonly toolsOfOthers?: Caller['toolsOfOthers'];
   /**
    * The versions of the tools in the submitter's PATH, once known. The project's dependencies were
    * built for them.

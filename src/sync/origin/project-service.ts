@@ -21,7 +21,6 @@ import {
   type WorkspaceTerms,
 } from '../../commands/rules/placement-request.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
-import { isRunToBuild } from '../../commands/rules/purpose.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -171,15 +170,15 @@ export class ProjectService {
   ): Promise<PlacementScan> {
     const { registry, receiverOf, home, config } = this.#options;
     const installDifferences = await this.installs.differences(scanned);
-    // A build that can't run here, as one of an image without an engine, only gets the notice.
-    const canRunHere = classified.mustLeave === undefined && classified.lacksToolHere !== true;
-    const mayBundle = classified.onlyChecksOrRunsTsc !== true || isRunToBuild(classified);
+    // A skipped file or the paths of coverage only spoil a command's products. If it can't run here
+    // at all, it is better off on another node, with a notice of that.
+    const { mustLeave, toolsOfOthers = [], mayMakeBundle = true, env = {} } = classified;
+    const canRunHere = mustLeave === undefined && toolsOfOthers.length === 0;
     const facts = {
       scanned,
       purpose: classified.purpose,
       canRunHere,
-      reasonOfBundle:
-        canRunHere && mayBundle ? await whyBundleStays(scanned, classified.env ?? {}) : null,
+      reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       machinesRouteOs: () => currentRouteOs(home.config, config),
       installDifferences,
@@ -288,7 +287,7 @@ export class ProjectService {
    * @param isOwnPath the node shows the project at its own path; without it, what it mostly does
    */
   placeDifference(
-    { survey, homes, calls }: JobProject,
+    { survey, homes, calls, toolsOfOthers = [] }: JobProject,
     node: NodeId,
     isOwnPath = this.#options.link(node)?.ownPaths !== false,
   ): string | null {
@@ -300,10 +299,12 @@ export class ProjectService {
     // A node without a link has not told its homes, and gets no job anyway.
     const linked = link(node);
     const homesThere = linked === null ? homes : (linked.homes ?? null);
-    // Each restore of dotnet notes the home in `obj`. That counts only where dotnet can run, since
-    // many projects in other languages have a binding for .NET that their users never build.
+    // Each restore of dotnet notes the home in `obj`, and a foreign one misleads the dotnet here.
+    // That counts only if both machines can run dotnet, since many projects in other languages have
+    // a binding for .NET that their users never build.
     const mayRestore =
       survey.hasDotnetProjects &&
+      !toolsOfOthers.includes('dotnet') &&
       (hasProgram(there, 'dotnet') || calls.some(({ program }) => program === 'dotnet'));
     const recorded = mayRestore
       ? ['account' as const, ...survey.recordedHomes]

@@ -24,14 +24,12 @@ export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Partial<Pick<Classification, 'onlyChecksOrRunsTsc'>> &
-  Pick<JobProject, 'view' | 'coverage'> & {
+  Pick<JobProject, 'view' | 'coverage' | 'toolsOfOthers'> & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
     /** The submitter's environment. */
     readonly env?: Variables;
-    /** It is a build, and only other nodes have one of its tools. */
-    readonly lacksToolHere?: boolean;
+    readonly mayMakeBundle?: boolean;
   };
 
 export interface Submission {
@@ -87,6 +85,7 @@ export async function describeUnscanned(
     containers: classified.containers,
     view: classified.view,
     coverage: classified.coverage,
+    toolsOfOthers: classified.toolsOfOthers,
     toolVersions: new Map(),
   };
 }

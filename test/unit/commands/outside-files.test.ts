@@ -404,6 +404,7 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
     },
   ],
   ['dotnet test --no-build', '`dotnet test --no-build` needs what', {}],
+  ['dotnet test --no-build:true', '`dotnet test --no-build:true` needs what', {}],
   ['dotnet test; dotnet test --no-restore', '`dotnet test --no-restore` needs what', {}],
   [
     'make',

@@ -35,6 +35,7 @@ import {
   type JobSpec,
   leavesOnlyIfWorthIt,
 } from '../../../protocol/jobs/job-spec.ts';
+import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import type { JobId } from '../../../util/index.ts';
@@ -168,6 +169,9 @@ export async function examineCommand(
     machine,
     taskLists,
   });
+  const toolsOfOthers = mayRunElsewhere(routing)
+    ? await findToolsOfOthers(submitted, classified, context)
+    : [];
 
   const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
   const required = requiredTools(spec.requires);
@@ -210,7 +214,7 @@ export async function examineCommand(
     lists,
     classified: { ...classified, isCheckOrBuild },
     routing,
-    caller,
+    caller: { ...caller, toolsOfOthers },
     viewNeeds: { containers, ...(blocker && { without_view: blocker }) },
     tasks,
     lackOfEvidence: evidence
@@ -232,6 +236,24 @@ const variablesOf = ({ spec, environment }: SubmittedCommand): ClientEnvironment
   ...environment,
   ...spec.env,
 });
+
+async function findToolsOfOthers(
+  submitted: SubmittedCommand,
+  classified: Classification,
+  { origin, probe }: PreparationContext,
+): Promise<string[]> {
+  const isOfAnyNode = (tool: string): boolean =>
+    origin.candidates().some(({ facts }) => hasProgram(facts, tool));
+  const tools = classified.tools.filter(
+    (tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool),
+  );
+  if (tools.length === 0) return [];
+
+  // The submitter's PATH may have more than this node's facts tell.
+  const variables = submitted.environment && variablesOf(submitted);
+  const found = await findToolsHere(tools, submitted.spec.cwd, probe, variables);
+  return tools.filter((tool) => !found.includes(tool));
+}
 
 /** Whether this machine has slots, and the programs of some command that needs evidence. */
 async function canGatherEvidence(

@@ -15,19 +15,17 @@ import {
 } from '../../../commands/index.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
-import { onlyChecks } from '../../../commands/rules/purpose.ts';
+import { mayMakeBundle, onlyChecks } from '../../../commands/rules/purpose.ts';
 import {
   firstReason,
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
-import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
-import { findToolsHere } from './job-class.ts';
 
 export interface ExaminedProject {
   /** The folders that would be sent; null if there are none. */
@@ -59,7 +57,8 @@ export async function examineProject(
     ...classified,
     mustLeave,
     coverage,
-    lacksToolHere: await buildsWithToolOfOthers(command, context),
+    mayMakeBundle: mayMakeBundle(caller.calls, command.lists),
+    toolsOfOthers: caller.toolsOfOthers,
     view: viewNeeds,
     calls: caller.calls,
     env: caller.env,
@@ -109,24 +108,6 @@ export async function examineProject(
     servers,
     coverage,
   };
-}
-
-/** Whether the command is a build that calls a tool which only other nodes have. */
-async function buildsWithToolOfOthers(
-  { spec, classified, variables }: ExaminedCommand,
-  { origin, probe }: PreparationContext,
-): Promise<boolean> {
-  if (classified.purpose !== 'build') return false;
-  const isOfAnyNode = (tool: string): boolean =>
-    origin.candidates().some(({ facts }) => hasProgram(facts, tool));
-  const tools = classified.tools.filter(
-    (tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool),
-  );
-  if (tools.length === 0) return false;
-
-  // The submitter's PATH may have more than this node's facts tell.
-  const found = await findToolsHere(tools, spec.cwd, probe, variables);
-  return tools.some((tool) => !found.includes(tool));
 }
 
 /**

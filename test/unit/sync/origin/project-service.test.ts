@@ -425,10 +425,11 @@ test.each([
 test.each([
   { line: 'dotnet build', objection: 'has its home folder at /Users/bob instead of /Users/ann' },
   { line: 'dotnet test', objection: null },
+  { line: 'dotnet publish', toolsOfOthers: ['dotnet'], objection: null },
   { line: 'make', objection: null },
 ])(
   'the objection to `$line` in a project with parts of .NET, on a Mac with another home, is $objection',
-  async ({ line, objection }) => {
+  async ({ line, toolsOfOthers, objection }) => {
     const rig = new Rig();
     rig.scan = ok({ ...SURVEY, compiles: true, hasDotnetProjects: true });
     rig.link = { homes: { account: '/Users/bob', cargo: '/Users/bob/.cargo' } };
@@ -442,7 +443,8 @@ test.each([
       folder: rig.root,
     }));
     const env = { HOME: '/Users/ann' };
-    const scan = await rig.service.scanForPlacement(JOB, spec, { ...classified, calls, env });
+    const facts = { ...classified, calls, env, toolsOfOthers };
+    const scan = await rig.service.scanForPlacement(JOB, spec, facts);
 
     expect(scan?.terms.whyBuildsInVain(WARM)).toBe(objection);
   },
