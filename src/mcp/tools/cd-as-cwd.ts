@@ -1,6 +1,7 @@
 // Agents begin a line with `cd /their/work-tree &&` where they could give `cwd`. A job's project is
 // the one around its `cwd`, so such a line would work outside of its project, and could never leave.
 import { isAbsolute, resolve } from 'node:path';
+import { checkProjectSettings } from '../../client/project-settings.ts';
 import { leadingCdOf } from '../../commands/rules/shell/leading-cd.ts';
 import { parseWholeLine } from '../../commands/rules/shell/shell-line.ts';
 import { MeshError } from '../../util/index.ts';
@@ -45,6 +46,8 @@ export async function withCdAsCwd<Arguments extends LineArguments>(
   // to the folder before the `cd`, so another `cwd` would make them name other files.
   const isWithinWorkTree = start !== null && from.workTreeRoot === to.workTreeRoot;
   if (isWithinWorkTree && (isRelative || args.outputs !== undefined)) return args;
+  // A fault in those settings would refuse a job of that work tree, while the line as it is runs here.
+  if (!(await checkProjectSettings(to.workTreeRoot)).ok) return args;
   return { ...args, command: args.command.slice(cd.end), cwd };
 }
 

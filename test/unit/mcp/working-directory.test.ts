@@ -290,6 +290,12 @@ describe('a line that begins with `cd`', () => {
     expect(await submitted({ command, cwd: 'MAIN', ...more })).toEqual({ command, cwd: 'MAIN' });
   });
 
+  it('cluster_bash runs a line as it is if its `cd` leads to settings with a fault', async () => {
+    writeTree(other, { '.meshwork.toml': '[ship' });
+    const job = { command: 'cd "OTHER" && make', cwd: 'MAIN' };
+    expect(await submitted(job)).toEqual(job);
+  });
+
   it('a relative `cd` does not tell cluster_bash which of several work trees is meant', async () => {
     const refusal = await submitted({ command: 'cd ../project && make' });
     expect(refusal).toMatchObject({ code: 'worktree_ambiguous' });
