@@ -216,10 +216,13 @@ it.each([
   });
 });
 
-it.each(['zig build', 'gradle assemble', 'dotnet build && dotnet test --no-build'])(
+it.each(['zig build', 'gradle assemble', 'dotnet build && dotnet test --no-build', 'make test'])(
   'neither a skipped file nor a restore keeps `%s` on a machine that lacks its tool',
   async (line) => {
-    const cwd = project(`backend-${line.length}`, 'true', { '.env': `VITE_API=${VALUE}\n` });
+    const cwd = project(`backend-${line.replaceAll(/\W/g, '')}`, 'true', {
+      '.env': `VITE_API=${VALUE}\n`,
+      Makefile: 'test:\n\tdotnet build\n\tdotnet test --no-build\n',
+    });
     await typed(cwd, 'git init -q; meshwork secrets skip .env');
     const withoutTools = { cwd, env: { PATH: cwd } };
     expect(await mesh.node('desk').json(['explain', '--', line], withoutTools)).toMatchObject({

@@ -170,7 +170,7 @@ export async function examineCommand(
     taskLists,
   });
   const toolsOfOthers = mayRunElsewhere(routing)
-    ? await findToolsOfOthers(submitted, classified, context)
+    ? await findToolsOfOthers(submitted, classified, caller, context)
     : [];
 
   const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
@@ -240,13 +240,16 @@ const variablesOf = ({ spec, environment }: SubmittedCommand): ClientEnvironment
 async function findToolsOfOthers(
   submitted: SubmittedCommand,
   classified: Classification,
+  { calls }: Caller,
   { origin, probe }: PreparationContext,
 ): Promise<string[]> {
+  // The precautions for dotnet also hold in makefiles and scripts, so it is looked for there, too.
+  const called = new Set(classified.tools);
+  if (calls.some(({ program }) => program === 'dotnet')) called.add('dotnet');
+
   const isOfAnyNode = (tool: string): boolean =>
     origin.candidates().some(({ facts }) => hasProgram(facts, tool));
-  const tools = classified.tools.filter(
-    (tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool),
-  );
+  const tools = [...called].filter((tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool));
   if (tools.length === 0) return [];
 
   // The submitter's PATH may have more than this node's facts tell.
