@@ -1,5 +1,6 @@
 // Orders the nodes that can take a job, and says what has put one behind a node with a worse estimate.
 import { pick, type Random } from '../../../util/index.ts';
+import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
 import { isSaturated } from './run-load.ts';
 import { type Expectation, scoreOf, type ScoreTerms } from './score.ts';
@@ -49,11 +50,15 @@ export function tierOf({ node, score }: Scored, expected: Expectation): 0 | 1 | 
   return isShortOfMemory(node, expected) || node.load?.keep_free === 'always' ? 1 : 0;
 }
 
-function isShortOfMemory({ load }: Candidate, expected: Expectation): boolean {
+function isShortOfMemory({ load, isSelf }: Candidate, expected: Expectation): boolean {
   // With `--mem` the command is known to fit, since a node that lacks so much is not ranked at all.
   if (load === null || expected.reservesMemory === true) return false;
   const { memoryPeakBytes } = expected;
   if (memoryPeakBytes !== undefined) return load.memory_available_bytes < memoryPeakBytes;
+  // A command that has passed before and has no noted peak took little. Its next run may take more,
+  // as a build does, so this only lets it stay where it would run without a mesh.
+  const hasRoomForLittle = load.memory_available_bytes >= MEMORY_NOTED_BYTES_MIN;
+  if (isSelf && expected.source === 'history' && hasRoomForLittle) return false;
   // A healthy Mac keeps its memory full, so the node must also call itself overloaded.
   return load.overloaded && load.memory_percent >= NEARLY_OUT_OF_MEMORY_PERCENT;
 }

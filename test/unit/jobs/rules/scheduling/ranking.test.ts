@@ -219,6 +219,22 @@ describe('the order', () => {
     expect(best?.node.name).toBe(first);
   });
 
+  test.each([
+    { source: 'history', leftBytes: 2 ** 30, first: 'here' },
+    { source: 'history', leftBytes: 2 ** 27, first: 'small' },
+    { source: 'class', leftBytes: 2 ** 30, first: 'small' },
+  ] as const)(
+    'with no noted peak, an estimate by $source, and $leftBytes bytes left on this much faster node, $first comes first',
+    ({ source, leftBytes, first }) => {
+      const load = { ...NEARLY_OUT, memory_available_bytes: leftBytes };
+      const here = self({ facts: { cores: 64 }, load });
+      const known = { ...expected('heavy'), source };
+      expect(rank([here, candidate('small')], here, known, seededRandom(1))[0]?.node.name).toBe(
+        first,
+      );
+    },
+  );
+
   test('a node that is kept free when overloaded spares other overloaded nodes, too', () => {
     const here = self({ load: { keep_free: 'when_overloaded' } });
     expect(order([here, large(OVERLOADED)])).toEqual(['here', 'large']);
