@@ -197,6 +197,9 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
   const changes = needsOf(walk).files.filter(isChange);
   // A word may be empty on another node, and then `rm -r {{.DIR}}/cache` leads out of the project.
   const changesUnknownPlace = changes.some(({ path }) => path.startsWith('…'));
+  if (changesUnknownPlace && hasUnknownValues(step) && !isUnreadStep(step))
+    return walkStep({ ...step, isUnread: true }, context);
+
   return {
     task: step.name,
     asWalked: walk,
@@ -204,7 +207,7 @@ async function walkStep(step: TaskStep, context: TaskContext): Promise<TaskWalk>
     directories: [directory],
     changes,
     isGuess: step.isGuess === true,
-    isUnread: isUnreadStep(step) || (hasUnknownValues(step) && changesUnknownPlace),
+    isUnread: isUnreadStep(step),
     hasUnknownValues: hasUnknownValues(step),
   };
 }

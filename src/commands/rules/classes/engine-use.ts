@@ -63,11 +63,15 @@ export function sweeps(invocation: Invocation): boolean {
   return hasOwnWordOf(PRUNES, invocation) || (removes && invocation.args.some(mayStandForAll));
 }
 
-/** A variable's value is unknown if it was filled by `$(…)`, by `read` or by a loop over those. */
+/**
+ * A variable's value is unknown if it was filled by `$(…)`, by `read` or by a loop over those. One that
+ * a Taskfile computes has its reader's stand-in, which begins with `$`, as no container's name does.
+ */
+const isUnknownValue = (value: string): boolean =>
+  value.startsWith('$') || (value.includes(PLACEHOLDER.unknown) && !BEGINS_AS_NAME.test(value));
+
 const mayStandForAll = (arg: CommandArg): boolean =>
-  ALL_OPTION.test(arg.text) ||
-  SUBSTITUTION.test(arg.text) ||
-  pathsOf(arg).some((value) => value.includes(PLACEHOLDER.unknown) && !BEGINS_AS_NAME.test(value));
+  ALL_OPTION.test(arg.text) || SUBSTITUTION.test(arg.text) || pathsOf(arg).some(isUnknownValue);
 
 function setsUpEngine({ invocation: { args }, variables = {} }: ContainerCall): boolean {
   const first = args[0]?.text ?? '';

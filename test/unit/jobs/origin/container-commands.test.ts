@@ -92,9 +92,12 @@ tasks:
   backup: docker save -o {{.BACKUPS}}/app.tar app
   tool: docker build -o {{.GOPATH}}/bin .
   fresh: ['rm -rf {{.REGISTRY}}/cache', docker build .]
+  empty: { deps: [up], cmds: [rm -rf $BACKUPS/old] }
   prod: { dotenv: [prod.env], cmds: [docker compose up -d] }
   remote: { env: { DOCKER_HOST: 'ssh://prod' }, cmds: [docker compose up -d] }
   wipe: { env: { IDS: { sh: docker ps -aq } }, cmds: [docker rm -f $IDS] }
+  listed: { env: { IDS: { sh: '{{.CLI | default "cat"}} ids' } }, cmds: [docker rm -f $IDS] }
+  looped: { env: { IDS: { sh: cat ids } }, cmds: ['for id in $IDS; do docker rm $id; done'] }
   last: { vars: { ID: { sh: docker ps -lq } }, cmds: ["docker rm -f '{{.ID}}'"] }
   each: { vars: { IDS: { sh: cat ids } }, cmds: ['docker rm -f {{.IDS}}'] }
   shared: { dotenv: [../.env], cmds: [docker compose up -d] }
@@ -285,7 +288,7 @@ describe('a Taskfile with a dotenv file and other values that are not known', ()
     [
       { why: 'also runs an unknown program', tasks: ['fixtures', 'both', 'runner'] },
       { why: 'may do without docker', tasks: ['choice', 'guarded', 'cached', 'mac'] },
-      { why: 'may change files outside', tasks: ['home', 'backup', 'tool', 'fresh'] },
+      { why: 'may change files outside', tasks: ['home', 'backup', 'tool', 'fresh', 'empty'] },
       { why: 'may be meant for another engine', tasks: ['prod', 'remote', 'shared'] },
     ].flatMap(({ why, tasks }) => tasks.map((task) => [task, why])),
   )('`task %s` %s, and stays', async (task) =>
@@ -366,6 +369,8 @@ describe('a machine whose engine is closed', () => {
     'cd engine && make each',
     'cd engine && make any',
     'cd tasks && task wipe',
+    'cd tasks && task listed',
+    'cd tasks && task looped',
     'cd tasks && task last',
     'cd tasks && task each',
     'scripts/dev clean',
