@@ -1,7 +1,7 @@
 // coverage.py notes the absolute path of each source in its data, unless `relative_files` is set. Data
 // from a node that shows the project at another path ends a report here with "No source for code".
 import { resolve } from 'node:path';
-import { wordsIn } from '../rules/word-lists.ts';
+import { wordSet, wordsIn } from '../rules/word-lists.ts';
 import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
 
 /**
@@ -14,6 +14,8 @@ export const RELATIVE_FILES_REMEDY =
   "set `relative_files = true` in coverage.py's settings for `run`";
 
 const COVERAGE_PROGRAM = /^(?:python3-)?coverage(?:3|-3\.\d+)?$/;
+/** Projects in any language name a script or a task `coverage`, so the name alone is not enough. */
+const SUBCOMMANDS = wordSet('run report combine html xml json lcov annotate erase');
 const COVERAGE_FILES = wordsIn('.coveragerc .coveragerc.toml setup.cfg tox.ini pyproject.toml');
 const PYTEST_FILES = wordsIn('pytest.ini pytest.toml setup.cfg tox.ini pyproject.toml');
 const RELATIVE_FILES = /^[^#;\n]*\brelative_files[ \t]*[=:][ \t]*(?:true|yes|on|1)\b/im;
@@ -25,7 +27,7 @@ export async function coverageWithAbsolutePaths(caller: Caller): Promise<Coverag
   const ofCoverage: ToolCall[] = [];
   let hasPytestCov = false;
   for (const call of caller.calls) {
-    const isCoverage = COVERAGE_PROGRAM.test(call.name);
+    const isCoverage = COVERAGE_PROGRAM.test(call.name) && SUBCOMMANDS.has(call.operands[0] ?? '');
     if (!isCoverage && !(await isPytestCov(call, caller))) continue;
     if (await hasRelativeFiles(call, caller)) continue;
     if (isCoverage) ofCoverage.push(call);
