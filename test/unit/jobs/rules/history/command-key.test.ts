@@ -93,3 +93,29 @@ describe('the kind of a command', () => {
     expect(keyOf(one).kind).not.toBe(keyOf(other).kind);
   });
 });
+
+it.each([
+  {
+    line: 'make',
+    exact: '685d1b2b4a8831da',
+    general: '300622e209422b7e',
+    kind: 'd8eb0e4ef87726bb',
+  },
+  {
+    line: 'pytest -n 4 /home/u/tree/tests/a.py 2>&1 | tail',
+    exact: '71212d03e7bea686',
+    general: 'd30de4b8b39874c5',
+    kind: 'bc94c7d1feba6c98',
+  },
+  {
+    line: './bench  "größe" 8f3411da2 > /tmp/log',
+    exact: '8912efe5dbcd3380',
+    general: '2a3429209d33dc2f',
+    kind: 'd0d59a37736b6d68',
+  },
+])(
+  'in a folder of a work tree, $line has the hashes that 1.6.0 has stored',
+  ({ line, ...hashes }) => {
+    expect(keyOf(line, { id: '/home/u/p', root: '/home/u/tree', prefix: 'api' })).toEqual(hashes);
+  },
+);
