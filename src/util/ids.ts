@@ -1,7 +1,7 @@
 // Identifiers with a type for each kind, so that none is mistaken for another. Text is checked
 // where it comes in.
 declare const brand: unique symbol;
-type Branded<K extends string> = string & { readonly [brand]: K };
+export type Branded<K extends string> = string & { readonly [brand]: K };
 
 /**
  * base32 (RFC 4648, lower case, no padding) of the SHA-256 of a node's SubjectPublicKeyInfo: 52

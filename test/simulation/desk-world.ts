@@ -3,7 +3,7 @@
 import { classify } from '../../src/commands/rules/classify.ts';
 import { defaultClassLists } from '../../src/commands/rules/classes/class-lists.ts';
 import { guessedCoreUse, NEUTRAL_TERMS } from '../../src/commands/rules/placement-request.ts';
-import { commandKey } from '../../src/jobs/rules/history/command-key.ts';
+import { durationKeysOf } from '../../src/jobs/rules/history/command-key.ts';
 import { DurationHistory } from '../../src/jobs/rules/history/duration-history.ts';
 import type { Candidate } from '../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../src/jobs/rules/scheduling/placement.ts';
@@ -214,7 +214,7 @@ export const bestChoice = (): Chooser => ({
 });
 
 const PROJECT = { id: '/p', root: '/p', prefix: '' };
-const keyOf = ({ line }: Step) => commandKey(PROJECT, { kind: 'line', line });
+const keyOf = ({ line }: Step) => durationKeysOf(PROJECT, { kind: 'line', line });
 
 /** The product's placement and history. They see a load that is measured once a second, and arrives a second later. */
 export function meshwork({ machines }: Desk): Chooser {

@@ -310,7 +310,7 @@ export class OriginEnds {
 
   #recordOf(active: ActiveJob, result: JobResult): JobRecord {
     const { job, entry, spec, endRequest, streams } = active;
-    const project = this.#shared.history.projectOf(spec.cwd);
+    const project = this.#shared.history.placeOf(spec.cwd).root;
     const projectAndNode = `${project} ${result.kind === 'ended' ? result.place.node : ''}`;
 
     return recordOf(result, {

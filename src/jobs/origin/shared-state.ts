@@ -70,7 +70,7 @@ export interface OriginServiceOptions extends ThisNode {
   /** Whether the journal has just come here in a copy of a MESHWORK_HOME. */
   readonly isNewCopy?: boolean;
   readonly jobLinks: Pick<JobLinks, 'executor'>;
-  readonly history: Pick<HistoryStore, 'projectOf' | 'onFinished' | 'recordWork'>;
+  readonly history: Pick<HistoryStore, 'placeOf' | 'onFinished' | 'recordWork'>;
   /** The share of its time in which a job that has just ended here did not only wait. */
   readonly busyShareOf: (job: JobId) => number;
   /**
@@ -146,7 +146,7 @@ export function factsOfJob(
     submittedMs: entry.submitted_ms,
     origin: { id: shared.self(), name: shared.name },
     factsOfNode: shared.factsOfNode,
-    projectOf: shared.history.projectOf,
+    projectOf: (cwd) => shared.history.placeOf(cwd).root,
   };
 }
 

@@ -90,17 +90,14 @@ export function readHistory(path: string, self: NodeId, log: Logger): KeptHistor
   if (!read.ok || read.value === null) return { durations: EMPTY_HISTORY, memory: [] };
 
   const { ids, nodes, runs, memory = [], core_uses: coreUses = [], speeds } = read.value;
-  const sampledRuns = runs.map(([key, flatSamples]) => ({
-    key,
-    samples: samplesOf(flatSamples, ids),
-  }));
+  const sampledRuns = runs.map(([key, flatSamples]) => [key, samplesOf(flatSamples, ids)] as const);
   return {
     durations: {
-      runs: sampledRuns.filter(({ samples }) => samples.length > 0),
+      runs: sampledRuns.filter(([, samples]) => samples.length > 0),
       coreUses,
       speeds: speeds ?? speedsByComparisons(nodes, self),
     },
-    memory: memory.map(([key, peaks]) => ({ key, peaks })),
+    memory,
   };
 }
 
@@ -140,21 +137,20 @@ export async function writeHistory(
   path: string,
   { durations, memory }: KeptHistory,
 ): Promise<void> {
-  const allSamples = durations.runs.flatMap(({ samples }) => samples);
+  const allSamples = durations.runs.flatMap(([, samples]) => samples);
   const ids = [...new Set(allSamples.map(({ node }) => node))];
   const indexOfNode = new Map(ids.map((id, at) => [id, at]));
-  const runs = durations.runs.map(({ key, samples }) => [
+  const runs = durations.runs.map(([key, samples]) => [
     key,
     samples.flatMap(({ node, seconds }) => [indexOfNode.get(node) ?? 0, rounded(seconds)]),
   ]);
-  const peaks = memory.map(({ key, peaks: bytes }) => [key, bytes]);
 
   await writeJsonFileAsync(path, {
     version: 1,
     ids,
     nodes: [],
     runs,
-    memory: peaks,
+    memory,
     core_uses: durations.coreUses,
     speeds: durations.speeds,
   });

@@ -9,7 +9,12 @@ import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import { type Logger, messageOf, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
-import { commandKey, type CommandKey } from '../../rules/history/command-key.ts';
+import {
+  type DurationKeys,
+  durationKeysOf,
+  evidenceKeyOf,
+  evidenceKeyOfForm,
+} from '../../rules/history/command-key.ts';
 import { DurationHistory } from '../../rules/history/duration-history.ts';
 import { MemoryHistory } from '../../rules/history/memory-history.ts';
 import type { NodeView } from '../../rules/scheduling/candidate.ts';
@@ -27,17 +32,14 @@ export interface HistoryJob {
   readonly placement: Pick<PlacementRequest, 'jobClass' | 'coreUse'>;
 }
 
-/**
- * Stores the durations and memory peaks of earlier commands in `jobs/history.json`, by hashes of
- * the commands.
- */
+/** Stores the durations and memory peaks of earlier commands in `jobs/history.json`. */
 export class HistoryStore {
   readonly #path: string;
   readonly #log: Logger;
   readonly #durations: DurationHistory;
   readonly #memory: MemoryHistory;
   readonly #projects = new ProjectLocator();
-  readonly #keys = new WeakMap<HistoryJob, CommandKey>();
+  readonly #keys = new WeakMap<HistoryJob, DurationKeys>();
   #writeTimer: NodeJS.Timeout | null = null;
   #writing: Promise<void> = Promise.resolve();
   #hasLastWriteFailed = false;
@@ -99,10 +101,11 @@ export class HistoryStore {
     busyShare: number,
     form?: WorkForm,
   ): void {
-    this.#durations.recordWork(this.#keyOf(cwd, command), seconds, busyShare);
+    const place = this.placeOf(cwd);
+    this.#durations.recordWork(evidenceKeyOf(place, command), seconds, busyShare);
     // A short run of one test file says nothing about its script.
     if (form !== undefined && (seconds >= LONG_WORK_S || !form.takesAnyOperands))
-      this.#durations.recordWork(this.#keyOfForm(cwd, form), seconds, busyShare);
+      this.#durations.recordWork(evidenceKeyOfForm(place, form.words), seconds, busyShare);
     this.#writeSoon();
   }
 
@@ -111,18 +114,7 @@ export class HistoryStore {
     await this.#projects.load(cwd);
   }
 
-  /**
-   * The top of the work tree in which a directory lies; the directory itself outside of any
-   * project.
-   */
-  readonly projectOf = (cwd: string): string => this.#projects.at(cwd).root;
-
-  /**
-   * The id of a command within its project, which is the same in all work trees of a repository.
-   */
-  idOf({ cwd, command }: Pick<JobSpec, 'cwd' | 'command'>): string {
-    return this.#keyOf(cwd, command).exact;
-  }
+  readonly placeOf = (cwd: string) => this.#projects.at(cwd);
 
   /** How much memory the command takes at its peak, in bytes; null if that is little or unknown. */
   memoryOf(cwd: string, command: Command): number | null {
@@ -144,7 +136,11 @@ export class HistoryStore {
 
   /** Whether the command, or else the lines of its form, usually keep this node busy for long. */
   worksLong(cwd: string, command: Command, form?: WorkForm): boolean {
-    return this.#durations.worksLong(this.#keyOf(cwd, command), form && this.#keyOfForm(cwd, form));
+    const place = this.placeOf(cwd);
+    return this.#durations.worksLong(
+      evidenceKeyOf(place, command),
+      form && evidenceKeyOfForm(place, form.words),
+    );
   }
 
   /** Estimates for many commands in one directory, in seconds; null for unknown ones. */
@@ -174,14 +170,8 @@ export class HistoryStore {
     await this.#writing;
   }
 
-  #keyOf(cwd: string, command: Command): CommandKey {
-    return commandKey(this.#projects.at(cwd), command);
-  }
-
-  /** A form names its own folders. Its prefix is one that no folder within a project has. */
-  #keyOfForm(cwd: string, { words }: WorkForm): CommandKey {
-    const line = words.join(' ');
-    return commandKey({ ...this.#projects.at(cwd), prefix: '/' }, { kind: 'line', line });
+  #keyOf(cwd: string, command: Command): DurationKeys {
+    return durationKeysOf(this.placeOf(cwd), command);
   }
 
   #writeSoon(): void {

@@ -35,10 +35,7 @@ export class ProjectLocator {
   }
 
   #searchFor(cwd: string): Search {
-    const search = this.#searches.get(cwd) ?? this.#beginSearch(cwd);
-    // Setting a known search again makes it the most recent one.
-    this.#searches.set(cwd, search);
-    return search;
+    return this.#searches.getOrCreate(cwd, () => this.#beginSearch(cwd));
   }
 
   #beginSearch(cwd: string): Search {

@@ -1,5 +1,5 @@
-// Keeps the track record of this node's commands in `jobs/track-record.json`, by hashes of the
-// commands, and tells placement what follows from it.
+// Keeps the track record of this node's commands in `jobs/track-record.json`, and tells placement
+// what follows from it.
 import { join } from 'node:path';
 import { z } from 'zod';
 import type { LineChecks } from '../../../commands/rules/line-checks.ts';
@@ -13,7 +13,12 @@ import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
-import { KEYED_CHARS_MAX } from '../../rules/history/command-key.ts';
+import {
+  type CommandId,
+  commandIdOf,
+  type PartsKey,
+  partsKeyOf,
+} from '../../rules/history/command-key.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import type { TrackedSpec } from '../../rules/tries/first-try.ts';
 import {
@@ -35,7 +40,7 @@ interface TrackStoreOptions extends Pick<
   ThisNode,
   'home' | 'config' | 'log' | 'self' | 'mesh' | 'link' | 'factsOfNode' | 'hasThisPlatform'
 > {
-  readonly history: Pick<HistoryStore, 'idOf'>;
+  readonly history: Pick<HistoryStore, 'placeOf'>;
   readonly projects: Pick<ProjectService, 'hashOfLockfiles'>;
 }
 
@@ -71,13 +76,13 @@ export class TrackStore {
 
   /** @param lockfiles their hash; absent for a job without a project */
   hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    return this.#record.hasPassedOn(this.#idOf(spec), node, lockfiles);
+    return this.#record.hasPassedOn(this.idOf(spec), node, lockfiles);
   }
 
   /** Whether the node has passed a line of which this one is a part. */
   hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
     if (this.#options.config.jobs.second_try === 'exact') return false;
-    const ids = this.#idsForParts(spec, spec.tests?.wholes);
+    const ids = this.#partsKeys(spec, spec.tests?.wholes);
     return ids.some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
@@ -86,8 +91,8 @@ export class TrackStore {
    * @param checks the checks of the line, by which its passes and failures are known
    */
   whyHere(line: CommandInFolder, checks = line): ReasonToStay | null {
-    const isLineMarked = this.#record.markOf(this.#idOf(line)) !== undefined;
-    const id = this.#idOf(isLineMarked ? line : checks);
+    const isLineMarked = this.#record.markOf(this.idOf(line)) !== undefined;
+    const id = this.idOf(isLineMarked ? line : checks);
     const mark = this.#record.markOf(id);
     const step = cliCommand(`unmark ${id}`);
     if (mark !== undefined)
@@ -99,7 +104,7 @@ export class TrackStore {
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */
   async leftOutNodes(spec: JobSpec): Promise<Refusals> {
-    const id = this.#idOf(spec);
+    const id = this.idOf(spec);
     if (!this.isRuleOn || !this.#record.hasWrongFailures(id)) return new Map();
 
     const lockfiles = await this.hashOfLockfiles(spec);
@@ -170,8 +175,8 @@ export class TrackStore {
   }
 
   notePass(spec: CommandInFolder, node: NodeId, lockfiles = ''): void {
-    const id = this.#idOf(spec);
-    const forParts = this.#idsForParts(spec, spec.tests && [spec.tests.own]);
+    const id = this.idOf(spec);
+    const forParts = this.#partsKeys(spec, spec.tests && [spec.tests.own]);
     const news =
       node === this.#options.self()
         ? [this.#record.notePassHere(id)]
@@ -185,20 +190,20 @@ export class TrackStore {
    */
   noteWrongFailure(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
-    this.#record.noteWrongFailure(this.#idOf(spec), node, circumstances);
-    for (const id of this.#idsForParts(spec, spec.tests?.wholes))
+    this.#record.noteWrongFailure(this.idOf(spec), node, circumstances);
+    for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
     this.#write();
   }
 
   noteFailureHere(spec: CommandInFolder): void {
-    this.#record.noteFailureHere(this.#idOf(spec));
+    this.#record.noteFailureHere(this.idOf(spec));
     this.#write();
   }
 
   /** Keeps the command here until `unmark`. */
   mark(line: CommandInFolder, why: string): void {
-    this.#record.mark(this.#idOf(line), why);
+    this.#record.mark(this.idOf(line), why);
     this.#write();
   }
 
@@ -223,25 +228,23 @@ export class TrackStore {
     return [...mesh().trust.members.keys()].filter((node) => node !== self());
   }
 
-  #idOf(spec: CommandInFolder): string {
-    return this.#options.history.idOf(spec);
+  idOf({ cwd, command }: CommandInFolder): CommandId {
+    return commandIdOf(this.#options.history.placeOf(cwd), command);
   }
 
   /**
    * A line's pass vouches for its parts under an id of its own, so that this trust can end while the
    * line keeps its pass. Variables that were given with `--env` count like those on the line.
    */
-  #idsForParts(
+  #partsKeys(
     { cwd, env = {}, named_env: named = [] }: CommandInFolder,
     lines: readonly (readonly string[])[] = [],
-  ): string[] {
+  ): PartsKey[] {
     const given = Object.entries(env).filter(
       ([name]) => named.includes(name) || !isInheritedVariable(name),
     );
-    return lines
-      .map((words) => ['parts of', ...given.flat(), ...words].join(' '))
-      .filter((line) => line.length <= KEYED_CHARS_MAX)
-      .map((line) => this.#idOf({ cwd, command: { kind: 'line', line } }));
+    const place = this.#options.history.placeOf(cwd);
+    return lines.flatMap((words) => partsKeyOf(place, [...given.flat(), ...words]) ?? []);
   }
 
   #circumstancesOf(node: string, lockfiles: string): Circumstances | null {

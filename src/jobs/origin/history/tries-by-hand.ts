@@ -6,10 +6,10 @@ import { type Logger, RecentMap, tryOrWarn } from '../../../util/index.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Home } from '../../../settings/home-paths.ts';
 import type { ProjectService } from '../../../sync/index.ts';
+import { textOf } from '../../rules/history/command-key.ts';
 import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
 import type { TrackedSpec } from '../../rules/tries/first-try.ts';
 import { leftOutText } from '../../rules/tries/try-texts.ts';
-import type { HistoryStore } from './history-store.ts';
 import type { TrackStore } from './track-store.ts';
 
 const FAILURES_MAX = 64;
@@ -17,16 +17,13 @@ const FAILURES_MAX = 64;
 interface TriesByHandOptions {
   readonly home: Pick<Home, 'shims'>;
   readonly log: Logger;
-  readonly history: Pick<HistoryStore, 'idOf'>;
   readonly projects: Pick<ProjectService, 'scanForStamp'>;
-  readonly track: Pick<TrackStore, 'isRuleOn' | 'hashOfLockfiles' | 'noteWrongFailure'>;
+  readonly track: Pick<TrackStore, 'idOf' | 'isRuleOn' | 'hashOfLockfiles' | 'noteWrongFailure'>;
 }
 
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   /** A run here that is no job is not examined, so only this tells of which lines it is a part. */
   readonly spec: TrackedSpec;
-  /** The folder and the words of the command, by which a shim recognises it. */
-  readonly line: string;
   /** A fingerprint of the project's sources after the failure. */
   readonly fingerprint: string | null;
   /** A hash of the project's lockfiles, once the command has been started here on the same files. */
@@ -45,14 +42,11 @@ export class TriesByHand {
   async onFailedThere(spec: TrackedSpec, { node, name }: AttemptPlace): Promise<void> {
     if (!this.#options.track.isRuleOn) return;
 
-    const { command, cwd } = spec;
-    const line = `${cwd} ${command.kind === 'line' ? command.line : command.argv.join(' ')}`;
     const fingerprint = await this.#options.projects.scanForStamp(spec);
-    this.#failures.set(this.#options.history.idOf(spec), {
+    this.#failures.set(this.#options.track.idOf(spec), {
       node,
       name,
       spec,
-      line,
       fingerprint,
       lockfilesOfRetry: null,
     });
@@ -64,7 +58,7 @@ export class TriesByHand {
    * them itself.
    */
   async onBeginsHere(spec: JobSpec): Promise<void> {
-    const failure = this.#failures.get(this.#options.history.idOf(spec));
+    const failure = this.#failures.get(this.#options.track.idOf(spec));
     if (failure === undefined || failure.fingerprint === null) return;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec);
@@ -76,7 +70,7 @@ export class TriesByHand {
 
   /** @returns a notice if a node is left out from now on */
   onEndedHere(spec: JobSpec, { hasPassed }: { readonly hasPassed: boolean }): string[] {
-    const failure = this.#takeFailure(this.#options.history.idOf(spec));
+    const failure = this.#takeFailure(spec);
     if (failure === undefined || failure.lockfilesOfRetry === null || !hasPassed) return [];
 
     const { node, name, lockfilesOfRetry } = failure;
@@ -85,11 +79,12 @@ export class TriesByHand {
   }
 
   onPassedThere(spec: JobSpec): void {
-    this.#takeFailure(this.#options.history.idOf(spec));
+    this.#takeFailure(spec);
   }
 
   /** Forgets the command's last failure on another node, and returns it. */
-  #takeFailure(id: string): Failure | undefined {
+  #takeFailure(spec: JobSpec): Failure | undefined {
+    const id = this.#options.track.idOf(spec);
     const failure = this.#failures.get(id);
     if (failure === undefined) return undefined;
 
@@ -107,7 +102,9 @@ export class TriesByHand {
     tryOrWarn(this.#options.log, 'the commands that have failed cannot be listed', {}, () => {
       if (this.#failures.size === 0) return rmSync(path, { force: true });
 
-      const lines = [...this.#failures.values()].map(({ line }) => `${line}\n`);
+      const lines = [...this.#failures.values()].map(
+        ({ spec }) => `${spec.cwd} ${textOf(spec.command)}\n`,
+      );
       mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
       writeFileSync(path, lines.join(''), { mode: 0o600 });
     });

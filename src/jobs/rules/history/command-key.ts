@@ -1,31 +1,31 @@
-// Tells which commands count as the same, or as alike, in the history of durations and memory.
+// Tells which commands are the same, for each purpose. The keys are hashes, since words may hold
+// secrets. They lie on users' disks, so none may change. All ignore what `normalised` leaves out.
+//
+// key          is for                    also ignores
+// exact        durations, memory         nothing
+// general      durations, memory         numbers, as in `shard 3 of 8`
+// kind         usual times, cores        named files and tests, and filters of output
+// EvidenceKey  long work here            nothing, or all that is not in the line's `WorkForm`
+// CommandId    passes, failures, marks   nothing
+// PartsKey     trust in parts of a line  all but its `TestSelection` and `--env`
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
+import type { Branded } from '../../../util/index.ts';
 
 export interface ProjectLocation {
   /** The same for all work trees of one repository. */
   readonly id: string;
+  /** The top of the work tree. */
   readonly root: string;
   readonly prefix: string;
 }
 
-/** The hashes that stand for a command. Its words are not stored, because they may hold secrets. */
-export interface CommandKey {
-  /** Hash of the command without parts that are new in every run: temporary files, digests. */
-  readonly exact: string;
-  /**
-   * The same hash with numbers left out as well, so that `shard 3 of 8` and `shard 4 of 8` are
-   * alike.
-   */
-  readonly general: string;
-  /**
-   * The same hash without the files and tests that the command names, and without a filter of its
-   * output. Agents seldom type a line twice, but often one of the same kind.
-   */
-  readonly kind: string;
-}
+export type DurationKeys = Readonly<Record<'exact' | 'general' | 'kind', string>>;
+export type EvidenceKey = Branded<'EvidenceKey'>;
+export type CommandId = Branded<'CommandId'>;
+export type PartsKey = Branded<'PartsKey'>;
 
 /** Commands that differ only after so many characters have the same key. */
-export const KEYED_CHARS_MAX = 4096;
+const KEYED_CHARS_MAX = 4096;
 const UUID = /\b[0-9a-f]{8}-(?:[0-9a-f]{4}-){3}[0-9a-f]{12}\b/gi;
 /** A commit or another digest: hexadecimal, with at least one letter and one digit. */
 const HASH = /\b(?=[a-f]*\d)(?=\d*[a-f])[0-9a-f]{7,64}\b/g;
@@ -33,16 +33,29 @@ const TEMPORARY = /(?:\/private)?(?:\/tmp|\/var\/tmp|\/var\/folders)\/[^\s'":;,)
 /** Matches numbers, but not digits that belong to a name: `python3`, `es2020`, `-j8`. */
 const NUMBER = /(?<![A-Za-z_\d.])\d+(?:\.\d+)*(?![A-Za-z_\d])/g;
 
-/** Commands of one project and directory that are likely to take equally long have equal keys. */
-export function commandKey(place: ProjectLocation, command: Command): CommandKey {
-  const exact = normalised(command, place.root);
-  const general = exact.replace(NUMBER, '#');
-  const folder = `${place.id}\n${place.prefix}\n`;
+export function durationKeysOf(place: ProjectLocation, command: Command): DurationKeys {
+  const line = normalised(textOf(command), place.root);
   return {
-    exact: fingerprint(`${folder}=${exact}`),
-    general: fingerprint(`${folder}~${general}`),
-    kind: fingerprint(`${folder}*${kindOf(exact)}`),
+    exact: hashAt(place, `=${line}`),
+    general: hashAt(place, `~${line.replace(NUMBER, '#')}`),
+    kind: hashAt(place, `*${kindOf(line)}`),
   };
+}
+
+export const commandIdOf = (place: ProjectLocation, command: Command) =>
+  exactHash(place, textOf(command)) as CommandId;
+
+export const evidenceKeyOf = (place: ProjectLocation, command: Command) =>
+  evidenceHash(place, textOf(command));
+
+/** A form names its own folders. Its prefix is one that no folder within a project has. */
+export const evidenceKeyOfForm = (place: ProjectLocation, words: readonly string[]) =>
+  evidenceHash({ ...place, prefix: '/' }, words.join(' '));
+
+/** Null if the key would not cover all words. */
+export function partsKeyOf(place: ProjectLocation, words: readonly string[]): PartsKey | null {
+  const text = ['parts of', ...words].join(' ');
+  return text.length > KEYED_CHARS_MAX ? null : (exactHash(place, text) as PartsKey);
 }
 
 const OUTPUT_FILTER = / ?(?:2>&1|\|&? ?(?:tail|head|grep|tee)\b).*?(?= ?(?:&&|\|\||;|$))/g;
@@ -66,15 +79,21 @@ function kindOf(line: string): string {
   return blanked.join(' ');
 }
 
-/** A further hash, under which the time is kept for which the command has kept this node busy. */
-export const workKeyOf = ({ exact }: CommandKey): string => fingerprint(`work ${exact}`);
+export const textOf = (command: Command): string =>
+  command.kind === 'line' ? command.line : command.argv.join(' ');
 
-/** The command without quotes, temporary paths, digests and the project's root. */
-function normalised(command: Command, root: string): string {
-  const text = (command.kind === 'line' ? command.line : command.argv.join(' ')).slice(
-    0,
-    KEYED_CHARS_MAX,
-  );
+const hashAt = ({ id, prefix }: ProjectLocation, text: string): string =>
+  fingerprint(`${id}\n${prefix}\n${text}`);
+
+const exactHash = (place: ProjectLocation, text: string): string =>
+  hashAt(place, `=${normalised(text, place.root)}`);
+
+const evidenceHash = (place: ProjectLocation, text: string) =>
+  fingerprint(`work ${exactHash(place, text)}`) as EvidenceKey;
+
+/** The line without quotes, temporary paths, digests and the project's root. */
+function normalised(line: string, root: string): string {
+  const text = line.slice(0, KEYED_CHARS_MAX);
   const withoutRoot = root === '/' ? text : text.replaceAll(root, '.');
   return withoutRoot
     .replace(/['"\\]/g, '')

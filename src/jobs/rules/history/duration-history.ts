@@ -6,7 +6,7 @@ import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import { append, assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { NodeView } from '../scheduling/candidate.ts';
 import { coreUseSeen, loadFactorOf, type RunLoad } from '../scheduling/run-load.ts';
-import { type CommandKey, workKeyOf } from './command-key.ts';
+import type { DurationKeys, EvidenceKey } from './command-key.ts';
 import { claimedSlowness, NODES_MAX, type NodeSpeed, NodeSpeeds } from './node-speeds.ts';
 
 /**
@@ -45,7 +45,7 @@ export interface Sample {
 
 export interface HistorySnapshot {
   /** The least recently used key first. */
-  readonly runs: readonly { readonly key: string; readonly samples: readonly Sample[] }[];
+  readonly runs: readonly (readonly [key: string, readonly Sample[]])[];
   readonly coreUses: readonly (readonly [kind: string, readonly CoreUse[]])[];
   readonly speeds: readonly (readonly [NodeId, NodeSpeed])[];
 }
@@ -76,7 +76,7 @@ export class DurationHistory {
 
   constructor(self: NodeId, snapshot = EMPTY_HISTORY) {
     this.#self = self;
-    for (const { key, samples } of snapshot.runs) this.#runs.set(key, samples.slice(-SAMPLES_MAX));
+    for (const [key, samples] of snapshot.runs) this.#runs.set(key, samples.slice(-SAMPLES_MAX));
     for (const [kind, uses] of snapshot.coreUses) this.#coreUses.set(kind, uses);
     this.speeds = new NodeSpeeds(snapshot.speeds, (node) => this.#claimOf(node));
   }
@@ -92,7 +92,7 @@ export class DurationHistory {
   }
 
   /** Adds a run. Compared with runs elsewhere, it also tells how slow its node is. */
-  record(key: CommandKey, { node, seconds, load, isAutomatic = false }: PassedRun): void {
+  record(key: DurationKeys, { node, seconds, load, isAutomatic = false }: PassedRun): void {
     const seen = load === undefined ? null : coreUseSeen(load);
     if (seen !== null) {
       const uses = [...(this.#coreUses.get(key.kind) ?? []), seen];
@@ -113,23 +113,23 @@ export class DurationHistory {
    * Notes how long a successful run has kept this node busy. A command gets such a record only once
    * one of its runs has been long.
    */
-  recordWork(key: CommandKey, seconds: number, busyShare: number): void {
+  recordWork(key: EvidenceKey, seconds: number, busyShare: number): void {
     const workS = busyShare >= BUSY_SHARE_MIN ? seconds : 0;
-    if (workS >= LONG_WORK_S || this.#runs.has(workKeyOf(key)))
-      this.#add(workKeyOf(key), { node: this.#self, seconds: workS });
+    if (workS >= LONG_WORK_S || this.#runs.has(key))
+      this.#add(key, { node: this.#self, seconds: workS });
   }
 
   /**
    * Whether the command usually keeps this node busy for long.
    * @param ofForm the key of the lines that share its evidence. It counts if the command has no record
    */
-  worksLong(key: CommandKey, ofForm = key): boolean {
-    const samples = this.#runs.get(workKeyOf(key)) ?? this.#runs.get(workKeyOf(ofForm));
+  worksLong(key: EvidenceKey, ofForm = key): boolean {
+    const samples = this.#runs.get(key) ?? this.#runs.get(ofForm);
     return samples !== undefined && median(samples.map(({ seconds }) => seconds)) >= LONG_WORK_S;
   }
 
   /** The expected time on this node if it is idle, or null if too little is known. */
-  estimate(key: CommandKey, use = this.#coreUseOf(key) ?? ONE_CORE): number | null {
+  estimate(key: DurationKeys, use = this.#coreUseOf(key) ?? ONE_CORE): number | null {
     const exact = this.#secondsHere(key.exact, use);
     if (exact.length > 0) return median(exact);
     const general = this.#secondsHere(key.general, use);
@@ -137,15 +137,15 @@ export class DurationHistory {
     return median(general);
   }
 
-  longestS(key: CommandKey): number | null {
-    const samples = this.#runs.get(key.exact) ?? [];
+  longestS(key: DurationKeys): number | null {
+    const samples = this.#samplesOf(key.exact);
     return samples.length < LONGEST_SAMPLES_MIN
       ? null
       : Math.max(...samples.map(({ seconds }) => seconds));
   }
 
   /** @param guess how the command uses cores if no run has shown that */
-  of(key: CommandKey, guess: CoreUse): JobHistory {
+  of(key: DurationKeys, guess: CoreUse): JobHistory {
     const coreUse = this.#coreUseOf(key) ?? guess;
     const ofKind = this.#secondsHere(key.kind, coreUse);
     const timedOn = this.#samplesOf(key.kind).map(({ node }) => node);
@@ -166,7 +166,7 @@ export class DurationHistory {
 
   snapshot(): HistorySnapshot {
     return {
-      runs: [...this.#runs].map(([key, samples]) => ({ key, samples })),
+      runs: [...this.#runs],
       coreUses: [...this.#coreUses],
       speeds: this.speeds.snapshot(),
     };
@@ -190,7 +190,7 @@ export class DurationHistory {
     return here && there ? claimedSlowness(here, there) : null;
   }
 
-  #coreUseOf({ kind }: CommandKey): CoreUse | undefined {
+  #coreUseOf({ kind }: DurationKeys): CoreUse | undefined {
     const uses = this.#coreUses.get(kind) ?? [];
     const sorted = uses.toSorted((one, other) => one.parallelShare - other.parallelShare);
     return sorted[Math.floor((sorted.length - 1) / 2)];
@@ -216,7 +216,7 @@ export class DurationHistory {
    * measure of all, so its runs count if there are any. A run here is compared only if it is the
    * first, since the runs on other nodes have been compared with that one.
    */
-  #compare(key: CommandKey, run: Sample, use: CoreUse, loadFactor: number): void {
+  #compare(key: DurationKeys, run: Sample, use: CoreUse, loadFactor: number): void {
     const self = this.#self;
     const earlier = [key.exact, key.kind, key.general]
       .map((name) => this.#samplesOf(name).filter(({ seconds }) => seconds > 0))

@@ -1,5 +1,5 @@
 import { MIB, RecentMap } from '../../../util/index.ts';
-import type { CommandKey } from './command-key.ts';
+import type { DurationKeys } from './command-key.ts';
 import { GENERAL_SPREAD_MAX, KEYS_MAX, spreadOf } from './duration-history.ts';
 
 export const PEAKS_MAX = 5;
@@ -10,7 +10,7 @@ export const PEAKS_MAX = 5;
 export const MEMORY_NOTED_BYTES_MIN = 256 * MIB;
 
 /** The stored form of the history, the least recently used key first. */
-export type MemorySnapshot = readonly { readonly key: string; readonly peaks: readonly number[] }[];
+export type MemorySnapshot = readonly [key: string, peaks: readonly number[]][];
 
 /**
  * Remembers how many bytes of memory commands take at their peak. Commands that always take little
@@ -20,14 +20,14 @@ export class MemoryHistory {
   readonly #peaks = new RecentMap<string, readonly number[]>(KEYS_MAX);
 
   constructor(snapshot: MemorySnapshot = []) {
-    for (const { key, peaks } of snapshot) this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
+    for (const [key, peaks] of snapshot) this.#peaks.set(key, peaks.slice(-PEAKS_MAX));
   }
 
   /**
    * Adds a run's peak. A failed run may have ended early, so its peak counts only if it is the
    * highest.
    */
-  record(key: CommandKey, bytes: number, hasSucceeded: boolean): void {
+  record(key: DurationKeys, bytes: number, hasSucceeded: boolean): void {
     for (const name of [key.exact, key.general]) {
       const earlierPeaks = this.#peaks.get(name) ?? [];
       if (!hasSucceeded && bytes <= Math.max(0, ...earlierPeaks)) continue;
@@ -41,13 +41,13 @@ export class MemoryHistory {
    * The highest of a command's last peaks, or of commands that differ only in numbers. Null if
    * little or unknown.
    */
-  estimate(key: CommandKey): number | null {
+  estimate(key: DurationKeys): number | null {
     const peaks = this.#peaks.get(key.exact) ?? this.#similarPeaks(key.general);
     return peaks === undefined ? null : Math.max(...peaks);
   }
 
   snapshot(): MemorySnapshot {
-    return [...this.#peaks].map(([key, peaks]) => ({ key, peaks }));
+    return [...this.#peaks];
   }
 
   /** The peaks of commands that differ only in numbers; undefined if the peaks vary too much. */

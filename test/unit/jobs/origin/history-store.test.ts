@@ -7,7 +7,7 @@ import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.
 import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
 import type { Command, JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
-import { commandKey } from '../../../../src/jobs/rules/history/command-key.ts';
+import { durationKeysOf } from '../../../../src/jobs/rules/history/command-key.ts';
 import { candidate } from '../rules/scheduling/nodes.ts';
 import { ProjectLocator } from '../../../../src/jobs/origin/history/project-locator.ts';
 
@@ -134,7 +134,7 @@ describe('the history of durations', () => {
       { node: SELF, comparisons: [-1, -1, -1] },
       { node: OTHER, comparisons: [1, 1, 3] },
     ];
-    const { exact } = commandKey({ id: '/p', root: '/p', prefix: '' }, line('make'));
+    const { exact } = durationKeysOf({ id: '/p', root: '/p', prefix: '' }, line('make'));
     writeFileSync(
       path,
       JSON.stringify({ version: 1, ids: [OTHER], nodes, runs: [[exact, [0, 40]]] }),

@@ -145,7 +145,7 @@ export class OriginRig {
         return { ...submission, job, command: spec.command, context: options.context };
       },
       history: {
-        projectOf: (cwd) => cwd,
+        placeOf: (cwd) => ({ id: cwd, root: cwd, prefix: '' }),
         onFinished: (record) => this.finished.push(record.job),
         recordWork: () => undefined,
       },

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { lineChecksOf } from '../../../../src/commands/rules/line-checks.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
+import { commandIdOf } from '../../../../src/jobs/rules/history/command-key.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -10,6 +11,8 @@ import { fakeNode } from '../../../fixtures/this-node.ts';
 
 const folder = temporaryFolders();
 const [DESK, TOWER, ATTIC] = ['desk', 'tower', 'attic'] as [NodeId, NodeId, NodeId];
+
+const PLACE = { id: '/', root: '/', prefix: '' };
 
 const commandOf = (line: string): Pick<JobSpec, 'cwd' | 'command'> => ({
   cwd: '/',
@@ -29,7 +32,7 @@ function storeIn(jobs: string, secondTry: boolean | 'exact' = true): TrackStore 
       hasThisPlatform: () => true,
       factsOfNode: () => null,
     }),
-    history: { idOf: ({ command }) => JSON.stringify(command) },
+    history: { placeOf: () => PLACE },
     projects: { hashOfLockfiles: async () => '' },
   });
 }
@@ -132,13 +135,13 @@ it('a node of an earlier release gets a piped check once it has passed the plain
 });
 
 const MOCK = commandOf('make mock');
-const MOCK_ID = JSON.stringify(MOCK.command);
+const MOCK_ID = commandIdOf(PLACE, MOCK.command);
 const WHY = 'it leaves processes running, which end on tower';
 
 /** The folder `jobs` as 1.2.0 leaves it, with one mark and one pass. */
 function leftByEarlierRelease(): string {
   const jobs = folder();
-  const passed = [[JSON.stringify(CHECKS[0].command), [TOWER]]];
+  const passed = [[commandIdOf(PLACE, CHECKS[0].command), [TOWER]]];
   const record = { passed, left_out: [], failing: [] };
   writeFileSync(join(jobs, 'track-record.json'), JSON.stringify(record));
   writeFileSync(join(jobs, 'marks.json'), JSON.stringify({ [MOCK_ID]: WHY }));

@@ -1,12 +1,12 @@
 import { describe, expect, it } from 'vitest';
 import {
-  commandKey,
+  durationKeysOf,
   type ProjectLocation,
 } from '../../../../../src/jobs/rules/history/command-key.ts';
 
 const PLACE: ProjectLocation = { id: '/home/u/p', root: '/home/u/p', prefix: '' };
 const keyOf = (line: string, place: ProjectLocation = PLACE) =>
-  commandKey(place, { kind: 'line', line });
+  durationKeysOf(place, { kind: 'line', line });
 
 describe('the key of a command', () => {
   it.each([
@@ -52,7 +52,7 @@ describe('the key of a command', () => {
   });
 
   it('the key of a command takes an argv for the line that people would type', () => {
-    expect(commandKey(PLACE, { kind: 'argv', argv: ['cargo', 'test'] })).toEqual(
+    expect(durationKeysOf(PLACE, { kind: 'argv', argv: ['cargo', 'test'] })).toEqual(
       keyOf('cargo test'),
     );
   });

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { ONE_CORE } from '../../../../../src/commands/rules/core-use.ts';
-import type { CommandKey } from '../../../../../src/jobs/rules/history/command-key.ts';
+import type { DurationKeys } from '../../../../../src/jobs/rules/history/command-key.ts';
 import {
   DurationHistory,
   KEYS_MAX,
@@ -14,7 +14,7 @@ import { candidate } from '../scheduling/nodes.ts';
 const node = (name: string): NodeId => name as NodeId;
 const A = node('a');
 const B = node('b');
-const key = (exact: string, general = exact): CommandKey => ({
+const key = (exact: string, general = exact): DurationKeys => ({
   exact,
   general: `~${general}`,
   kind: `*${exact}`,
