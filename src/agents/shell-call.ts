@@ -204,7 +204,7 @@ function folderOf(text: string, cwd: string): string {
  */
 function mayBeHeavy(line: string, cwd: string, classes: ProjectClasses): boolean {
   const command = { kind: 'line', line } as const;
-  const lists = listsWithProject(defaultClassLists, classes);
+  const lists = listsWithProject(defaultClassLists, classes.bound);
   const byText = { lists, ...scriptsFrom(cwd) };
   const byName = (name: string): string | null => (saysCheckOrBuild(name) ? ':' : null);
   const isHeavyByText = (one: Command): boolean => commandMayBeHeavy(one, byText);

@@ -263,7 +263,7 @@ const whyBound = (calls: readonly ToolCall[], lists: ClassLists): string | undef
 
 /** A project's "make cloud" also binds `make test` if that needs `cloud`, though no call names it. */
 function whyReachedTaskIsBound(calls: Calls, { boundByProject }: ClassLists): string | undefined {
-  if (boundByProject === undefined) return undefined;
+  if (boundByProject == null) return undefined;
   const [match] = calls.flatMap(({ program, reachedTasks = [] }) =>
     reachedTasks.flatMap((task) => {
       const words = program === 'tox' ? ['-e', task] : [task];

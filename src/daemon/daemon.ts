@@ -173,7 +173,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const node = new LocalNode({
     ...options,
     config: restrictedConfig,
-    lists: classLists.value,
+    machineLists: classLists.value,
     log,
     audit,
     login,

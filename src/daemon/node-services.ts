@@ -65,7 +65,7 @@ import { timingsOfConfig } from '../settings/config-schema.ts';
 import { MachineLoop, nowMs } from '../platform/machine-loop.ts';
 import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
+import type { MachineLists } from '../commands/rules/classes/class-lists.ts';
 import { SyncThread } from '../sync/index.ts';
 import {
   type CompatFiles,
@@ -86,7 +86,7 @@ type Opened = 'home' | 'config' | 'log' | 'name' | 'login' | 'user' | 'probe' | 
 /** What the daemon has opened and found out before it joins the services of its node. */
 export interface NodeSetup extends Pick<ThisNode, Opened> {
   readonly audit: ChainedLog;
-  readonly lists: ClassLists;
+  readonly machineLists: MachineLists;
   readonly directories: LocalDirectories;
   readonly identity: LoadedIdentity;
   /** Whether this is the first start in a copy of a home, whose jobs belong to the original. */

@@ -4,7 +4,7 @@
 import { relative } from 'node:path';
 import { readScripts } from '../commands/index.ts';
 import { classify } from '../commands/rules/classify.ts';
-import type { ClassLists } from '../commands/rules/classes/class-lists.ts';
+import type { MachineLists } from '../commands/rules/classes/class-lists.ts';
 import { repositoryAt } from '../platform/files/repository.ts';
 import { realPathOf, SmallFileReader } from '../platform/files/small-file-reader.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
@@ -26,7 +26,7 @@ interface AskingJob {
 }
 
 export interface UsersServersOptions {
-  readonly lists: ClassLists;
+  readonly machineLists: MachineLists;
   /** Null if the job has ended. */
   readonly knownJob: (job: JobId) => KnownJob | null;
   readonly shownCommand: (command: JobSpec['command']) => string;
@@ -66,7 +66,7 @@ export class UsersServers {
   }
 
   async #offersServers(job: JobId, { spec }: AskingJob): Promise<boolean> {
-    const { lists, knownJob, shownCommand } = this.#options;
+    const { machineLists, knownJob, shownCommand } = this.#options;
     const holdingJob = knownJob(job);
     if (holdingJob === null) return false;
 
@@ -74,7 +74,7 @@ export class UsersServers {
     const scripts = new Map(Object.entries(await readScripts(holdingJob.cwd, reader)));
     const classified = classify(
       { kind: 'line', line: holdingJob.command },
-      { lists, scripts: (name) => scripts.get(name) ?? null },
+      { lists: machineLists, scripts: (name) => scripts.get(name) ?? null },
     );
     const isTwin =
       holdingJob.command === shownCommand(spec.command) &&

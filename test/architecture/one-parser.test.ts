@@ -49,7 +49,7 @@ const USES: Readonly<Record<string, string>> = {
   'daemon/doctor/trial.ts': 'writes an empty one',
   'daemon/doctor/unproven-scripts.ts': 'names it in its advice',
   'jobs/origin/history/project-locator.ts': 'asks whether it exists',
-  'jobs/origin/preparation/job-locks.ts': 'asks whether it exists, and has it parsed',
+  'jobs/origin/preparation/command-in-project.ts': 'asks whether it exists, and has it parsed',
   'mcp/callers/clients.ts': 'has the config.toml of Codex parsed',
   'protocol/sync/tree-path.ts': 'lists it among the protected names',
   'settings/home-contents.ts': 'removes it only if it is exactly what saveName writes',

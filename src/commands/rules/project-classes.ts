@@ -4,7 +4,12 @@
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName, parsePattern } from '../../settings/rules/command-pattern.ts';
 import { assert } from '../../util/index.ts';
-import { type ClassLists, classListsWith, defaultClassLists } from './classes/class-lists.ts';
+import {
+  classListsWith,
+  defaultClassLists,
+  type MachineLists,
+  type ProjectLists,
+} from './classes/class-lists.ts';
 import { workingCommandsOf } from './classes/invocation-class.ts';
 import { fileRunBy } from './classes/named-work.ts';
 import { namesCheckOrBuild } from './classes/tasks.ts';
@@ -29,9 +34,8 @@ function withEachManager(pattern: string): string[] {
   return isScriptCall ? MANAGERS.map((manager) => [manager, ...rest].join(' ')) : [pattern];
 }
 
-/** The lists of a machine, with the commands that a project binds. */
-export function listsWithProject(lists: ClassLists, { bound }: ProjectClasses): ClassLists {
-  if (bound.length === 0) return lists;
+export function listsWithProject(lists: MachineLists, bound: readonly string[]): ProjectLists {
+  if (bound.length === 0) return { ...lists, boundByProject: null };
 
   // A spelling with `run` may have one word more than a pattern can hold.
   const spellings = bound.flatMap(withEachManager).flatMap(spellingsOf);

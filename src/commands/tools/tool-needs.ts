@@ -83,7 +83,7 @@ async function needsOfTools(
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
-    const ofRestore = toolsOfOthers.includes('dotnet') ? null : skippedRestoreOf(call);
+    const ofRestore = toolsOfOthers.includes(call.program) ? null : skippedRestoreOf(call);
     checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofRestore));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;

@@ -1,15 +1,14 @@
 // `doctor`'s advice on the scripts of this folder's project that only their names call checks or
 // builds. Each stays here until it has computed, unless the project's `[classes]` list it.
 import { existsSync } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { join } from 'node:path';
 import { jobTemplateOf } from '../../client/job-spec.ts';
-import { type ClassLists, classListsWith } from '../../commands/rules/classes/class-lists.ts';
+import { classListsWith, type MachineLists } from '../../commands/rules/classes/class-lists.ts';
 import { classOfFileName, VERBS } from '../../commands/rules/classes/names.ts';
 import { namesCheckOrBuild } from '../../commands/rules/classes/tasks.ts';
-import { isListedAsHeavy, listsWithProject } from '../../commands/rules/project-classes.ts';
 import { examineTasks } from '../../commands/task-findings.ts';
 import { readData, textsOf, valueAt } from '../../commands/tasks/task-call.ts';
-import { classifyInProject } from '../../jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../jobs/origin/preparation/command-in-project.ts';
 import { namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isProgram } from '../../platform/pass-through.ts';
@@ -38,20 +37,17 @@ export async function unprovenScriptsFinding(
   const settings = await checkProjectSettings(root);
   const ofMachine = classListsWith(config.classes);
   if (!settings.ok || !ofMachine.ok) return null;
-  const classes = { root, ...settings.value.classes };
-  const lists = listsWithProject(ofMachine.value, classes);
 
   const reader = new SmallFileReader();
   const named = [...(await namedTasksOf(root, reader)), ...namedFilesOf(root)];
   const unproven: string[] = [];
   for (const line of named.slice(0, EXAMINED_MAX)) {
     const command = { kind: 'line', line } as const;
-    if (isListedAsHeavy(command, classes, { cwd: root, resolve })) continue;
-    if (await waitsForEvidence(command, root, lists, reader)) unproven.push(line);
+    if (await waitsForEvidence(command, root, ofMachine.value, reader)) unproven.push(line);
   }
   if (unproven.length === 0) return null;
 
-  const lines = [...classes.heavy, ...unproven].slice(0, PROJECT_CLASSES_MAX);
+  const lines = [...settings.value.classes.heavy, ...unproven].slice(0, PROJECT_CLASSES_MAX);
   const list = lines.map((line) => JSON.stringify(line)).join(', ');
   return advice(
     'own scripts',
@@ -107,16 +103,17 @@ function namedFilesOf(root: string): string[] {
 async function waitsForEvidence(
   command: Command,
   cwd: string,
-  lists: ClassLists,
+  machineLists: MachineLists,
   reader: SmallFileReader,
 ): Promise<boolean> {
   const template = jobTemplateOf({ cwd, env: {}, submitter: 'doctor', requires: {}, sync: {} });
   const spec = { ...template, command, target: { kind: 'bash' } } as const;
-  const classified = await classifyInProject(spec, lists, null, reader);
-  if (classified.class === 'bound') return false;
+  const read = await readCommand(spec, machineLists, null, reader);
+  const { classified, projectLists, taskLists } = read;
+  if (read.isListedAsHeavy || classified.class === 'bound') return false;
 
-  const around = { cwd, reader, env: {}, taskLists: lists };
-  const { bound, unknown, evidence } = await examineTasks(classified, around, lists);
+  const around = { cwd, reader, env: {}, taskLists };
+  const { bound, unknown, evidence } = await examineTasks(classified, around, projectLists);
   if (bound !== null || unknown !== null || evidence.kind !== 'name') return false;
   return !UPLOADER.test(evidence.unknown ?? '');
 }

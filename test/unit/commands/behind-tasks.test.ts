@@ -7,7 +7,7 @@ import {
   defaultClassLists,
 } from '../../../src/commands/rules/classes/class-lists.ts';
 import { readData } from '../../../src/commands/tasks/task-call.ts';
-import { classifyInProject, taskListsOf } from '../../../src/jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import type { JobSpec } from '../../../src/protocol/jobs/job-spec.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
@@ -35,8 +35,8 @@ async function examine(line: string, more: Partial<JobSpec>, classes: Classes = 
   if (!lists.ok) throw new Error(lists.error);
   const spec = lineSpec(line, { target: { kind: 'bash' }, ...more });
   const reader = new SmallFileReader();
-  const classified = await classifyInProject(spec, lists.value, null, reader);
-  const around = { cwd: spec.cwd, reader, env: {}, taskLists: taskListsOf(spec, lists.value) };
+  const { classified, taskLists } = await readCommand(spec, lists.value, null, reader);
+  const around = { cwd: spec.cwd, reader, env: {}, taskLists };
   return { classified, ...(await examineTasks(classified, around, lists.value)) };
 }
 

@@ -2,7 +2,7 @@ import { beforeAll, expect, it } from 'vitest';
 import { examineTasks } from '../../../src/commands/index.ts';
 import { classListsWith } from '../../../src/commands/rules/classes/class-lists.ts';
 import { whyEvidenceIsLacking } from '../../../src/commands/rules/leaving-unasked.ts';
-import { classifyInProject } from '../../../src/jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
@@ -105,7 +105,7 @@ beforeAll(() => {
 async function findingsOf(line: string, heavy: readonly string[] = []) {
   const lists = classListsWith({ heavy });
   if (!lists.ok) throw new Error(lists.error);
-  const classified = await classifyInProject(lineSpec(line, { cwd }), lists.value, null);
+  const { classified } = await readCommand(lineSpec(line, { cwd }), lists.value, null);
   return examineTasks(classified, { cwd, reader: new SmallFileReader(), env: {} }, lists.value);
 }
 

@@ -1,10 +1,8 @@
 // Only a task that surely calls a container tool leaves for its sake.
 import { describe, expect, it } from 'vitest';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
-import {
-  classifyInProject,
-  whyItMustLeave,
-} from '../../../src/jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
+import { whyItMustLeave } from '../../../src/jobs/origin/preparation/missing-here.ts';
 import type { NodeProbe } from '../../../src/platform/machine/system-probe.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
@@ -29,8 +27,8 @@ async function leaves(line: string, files: Files): Promise<boolean> {
   const cwd = folderOfRun('branches-');
   writeTree(cwd, { ...HELPERS, ...files });
   const spec = lineSpec(line, { cwd, target: { kind: 'bash' } });
-  const classified = await classifyInProject(spec, defaultClassLists, null);
-  return (await whyItMustLeave(spec, classified, WITHOUT_ENGINE, null)) === 'containers';
+  const command = await readCommand(spec, defaultClassLists, null);
+  return (await whyItMustLeave(command, WITHOUT_ENGINE)) === 'containers';
 }
 
 const manyFlags = Array.from({ length: 20 }, (_, at) => ({

@@ -5,7 +5,7 @@ import {
   defaultClassLists,
 } from '../../../src/commands/rules/classes/class-lists.ts';
 import { commandMayBeHeavy } from '../../../src/commands/rules/classify.ts';
-import { classifyInProject } from '../../../src/jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
@@ -104,7 +104,7 @@ beforeAll(() => {
 async function judged(line: string, heavy: readonly string[] = []) {
   const lists = classListsWith({ heavy });
   if (!lists.ok) throw new Error(lists.error);
-  const classified = await classifyInProject(lineSpec(line, { cwd }), lists.value, null);
+  const { classified } = await readCommand(lineSpec(line, { cwd }), lists.value, null);
   const around = { cwd, reader: new SmallFileReader(), env: {} };
   const findings = await examineTasks(classified, around, lists.value);
   const whyStays = (kind: 'bash' | 'any') =>

@@ -66,7 +66,7 @@ it.each([
     const line = 'cargo run';
     const known = { command: line, cwd: join(root, 'main/api') };
     const options = {
-      lists: defaultClassLists,
+      machineLists: defaultClassLists,
       knownJob: () => ({ ...known, isSlotless: false, isInBatch: false }),
       shownCommand: () => line,
       ancestorsOf: () => (isNestedInHolder ? [HOLDER] : []),

@@ -43,8 +43,13 @@ export interface ClassLists {
   /** The user's patterns. If one of them matches, `builtInPatterns` are ignored. */
   readonly settings: PatternTable;
   /** The `bound` of the project's .meshwork.toml, which wins over both. */
-  readonly boundByProject?: PatternTable;
+  readonly boundByProject?: PatternTable | null;
 }
+
+/** The lists of config.toml alone. */
+export type MachineLists = ClassLists & { readonly boundByProject?: never };
+/** The lists that hold in a project: those of the machine, with what the project binds. */
+export type ProjectLists = Required<ClassLists>;
 
 const CLASS_PATTERNS_MAX = 1000;
 
@@ -90,9 +95,9 @@ export const isListedAmong = (list: 'checks' | 'builds' | 'live', pattern: strin
   defaultClassTexts[list].includes(`\n${pattern}\n`);
 
 export const builtInPatterns: PatternTable = { get: builtInPatternsOf };
-export const defaultClassLists: ClassLists = { settings: new Map() };
+export const defaultClassLists: MachineLists = { settings: new Map() };
 
-export function classListsWith(settings: Partial<ClassPatterns>): Result<ClassLists, string> {
+export function classListsWith(settings: Partial<ClassPatterns>): Result<MachineLists, string> {
   const count = sumOf(CLASS_ORDER, (name) => settings[name]?.length ?? 0);
   if (count > CLASS_PATTERNS_MAX) return err(`more than ${CLASS_PATTERNS_MAX} patterns`);
   const table = compilePatterns(settings);

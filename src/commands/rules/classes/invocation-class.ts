@@ -40,7 +40,7 @@ export function boundPatternOfProject(
   invocation: Invocation,
   { boundByProject }: ClassLists,
 ): string | null {
-  if (boundByProject === undefined) return null;
+  if (boundByProject == null) return null;
   const { name, args } = invocation;
   const file = fileRunBy(invocation) ?? name;
   const ofFile = file === name ? null : matchClass(boundByProject, file, args.slice(1));

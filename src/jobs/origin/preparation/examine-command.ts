@@ -10,8 +10,8 @@ import {
   type TaskFindings,
   testSelectionOf,
 } from '../../../commands/index.ts';
-import type { Classification } from '../../../commands/rules/classify.ts';
-import type { ClassLists } from '../../../commands/rules/classes/class-lists.ts';
+import type { MachineLists } from '../../../commands/rules/classes/class-lists.ts';
+import type { Evidence } from '../../../commands/rules/classes/evidence.ts';
 import { workingCommandsOf } from '../../../commands/rules/classes/invocation-class.ts';
 import { whyEvidenceIsLacking } from '../../../commands/rules/leaving-unasked.ts';
 import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
@@ -28,13 +28,8 @@ import { NO_ACCESS, whenThere } from '../../../platform/files/if-there.ts';
 import type { LocalDirectories } from '../../../platform/machine/directory-proofs.ts';
 import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
-import { SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import {
-  type ClientEnvironment,
-  type JobSpec,
-  leavesOnlyIfWorthIt,
-} from '../../../protocol/jobs/job-spec.ts';
+import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
 import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
 import type { ProjectService } from '../../../sync/index.ts';
@@ -45,15 +40,8 @@ import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
-import {
-  bareClientsOf,
-  classifyInProject,
-  findToolsHere,
-  taskListsOf,
-  whyItMustLeave,
-  workFormIn,
-} from './job-class.ts';
-import { listsFor } from './project-lists.ts';
+import { type CommandInProject, readCommand, workFormIn } from './command-in-project.ts';
+import { bareClientsOf, toolsMissingHere, whyItMustLeave } from './missing-here.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
 
 export interface PreparationContext
@@ -62,7 +50,7 @@ export interface PreparationContext
   readonly login: Pick<LoginEnvironment, 'env'>;
   /** The account that commands run as; null: the daemon's own. */
   readonly user: object | null;
-  readonly lists: ClassLists;
+  readonly machineLists: MachineLists;
   readonly probe: NodeProbe;
   readonly projects: Pick<
     ProjectService,
@@ -86,13 +74,6 @@ export interface PreparationContext
   readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
 }
 
-export interface SubmittedCommand {
-  readonly job: JobId;
-  readonly spec: JobSpec;
-  /** The submitter's environment; null if the submitter did not send it. */
-  readonly environment: ClientEnvironment | null;
-}
-
 /** Who chooses the job's node, as far as the command and its options tell. */
 interface Routing {
   /** Why this machine can't run the job; undefined if it can, or if a node is named. */
@@ -107,28 +88,27 @@ interface Routing {
   readonly isFreeToChoose: boolean;
 }
 
-export interface CallerInFolder extends Caller {
+export interface CallerInFolder extends Caller, Pick<CommandInProject, 'taskLists'> {
   /** The real path of the job's directory, from which its programs look for files. */
   readonly cwd: string;
-  /** See `taskListsOf`. */
-  readonly taskLists?: ClassLists | null;
 }
 
-export interface ExaminedCommand extends SubmittedCommand {
-  /** The submitter's environment with the variables of `--env`. */
-  readonly variables: ClientEnvironment;
-  /** Those of this machine, with what the job's project binds. */
-  readonly lists: ClassLists;
-  readonly classified: Classification;
+interface FollowedCommand extends CommandInProject {
   readonly routing: Routing;
   /**
    * The programs that the command calls, with the directory and the variables that they get. The
    * list of calls is empty if the job surely runs here.
    */
   readonly caller: CallerInFolder;
+}
+
+export interface ExaminedCommand extends FollowedCommand {
+  readonly job: JobId;
   readonly viewNeeds: ViewNeeds;
   /** Null if meshwork does not choose among nodes for the job. */
   readonly tasks: TaskFindings | null;
+  /** It is a check or a build that may get a second try. */
+  readonly mayRunTwice: boolean;
   readonly lackOfEvidence: ReasonToStay | null;
   /** Undefined for a group, and if neither a second try nor evidence depends on its exit code. */
   readonly checks: LineChecks | undefined;
@@ -140,154 +120,49 @@ export const mayRunElsewhere = (routing: Routing): boolean =>
   routing.mayLeaveAutomatically || routing.isPlacedByUser;
 
 /**
- * Classifies the command, and finds out who chooses its node. If it may run on another node, the
- * makefiles and shell scripts that it calls are read, too.
+ * The machine's lists serve only to read the command. Every later step uses the project's lists,
+ * which include them, so that what a project binds is bound however a call comes to it.
  */
 export async function examineCommand(
-  submitted: SubmittedCommand,
+  { job, spec, environment }: Pick<ExaminedCommand, 'job' | 'spec' | 'environment'>,
   context: PreparationContext,
 ): Promise<ExaminedCommand> {
-  const { spec, environment } = submitted;
-  const reader = new SmallFileReader();
-  const variables = variablesOf(submitted);
-
-  const { lists, isListedAsHeavy } = await listsFor(spec, context.lists, reader);
-  const [classified] = await Promise.all([
-    classifyInProject(spec, lists, environment, reader),
+  const [read] = await Promise.all([
+    readCommand(spec, context.machineLists, environment),
     // The history answers for the right project only once it has found that project.
     context.history.loadProject(spec.cwd),
   ]);
-  const routing = await decideRouting(submitted, classified, context);
+  const routing = await decideRouting(read, context);
+  const caller = await followCalls(read, routing, context);
+  const command = { ...read, routing, caller };
 
-  const directInvocations = classified.invocations;
-  const invocationsToFollow = mayRunElsewhere(routing) ? directInvocations : [];
-  const machine = context.probe.facts();
-  const taskLists = taskListsOf(spec, lists);
-  const caller = await followCalls(spec, invocationsToFollow, {
-    env: variables,
-    reader,
-    machine,
-    taskLists,
-  });
-  const toolsOfOthers = mayRunElsewhere(routing)
-    ? await findToolsOfOthers(submitted, classified, caller, context)
-    : [];
-
-  const directAndNestedInvocations = caller.calls.map(({ invocation }) => invocation);
-  const required = requiredTools(spec.requires);
-  const blocker =
-    programWithoutView(required, directInvocations, directAndNestedInvocations) ??
-    socketUserOf(required, classified.containers);
-  const containers = classified.containers !== null;
-
-  const tasks = routing.isFreeToChoose ? await examineTasks(classified, caller, lists) : null;
-  const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
-  const runsOnce = routing.mustLeave === 'containers' || evidence?.kind === 'none';
-  const isCheckOrBuild = (tasks ?? classified).isCheckOrBuild && !runsOnce;
-
-  // A run with `--local` is judged like any other, although its makefiles are not read.
-  const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
-  const mayEarnEvidence = evidence?.kind === 'name' || evidence?.kind === 'none';
-  // Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too.
-  const isItemOfMap = spec.batch !== undefined && spec.target.kind === 'any';
-  const tests =
-    mayBeCheck && !isItemOfMap
-      ? await testSelectionOf(directInvocations, caller, context.lists)
-      : undefined;
-  const checks =
-    mayBeCheck || mayEarnEvidence ? { ...lineChecksOf(spec.command), tests } : undefined;
-  // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
-  const sharesLine = evidence?.kind === 'none' && hasSeveralWorkers(classified, lists);
-  // A run without a job is known only by the exit code of its whole line.
-  const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
-  const form = workFormIn(spec.cwd, classified, lists);
-  const worksLong = isProvable
-    ? isListedAsHeavy || context.history.worksLong(spec.cwd, checks.command, form)
+  const tasks = routing.isFreeToChoose
+    ? await examineTasks(read.classified, caller, read.projectLists)
     : null;
-  const isOverloaded = context.ownLoad().overloaded;
-  const canRunHere =
-    !mayEarnEvidence || (await canGatherEvidence(submitted, classified, caller, context));
+  // A command that the user sends needs no evidence.
+  const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
+  const checks = await checksOf(command, evidence);
+  const runsOnce = routing.mustLeave === 'containers' || evidence?.kind === 'none';
 
   return {
-    ...submitted,
-    variables,
-    lists,
-    classified: { ...classified, isCheckOrBuild },
-    routing,
-    caller: { ...caller, toolsOfOthers },
-    viewNeeds: { containers, ...(blocker && { without_view: blocker }) },
+    ...command,
+    job,
+    viewNeeds: viewNeedsOf(command),
     tasks,
-    lackOfEvidence: evidence
-      ? whyEvidenceIsLacking(evidence, { worksLong, isOverloaded, canRunHere })
-      : null,
+    mayRunTwice: (tasks ?? read.classified).isCheckOrBuild && !runsOnce,
+    lackOfEvidence: evidence ? await lackOfEvidence(command, evidence, checks, context) : null,
     checks,
-    workForm: form && tellsWhetherItPasses(spec, checks) ? form : undefined,
+    workForm: tellsWhetherItPasses(command, checks) ? workFormIn(command) : undefined,
   };
 }
 
-const hasSeveralWorkers = (classified: Classification, lists: ClassLists): boolean =>
-  workingCommandsOf(classified, lists).filter((one) => one.class !== 'light').length > 1;
-
-/** Without `checks`, a job is judged by the exit code of its whole line. */
-const tellsWhetherItPasses = ({ command }: JobSpec, checks: LineChecks | undefined): boolean =>
-  checks !== undefined || lineChecksOf(command).codes === 'shown';
-
-const variablesOf = ({ spec, environment }: SubmittedCommand): ClientEnvironment => ({
-  ...environment,
-  ...spec.env,
-});
-
-async function findToolsOfOthers(
-  submitted: SubmittedCommand,
-  classified: Classification,
-  { calls }: Caller,
-  { origin, probe }: PreparationContext,
-): Promise<string[]> {
-  // The precautions for dotnet also hold in makefiles and scripts, so it is looked for there, too.
-  const called = new Set(classified.tools);
-  if (calls.some(({ program }) => program === 'dotnet')) called.add('dotnet');
-
-  const isOfAnyNode = (tool: string): boolean =>
-    origin.candidates().some(({ facts }) => hasProgram(facts, tool));
-  const tools = [...called].filter((tool) => !hasProgram(probe.facts(), tool) && isOfAnyNode(tool));
-  if (tools.length === 0) return [];
-
-  // The submitter's PATH may have more than this node's facts tell.
-  const variables = submitted.environment && variablesOf(submitted);
-  const found = await findToolsHere(tools, submitted.spec.cwd, probe, variables);
-  return tools.filter((tool) => !found.includes(tool));
-}
-
-/** Whether this machine has slots, and the programs of some command that needs evidence. */
-async function canGatherEvidence(
-  submitted: SubmittedCommand,
-  classified: Classification,
-  caller: CallerInFolder,
-  { probe, origin, lists }: PreparationContext,
-): Promise<boolean> {
-  const self = origin.candidates().find(({ isSelf }) => isSelf);
-  if (self?.facts.slots === 0) return false;
-
-  const { tools } = classified;
-  const variables = submitted.environment && variablesOf(submitted);
-  const found = await findToolsHere([...tools], submitted.spec.cwd, probe, variables);
-  const missing = tools.filter((tool) => !found.includes(tool) && !(tool in probe.facts().tools));
-  if (missing.length === 0) return true;
-
-  const invocations = runnableCallsOf(classified, missing);
-  const { evidence } = await examineTasks({ ...classified, invocations }, caller, lists);
-  return evidence.kind !== 'known';
-}
-
 async function decideRouting(
-  submitted: SubmittedCommand,
-  classified: Classification,
+  command: CommandInProject,
   context: PreparationContext,
 ): Promise<Routing> {
-  const { spec, environment } = submitted;
-  const variables = environment === null ? null : variablesOf(submitted);
-  const bareClients = await bareClientsOf(spec, classified, context.probe, variables);
-  const mustLeave = await whyItMustLeave(spec, classified, context.probe, variables, bareClients);
+  const { spec, classified } = command;
+  const bareClients = await bareClientsOf(command, context.probe);
+  const mustLeave = await whyItMustLeave(command, context.probe, bareClients);
 
   const canRunHere = mustLeave === undefined;
   const isTooShort = canRunHere && (await isTooShortToSend(spec, classified, context));
@@ -304,16 +179,108 @@ async function decideRouting(
   };
 }
 
-/** Finds the programs that the invocations call, also through makefiles and shell scripts. */
+/** Finds the programs that a command calls, also through makefiles and scripts, if it may leave. */
 async function followCalls(
-  spec: JobSpec,
-  invocations: Classification['invocations'],
-  { env, reader, machine, taskLists = null }: Omit<CallerInFolder, 'calls' | 'cwd'>,
+  command: CommandInProject,
+  routing: Routing,
+  context: PreparationContext,
 ): Promise<CallerInFolder> {
-  const realPath =
-    invocations.length === 0 ? null : await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS);
-  const cwd = realPath ?? spec.cwd;
+  const { spec, classified, variables, reader, taskLists } = command;
+  const env = { HOME: homedir(), ...variables };
+  const caller = { env, reader, taskLists, machine: context.probe.facts() };
+  if (!mayRunElsewhere(routing) || classified.invocations.length === 0)
+    return { ...caller, cwd: spec.cwd, calls: [] };
 
-  const calls = await callsOf(invocations, cwd, reader, env, taskLists);
-  return { cwd, env: { HOME: homedir(), ...env }, reader, machine, calls, taskLists };
+  const cwd = (await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ?? spec.cwd;
+  const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
+  return { ...caller, cwd, calls, toolsOfOthers: await findToolsOfOthers(command, calls, context) };
+}
+
+function findToolsOfOthers(
+  command: CommandInProject,
+  calls: Caller['calls'],
+  { origin, probe }: PreparationContext,
+): Promise<string[]> {
+  // A recipe may call a tool only where it is installed. So of its tools only dotnet counts, whose
+  // own precautions would keep it here.
+  const called = new Set(command.classified.tools);
+  if (calls.some(({ program }) => program === 'dotnet')) called.add('dotnet');
+
+  const nodes = origin.candidates();
+  const inMesh = [...called].filter((tool) => nodes.some(({ facts }) => hasProgram(facts, tool)));
+  const unreported = inMesh.filter((tool) => !hasProgram(probe.facts(), tool));
+  return toolsMissingHere(unreported, command, probe);
+}
+
+function viewNeedsOf({ spec, classified, caller }: FollowedCommand): ViewNeeds {
+  const required = requiredTools(spec.requires);
+  const withNested = caller.calls.map(({ invocation }) => invocation);
+  const blocker =
+    programWithoutView(required, classified.invocations, withNested) ??
+    socketUserOf(required, classified.containers);
+  return { containers: classified.containers !== null, ...(blocker && { without_view: blocker }) };
+}
+
+const mayBeEarned = (evidence: Evidence | undefined): boolean =>
+  evidence?.kind === 'name' || evidence?.kind === 'none';
+
+async function checksOf(
+  { spec, classified, caller, projectLists }: FollowedCommand,
+  evidence: Evidence | undefined,
+): Promise<LineChecks | undefined> {
+  // A run with `--local` is judged like any other, although its makefiles are not read.
+  const mayBeCheck = classified.isCheckOrBuildButForTasks && spec.group === undefined;
+  if (!mayBeCheck) return mayBeEarned(evidence) ? lineChecksOf(spec.command) : undefined;
+
+  // Each item of `map` has to pass for itself. A single call of an MCP tool has a batch id, too.
+  const isItemOfMap = spec.batch !== undefined && spec.target.kind === 'any';
+  const tests = isItemOfMap
+    ? undefined
+    : await testSelectionOf(classified.invocations, caller, projectLists);
+  return { ...lineChecksOf(spec.command), tests };
+}
+
+/** Without `checks`, a job is judged by the exit code of its whole line. */
+const tellsWhetherItPasses = ({ spec }: CommandInProject, checks?: LineChecks): boolean =>
+  checks !== undefined || lineChecksOf(spec.command).codes === 'shown';
+
+async function lackOfEvidence(
+  command: FollowedCommand,
+  evidence: Evidence,
+  checks: LineChecks | undefined,
+  context: PreparationContext,
+): Promise<ReasonToStay | null> {
+  // In `make && ./migrate`, the computing of `make` says nothing about the unknown program.
+  const sharesLine = evidence.kind === 'none' && hasSeveralWorkers(command);
+  const isProvable = checks !== undefined && checks.codes !== 'lost' && !sharesLine;
+  const worksLong = isProvable
+    ? command.isListedAsHeavy ||
+      context.history.worksLong(command.spec.cwd, checks.command, workFormIn(command))
+    : null;
+
+  return whyEvidenceIsLacking(evidence, {
+    worksLong,
+    isOverloaded: context.ownLoad().overloaded,
+    canRunHere: !mayBeEarned(evidence) || (await canGatherEvidence(command, context)),
+  });
+}
+
+const hasSeveralWorkers = ({ classified, projectLists }: CommandInProject): boolean =>
+  workingCommandsOf(classified, projectLists).filter((one) => one.class !== 'light').length > 1;
+
+/** Whether this machine has slots, and the programs of some command that needs evidence. */
+async function canGatherEvidence(
+  command: FollowedCommand,
+  { probe, origin }: PreparationContext,
+): Promise<boolean> {
+  const self = origin.candidates().find(({ isSelf }) => isSelf);
+  if (self?.facts.slots === 0) return false;
+
+  const { classified, caller, projectLists } = command;
+  const missing = await toolsMissingHere(classified.tools, command, probe);
+  if (missing.length === 0) return true;
+
+  const invocations = runnableCallsOf(classified, missing);
+  const { evidence } = await examineTasks({ ...classified, invocations }, caller, projectLists);
+  return evidence.kind !== 'known';
 }

@@ -57,7 +57,7 @@ export async function examineProject(
     ...classified,
     mustLeave,
     coverage,
-    mayMakeBundle: mayMakeBundle(caller.calls, command.lists),
+    mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists),
     toolsOfOthers: caller.toolsOfOthers,
     view: viewNeeds,
     calls: caller.calls,

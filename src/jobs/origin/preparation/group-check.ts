@@ -4,9 +4,9 @@ import { lineChecksOf } from '../../../commands/rules/line-checks.ts';
 import type { Command } from '../../../protocol/jobs/job-spec.ts';
 import { MeshError } from '../../../util/index.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
+import { classifyIn } from './command-in-project.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import { type ExaminedProject, whyCommandStays } from './examine-project.ts';
-import { classifyInProject } from './job-class.ts';
 
 const notAlike = (): MeshError =>
   new MeshError('refused', 'these commands are not judged alike, so they cannot run as a group');
@@ -21,11 +21,10 @@ export async function checkItemsAreAlike(
   group: ExaminedCommand,
   project: ExaminedProject,
 ): Promise<Command[]> {
-  const { spec, environment, caller, lists } = group;
+  const { spec, caller, projectLists } = group;
   const checkItem = async (command: Command): Promise<Command[]> => {
-    const item = { ...spec, command };
-    const classified = await classifyInProject(item, lists, environment, caller.reader);
-    const tasks = group.tasks && (await examineTasks(classified, caller, lists));
+    const classified = await classifyIn(group, command);
+    const tasks = group.tasks && (await examineTasks(classified, caller, projectLists));
     if (!(await isLikeGroup({ classified, tasks }, group, project))) throw notAlike();
     return (tasks ?? classified).isCheckOrBuild ? [lineChecksOf(command).command] : [];
   };

@@ -47,7 +47,6 @@ import {
 } from './examine-command.ts';
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
-import { classifyInProject } from './job-class.ts';
 import { locksOf } from './job-locks.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 
@@ -117,7 +116,7 @@ export async function prepareJob(
     cwd,
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
-    ...(command.classified.isCheckOrBuild && { isCheckOrBuild: true }),
+    ...(command.mayRunTwice && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
@@ -136,7 +135,7 @@ async function requestForPlacement(
   { command, project, reasonsToStay }: Findings,
   context: PreparationContext,
 ): Promise<{ readonly placement: PlacementRequest; readonly settingsFault: string | null }> {
-  const { job, spec, environment, routing, caller } = command;
+  const { job, spec, routing } = command;
   const reasonToStay = firstReason(reasonsToStay);
 
   const toolNeeds = await toolNeedsOf(command, project.sentRoot, context);
@@ -144,9 +143,7 @@ async function requestForPlacement(
 
   const memoryPeakBytes =
     spec.requires.memory_bytes === null ? context.history.memoryOf(spec.cwd, spec.command) : null;
-  const { locks, settingsFault } = await locksOf(spec, caller.reader, (item) =>
-    classifyInProject({ ...spec, command: item }, context.lists, environment),
-  );
+  const { locks, settingsFault } = await locksOf(command);
   const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
 
   const placement: PlacementRequest = {
@@ -183,14 +180,15 @@ async function leftOutNodes(
   checksOfGroup: readonly Command[],
   context: PreparationContext,
 ): Promise<Refusals> {
-  const { spec, routing, classified, checks } = command;
+  const { spec, routing, mayRunTwice: isCheckOrBuild, checks } = command;
   const { track, origin } = context;
   if (!routing.isFreeToChoose || placement.reasonToStay !== undefined) return new Map();
 
   if (spec.group !== undefined)
     return nodesUnfitForGroup(command, checksOfGroup, lockfiles, context);
 
-  const mayRunHere = mayGetSecondTry(spec, placement, classified) && origin.canRunHere(placement);
+  const mayRunHere =
+    mayGetSecondTry(spec, placement, { isCheckOrBuild }) && origin.canRunHere(placement);
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks, lockfiles) : [];
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks));
   return new Map([...unfit, ...failedWrongly]);

@@ -8,7 +8,8 @@ import {
   examineCommand,
   type PreparationContext,
 } from '../../../../src/jobs/origin/preparation/examine-command.ts';
-import { classifyInProject, classOf } from '../../../../src/jobs/origin/preparation/job-class.ts';
+import { readCommand } from '../../../../src/jobs/origin/preparation/command-in-project.ts';
+import { classOf } from '../../../../src/jobs/origin/preparation/job-class.ts';
 import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
 import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
 import { InstalledVersions } from '../../../../src/platform/machine/installed-versions.ts';
@@ -177,7 +178,7 @@ function machineWith(engines: readonly string[], { isClosed = false } = {}): Pre
   return {
     ...NEW_NODE,
     probe,
-    lists: defaultClassLists,
+    machineLists: defaultClassLists,
     directories: { evidence: async () => ({}) } as unknown as LocalDirectories,
     projects: { ...NEW_NODE.projects, mayLeave: () => true },
     origin: { ...NEW_NODE.origin, candidates: () => [builder] },
@@ -270,7 +271,10 @@ describe('a command that calls docker', () => {
     const lists = classListsWith({ bound: [pattern] });
     if (!lists.ok) throw new Error(lists.error);
 
-    const placement = await placementOf('make test', { ...machineWith([]), lists: lists.value });
+    const placement = await placementOf('make test', {
+      ...machineWith([]),
+      machineLists: lists.value,
+    });
 
     expect(placement.mustLeave).toBeUndefined();
   });
@@ -439,7 +443,7 @@ it.each([
   { line: 'docker ps && npx jest', waits: true },
 ])('`$line` waits for an install: $waits', async ({ line, waits }) => {
   const spec = specOf(line);
-  const classified = await classifyInProject(spec, defaultClassLists, null);
+  const { classified } = await readCommand(spec, defaultClassLists, null);
 
   expect(needsDependencyInstall(spec.command, classified, [])).toBe(waits);
 });

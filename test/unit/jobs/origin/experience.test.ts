@@ -4,11 +4,8 @@ import { expect, onTestFinished, test } from 'vitest';
 import { jobTemplateOf } from '../../../../src/client/job-spec.ts';
 import { classListsWith } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { HistoryStore } from '../../../../src/jobs/origin/history/history-store.ts';
-import {
-  classifyInProject,
-  hasEarnedSlot,
-} from '../../../../src/jobs/origin/preparation/job-class.ts';
-import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
+import { readCommand } from '../../../../src/jobs/origin/preparation/command-in-project.ts';
+import { hasEarnedSlot } from '../../../../src/jobs/origin/preparation/job-class.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { assert, silentLogger } from '../../../../src/util/index.ts';
 import { jobRecord } from '../../../fixtures/job-record.ts';
@@ -38,8 +35,7 @@ async function hasSlotAfter(line: string, runs: readonly Run[], other: string[] 
   onTestFinished(() => history.close());
   const lists = classListsWith({ other });
   assert(lists.ok, 'the patterns are good');
-  const classified = await classifyInProject(spec, lists.value, null, new SmallFileReader());
-  return hasEarnedSlot(spec, classified, { lists: lists.value, history });
+  return hasEarnedSlot(await readCommand(spec, lists.value, null), history);
 }
 
 test('a command in no list earns a slot once it has worked for long here, also after a restart', async () => {

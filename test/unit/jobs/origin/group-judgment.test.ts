@@ -56,7 +56,7 @@ async function verdictOn(root: string, commands: readonly [...Command[], Command
   const mayLeave = (_spec: JobSpec, judged: { class: string }): boolean => judged.class !== 'bound';
   const context = {
     ...NEW_NODE,
-    lists: defaultClassLists,
+    machineLists: defaultClassLists,
     directories: { evidence: async () => ({}) },
     probe: {
       hasTool: async () => true,

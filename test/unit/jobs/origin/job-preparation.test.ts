@@ -109,7 +109,7 @@ function preparation(nodeProbe: PreparationContext['probe'] = probe) {
       return Promise.resolve(evidence(cwd));
     },
   } as unknown as LocalDirectories;
-  return { asked, context: { ...NEW_NODE, directories, lists: LISTS, probe: nodeProbe } };
+  return { asked, context: { ...NEW_NODE, directories, machineLists: LISTS, probe: nodeProbe } };
 }
 
 test.each([

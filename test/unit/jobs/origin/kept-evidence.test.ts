@@ -65,7 +65,7 @@ function newNode() {
   const context = {
     ...NEW_NODE,
     directories: {} as LocalDirectories,
-    lists: defaultClassLists,
+    machineLists: defaultClassLists,
     ownLoad: () => ({ slots_free: 1, overloaded: true }),
     probe,
     history,
@@ -307,7 +307,7 @@ describe.each(['pnpm test:nested', 'pnpm test:generated'])(
     });
 
     it('may get a second try', async () => {
-      expect((await newNode().examine(line)).classified.isCheckOrBuild).toBe(true);
+      expect((await newNode().examine(line)).mayRunTwice).toBe(true);
     });
   },
 );
@@ -367,7 +367,7 @@ it.each([
 ])('a run of `$line` without a job counts for its program: $counts', async ({ line, counts }) => {
   const node = newNode();
   const { spec } = await node.examine(line);
-  const sources = { lists: defaultClassLists, history: node.history };
+  const sources = { machineLists: defaultClassLists, history: node.history };
   await recordWorkWithoutJob({ spec, seconds: 60, busy_share: 1 }, sources, null);
   expect(await node.mayLeave('python sim.py')).toBe(counts);
 });
@@ -375,9 +375,8 @@ it.each([
 it('an unknown program keeps its slot in another outer form', async () => {
   const node = newNode();
   await node.pass('python sim.py a');
-  const { spec, classified } = await node.examine('timeout 60 python sim.py a > log');
-  const sources = { lists: defaultClassLists, history: node.history };
-  expect(await hasEarnedSlot(spec, classified, sources)).toBe(true);
+  const command = await node.examine('timeout 60 python sim.py a > log');
+  expect(await hasEarnedSlot(command, node.history)).toBe(true);
 });
 
 it.each([

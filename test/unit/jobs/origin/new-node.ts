@@ -1,7 +1,7 @@
 import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
 
 /** The services of a node that has run nothing yet, and has no links, projects or servers. */
-export const NEW_NODE: Omit<PreparationContext, 'directories' | 'lists' | 'probe'> = {
+export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' | 'probe'> = {
   link: () => null,
   ownLoad: () => ({ slots_free: 1, overloaded: false }),
   login: { env: {} },
