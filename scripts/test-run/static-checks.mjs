@@ -13,6 +13,7 @@ const CHECKS = {
   'types of the core': [...TSC, 'tsconfig.core.json'],
   'types of the page': [...TSC, 'src/web/page'],
   lint: ['node_modules/.bin/oxlint', '--deny-warnings', ...FOLDERS],
+  'lost promises': ['npm', 'run', '--silent', 'lint:promises'],
   format: ['node_modules/.bin/oxfmt', '--check', ...FOLDERS],
   'unused code': ['node_modules/.bin/knip'],
   package: ['node_modules/.bin/publint', '--strict'],

@@ -80,11 +80,12 @@ export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onCl
     const socket = this.#socket;
     return new Promise((resolve, reject) => {
       this.#pending.add(reject);
-      socket.carry(() =>
-        this.#serve(method, params, (event) => socket.carry(() => onEvent(event))).then(
-          (result) => socket.carry(() => resolve(result)),
-          (error: unknown) => socket.carry(() => reject(error)),
-        ),
+      socket.carry(
+        () =>
+          void this.#serve(method, params, (event) => socket.carry(() => onEvent(event))).then(
+            (result) => socket.carry(() => resolve(result)),
+            (error: unknown) => socket.carry(() => reject(error)),
+          ),
       );
     });
   }

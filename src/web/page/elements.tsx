@@ -108,7 +108,7 @@ export function Copyable({ text }: { readonly text: string }): JSX.Element {
   return (
     <div class="copyable">
       <code>{text}</code>
-      <button onClick={copy}>{label}</button>
+      <button onClick={() => void copy()}>{label}</button>
     </div>
   );
 }

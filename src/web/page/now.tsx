@@ -164,7 +164,7 @@ function Invitation({ name }: { readonly name: string }): JSX.Element {
     setOutcome(await callApi('invite', {}).catch(messageOf));
   return (
     <div class="invitation" aria-live="polite">
-      <button onClick={invite}>Invite</button>
+      <button onClick={() => void invite()}>Invite</button>
       {typeof outcome === 'string' && <Paragraph kind="fault" text={outcome} />}
       {outcome !== null && typeof outcome !== 'string' && (
         <>

@@ -59,7 +59,7 @@ export function usePolling(
       } catch (error) {
         setFault(messageOf(error));
       }
-      if (!isOver && pauseMs !== null) timer = window.setTimeout(poll, pauseMs);
+      if (!isOver && pauseMs !== null) timer = window.setTimeout(() => void poll(), pauseMs);
     };
 
     void poll();

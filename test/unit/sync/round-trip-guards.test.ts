@@ -333,7 +333,10 @@ describe('a node that answers wrongly', () => {
         look.marks['own'] = look.marks[''];
       });
       const { link } = mesh;
-      mesh.link = (call, serve) => (called.push(opOf(call)), link(call, serve));
+      mesh.link = (call, serve) => {
+        called.push(opOf(call));
+        return link(call, serve);
+      };
       expect((await end()).fault).toBeNull();
       expect(called).not.toContain('git');
     },

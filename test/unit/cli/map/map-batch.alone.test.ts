@@ -140,7 +140,7 @@ describe('the order of a batch', () => {
       });
       const job = open.at(-1) as FakeJob;
       ended.add(job);
-      job.stdout(`out ${argOf(job)}\n`);
+      void job.stdout(`out ${argOf(job)}\n`);
       job.end();
     }
     return done;
@@ -167,7 +167,7 @@ describe('the order of a batch', () => {
       api.estimates.set(`work ${arg}`, seconds);
     api.onSubmit = (job) => {
       job.run();
-      job.stdout(argOf(job));
+      void job.stdout(argOf(job));
       job.end({ duration_ms: 1 });
     };
     return batchOf(numbers(6), { width: 2 }).run();
@@ -232,8 +232,8 @@ describe('memory', () => {
       // Each group of jobs ends in the reverse order.
       const group: FakeJob[] = [];
       api.onSubmit = (job) => {
-        job.stdout(`<${argOf(job)}>`);
-        job.stdout(body);
+        void job.stdout(`<${argOf(job)}>`);
+        void job.stdout(body);
         api.jobs.length = 0;
         group.push(job);
         if (group.length < 16 && Number(argOf(job)) < MANY - 16) return;
@@ -273,9 +273,9 @@ describe('memory', () => {
     await first.stdout(Buffer.alloc(500 * KIB, '1'));
     await until('most of it was written', () => printed.stdout.length >= 436 * KIB);
     expect(thirdTaken).toBe(false);
-    first.stdout('end1');
+    void first.stdout('end1');
     first.end();
-    second.stdout('2');
+    void second.stdout('2');
     second.end();
     third.end();
     expect(await done).toBe(0);
@@ -300,7 +300,7 @@ describe('memory', () => {
       first.event({ kind: 'state', state: 'queued', node: null, detail: '' });
       await taken;
       second.end();
-      first.stdout('1');
+      void first.stdout('1');
       first.end();
       expect(await done).toBe(0);
       expect(printed.stdout).toBe(`1${'2'.repeat(600 * KIB)}`);
@@ -469,7 +469,7 @@ describe('a second copy of a straggler', () => {
     api.onSubmit = (job) => {
       if (api.jobs.length > 4) return;
       job.run(argOf(job) === '4' ? 'slow' : 'desk');
-      if (argOf(job) === '4') job.stdout('half of ');
+      if (argOf(job) === '4') void job.stdout('half of ');
       else job.end({ duration_ms: 2000 });
     };
     const done = batchOf(numbers(4), {
@@ -487,7 +487,7 @@ describe('a second copy of a straggler', () => {
     const [slow, copy] = api.jobs.slice(3) as [FakeJob, FakeJob];
     expect(copy.spec.avoid).toEqual([`id-of-${slow.id}`]);
     copy.run('other');
-    copy.stdout('whole');
+    void copy.stdout('whole');
     copy.end({ duration_ms: 1 });
     expect(await done).toBe(0);
     expect(slow.cancelled).toBe(true);
@@ -501,7 +501,7 @@ describe('a second copy of a straggler', () => {
     const [slow, copy] = api.jobs.slice(3) as [FakeJob, FakeJob];
     copy.fail(new MeshError('no_capable_node', 'nowhere else'));
     await new Promise(setImmediate);
-    slow.stdout('it');
+    void slow.stdout('it');
     slow.end();
     expect(await done).toBe(0);
     expect(printed.stdout).toBe('half of it');

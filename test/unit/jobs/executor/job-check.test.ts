@@ -39,9 +39,17 @@ function rig({
     daemon: { isGoingDown: false },
     drain: { isDrained: drained },
     config: configSchema.parse({ exec: { accept, env_allow: envAllow } }),
-    directories: { resolve: () => ((looks += 1), Promise.resolve({ ok: true, cwd: '/secret' })) },
+    directories: {
+      resolve: async () => {
+        looks += 1;
+        return { ok: true, cwd: '/secret' };
+      },
+    },
     probe: {
-      findTool: () => ((looks += 1), Promise.resolve(null)),
+      findTool: async () => {
+        looks += 1;
+        return null;
+      },
       facts: () => ({ tools: {} }),
       bareClientsAmong: async () => [],
     },
