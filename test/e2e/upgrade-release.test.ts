@@ -16,6 +16,7 @@ import {
   NINTH_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
+  TENTH_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -28,8 +29,9 @@ const EARLIER = [
   { version: '1.2.0', commit: SIXTH_RELEASE },
   { version: '1.3.0', commit: SEVENTH_RELEASE },
   { version: '1.4.0', commit: EIGHTH_RELEASE },
+  { version: '1.5.0', commit: NINTH_RELEASE },
 ];
-const PREVIOUS = { version: '1.5.0', commit: NINTH_RELEASE };
+const PREVIOUS = { version: '1.6.0', commit: TENTH_RELEASE };
 const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [

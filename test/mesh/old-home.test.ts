@@ -16,6 +16,7 @@ import {
   SECOND_RELEASE,
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
+  TENTH_RELEASE,
   THIRD_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -30,8 +31,9 @@ const EARLIER = [
   SIXTH_RELEASE,
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
+  NINTH_RELEASE,
 ];
-const RELEASES = [...someOf(EARLIER, 4), NINTH_RELEASE].filter(hasCommit);
+const RELEASES = [...someOf(EARLIER, 4), TENTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:

@@ -15,6 +15,7 @@ import {
   hasCommit,
   NINTH_RELEASE,
   SEVENTH_RELEASE,
+  TENTH_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -30,6 +31,7 @@ const RELEASES = [
   { version: '1.3.0', commit: SEVENTH_RELEASE, followsContainers: false },
   { version: '1.4.0', commit: EIGHTH_RELEASE, followsContainers: true },
   { version: '1.5.0', commit: NINTH_RELEASE, followsContainers: true },
+  { version: '1.6.0', commit: TENTH_RELEASE, followsContainers: true },
 ].filter(({ commit }) => hasCommit(commit));
 type Release = (typeof RELEASES)[number];
 
