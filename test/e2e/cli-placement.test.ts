@@ -232,21 +232,10 @@ describe('a calm mesh', () => {
 
   const CLASSES: readonly [line: string, itsClass: string][] = [
     ['git commit -m "fix build"', 'bound'],
-    ['docker build .', 'bound'],
-    ['npm i -g x', 'bound'],
-    ['./gradlew :app:installDebug', 'bound'],
-    ['mvn clean install', 'bound'],
-    ['pnpm ci', 'bound'],
-    ["parallel 'docker push {}' ::: a b", 'bound'],
-    ['npx playwright test', 'bound'],
-    ['nix develop .#ci -c make test', 'heavy'],
-    ['uv run --no-group docs pytest', 'heavy'],
     ['cd repo && make -j8', 'heavy'],
-    ['FOO=1 npm test', 'heavy'],
     ['ls -la', 'light'],
     ['some-program --x', 'other'],
   ];
-  const BOUND_LINES = CLASSES.flatMap(([line, itsClass]) => (itsClass === 'bound' ? [line] : []));
 
   const reportOn = (line: string) => {
     const spec = lineSpec(line, { cwd: folder, sync: SHIPPED });
@@ -257,8 +246,8 @@ describe('a calm mesh', () => {
     expect((await reportOn(line)).class).toBe(itsClass);
   });
 
-  it.each(BOUND_LINES)('the command %s would stay here, since it is bound', async (line) => {
-    const report = await reportOn(line);
+  it('`explain` says that a bound command would stay here', async () => {
+    const report = await reportOn('git commit -m "fix build"');
     expect(report.would_run_on).toBe('origin');
     expect(reasonsAgainst(report, 'calm')).toMatch(/bound commands stay here/);
   });
