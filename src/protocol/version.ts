@@ -35,8 +35,9 @@ export interface ProtocolRange {
  * - 9: a node's load tells the speed of a core, and when the node wants to be kept free. A node
  *   answers the question `upkeep`, and tells which containers mount nothing of a tree.
  * - 10: a node's load tells if its disk is nearly full.
+ * - 11: a node remembers which work trees were removed at their origin.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 10 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 11 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
@@ -191,6 +192,9 @@ export const LATER_FIELDS: LaterFields = {
     'job.reserved': ['load.low_disk_bytes'],
     'job.refused': ['load.low_disk_bytes'],
     'job.slot_free': ['load.low_disk_bytes'],
+  },
+  11: {
+    'ws.gone': ['budget', 'only_notes'],
   },
 };
 

@@ -405,6 +405,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
     /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
+    /** The origin's budget for ignored files. Without it, the executor goes by its own. */
+    budget: z.object({ bytes_max: count, files_max: count }).optional(),
+    /** For now, the trees go only if their room is needed. A message without this follows. */
+    only_notes: z.boolean().optional(),
   }),
   /**
    * Origin → executor, since version 5: a command in this project may follow, so its tree is worth
