@@ -58,6 +58,9 @@ export const CONDA_TOOLS = {
   // conda-forge's syrupy does not go with pytest 9.
   syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
   poetry: ['python=3.13', 'poetry=2.4.1'],
+  // test/fixtures/days/wheels.py makes wheels of these, since no test reaches PyPI.
+  python: ['python=3.13', 'pytest=9.1.1', 'ruff=0.16.9', 'flit-core=3.12.0'],
+  gradle: ['gradle=9.3.1', 'openjdk=21'],
   rust: ['rust=1.94.0', 'rust-std-aarch64-unknown-linux-gnu=1.94.0'],
   'cmake-321': ['cmake=3.21.3'],
   'cmake-4': ['cmake=4.4.4'],
