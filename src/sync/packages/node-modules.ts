@@ -17,6 +17,7 @@ import {
   lstatOrNull,
   bufferOf,
   readBytes,
+  resolveLinks,
 } from '../files/byte-files.ts';
 import { openRegular } from '../files/file-content.ts';
 import { closing, readAt } from '../../platform/files/descriptors.ts';
@@ -34,12 +35,17 @@ const CHECKED_FILES_MAX = 20_000;
 const HASHED_BYTES_MAX = 256 * KIB;
 const MANIFEST_BYTES_MAX = 32 * MIB;
 /**
- * The package stores of pnpm and others. They have a `node_modules` for each package, which is
+ * The package stores of Bun and others. They have a `node_modules` for each package, which is
  * reached by links.
  */
-const STORES = new Set(['.pnpm', '.store', '.bun', '.deno']);
-/** With the layout of its global store, pnpm has folders for scope, name, version and hash. */
+const STORES = new Set(['.store', '.bun', '.deno']);
+/** A store may have folders for scope, name, version and hash. */
 const STORE_LEVELS_MAX = 4;
+/**
+ * A package's folder in the store of pnpm. That store keeps old versions for days after an upgrade,
+ * so only the folders that links reach are read.
+ */
+const PNPM_ENTRY = /^(?:.*\/)?node_modules\/\.pnpm\/.+?(?=\/node_modules\/)/;
 /** What package managers, bundlers and editors keep in `node_modules` for themselves. */
 const SCRATCH =
   /^\.(?:(?:bin|nx|mf|te?mp)$|ignored|old-|pnpm|yarn|vite|vue|svelte|astro|nitro|.*cache|.*-(?=\w*[A-Z])\w{8}$)/;
@@ -70,7 +76,7 @@ export function readManifest(file: string): Manifest | null {
 
 /**
  * Finds the packages in `node_modules` folders, in the layout of any package manager. It follows no
- * link in them, but those to a global store.
+ * link in them, but those to `.pnpm` or to a global store.
  */
 export class NodeModules {
   /** The cache for the next scan, which then reads only the packages that have changed. */
@@ -127,11 +133,19 @@ export class NodeModules {
   async #readGlobalStore(target: string): Promise<boolean> {
     const entry = storeEntryOf(target);
     if (entry === undefined || this.#context.readsGlobalStores !== true) return false;
-    if (this.#readStoreEntries.has(entry)) return true;
 
-    this.#readStoreEntries.add(entry);
-    await this.#readInner(posix.relative(this.#context.root, entry));
+    await this.#readStoreEntry(posix.relative(this.#context.root, entry));
     return true;
+  }
+
+  /** @param entry relative to the root */
+  async #readStoreEntry(entry: string): Promise<void> {
+    if (this.#readStoreEntries.has(entry)) return;
+    this.#readStoreEntries.add(entry);
+
+    const { root, readsGlobalStores = false } = this.#context;
+    const mayRead = readsGlobalStores || holdsPath(root, resolveLinks(`${root}/${entry}`) ?? '');
+    if (mayRead) await this.#readInner(entry);
   }
 
   /**
@@ -202,7 +216,7 @@ export class NodeModules {
 
   /**
    * Records a linked package. A link into the project's own `node_modules` is only layout, and is
-   * skipped.
+   * followed if it leads into `.pnpm`.
    */
   async #readLink(path: string, name: string): Promise<void> {
     const { shownRoot } = this.#context;
@@ -211,7 +225,13 @@ export class NodeModules {
 
     const isLayout =
       holdsPath(shownRoot, target) && target.includes('/node_modules/', shownRoot.length);
-    if (!isLayout) this.#links.push(linkedPackage(name, target, this.#context));
+    if (!isLayout) {
+      this.#links.push(linkedPackage(name, target, this.#context));
+      return;
+    }
+
+    const entry = PNPM_ENTRY.exec(posix.relative(shownRoot, target))?.[0];
+    if (entry !== undefined) await this.#readStoreEntry(entry);
   }
 
   #targetOf(path: string): string {

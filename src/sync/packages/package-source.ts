@@ -28,10 +28,12 @@ export const fingerprintOf = (value: unknown): string =>
 export function linkedPackage(
   name: string,
   target: string,
-  { shownRoot, folder }: PackageContext,
+  { root, shownRoot, folder }: PackageContext,
 ): InstalledPackage {
-  const path = `./${posix.relative(posix.join(shownRoot, folder), target)}`;
-  return { name, kind: 'link', version: holdsPath(shownRoot, target) ? path : '', hash: '' };
+  // Without a view, the shown root is a symbolic link, which Python's installers resolve.
+  const top = [root, shownRoot].find((one) => holdsPath(one, target));
+  const version = top === undefined ? '' : `./${posix.relative(posix.join(top, folder), target)}`;
+  return { name, kind: 'link', version, hash: '' };
 }
 
 /**

@@ -1,4 +1,4 @@
-import { mkdirSync, symlinkSync } from 'node:fs';
+import { mkdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { readInstall } from '../../../src/sync/packages/read-install.ts';
@@ -166,6 +166,47 @@ describe('node_modules', () => {
   });
 });
 
+describe("pnpm's store", () => {
+  const stored = (name: string, version: string): Files =>
+    pkg(`.pnpm/${name}@${version}/node_modules/${name}`, { version });
+  const using = (version: string): Files => ({
+    ...stored('a', version),
+    'node_modules/a': `->.pnpm/a@${version}/node_modules/a`,
+  });
+
+  it('the version that an upgrade has left in .pnpm is no difference', async () => {
+    expect(await differences({ ...using('2'), ...stored('a', '1') }, using('2'))).toBe('');
+  });
+
+  it('what is left in .pnpm does not hide that another version is in use', async () => {
+    const both = { ...stored('a', '1'), ...stored('a', '2') };
+    expect(await differences({ ...both, ...using('2') }, { ...both, ...using('1') })).toBe(
+      'a is 2 here and 1 there',
+    );
+  });
+
+  it('all in .pnpm counts that a package of the workspace reaches, also in a circle', async () => {
+    const files = {
+      ...stored('a', '1'),
+      ...pkg('.pnpm/@s+b@1/node_modules/@s/b'),
+      'app/node_modules/a': '->../../node_modules/.pnpm/a@1/node_modules/a',
+      'node_modules/.pnpm/a@1/node_modules/@s/b': '->../../../@s+b@1/node_modules/@s/b',
+      'node_modules/.pnpm/@s+b@1/node_modules/a': '->../../a@1/node_modules/a',
+    };
+    const step = { ...NPM, makes: ['node_modules', 'app/node_modules'] };
+    const { packages } = await read(files, { step, isTree: true });
+    expect(packages.map(({ name }) => name)).toEqual(['@s/b', 'a']);
+  });
+
+  it('an entry of .pnpm that is a link out of a tree is not read', async () => {
+    const files = {
+      'node_modules/a': '->.pnpm/a@1/node_modules/a',
+      'node_modules/.pnpm/a@1': `->${rootWith(pkg('a'))}`,
+    };
+    expect((await read(files, { isTree: true })).packages).toEqual([]);
+  });
+});
+
 describe('install scripts', () => {
   const bare = { ...pkg('a', SCRIPT), ...pkg('b', SCRIPT) };
   const built = { ...bare, 'node_modules/a/a.node': ELF };
@@ -250,6 +291,13 @@ describe('virtual environments', () => {
       ...dist('a-1', { METADATA: 'Requires-Dist: nope; os_name == "nt"' }),
     };
     expect(await differences({ ...both, ...here }, { ...both, ...there }, PIP)).toBe('');
+  });
+
+  it("an editable install that names a tree's real path is a link into the project", async () => {
+    const root = realpathSync(folder());
+    writeTree(root, dist('app-1', editable(`${root}/app`)));
+    const request = { root, shownRoot: '/project', isTree: true, step: PIP, env: {} };
+    expect((await readInstall(request)).packages).toMatchObject([{ version: './app' }]);
   });
 
   it('virtual environments of pip are made like the one here, but get no package that the install there lacks', async () => {
