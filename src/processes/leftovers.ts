@@ -4,7 +4,7 @@ import { isIdInUse } from '../platform/signals.ts';
 import { lastPid, pidCount, PIDS_MIN, pipeReaderAt } from '../platform/system/linux.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
-import type { ProcessTree } from './process-tree.ts';
+import { isBuildServer, type ProcessTree, withDescendants } from './process-tree.ts';
 
 /** How long leftovers may write nothing before they count as idle. */
 const SILENCE_MS_MAX = 200;
@@ -13,6 +13,8 @@ const COMPUTING_MS_MAX = 600_000;
 /** No machine can start PIDS_MIN processes within this time. */
 const PIDS_MIN_MS = 1000;
 const NEW_PIDS_ROUNDS_MAX = 20;
+/** On macOS, each command line costs a start of `ps`. */
+const COMMAND_LINES_MAX = 32;
 const NO_SIGNALS = [] as const;
 
 /**
@@ -49,6 +51,18 @@ export async function findLeftovers(
 /** Whether the system may have given out all its pids within this time, and begun anew. */
 const mayPidsHaveWrapped = (ms: number): boolean =>
   ms >= PIDS_MIN_MS && ms >= (PIDS_MIN_MS * pidCount()) / PIDS_MIN;
+
+/**
+ * Counts the leftovers that somebody may miss. Build servers such as Gradle's daemon, and their
+ * workers, are not among them: their tool starts a new one when it needs it.
+ */
+export async function countWithoutServers(leftovers: readonly ProcessRow[]): Promise<number> {
+  const environmentOf = await system.environments();
+  const servers = leftovers
+    .slice(0, COMMAND_LINES_MAX)
+    .filter(({ pid }) => isBuildServer(pid, environmentOf(pid)));
+  return leftovers.length - withDescendants(servers, leftovers).length;
+}
 
 interface CommandOutput {
   writtenBytes(): number;

@@ -48,7 +48,10 @@ export function membersOf(
   return withDescendants(roots, table);
 }
 
-function withDescendants(roots: readonly ProcessRow[], table: readonly ProcessRow[]): ProcessRow[] {
+export function withDescendants(
+  roots: readonly ProcessRow[],
+  table: readonly ProcessRow[],
+): ProcessRow[] {
   const children = new Map<number, ProcessRow[]>();
   for (const row of table) append(children, row.ppid, row);
 
@@ -66,7 +69,10 @@ function withDescendants(roots: readonly ProcessRow[], table: readonly ProcessRo
  * a command.
  */
 export function isServerOfView(pid: number, environment: string): boolean {
-  if (!environment.includes(`\0${VIEW_VARIABLE}=`)) return false;
+  return environment.includes(`\0${VIEW_VARIABLE}=`) && isBuildServer(pid, environment);
+}
+
+export function isBuildServer(pid: number, environment: string): boolean {
   const text = environment + system.commandLineOf(pid);
   return SERVER_MARKERS.some((sign) => text.includes(sign));
 }

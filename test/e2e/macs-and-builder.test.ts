@@ -236,6 +236,20 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       expect(ranOn('builder', named)).toBe('|-arch arm64\n');
     });
 
+    it.each([
+      { machine: 'laptop', env: [], value: 'false' },
+      { machine: 'laptop', env: ['NX_DAEMON=true'], value: 'true' },
+      { machine: 'desk', env: [], value: 'unset' },
+    ] as const)(
+      'NX_DAEMON is $value on $machine, if `env` is $env',
+      async ({ machine, env, value }) => {
+        const run = await machines.on(machine, project(C), 'printenv NX_DAEMON || echo unset', {
+          env,
+        });
+        expect(ranOn(machine, run)).toBe(`${value}\n`);
+      },
+    );
+
     it('a command from a Mac gets a locale that the builder has, unless `env` names one', async () => {
       const root = project(C);
       expect(ranOn('builder', await machines.on('builder', root, 'locale charmap'))).toBe(

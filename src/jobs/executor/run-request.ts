@@ -1,5 +1,6 @@
 // Builds the request by which the runner starts an attempt.
 import { type Applied, environmentHere, jobEnvironment } from '../../commands/index.ts';
+import { WITHOUT_NX_DAEMON } from '../../commands/rules/environment/server-tools.ts';
 import { type AttemptSpec, type Command, executionOf } from '../../protocol/jobs/job-spec.ts';
 import { isDefaultHome } from '../../settings/home-paths.ts';
 import type { ProjectPlace } from '../../sync/index.ts';
@@ -110,7 +111,7 @@ function projectPlaceOf(
  */
 export function environmentOf(
   node: ExecutorServiceOptions,
-  { from, start }: RunEffect,
+  { from, start, runsInTree }: RunEffect,
   cwd: string,
 ): Variables {
   const { job, spec } = start;
@@ -124,7 +125,9 @@ export function environmentOf(
   const ofSubmitter = isOwnAccount ? node.originJobs.environmentOf(job) : null;
   if (ofSubmitter !== null) return environmentHere(ofSubmitter, spec, { job, cwd, home });
 
-  const loginOfJob = probe.managers.loginFor(job, login);
+  const managed = probe.managers.loginFor(job, login);
+  const switches = runsInTree && from !== node.self() ? WITHOUT_NX_DAEMON : {};
+  const loginOfJob = { ...managed, env: { ...managed.env, ...switches } };
   return { ...jobEnvironment(loginOfJob, spec, { job, home }, config.exec), PWD: cwd };
 }
 

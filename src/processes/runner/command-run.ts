@@ -4,7 +4,7 @@ import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import type { TerminalSize } from '../../protocol/jobs/job-spec.ts';
 import type { Outcome, RunResult, StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { ProcessOrder } from '../launch-description.ts';
-import { findLeftovers, waitWhileLeftoversWork } from '../leftovers.ts';
+import { countWithoutServers, findLeftovers, waitWhileLeftoversWork } from '../leftovers.ts';
 import { ProcessTree } from '../process-tree.ts';
 import type { NotStarted } from '../program-search.ts';
 import type { Exit, Spawned, SpawnedProcess } from '../spawn.ts';
@@ -291,7 +291,7 @@ export class CommandRun {
   /**
    * Ends the processes that the command has left behind, once they have done their work. With
    * `keeps_leftovers` they go on.
-   * @returns how many were ended
+   * @returns how many were ended, apart from build servers
    */
   async #endLeftovers(
     { pid, processTree }: StartedCommand,
@@ -316,8 +316,9 @@ export class CommandRun {
       this.#letLeftoversGoOn();
       return 0;
     }
+    const count = await countWithoutServers(leftovers);
     await processTree.end(leftovers, LEFTOVER_GRACE_MS);
-    return leftovers.length;
+    return count;
   }
 
   #letLeftoversGoOn(): void {

@@ -33,10 +33,16 @@ interface ServerTool {
   readonly before?: string;
   /**
    * A server whose command line or environment has this text lives on between commands, until its
-   * view ends.
+   * view ends. Without a view it may end with its command, which does not count it as left running.
    */
   readonly marker?: string;
 }
+
+/**
+ * A command in a tree gets this also without a view. The daemon of nx has no marker, so it would
+ * count as left running, and keep its command from other nodes.
+ */
+export const WITHOUT_NX_DAEMON = { NX_DAEMON: 'false' };
 
 const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   sccache: {
@@ -73,7 +79,7 @@ const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   },
   Buck: { variables: { NO_BUCKD: '1', BUCK_ISOLATION_DIR: 'meshwork' } },
   Pants: { variables: { PANTS_PANTSD: 'false' } },
-  nx: { variables: { NX_DAEMON: 'false' } },
+  nx: { variables: WITHOUT_NX_DAEMON },
   turbo: {
     variables: { TURBO_DAEMON: 'false' },
     // From 2.8.11 on, `turbo run` has no daemon, and warns of this variable.

@@ -197,6 +197,8 @@ describe('what a command leaves running', () => {
     ['sleep 98765 & sleep 98765 & exit 4', 2],
     ['setsid sleep 98765 & exit 0', 1],
     ['(setsid sleep 98765 >/dev/null 2>&1 &); exit 0', 1],
+    ["sh -c 'sleep 98765; :' org.gradle.launcher.daemon.bootstrap.GradleDaemon &", 0],
+    ['SCCACHE_START_SERVER=1 setsid sleep 98765 & sleep 98765 &', 1],
   ])('what `%s` leaves running is ended, and counted as %i', async (line, count) => {
     const job = run(rig.runner, line);
     const result = await job.result;
