@@ -55,6 +55,8 @@ export {
   RELATIVE_FILES_REMEDY,
 } from './tools/coverage-paths.ts';
 export { callsOf } from './tools/followed-calls.ts';
+export { buildsSeveralGoPackages } from './tools/go-packages.ts';
+export { programUseOf, runsCtestWithoutBuilding } from './tools/program-use.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';
 export { testSelectionOf } from './tools/suite-paths.ts';

@@ -38,6 +38,8 @@ export interface ClassContext extends Pick<
   readonly isContainerToolSure?: boolean;
   /** Every branch of its tasks and scripts comes to a call such as `docker compose up`. */
   readonly isContainerServerSure?: boolean;
+  /** Tells the builds that keep no product, and so are checks. */
+  readonly writesNothing?: (call: Invocation) => boolean;
 }
 
 export interface Classification extends LineNeeds {
@@ -96,7 +98,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
     coreUse: coreUseByWords(
       working.flatMap((one) => (one.class === 'light' ? [] : one.invocation)),
     ),
-    purpose: hasPurpose ? purposeOfAll(working) : 'other',
+    purpose: hasPurpose ? purposeOfAll(working, context.writesNothing) : 'other',
     isCheckOrBuild: isCheckOrBuildButForTasks && areTasksKnown,
     isCheckOrBuildButForTasks,
     mayBeHeavy: mayWalkBeHeavy(walk, lineClass, lists),

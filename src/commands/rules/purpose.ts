@@ -21,10 +21,13 @@ export type Purpose =
   /** Nothing is known. */
   | 'other';
 
+/** A command that `tests` compiles nothing, and may start the programs that it finds. */
+export type ProgramUse = 'compiles' | 'tests';
+
 /**
  * These tools make machine code, or the state of a build tool, whatever their operands are called.
  */
-const COMPILERS =
+export const COMPILERS =
   wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
   ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
@@ -39,10 +42,13 @@ const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 const isCheckTask = (task: string): boolean => saysCheck(task) || isListedAmong('checks', task);
 
 /** A line is a build if any of its commands is, and a check if all are. Light ones don't count. */
-export function purposeOfAll(working: readonly WorkingCommand[]): Purpose {
+export function purposeOfAll(
+  working: readonly WorkingCommand[],
+  writesNothing?: (call: Invocation) => boolean,
+): Purpose {
   const purposes = working
     .filter((one) => one.class !== 'light')
-    .flatMap((one) => purposeOf(one) ?? []);
+    .flatMap((one) => (writesNothing?.(one.invocation) ? 'check' : (purposeOf(one) ?? [])));
   if (purposes.includes('build')) return 'build';
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
@@ -89,6 +95,12 @@ export function mayMakeBundle(
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
 export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));
+
+/** Of a check that links no program: whether it only reads sources, as `cargo clippy` does. */
+export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
+  isToolchain(invocation) ||
+  TYPESCRIPT_COMPILERS.has(invocation.name) ||
+  (pattern !== null && isListedAmong('linters', pattern));
 
 /** Null for the call of a package script whose commands decide. */
 function purposeOf(command: WorkingCommand): Purpose | null {

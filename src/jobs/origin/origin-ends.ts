@@ -4,7 +4,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
-import type { ItemEnd } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
@@ -55,6 +55,7 @@ type Returns = ProjectSync['returns'];
 export class OriginEnds {
   readonly #shared: SharedState;
   readonly #recurringNotices = new RepeatedNotices();
+  readonly #noticesOnPrograms = new RepeatedNotices(Infinity);
 
   constructor(shared: SharedState) {
     this.#shared = shared;
@@ -280,7 +281,7 @@ export class OriginEnds {
     returned: ReturnResult,
   ): Promise<void> {
     const { triesByHand, projects, isDaemonEnding } = this.#shared;
-    const draft = drafts.job;
+    const draft = withNotices(drafts.job, this.#olderProgramsNotices(active, result, returned));
 
     const checks = active.prepared?.checks;
     const hasExitedWithError =
@@ -298,6 +299,18 @@ export class OriginEnds {
       ? projects.returns.noticesOnUnknownOutcome(active.job, result.place.node)
       : [];
     closeJob(this.#shared, active, withRemedies(withChanges(draft, returned), advice), result);
+  }
+
+  /** Most tests start no program, so a session is told only once for each build here. */
+  #olderProgramsNotices(
+    active: ActiveJob,
+    { ended }: EndedResult,
+    { olderPrograms }: ReturnResult,
+  ): string[] {
+    if (olderPrograms === undefined || !hasPassed(outcomeOfTry(active, ended))) return [];
+    const { job, spec } = active;
+    const build = `${this.#shared.history.placeOf(spec.cwd).root} ${olderPrograms.builtHereUs}`;
+    return this.#noticesOnPrograms.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
   }
 
   /** Results beyond the number of the group's commands are ignored. */

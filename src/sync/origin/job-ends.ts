@@ -72,6 +72,7 @@ export interface ReturnResult {
   readonly lacksProducts?: true;
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
+  readonly olderPrograms?: RoundOutcome['olderPrograms'];
 }
 
 type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
@@ -352,6 +353,7 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   changes: job.changes,
   notices: [...notSentNotices(job, outcome), ...job.notices],
   noticeFacts: job.noticeFacts,
+  olderPrograms: job.olderPrograms,
   missing: null,
   ...(needsProducts(job, outcome) && lostProductsOf(job)),
 });

@@ -5,7 +5,12 @@ import { tasksOf } from '../../commands/rules/classes/tasks.ts';
 import type { Caller, CoverageTool } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
-import { isRunToBuild, isToolchain, wordsWithoutTask } from '../../commands/rules/purpose.ts';
+import {
+  isRunToBuild,
+  isToolchain,
+  type ProgramUse,
+  wordsWithoutTask,
+} from '../../commands/rules/purpose.ts';
 import type { SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Homes } from '../../protocol/mesh/hello.ts';
 import {
@@ -50,6 +55,8 @@ export interface JobProject extends Scanned {
   readonly wantsBuildHere: boolean;
   /** The job is run for its build on a node that the user has named, without `--os` or `--out`. */
   readonly isNamedBuild: boolean;
+  readonly programUse?: ProgramUse | undefined;
+  readonly needsBuildForCtest?: boolean | undefined;
   readonly goals: readonly string[];
   /** Whether the command waits for these install steps, or runs without them. */
   readonly waitsForInstall: (steps: readonly PrepareStep[]) => boolean;

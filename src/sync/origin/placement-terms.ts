@@ -56,7 +56,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const { scanned, purpose, productsAt, imagesAt } = facts;
   const { project, survey, sync } = scanned;
   // A job that accepts any platform also accepts a build made there.
-  const neededBuild = facts.acceptsAnyPlatform ? undefined : buildsNamedBy(scanned)[0];
+  const neededBuild = facts.acceptsAnyPlatform ? undefined : describeNeededBuild(facts);
   const isBuildWantedHere =
     (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
     (scanned.wantsBuildHere && survey.builds.length > 0);
@@ -76,6 +76,15 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     ...platformTermsOf(facts),
     whyBuildsInVain: (node) => (isBuildWantedHere ? facts.placeDifference(node) : null),
   };
+}
+
+/** Completes "the node lacks …". */
+function describeNeededBuild({ scanned, canRunHere }: PlacementFacts): string | undefined {
+  const [named] = buildsNamedBy(scanned);
+  if (named !== undefined)
+    return `${named}, which the command names and which was built for this machine`;
+  const isForCtest = scanned.needsBuildForCtest === true && canRunHere;
+  return isForCtest ? "this machine's build, which ctest needs" : undefined;
 }
 
 /** What `[route] os` means for the command. The project's setting wins over the machine's. */
@@ -142,7 +151,7 @@ function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): 
   if (neededBuild !== undefined && otherPlace !== null) {
     // For a build, `whyBuildsInVain` names the difference.
     const since = facts.purpose === 'build' ? '' : `, since it ${otherPlace}`;
-    const text = `lacks ${neededBuild}, which the command names and which was built for this machine${since}`;
+    const text = `lacks ${neededBuild}${since}`;
     return { text, grammar: 'predicate' };
   }
 

@@ -231,6 +231,7 @@ function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Parti
   const notices = [...news.notices, ...unmatchedNotices(job, outcome)];
   return {
     ...withNews(job, { ...news, notices }),
+    ...(job.programUse === 'tests' && { olderPrograms: outcome.olderPrograms }),
     hasRewritten: outcome.hasRewrites === true,
     stage: outcome.hasPending ? 'partly returned' : 'returned',
   };

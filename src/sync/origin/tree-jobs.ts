@@ -55,6 +55,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly notices: readonly string[];
   readonly noticeFacts?: readonly NoticeFact[];
   readonly lostProducts?: RoundOutcome['lostProducts'];
+  readonly olderPrograms?: RoundOutcome['olderPrograms'];
 }
 
 /** A job in the spelling of its file, which earlier releases read and write, too. */

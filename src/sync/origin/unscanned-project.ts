@@ -24,7 +24,7 @@ export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Pick<JobProject, 'view' | 'coverage' | 'toolsOfOthers'> & {
+  Pick<JobProject, 'view' | 'coverage' | 'toolsOfOthers' | 'programUse' | 'needsBuildForCtest'> & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
     /** The submitter's environment. */
@@ -71,6 +71,9 @@ export async function describeUnscanned(
     purpose: jobPurposeOf(classified),
     wantsBuildHere: isForBuild && !asksForPlace,
     isNamedBuild: isForBuild && isLoneNamedJob && spec.requires.os === null,
+    // A container has programs of its own.
+    programUse: classified.containers === null ? classified.programUse : undefined,
+    needsBuildForCtest: classified.needsBuildForCtest,
     goals: goalsOf(classified),
     sync,
     item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },

@@ -19,6 +19,7 @@ export type Conclusion = Pick<
   | 'unmatched'
   | 'overBudget'
   | 'busyBuilds'
+  | 'olderPrograms'
   | 'startNotices'
   | 'boundHere'
 >;

@@ -1,5 +1,6 @@
 // The requests and answers of the origin's file operations, which the daemon calls in its sync
 // thread (`ProjectFiles`).
+import type { ProgramUse } from '../../commands/rules/purpose.ts';
 import type { Redirected } from '../rules/round/merge-kinds.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
@@ -127,6 +128,9 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly purpose?: JobPurpose | undefined;
   /** A build folder of the job that does not fit here counts as lost. */
   readonly wantsBuildHere?: boolean | undefined;
+  readonly programUse?: ProgramUse | undefined;
+  /** It was run with `--os`, so nobody expects its programs here. */
+  readonly namesOs?: boolean | undefined;
   /** What a build is asked to make, as in `goalsOf`. */
   readonly goals?: readonly string[] | undefined;
   /** As in `TreeTerms`. */
@@ -300,6 +304,13 @@ export interface HeldFact {
 export const preventsStart = (fault: RoundFault | null): boolean =>
   fault !== null && !['paused', 'locked'].includes(fault.code);
 
+/** The node's own programs that are older than those here, of which a test that passes is told. */
+export interface OlderPrograms {
+  readonly notice: string;
+  /** Tells one build here from the next. */
+  readonly builtHereUs: number;
+}
+
 export interface RoundOutcome {
   /**
    * Why the round was aborted. What it had done until then stays, and is reported in the other
@@ -333,6 +344,7 @@ export interface RoundOutcome {
   readonly lostProducts?: readonly string[];
   /** The build folders, as bytes, that a job awaits, and in which another program is at work. */
   readonly busyBuilds?: readonly string[];
+  readonly olderPrograms?: OlderPrograms | undefined;
   /** Globs of the ended jobs' outputs that match no file. */
   readonly unmatched: readonly string[];
   /** Some changes of jobs remain there for a later round. */

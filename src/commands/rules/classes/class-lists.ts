@@ -91,7 +91,7 @@ function builtInPatternsOf(tool: string): readonly ClassedPattern[] | undefined 
 }
 
 /** Whether one of the built-in lists has exactly this pattern. */
-export const isListedAmong = (list: 'checks' | 'builds' | 'live', pattern: string): boolean =>
+export const isListedAmong = (list: keyof typeof defaultClassTexts, pattern: string): boolean =>
   defaultClassTexts[list].includes(`\n${pattern}\n`);
 
 export const builtInPatterns: PatternTable = { get: builtInPatternsOf };

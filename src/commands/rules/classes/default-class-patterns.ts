@@ -252,19 +252,9 @@ const bound = [
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
-/** Heavy commands that are run for their pass or fail result, not for the files that they make. */
-const checks = [
-  ...taskCallsAmong('checks'),
-  // tests
-  ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
-    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
-    doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
-    paratest, infection, behat, codecept, gotestsum, ginkgo, newman
-    busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
-    dependency-cruiser, depcruise, madge, stryker, kcov, tsd, tstyche, type-coverage, es-check, gotestfmt, tparse
-    go-junit-report, phpspec`),
-  // linters, formatters, type checkers
-  ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
+/** With formatters and type checkers. */
+const linters =
+  list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
     yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
@@ -276,7 +266,20 @@ const checks = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc
     sherif, syncpack lint, manypkg check, depcheck, secretlint, ls-lint, prisma validate, prisma format
     pyrefly, deptry, lint-imports, codespell, djlint, golines, gci, ecs check, parallel-lint, twig-cs-fixer, deptrac
-    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`),
+    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`);
+
+/** Heavy commands that are run for their pass or fail result, not for the files that they make. */
+const checks = [
+  ...taskCallsAmong('checks'),
+  // tests
+  ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
+    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
+    doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
+    paratest, infection, behat, codecept, gotestsum, ginkgo, newman
+    busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
+    dependency-cruiser, depcruise, madge, stryker, kcov, tsd, tstyche, type-coverage, es-check, gotestfmt, tparse
+    go-junit-report, phpspec`),
+  ...linters,
 ];
 
 const compileSteps = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
@@ -482,9 +485,10 @@ const asText = (patterns: readonly string[]): string => `\n${patterns.join('\n')
  * text search.
  */
 export const defaultClassTexts: Readonly<
-  Record<keyof typeof defaultClassPatterns | 'live' | 'checks' | 'builds', string>
+  Record<keyof typeof defaultClassPatterns | 'live' | 'checks' | 'linters' | 'builds', string>
 > = {
   checks: asText(checks),
+  linters: asText(linters),
   builds: asText(builds),
   live: asText(live),
   bound: asText(bound),

@@ -2,6 +2,7 @@
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import {
+  buildsSeveralGoPackages,
   callsOf,
   directoryFrom,
   doesOnlyManageContainers,
@@ -117,6 +118,7 @@ export async function classifyIn(
     return scripts && lookupIn(scripts)(name);
   };
   const knownCalls = new Set<string>();
+  const mereChecks = new Set<string>();
   const classifyWithKnownScripts = (found: Partial<ClassContext> = {}): Classification =>
     classify(command, {
       lists: projectLists,
@@ -126,6 +128,7 @@ export async function classifyIn(
       scripts: (name) => scriptIn(cwd, name) ?? null,
       scriptsAt: (folder, name) => scriptIn(directoryFrom(cwd, folder), name),
       isKnownByCommands: (call) => knownCalls.size > 0 && knownCalls.has(keyOf(call)),
+      writesNothing: (call) => mereChecks.size > 0 && mereChecks.has(keyOf(call)),
     });
 
   // The first pass knows no scripts, and shows in which folders they are looked for.
@@ -137,9 +140,12 @@ export async function classifyIn(
   if (withScripts.class === 'light') return withScripts;
 
   const around = { cwd, reader, env: variables, taskLists };
-  for (const call of withScripts.invocations)
+  for (const call of withScripts.invocations) {
     if (await isKnownDespiteDev(call, around, projectLists)) knownCalls.add(keyOf(call));
-  const classified = knownCalls.size === 0 ? withScripts : classifyWithKnownScripts();
+    if (await buildsSeveralGoPackages(call, around)) mereChecks.add(keyOf(call));
+  }
+  const classified =
+    knownCalls.size + mereChecks.size === 0 ? withScripts : classifyWithKnownScripts();
 
   const containerCalls = await findContainerCalls(classified, surroundings);
   return containerCalls === null ? classified : classifyWithKnownScripts(containerCalls);

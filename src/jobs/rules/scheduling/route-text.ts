@@ -113,7 +113,7 @@ export function relativeObjectionText(reasons: readonly Reason[]): string {
  * Says why these nodes are left out; '' if there are none.
  * @param relaxHint what would allow the nodes that are left out only for their platform
  */
-export function leftOutText(nodes: readonly Rejection[], relaxHint: string): string {
+export function leftOutText(nodes: readonly Rejection[], relaxHint: string | null): string {
   // The nodes that an option would allow come first, so that its hint is never among those that are
   // only counted.
   const named = nodes
@@ -124,7 +124,7 @@ export function leftOutText(nodes: readonly Rejection[], relaxHint: string): str
     const whole = objectionText(node.name, node.reasons);
     // A remedy is a sentence of its own, which has room only at the end.
     const text = at === nodes.length - 1 ? whole : firstSentenceOf(whole);
-    return node === lastThatFitsWithAnyOs ? `${text} (${relaxHint})` : text;
+    return node === lastThatFitsWithAnyOs && relaxHint !== null ? `${text} (${relaxHint})` : text;
   });
   const more = nodes.length - named.length;
   return listText(

@@ -65,6 +65,11 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
       ...node,
       name: calledInRoute({ name: node.name, isSelf: node.id === self }),
     }));
+  // Whoever took the hint for a compiled build would be left with an old program here.
+  const wouldBuildInVain = ({ id, fitsWithAnyOs }: Rejection): boolean =>
+    fitsWithAnyOs && (request.workspace?.whyBuildsInVain(id) ?? null) !== null;
+  if (leftOut.some(wouldBuildInVain)) return leftOutText(leftOut, null);
+
   const setting = request.workspace?.routeSetting;
   const settingHint = setting === undefined ? '' : `, and so would ${setting}`;
   return leftOutText(leftOut, `--os any would allow it${settingHint}`);

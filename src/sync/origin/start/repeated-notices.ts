@@ -13,6 +13,11 @@ export class RepeatedNotices {
   readonly #reported = new RecentMap<string, { readonly job: JobId; readonly atMs: number }>(
     KEPT_MAX,
   );
+  readonly #repeatMs: number;
+
+  constructor(repeatMs = REPEAT_MS) {
+    this.#repeatMs = repeatMs;
+  }
 
   /**
    * Returns the notices that are due, and marks them as shown. A git command gets all: they may
@@ -34,7 +39,7 @@ export class RepeatedNotices {
       // This job's files are being sent a second time, so the job keeps the notice that it got the
       // first time.
       if (reported?.job === job) return true;
-      const isDue = reported === undefined || atMs - reported.atMs >= REPEAT_MS;
+      const isDue = reported === undefined || atMs - reported.atMs >= this.#repeatMs;
       if (isDue) this.#reported.set(key, { job, atMs });
       return isDue || isGit;
     });

@@ -189,6 +189,8 @@ export function treeJobOf(
     isLive,
     ...(isLive && spec.serves !== undefined && { isFollower: true }),
     purpose: scanned.purpose,
+    programUse: scanned.programUse,
+    namesOs: spec.requires.os !== null,
     wantsBuildHere: scanned.wantsBuildHere,
     ...(scanned.isNamedBuild && { goals: scanned.goals }),
     outputs,

@@ -1,4 +1,4 @@
-// Tells machine code in a tree by the first bytes of its files, without fetching them.
+// Tells machine code at an endpoint by the first bytes of its files, without fetching them.
 import { HEAD_BYTES, isMachineCode } from '../../rules/machine-code.ts';
 import type { FileAt } from '../../rules/round/path-states.ts';
 import type { TreeClient } from '../tree-client.ts';
@@ -6,7 +6,7 @@ import type { TreeClient } from '../tree-client.ts';
 const HEADS_PER_CALL = 512;
 
 export async function machineCodeAmong(
-  tree: TreeClient,
+  endpoint: Pick<TreeClient, 'read'>,
   files: readonly FileAt[],
 ): Promise<Set<string>> {
   const found = new Set<string>();
@@ -14,7 +14,7 @@ export async function machineCodeAmong(
     const pieces = files
       .slice(from, from + HEADS_PER_CALL)
       .map(({ path, entry }) => ({ path, offset: 0, size: Math.min(entry.size, HEAD_BYTES) }));
-    const heads = await tree.read(pieces);
+    const heads = await endpoint.read(pieces);
     for (const [at, { path }] of pieces.entries())
       if (isMachineCode(Buffer.from(heads[at] ?? []).toString('latin1'))) found.add(path);
   }

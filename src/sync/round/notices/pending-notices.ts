@@ -10,6 +10,7 @@ import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import { noteUnfitBuilds } from './missed-products.ts';
+import { findOutdatedHere } from './old-programs.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
@@ -38,6 +39,7 @@ export async function reportAndNoteLeft(
   reportLeftFiles(
     round,
     left.filter(({ path }) => isNews(path)),
+    await findOutdatedHere(round, situation, outputs),
   );
   noteUnfitBuilds(round, situation, left);
   keepExcludedPending(round.syncState, left);
@@ -63,6 +65,7 @@ function noteUnreadable(syncState: SyncState, { there }: Scans): (path: string) 
 function reportLeftFiles(
   round: Pick<Round, 'request' | 'syncState' | 'report'>,
   left: readonly LeftFiles[],
+  outdatedHere: readonly string[],
 ): void {
   const { request, report } = round;
   const isHandedOver = handedOverMatcher(request);
@@ -70,7 +73,7 @@ function reportLeftFiles(
   const leavingSecrets = secretsToWithdraw(round);
   const missed = left.filter(({ path }) => !isHandedOver(path) && !leavingSecrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
-  explainLeft(request, report, missed);
+  explainLeft(request, report, missed, outdatedHere);
 }
 
 /**

@@ -7,19 +7,26 @@ import type { LeftFiles, WhyLeft } from '../../rules/round/left-there.ts';
 import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface.ts';
 import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
 
-const BUILDS_NAMED_MAX = 3;
+export const BUILDS_NAMED_MAX = 3;
 
 /**
  * Adds one notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
  * say that instead.
+ * @param outdatedHere programs whose notice replaces the general one on builds
  */
 export function explainLeft(
   request: RoundRequest,
   report: Report,
   left: readonly LeftFiles[],
+  outdatedHere: readonly string[],
 ): void {
   const pathsByReason = new Map<WhyLeft, string[]>();
   for (const { why, path } of left) append(pathsByReason, why, path);
+
+  if (outdatedHere.length > 0) {
+    report.notifyOfLeft(pathsByReason.get('unportable') ?? [], wordOutdated(request, outdatedHere));
+    pathsByReason.delete('unportable');
+  }
 
   for (const [why, paths] of pathsByReason) {
     const reasonAndWay = wordReasonAndWay(request, why, paths);
@@ -33,6 +40,12 @@ export function explainLeft(
     );
   }
 }
+
+/** Only times are compared, and the last edit may not concern these programs. */
+const wordOutdated = (request: RoundRequest, programs: readonly string[]): string =>
+  `${namesOfPaths(programs, BUILDS_NAMED_MAX)} here ${pluralize(programs, 'is', 'are')} older ` +
+  `than the last edit, and may be outdated: the newer build stays on ${request.nodeName}, ` +
+  `which ${otherPlaceText(request)}. Build with --local before you run ${pluralize(programs, 'it', 'one')}`;
 
 /** @returns the second half of the notice, or null if the reason gets no notice from this file */
 function wordReasonAndWay(

@@ -6,6 +6,7 @@ import { overBudgetThere } from '../../rules/round/left-there.ts';
 import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../state/start-scans.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
+import { findOlderThere } from '../notices/old-programs.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
 import {
   reportAndNoteLeft,
@@ -41,7 +42,9 @@ export async function concludePass(round: Round, pass: CompletedPass): Promise<C
 async function concludeEndedJobs(
   round: Round,
   { situation, decided, placed }: CompletedPass,
-): Promise<Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget' | 'busyBuilds'>> {
+): Promise<
+  Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget' | 'busyBuilds' | 'olderPrograms'>
+> {
   const outputs = await bringOutputs(round, situation);
   const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
 
@@ -59,7 +62,8 @@ async function concludeEndedJobs(
   ];
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
-  return { missing, unmatched: outputs.unmatched, overBudget, busyBuilds };
+  const olderPrograms = await findOlderThere(round, situation);
+  return { missing, unmatched: outputs.unmatched, overBudget, busyBuilds, olderPrograms };
 }
 
 function whyChangesAreMissing(

@@ -60,7 +60,7 @@ export async function decideNamedBuild(round: Round, situation: Situation): Prom
 
 const pathsOf = (files: readonly DueFile[]): string[] => files.map(({ path }) => path);
 
-function timesOf(
+export function timesOf(
   { store, syncState }: Round,
   { states: { here, there }, scans }: Situation,
   { sinceMs }: RoundJob,

@@ -172,6 +172,21 @@ export function configuredFromLaterSources(
 }
 
 const EXECUTABLE_BITS = 0o111;
+/** Only Cargo starts these, and it builds them first. */
+const CARGO_TEST = /\/(?:deps|examples)\/[^/]+-[\da-f]{16}$/;
+
+const isProgramIn = (entries: RoundScope['there'], path: string): boolean =>
+  ((fileOf(entries.get(path))?.mode ?? 0) & EXECUTABLE_BITS) !== 0 || path.endsWith('.a');
+
+/** The programs and libraries of which each machine has its own, the topmost first. */
+export function programsOfBoth(scope: RoundScope): string[] {
+  if (scope.unportable.size === 0) return [];
+  const { here, there } = scope;
+  return builtThere(scope)
+    .filter((path) => isProgramIn(there, path) && here.has(path))
+    .filter((path) => !isToolFile(there, path) && !CARGO_TEST.test(path))
+    .toSorted((one, other) => foldersAbove(one).length - foldersAbove(other).length);
+}
 
 /**
  * Those of these due files that are programs or libraries, and outdated here. A build here leaves
@@ -184,8 +199,7 @@ export function outdatedPrograms(
   { skewUs, madeHereUs }: BuildTimes,
 ): string[] {
   const { here, there } = scope;
-  const isProgram = (path: string): boolean =>
-    ((fileOf(there.get(path))?.mode ?? 0) & EXECUTABLE_BITS) !== 0 || path.endsWith('.a');
+  const isProgram = (path: string): boolean => isProgramIn(there, path);
   const lastBuildsUs = new Map<string, number>();
   const lastBuildUsIn = (folder: string): number => lastBuildsUs.get(folder) ?? -Infinity;
   for (const path of builtThere(scope).filter(isProgram))

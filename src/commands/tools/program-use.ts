@@ -1,0 +1,78 @@
+// Tells whether a command compiles programs, or only tests those that it finds. That matters on a
+// node that keeps a build of its own.
+import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
+import type { ClassLists } from '../rules/classes/class-lists.ts';
+import { workingCommandsOf } from '../rules/classes/invocation-class.ts';
+import { TASK_TOOLS } from '../rules/classes/task-tools.ts';
+import {
+  COMPILERS,
+  isLinter,
+  isToolchain,
+  type ProgramUse,
+  type Purpose,
+} from '../rules/purpose.ts';
+import { wordSet } from '../rules/word-lists.ts';
+import type { ToolCall } from './tool-calls.ts';
+
+const LINKING_SUBCOMMANDS = wordSet('build b rustc test t nextest llvm-cov runtest bench run r');
+const SOURCE_OR_OBJECT = /\.(?:[co]|cc|cpp|cxx)$/;
+/** With these options, cmake does more than configure, and ctest more than test. */
+const BUILDING_OPTION = /^--(?:build|workflow|build-and-test)$/;
+
+function compiles(call: ToolCall): boolean {
+  const { program, invocation, words, operands, goalKinds, reachedTasks = [] } = call;
+  if (call.isGuess === true || asksForHelpOrVersion(invocation.args)) return false;
+  if (program === 'cmake' || program === 'ctest')
+    return words.some((word) => BUILDING_OPTION.test(word));
+  if (isToolchain(invocation)) return LINKING_SUBCOMMANDS.has(operands[0] ?? '');
+
+  const tool = TASK_TOOLS.get(program);
+  if (tool?.makesMachineCode !== true || tool.isBuildTool !== true) return COMPILERS.has(program);
+  // The calls of a makefile speak for themselves, but make's built-in rules are not among them.
+  return (
+    call.isRead !== true ||
+    call.usedVariables.has('CC') ||
+    reachedTasks.some((target) => SOURCE_OR_OBJECT.test(target)) ||
+    [...(goalKinds?.values() ?? [])].includes('generated')
+  );
+}
+
+/** Any check that is not known to be a linter may start a program, and so counts as a test. */
+export function programUseOf(
+  purpose: Purpose,
+  calls: readonly ToolCall[],
+  lists: ClassLists,
+): ProgramUse | undefined {
+  if (calls.some(compiles)) return 'compiles';
+  if (purpose !== 'check') return undefined;
+
+  const invocations = calls
+    .filter(({ isRead, isGuess, invocation }) => !isRead && !isGuess && !invocation.onlyRunsOthers)
+    .map(({ invocation }) => invocation);
+  const work = workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
+  return work.length > 0 && work.every(isLinter) ? undefined : 'tests';
+}
+
+/** Where ctest finds no build, it finds no tests, and passes. */
+export function runsCtestWithoutBuilding(calls: readonly ToolCall[]): boolean {
+  const isBuiltFor = (test: ToolCall): boolean =>
+    compiles(test) ||
+    calls.some((one) => compiles(one) && !isToolchain(one.invocation) && isFirst(one, test, calls));
+  return calls.some((one) => one.program === 'ctest' && one.isGuess !== true && !isBuiltFor(one));
+}
+
+const withCallers = (call: ToolCall): ToolCall[] =>
+  call.caller === undefined ? [call] : [...withCallers(call.caller), call];
+
+/** Compares two calls in the line, script or makefile in which their ways part. */
+function isFirst(build: ToolCall, test: ToolCall, calls: readonly ToolCall[]): boolean {
+  const toBuild = withCallers(build);
+  const toTest = withCallers(test);
+  const ofBuild = toBuild.find((call) => !toTest.includes(call));
+  const ofTest = toTest.find((call) => !toBuild.includes(call));
+  if (ofBuild === undefined || ofTest === undefined) return false;
+
+  // The recipes of a goal's prerequisites are listed after its own, although they run first.
+  const hasPrerequisites = (ofTest.caller?.reachedTasks?.length ?? 0) > 1;
+  return hasPrerequisites || calls.indexOf(ofBuild) < calls.indexOf(ofTest);
+}

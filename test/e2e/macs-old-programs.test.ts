@@ -1,0 +1,141 @@
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { nextSecondBegins } from '../fixtures/apples-make.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { ranOn, type RunDocument, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+
+const FILES = {
+  '.gitignore': 'app\n*.o\nbuild/\n',
+  'main.c': 'int main(void) { return 0; }\n',
+  Makefile: `app: main.o
+\tcc -o $@ $<
+main.o: main.c
+\tcc -c $<
+test: app
+\ttest -x app
+`,
+  'test.sh': './app && exit $1\n',
+};
+
+const RED_CMAKE = {
+  '.gitignore': 'build/\n',
+  'CMakeLists.txt': `cmake_minimum_required(VERSION 3.20)
+project(app NONE)
+enable_testing()
+add_test(NAME red COMMAND false)
+`,
+  'CMakePresets.json': JSON.stringify({
+    version: 2,
+    configurePresets: [{ name: 'dev', generator: 'Unix Makefiles', binaryDir: 'build' }],
+    testPresets: [{ name: 'dev', configurePreset: 'dev' }],
+  }),
+};
+
+const onPrograms = ({ notices }: RunDocument): string[] =>
+  notices.filter((notice) => /\b(?:app|main\.o)\b/.test(notice));
+
+async function edit(root: string, exitCode: number): Promise<void> {
+  await nextSecondBegins();
+  writeFileSync(join(root, 'main.c'), `int main(void) { return ${exitCode}; }\n`);
+}
+
+describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build', () => {
+  let machines: UnlikeMachines;
+  beforeAll(async () => {
+    machines = await UnlikeMachines.start();
+    await machines.overload('desk');
+  });
+  afterAll(async () => machines.stop());
+
+  it.skipIf(lacks('cmake'))('ctest finds the red test of the build on a busy Mac', async () => {
+    const root = machines.project(RED_CMAKE);
+    ranOn('desk', await machines.on('desk', root, 'cmake --preset dev'));
+    const run = await machines.bash(root, 'ctest --preset dev');
+    expect(run).toMatchObject({ executed_on: 'desk', return_code: 8 });
+    expect(run.route).toContain("laptop lacks this machine's build, which ctest needs");
+  });
+
+  const buildsThere = sharedRun(async () => {
+    const root = machines.project(FILES);
+    const routedBuild = await machines.bash(root, 'make');
+    const beforeEdit = await machines.on('laptop', root, 'make');
+    await edit(root, 0);
+    const routedTest = await machines.bash(root, 'make test');
+    const idleTest = await machines.on('laptop', root, 'make test');
+    const idleBuild = await machines.on('laptop', root, 'make');
+    const withOs = await machines.bash(root, 'make -s test', { requires_os: 'darwin' });
+    const withoutCompiler = await machines.on('laptop', root, 'sh test.sh');
+    await machines.on('desk', root, 'make');
+    const afterBuildHere = await machines.on('laptop', root, 'make test');
+    const quiet = { withOs, withoutCompiler, afterBuildHere };
+    return { routedBuild, beforeEdit, routedTest, idleTest, idleBuild, ...quiet };
+  });
+
+  it('the route of a compiled build does not advise any platform', async () => {
+    const { routedBuild } = await buildsThere();
+    expect(routedBuild.route).toContain('could not come home');
+    expect(routedBuild.route).not.toContain('requires_os');
+  });
+
+  it('a build that outdates no program here is only said to stay on its node', async () => {
+    expect(onPrograms((await buildsThere()).beforeEdit)).toEqual([
+      expect.stringContaining('each machine keeps its own build'),
+    ]);
+  });
+
+  it.each(['routedTest', 'idleTest', 'idleBuild'] as const)(
+    'one line names the outdated program here after a command that compiles: %s',
+    async (step) => {
+      const run = (await buildsThere())[step];
+      ranOn('laptop', run);
+      expect(onPrograms(run)).toEqual([expect.stringMatching(/^app here .*outdated.*--local/)]);
+    },
+  );
+
+  it.each(['withOs', 'withoutCompiler', 'afterBuildHere'] as const)(
+    'no line names an outdated program: %s',
+    async (step) => {
+      const run = (await buildsThere())[step];
+      ranOn('laptop', run);
+      expect(onPrograms(run)).toEqual([]);
+    },
+  );
+
+  const testsThere = sharedRun(async () => {
+    const root = machines.project(FILES);
+    const breakHere = async (exitCode: number): Promise<void> => {
+      await edit(root, exitCode);
+      ranOn('desk', await machines.on('desk', root, 'make'));
+    };
+    ranOn('laptop', await machines.on('laptop', root, 'make test'));
+    await breakHere(1);
+    const failed = await machines.on('laptop', root, 'sh test.sh 1');
+    const noTest = await machines.on('laptop', root, 'ls');
+    const first = await machines.on('laptop', root, 'sh test.sh');
+    const second = await machines.on('laptop', root, 'sh test.sh');
+    await breakHere(2);
+    const afterNextBuild = await machines.on('laptop', root, 'sh test.sh');
+    return { failed, noTest, first, second, afterNextBuild };
+  });
+
+  it.each(['first', 'afterNextBuild'] as const)(
+    "a test that passes beside the node's old program is told so: %s",
+    async (step) => {
+      const run = (await testsThere())[step];
+      ranOn('laptop', run);
+      expect(onPrograms(run)).toEqual([
+        expect.stringMatching(/^app is older on laptop .*--local.*\[classes\] bound/),
+      ]);
+    },
+  );
+
+  it.each(['failed', 'noTest', 'second'] as const)(
+    "no notice names the node's old program: %s",
+    async (step) => {
+      const { notices } = (await testsThere())[step];
+      expect(notices.join()).not.toContain('older on laptop');
+    },
+  );
+});

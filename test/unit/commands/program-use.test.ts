@@ -1,0 +1,96 @@
+import { symlinkSync } from 'node:fs';
+import { join } from 'node:path';
+import { expect, test } from 'vitest';
+import { callsOf, programUseOf, runsCtestWithoutBuilding } from '../../../src/commands/index.ts';
+import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
+import { lineSpec } from '../../fixtures/plain-spec.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+
+const newFolder = temporaryFolders();
+
+async function read(line: string, files: Record<string, string>, cwd = newFolder()) {
+  writeTree(cwd, files);
+  const { classified, reader } = await readCommand(lineSpec(line, { cwd }), defaultClassLists, {});
+  return { ...classified, calls: await callsOf(classified.invocations, cwd, reader) };
+}
+
+const withScripts = (scripts: object) => ({ 'package.json': JSON.stringify({ scripts }) });
+
+test.each([
+  { line: 'cargo test', use: 'compiles' },
+  { line: 'cargo build && pytest', use: 'compiles' },
+  { line: 'ninja -C build', use: 'compiles' },
+  { line: 'make test', Makefile: 'test: app\n\t./app\n', use: 'compiles' },
+  { line: 'make', Makefile: 'app: $(SOURCES)\n\t$(CC) -o $@ $^\n', use: 'compiles' },
+  { line: 'make test', Makefile: 'test:\n\tpytest\n', use: 'tests' },
+  { line: 'uv run pytest | tail', use: 'tests' },
+  { line: 'python3 -m unittest', use: 'tests' },
+  { line: 'node --test', use: 'tests' },
+  { line: 'npm test', use: 'tests' },
+  { line: 'cargo clippy && pytest', use: 'tests' },
+  { line: 'npm run lint', use: undefined },
+  { line: 'uv run ruff check', use: undefined },
+  { line: 'cargo clippy', use: undefined },
+  { line: 'make docs', Makefile: 'docs:\n\tdoxygen\n', use: undefined },
+])('the use that $line makes of programs is $use', async ({ line, Makefile = '', use }) => {
+  const scripts = withScripts({ test: 'vitest run', lint: 'eslint . && tsc --noEmit' });
+  const { purpose, calls } = await read(line, { Makefile, ...scripts });
+  expect(programUseOf(purpose, calls, defaultClassLists)).toBe(use);
+});
+
+test.each([
+  { line: 'cmake --preset dev && ctest', needs: true },
+  { line: 'ctest; cmake --build build', needs: true },
+  { line: './check.sh && ./compile.sh', needs: true },
+  { line: 'cargo test && ctest', needs: true },
+  { line: 'make coverage', needs: true },
+  { line: 'make check', needs: true },
+  { line: 'make test', needs: false },
+  { line: 'npm test', needs: false },
+  { line: './compile.sh && ctest', needs: false },
+  { line: 'make -C build && ctest', needs: false },
+  { line: 'ctest --build-and-test . out', needs: false },
+  { line: 'pytest', needs: false },
+])('whether ctest needs an earlier build in $line is $needs', async ({ line, needs }) => {
+  const { calls } = await read(line, {
+    ...withScripts({ pretest: 'ninja -C build', test: 'ctest' }),
+    'compile.sh': 'cmake --build build\n',
+    'check.sh': 'ctest\n',
+    Makefile: `configure:\n\tcmake -B build
+compile: configure\n\tcmake --build build
+check: configure\n\tctest
+test: compile\n\tctest
+coverage:\n\tctest\n\tcmake --build build --target report\n`,
+  });
+  expect(runsCtestWithoutBuilding(calls)).toBe(needs);
+});
+
+const MODULE = { 'go.mod': 'module app\n', 'main.go': 'package main\n' };
+const LIBRARY = { 'lib/user_store.go': 'package lib\n' };
+
+test.each([
+  { files: LIBRARY, purpose: 'check' },
+  { files: { 'lib/lib.go': 'package lib\nimport "C"\n' }, purpose: 'build' },
+  { files: { 'lib/lib.go': '// +build tools\n\npackage lib\n' }, purpose: 'build' },
+  { files: { 'lib/lib_linux_arm64.go': 'package lib\n' }, purpose: 'build' },
+  { files: { 'lib/_lib.go': 'package lib\n' }, purpose: 'build' },
+  { files: { ...LIBRARY, 'go.mod': 'module app\nignore ./lib\n' }, purpose: 'build' },
+])('`go build ./...` of a program and $files is a $purpose', async ({ files, purpose }) => {
+  expect((await read('go build ./...', { ...MODULE, ...files })).purpose).toBe(purpose);
+});
+
+test.each([
+  'cd "$1" && go build ./...',
+  'export GOFLAGS=-o=bin/; go build ./...',
+  'go build $FLAGS ./...',
+])('%s may write a program, and so is a build', async (line) => {
+  expect((await read(line, { ...MODULE, ...LIBRARY })).purpose).toBe('build');
+});
+
+test('a link to a folder is no further package of Go', async () => {
+  const root = newFolder();
+  symlinkSync('_lib', join(root, 'lib'));
+  const files = { ...MODULE, '_lib/lib.go': 'package lib\n' };
+  expect((await read('go build ./...', files, root)).purpose).toBe('build');
+});
