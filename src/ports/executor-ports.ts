@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net';
+import { restrictsCommands } from '../commands/rules/exec-policy.ts';
 import type { JobTree } from '../processes/index.ts';
 import {
   type AttemptKey,
@@ -119,8 +120,7 @@ export class ExecutorPorts {
    */
   #whyNoForwarding(origin: NodeId): string | null {
     const { config, user, accessRefusal } = this.#options;
-    const isRestricted =
-      user !== null || config.exec.mode !== 'shell' || config.exec.deny.length > 0;
+    const isRestricted = restrictsCommands(config.exec, user);
     return (
       accessRefusal(origin) ??
       (isRestricted ? 'restricts commands (exec.user, exec.mode, exec.deny)' : null)

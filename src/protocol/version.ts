@@ -36,6 +36,7 @@ export interface ProtocolRange {
  *   answers the question `upkeep`, and tells which containers mount nothing of a tree.
  * - 10: a node's load tells if its disk is nearly full.
  * - 11: a node remembers which work trees were removed at their origin.
+ *   An executor without views tells the real path of a tree.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 11 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -195,6 +196,7 @@ export const LATER_FIELDS: LaterFields = {
   },
   11: {
     'ws.gone': ['budget', 'only_notes'],
+    'ws.taken': ['real_path'],
   },
 };
 

@@ -40,6 +40,12 @@ export interface ExecPolicy {
   readonly deny: readonly string[];
 }
 
+/** @param user the account of `exec.user`, if that is set */
+export const restrictsCommands = (
+  { mode, deny }: Omit<ExecPolicy, 'allow'>,
+  user: object | null,
+): boolean => user !== null || mode !== 'shell' || deny.length > 0;
+
 const REASON_TEXT_CHARS_MAX = 300;
 const STDIN = /^\/(?:dev\/stdin|(?:dev|proc\/self)\/fd\/0)$/;
 const PIPED_SHELL_REFUSAL =

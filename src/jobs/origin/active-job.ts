@@ -15,6 +15,7 @@ import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
+import type { PathInOutput } from './tree-path-notice.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
 export interface ConnectedAttempt {
@@ -121,6 +122,8 @@ export interface ActiveJob {
   portAdvice?: { readonly takenPorts: TakenPorts; readonly lateServers: LateServers } | undefined;
   /** Absent unless an attempt runs here, and another node has an engine that this one lacks. */
   missingEngines?: MissingEngines | undefined;
+  /** Set if the present attempt runs in a tree without a view. */
+  treePathInOutput?: PathInOutput | null;
   /** The notices that the job's result will have, whichever attempt ends it. */
   resultNotices: readonly string[];
   /** The latest notices for those who follow the unfinished job. They are not in its result. */

@@ -37,6 +37,7 @@ import {
   type SentEnvironment,
   type SentVariables,
 } from './sent-environment.ts';
+import { PathInOutput } from './tree-path-notice.ts';
 
 interface PlacedAttempt extends AttemptKey {
   /** The node and the lease that the attempt has got. */
@@ -86,6 +87,8 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
       active.prepared?.containers,
       active.prepared?.placement.bareClientsHere,
     );
+  const otherPath = shared.projects.returns.otherPathOf(linked);
+  active.treePathInOutput = otherPath && new PathInOutput(otherPath.there);
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(shared, linked);
@@ -147,7 +150,7 @@ function nodeNotices(
   );
 }
 
-/** Has the output searched for withheld variables, taken ports, and what its machine lacks. */
+/** Has the output searched for what a notice can explain, such as a withheld variable. */
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
   if (active.streams === null) return;
 
@@ -155,6 +158,7 @@ function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null)
     sentEnvironment?.onOutput?.(bytes);
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
+    active.treePathInOutput?.read(bytes);
     active.firstTry?.signsOfLack?.read(Buffer.from(bytes).toString('latin1'));
   };
 }

@@ -38,6 +38,7 @@ import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { withNotices, withoutNotices, withRemedies } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
+import { treePathNotice } from './tree-path-notice.ts';
 
 export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
@@ -281,7 +282,10 @@ export class OriginEnds {
     returned: ReturnResult,
   ): Promise<void> {
     const { triesByHand, projects, isDaemonEnding } = this.#shared;
-    const draft = withNotices(drafts.job, this.#olderProgramsNotices(active, result, returned));
+    const draft = withNotices(drafts.job, [
+      ...this.#olderProgramsNotices(active, result, returned),
+      ...this.#treePathNotices(active, result),
+    ]);
 
     const checks = active.prepared?.checks;
     const hasExitedWithError =
@@ -311,6 +315,19 @@ export class OriginEnds {
     const { job, spec } = active;
     const build = `${this.#shared.history.placeOf(spec.cwd).root} ${olderPrograms.builtHereUs}`;
     return this.#noticesOnPrograms.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
+  }
+
+  /** Each failure that prints the tree's path is told, but not each build that bundles it. */
+  #treePathNotices(active: ActiveJob, { ended, place }: EndedResult): string[] {
+    const path = this.#shared.projects.returns.otherPathOf(ended);
+    if (path === null) return [];
+
+    const notices = [treePathNotice(place.name, path)];
+    const isPrinted = active.treePathInOutput?.isFound === true;
+    const outcomes = [ended.outcome, outcomeOfTry(active, ended)];
+    if (isPrinted && outcomes.some(hasFailedByItself)) return notices;
+    if (path.bundles.length === 0) return [];
+    return this.#recurringNotices.takeDue(active.job, active.spec, path.here, notices, nowMs());
   }
 
   /** Results beyond the number of the group's commands are ignored. */

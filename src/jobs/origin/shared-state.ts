@@ -35,6 +35,7 @@ export interface ProjectSync {
   readonly returns: Pick<
     JobEnds,
     | 'nodeOf'
+    | 'otherPathOf'
     | 'notStarted'
     | 'bringBack'
     | 'bringBackSoFar'

@@ -279,6 +279,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
+    /** Since version 11, unless `is_own_path`: the tree's path, with links resolved. */
+    real_path: z.string().min(1).max(PATH_CHARS_MAX).optional(),
     /**
      * For each of the requested `programs` that the executor has: its file name after resolving
      * symlinks.

@@ -1,6 +1,7 @@
 // Installs the dependencies that an origin does not send. `preparation.ts` decides what each step
 // needs, and this file gives it its turn and its means.
 import { jobEnvironment } from '../../commands/index.ts';
+import { restrictsCommands } from '../../commands/rules/exec-policy.ts';
 import type { Runner } from '../../processes/index.ts';
 import { childPath, shownPath } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
@@ -8,6 +9,7 @@ import { bytesOfText, err, KeyedQueue, ok, type Variables } from '../../util/ind
 import { lstatOrNull } from '../files/byte-files.ts';
 import { environmentAfter } from '../rules/install-variables.ts';
 import { PNPM_RECORD } from '../rules/sent-dependencies.ts';
+import { type MiseTrust, miseTrustOf } from './mise-trust.ts';
 import { NoteKeeper } from './note-keeper.ts';
 import { Preparation, type Prepared } from './preparation.ts';
 import type { DependencyInstallerOptions, PrepareRequest } from './prepare-request.ts';
@@ -42,6 +44,7 @@ export class DependencyInstaller {
   readonly #queue = new KeyedQueue();
   /** Each attempt has a place of its own, so an entry ends with its attempt. */
   readonly #stepsAt = new WeakMap<PrepareRequest['place'], readonly PrepareStep[]>();
+  readonly #trustAt = new WeakMap<PrepareRequest['place'], MiseTrust>();
 
   constructor(options: DependencyInstallerOptions) {
     this.#options = options;
@@ -52,6 +55,9 @@ export class DependencyInstaller {
    * up-to-date steps.
    */
   async prepare(request: PrepareRequest): Prepared<Ready> {
+    if (!restrictsCommands(this.#options.exec, this.#options.user))
+      this.#trustAt.set(request.place, await miseTrustOf(request.place.root));
+
     const { prepare, builds = [] } = request.wish;
     const workCount = prepare.length + builds.length + foldersWithUnfitRecord(request).length;
     if (workCount === 0) return ok({ notices: [], ms: 0 });
@@ -68,14 +74,18 @@ export class DependencyInstaller {
 
   /** Changes a command's environment so that its tools use what was prepared for its place. */
   environmentAt(place: PrepareRequest['place'], env: Variables): Variables {
-    return environmentAfter(this.#stepsAt.get(place) ?? [], env);
+    return environmentAfter(this.#stepsAt.get(place) ?? [], this.#withTrust(place, env));
+  }
+
+  #withTrust(place: PrepareRequest['place'], env: Variables): Variables {
+    return this.#trustAt.get(place)?.(env) ?? env;
   }
 
   async #prepareNow(request: PrepareRequest, runner: Runner): Prepared<Ready> {
     const startedMs = performance.now();
     const options = this.#options;
     const { wish, openedTree, place } = request;
-    const env = environmentOfSteps(options, wish);
+    const env = this.#withTrust(place, environmentOfSteps(options, wish));
     const command = { ...request, env };
 
     const note = await NoteKeeper.read(options.files, openedTree, options.log);

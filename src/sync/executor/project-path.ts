@@ -195,7 +195,7 @@ function placeByLinks(origin: PathsAtOrigin, tree: string): ProjectPlace {
   return { ...WITHOUT_VIEW, root, cwd, enter: (command) => withFullPaths(command, origin), links };
 }
 
-const realPathOf = (tree: string): string => ifThere(() => realpathSync(tree)) ?? tree;
+export const realPathOf = (tree: string): string => ifThere(() => realpathSync(tree)) ?? tree;
 
 function placeAtRealPath(origin: PathsAtOrigin, tree: string): ProjectPlace {
   const real = realPathOf(tree);

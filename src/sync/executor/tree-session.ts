@@ -25,6 +25,7 @@ import {
   cwdExpected,
   ensureFolder,
   placeOf,
+  realPathOf,
   viewBlockerOf,
 } from './project-path.ts';
 import { ensureWrappers, programsToWrap, whyNotByPath } from './compose/compose-wrappers.ts';
@@ -309,6 +310,7 @@ export class TreeSession {
 
     const transfer = await this.#fill(openedTree, {
       is_own_path: earlyPlace.isOwnPath,
+      real_path: earlyPlace.isOwnPath ? undefined : realPathOf(openedTree.tree),
       programs,
       cwd,
     });
@@ -409,7 +411,7 @@ export class TreeSession {
   /** Waits until the origin has put the project's files into the tree. */
   #fill(
     { id, name }: OpenedTree,
-    facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'programs' | 'cwd'>,
+    facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'real_path' | 'programs' | 'cwd'>,
   ): Promise<Result<null, TreeRefusal>> {
     if (this.#filler !== null)
       return this.#filler.fill(id, (progress) => this.#noteProgress(progress));

@@ -75,6 +75,14 @@ export interface ReturnResult {
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
 }
 
+/** The real path of a tree without a view, and that of its project. */
+export interface OtherPath {
+  readonly there: string;
+  readonly here: string;
+  /** The scripts that have come home with the tree's path in them. */
+  readonly bundles: readonly string[];
+}
+
 type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
 
 export const lostChanges = (nodeName: string, why: string): MissingChanges => ({
@@ -101,6 +109,12 @@ export class JobEnds {
 
   nodeOf(key: AttemptKey): NodeId | null {
     return this.#jobs.get(key)?.terms.node ?? null;
+  }
+
+  otherPathOf(key: AttemptKey): OtherPath | null {
+    const job = this.#jobs.get(key);
+    if (job?.treePath === undefined) return null;
+    return { there: job.treePath, here: job.terms.scan.project.root, bundles: job.bundles ?? [] };
   }
 
   notStarted(key: AttemptKey): void {

@@ -142,7 +142,7 @@ export class RoundRecords {
 
     for (const job of round.jobs) {
       const mayHaveMadeProducts = job.purpose === 'build' || round.jobs.length === 1;
-      const news = mayHaveMadeProducts ? ofRound : { ...ofRound, lostProducts: [] };
+      const news = mayHaveMadeProducts ? ofRound : { ...ofRound, lostProducts: [], bundles: [] };
       // A job that ended during the round needs another round.
       const isFinalRound =
         hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);
@@ -202,6 +202,7 @@ interface News {
   readonly notices: readonly string[];
   readonly noticeFacts: readonly NoticeFact[];
   readonly lostProducts: readonly string[];
+  readonly bundles: readonly string[];
 }
 
 function newsOf(round: FinishedRound): News {
@@ -213,6 +214,7 @@ function newsOf(round: FinishedRound): News {
     notices: [...notices, ...pauseNotices],
     noticeFacts: [...noticeFacts, ...pauseFacts],
     lostProducts,
+    bundles: round.outcome.bundles ?? [],
   };
 }
 
@@ -224,7 +226,10 @@ function withNews(job: TreeJob, news: News): Partial<TreeJob> {
   );
   const lost = new Set([...(job.lostProducts ?? []), ...news.lostProducts]);
   const lostProducts = [...lost].slice(0, CHANGES_SHOWN_MAX);
-  return { changes: joinedChanges(job.changes, news.changes), notices, noticeFacts, lostProducts };
+  const allBundles = new Set([...(job.bundles ?? []), ...news.bundles]);
+  const bundles = [...allBundles].slice(0, CHANGES_SHOWN_MAX);
+  const changes = joinedChanges(job.changes, news.changes);
+  return { changes, notices, noticeFacts, lostProducts, bundles };
 }
 
 function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {

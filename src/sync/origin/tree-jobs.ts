@@ -56,6 +56,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly noticeFacts?: readonly NoticeFact[];
   readonly lostProducts?: RoundOutcome['lostProducts'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
+  readonly bundles?: RoundOutcome['bundles'];
 }
 
 /** A job in the spelling of its file, which earlier releases read and write, too. */

@@ -137,6 +137,8 @@ export interface RoundJob extends Omit<JobInTree, 'stage'> {
   readonly doesBuildRunHere?: boolean | undefined;
   /** The job is a build that has passed, and its result waits until its products are here. */
   readonly awaitsProducts?: boolean | undefined;
+  /** The tree's real path, if its node has no view for it, and speaks protocol 11. */
+  readonly treePath?: string | undefined;
 }
 
 /**
@@ -342,6 +344,8 @@ export interface RoundOutcome {
   readonly overBudget: readonly LeftThere[];
   /** The products of the jobs that have lost a conflict, or don't fit here, as bytes. */
   readonly lostProducts?: readonly string[];
+  /** The scripts, as text, into which a build has written its `treePath`. */
+  readonly bundles?: readonly string[];
   /** The build folders, as bytes, that a job awaits, and in which another program is at work. */
   readonly busyBuilds?: readonly string[];
   readonly olderPrograms?: OlderPrograms | undefined;

@@ -337,7 +337,8 @@ export class JobStart {
     this.#sent = outcome.sent;
 
     const isPreparing = this.#installSteps.length > 0 && old?.isOld(this.job.link) !== true;
-    const record = { ...treeJobOf(this.job, scanned, terms, outcome), isPreparing };
+    const treePath = this.#grant.received?.real_path;
+    const record = { ...treeJobOf(this.job, scanned, terms, outcome), isPreparing, treePath };
     const { durable: runsInBackground } = this.job.spec;
     try {
       jobs.add(record, { mustFlush: runsInBackground });

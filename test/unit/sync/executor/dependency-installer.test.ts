@@ -198,6 +198,16 @@ describe('a step', () => {
     expect(envOfStep()).toEqual(expect.arrayContaining(['HOUSE=x', 'CI=true', `PWD=${tree}`]));
   });
 
+  it('mise trusts the project during an install', async () => {
+    await run();
+    expect(envOfStep()).toContain(`MISE_TRUSTED_CONFIG_PATHS=${tree}`);
+  });
+
+  it('a node that restricts commands does not make mise trust the project', async () => {
+    await run([STEP], { deny: ['rm'] });
+    expect(envOfStep().filter((line) => line.startsWith('MISE_TRUSTED'))).toEqual([]);
+  });
+
   it('a step of an install runs without NODE_ENV, which would make it install other packages', async () => {
     await run();
     expect(envOfStep().filter((line) => line.startsWith('NODE_ENV='))).toEqual([]);

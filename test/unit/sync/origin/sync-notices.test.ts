@@ -17,6 +17,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
     projectOf: () => null,
     returns: {
       nodeOf: () => (runsInTree ? BETA : null),
+      otherPathOf: () => null,
       notStarted: ({ job, attempt }) => void notStarted.push(`${job}/${attempt}`),
       bringBackSoFar: () => Promise.reject(new Error('no job here is a group')),
       bringBack: async () => ({ changes: NO_CHANGES, notices: [], missing: null }),
