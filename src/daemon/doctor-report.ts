@@ -42,6 +42,9 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
     login: login.warning,
     admins: adminsOf(trust).map((id) => (id === self ? ownName : mesh.nameOf(id))),
     doubles: mesh.doubles.findings,
+    full_quotas: others
+      .filter((id) => services.projects.service.fullQuotas.has(id))
+      .map((id) => mesh.nameOf(id)),
     audit_loss: audit.lossNotice(),
     audit_last: audit.lastHash(),
     local_network: services.facts().os === 'darwin' ? permissionAdvice(process.execPath) : null,

@@ -24,7 +24,10 @@ import {
   type ProjectPlace,
   ProjectRegistry,
   ProjectService,
+  removedAmong,
   reportRemoved,
+  reportRemovedAgain,
+  type RemovedWorkTree,
   RoundQueue,
   SecretDecisions,
   settingsOf,
@@ -121,6 +124,7 @@ export class LocalProjects implements ProjectSync {
       conflictsFolder: home.conflicts,
       exec: options.config.exec,
       isOpen: (job: JobId) => options.originJobs().isOpen(job),
+      announce: (job: JobId, notice: string) => options.originJobs().announce(job, notice),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
     };
 
@@ -153,7 +157,6 @@ export class LocalProjects implements ProjectSync {
       old: this.#oldStarts,
       post: (input) => options.originJobs().post(input),
       notify: (...news) => options.originJobs().noteSync(...news),
-      announce: (job, notice) => options.originJobs().announce(job, notice),
       pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
       onStarted: () => this.#liveRounds.wake(),
     });
@@ -292,6 +295,7 @@ export class LocalProjects implements ProjectSync {
       projects: this.service,
     });
     this.temporary.linkUp(peer);
+    void reportRemovedAgain(peer, this.registry, this.#options);
     this.returns.shelveHeld();
     this.#liveRounds.wake();
   }
@@ -377,14 +381,38 @@ export class LocalProjects implements ProjectSync {
     return { remaining, kept };
   }
 
+  async removedWorkTrees(): Promise<RemovedWorkTree[]> {
+    const removed: RemovedWorkTree[] = [];
+    for await (const { key, root } of removedAmong(this.registry.workTrees, this.#options)) {
+      const isOpenInTree = this.#jobs.all.some(
+        ({ job, terms }) =>
+          terms.scan.project.key === key && this.#options.originJobs().isOpen(job),
+      );
+      removed.push({
+        key,
+        root,
+        hasOpenJob: isOpenInTree || this.service.countJobsOf({ key }) > 0,
+      });
+    }
+    return removed;
+  }
+
   async #removeGone(
     from: NodeId,
-    { projects, for_good: isForGood }: TreeMessageOf<'ws.gone'>,
+    { projects, budget, for_good: isForGood, only_notes: onlyNotes }: TreeMessageOf<'ws.gone'>,
   ): Promise<void> {
-    const { files, log } = this.#options;
+    const { files, log, config } = this.#options;
     try {
-      await files.removeGone(from, projects, isForGood);
-      if (isForGood === true) await this.#tidyIfIdle();
+      if (isForGood === true) {
+        await files.removeGone(from, projects, isForGood);
+        return await this.#tidyIfIdle();
+      }
+
+      const unjudged = await files.noteGone(from, projects, {
+        bytesMax: budget?.bytes_max ?? config.sync.ignored_bytes_max,
+        filesMax: budget?.files_max ?? config.sync.ignored_files_max,
+      });
+      if (onlyNotes !== true && unjudged.length > 0) await files.removeGone(from, unjudged);
     } catch (error) {
       log.warn('trees of projects that are gone at their origin could not be removed', {
         error: messageOf(error),

@@ -5,7 +5,7 @@ import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type OnlyCopies, onlyCopiesText } from '../protocol/sync/only-copies.ts';
 import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
-import { type NodeId, quoteWord, sumOf } from '../util/index.ts';
+import { cliCommand, type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { answerSecrets } from './secret-requests.ts';
@@ -78,7 +78,7 @@ async function listWorkspaces(
     only_copies: onlyCopies.flatMap(({ paths }) => paths.map(({ path }) => path)),
   }));
 
-  const projects = await files.listStores();
+  const projects = await files.listStores(await options.projects.removedWorkTrees());
   const origins = trees.map(({ origin }) => origin);
   const onlyCopies = trees.flatMap((tree) => tree.onlyCopies);
   return {
@@ -111,6 +111,12 @@ function onlyCopyNotices({ nameIfKnown, self }: ThisNode, trees: readonly OnlyCo
   return trees.map((tree) => onlyCopiesText(tree, nameIfKnown(self())));
 }
 
+const WHY_BUSY = {
+  'in use': () => 'a job uses it',
+  unsettled: (name: string) =>
+    `its origin has yet to fetch what a job changed: \`${cliCommand(`workspaces rm ${quoteWord(name)}`)}\` gives that up`,
+};
+
 /**
  * Removes trees that no job uses, and empties shelves: those with these names, or else all that are
  * spare.
@@ -122,12 +128,20 @@ async function removeWorkspaces(
   const { files, projects } = options;
   const namesOrAll = names.length === 0 ? null : names;
   const trees = await files.remove(namesOrAll);
-  const stores = await files.freeStores(namesOrAll, projects.shelfTerms.conflictsFolder);
+  const stores = await files.freeStores(
+    namesOrAll,
+    projects.shelfTerms.conflictsFolder,
+    await projects.removedWorkTrees(),
+  );
   const removed = [...trees.removed, ...stores.removed];
 
   const namesNotRemoved = names.filter((name) => !removed.includes(name));
   const leftovers = await leftoverNotices(options);
   const notices = [...onlyCopyNotices(options, trees.kept), ...leftovers, ...stores.notices];
+  if (namesOrAll === null)
+    notices.push(
+      ...trees.busy.map(({ name, why }) => `${name} stays, since ${WHY_BUSY[why](name)}`),
+    );
   if (namesNotRemoved.length > 0)
     notices.unshift(
       `not removed, since a job uses it or it is unknown: ${namesNotRemoved.join(', ')}`,

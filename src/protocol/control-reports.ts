@@ -364,6 +364,8 @@ export interface OwnProjectReport {
   readonly bytes: number;
   /** The jobs whose held changes wait on the shelf for `apply`. */
   readonly waiting: readonly string[];
+  /** Present only for a git work tree that was removed. */
+  readonly is_removed?: boolean;
 }
 
 export interface WorkspacesReport {

@@ -95,6 +95,8 @@ export interface DoctorReport {
   readonly admins: readonly string[];
   /** Older daemons omit it. */
   readonly doubles?: readonly DoubleFinding[];
+  /** The peers that have lately refused files because of their quota. Older daemons omit it. */
+  readonly full_quotas?: readonly string[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
   /**

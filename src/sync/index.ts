@@ -17,7 +17,7 @@
 export { DependencyInstaller } from './executor/dependency-installer.ts';
 export type { ProjectPlace } from './executor/project-path.ts';
 export { type AttemptTrees, TreeSessions } from './executor/tree-sessions.ts';
-export { reportRemoved } from './origin/removed-work-trees.ts';
+export { removedAmong, reportRemoved, reportRemovedAgain } from './origin/removed-work-trees.ts';
 export { TemporaryProjects } from './origin/temporary-projects.ts';
 export type { JobEnds, OtherPath, ReturnResult } from './origin/job-ends.ts';
 export { type CopyLease, FirstCopies } from './origin/start/first-copies.ts';
@@ -47,5 +47,5 @@ export type {
   Unshelved,
   UndoRequest,
 } from './thread/origin-interface.ts';
-export type { ProjectFiles } from './thread/origin-operations.ts';
+export type { ProjectFiles, RemovedWorkTree } from './thread/origin-operations.ts';
 export { SyncThread } from './thread/sync-thread.ts';

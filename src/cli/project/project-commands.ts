@@ -1,10 +1,12 @@
 // The commands for projects and their copies: `workspaces`, `unmark` and `secrets`.
 import {
+  countOf,
   escapeControls,
   formatDuration,
   formatSize,
   MeshError,
   cliCommand,
+  sumOf,
 } from '../../util/index.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
@@ -179,6 +181,11 @@ export function workspacesView(
     const stored = `also ${formatSize(storeBytes)} of stored files, from which new copies are made`;
     lines.push(paint('dim', stored));
   }
+  const removed = projects.filter((one) => one.is_removed === true);
+  if (removed.length > 0) {
+    const stored = `${formatSize(sumOf(removed, ({ bytes }) => bytes))} are stored for ${countOf(removed.length, 'removed work tree')}`;
+    lines.push(`${stored}: \`${cliCommand('workspaces rm')}\` drops what no job needs`);
+  }
   for (const notice of report.notices) lines.push(paint('yellow', `! ${escapeControls(notice)}`));
   return lines.join('\n');
 }
@@ -206,7 +213,7 @@ function ownProjectRows(projects: NonNullable<WorkspacesReport['projects']>): (r
     { text: escapeControls(one.name), colour: 'bold' },
     { text: formatSize(one.bytes), right: true },
     { text: String(one.waiting.length), right: true },
-    { text: escapeControls(one.root) },
+    { text: escapeControls(one.root) + (one.is_removed === true ? ' (removed)' : '') },
   ]);
   return [header, ...rows];
 }

@@ -123,6 +123,7 @@ async function meshChecks(
   return [
     ...doubleChecks(report),
     ...(await peerChecks(api, report)),
+    ...(report.full_quotas ?? []).map(fullQuotaCheck),
     ...(await upkeepChecks(api, report)),
     ...(await orFault('platform', platformChecks(api, home.config))),
     ...(await orFault('builds', buildChecks(api))),
@@ -168,6 +169,12 @@ const runnerFinding = ({ runner, earlier_runner: earlier }: DoctorReport): Findi
 
 const doubleChecks = ({ doubles = [] }: DoctorReport): readonly Check[] =>
   doubles.map(({ name, found, remedy }) => checkOf(name, fault('identity', found, remedy)));
+
+function fullQuotaCheck(node: string): Check {
+  const found =
+    'had no room for the last files from here (workspaces.quota_bytes), so commands run elsewhere. The next command that gets there clears this';
+  return checkOf(node, fault('quota', found, `on ${node}: meshwork workspaces rm`));
+}
 
 /** Reports nodes that share a name, since the user can't choose between them by name. */
 const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>

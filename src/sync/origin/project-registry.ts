@@ -105,11 +105,17 @@ export class ProjectRegistry {
     return this.all.flatMap(nodesWithTreeOf);
   }
 
-  /** The linked git work trees of which other nodes have trees. */
+  /** The linked git work trees, removed ones included. */
   get workTrees(): WorkTree[] {
     return this.all.flatMap(({ repository, ...facts }) =>
-      repository === undefined || facts.warm.length === 0 ? [] : { ...facts, repository },
+      repository === undefined ? [] : { ...facts, repository },
     );
+  }
+
+  /** A work tree gets a store here even if no node ever takes its files. */
+  noteRepository(project: ProjectRef, repository: string | undefined): void {
+    const facts = this.#factsOf(project);
+    if (facts.repository !== repository) this.#save({ ...facts, repository });
   }
 
   noteTreeRemoved({ key }: ProjectRef, node: NodeId): void {

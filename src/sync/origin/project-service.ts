@@ -36,6 +36,7 @@ import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import type { Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { requestEarlyScans } from './early-scans.ts';
+import { fullQuotaNotice, FullQuotas } from './full-quotas.ts';
 import {
   installFingerprint,
   installNotice,
@@ -43,7 +44,12 @@ import {
 } from './installs/install-plan.ts';
 import { findOutsideInstalls } from './installs/outside-installs.ts';
 import { Installs } from './installs/installs.ts';
-import { dependenciesTo, type JobProject, stepsBeforeCommand } from './job-project.ts';
+import {
+  dependenciesTo,
+  type JobProject,
+  linkedRepositoryOf,
+  stepsBeforeCommand,
+} from './job-project.ts';
 import { currentRouteOs } from '../../settings/load-config.ts';
 import {
   cannotBeSent,
@@ -94,6 +100,7 @@ interface PlacementScan {
 
 export class ProjectService {
   readonly installs: Installs;
+  readonly fullQuotas = new FullQuotas();
   readonly #options: ProjectServiceOptions;
   readonly #scans: ScanQueue;
   readonly #jobs = new Map<JobId, JobProject>();
@@ -140,6 +147,7 @@ export class ProjectService {
     const unscanned = await describeUnscanned(project, submission, this.#options.config);
     const scanned = await this.#scanProject(unscanned, spec, submittedMs);
     if (!scanned.ok) return { terms: NEUTRAL_TERMS, reasonToStay: cannotBeSent(scanned.error) };
+    this.#options.registry.noteRepository(project, linkedRepositoryOf(scanned.value.survey));
     // The user has not named the node of a job that meshwork submits for itself.
     const getsAll = isPlacedByUser && spec.serves === undefined;
     this.#jobs.set(job, getsAll ? this.#withLargeProducts(scanned.value) : scanned.value);
@@ -261,6 +269,7 @@ export class ProjectService {
     const steps = prepare.ok ? stepsBeforeCommand(scanned, prepare.value) : [];
     const nodeName = report.would_run_on ?? node;
     const announced = this.installNotices(scanned, node, nodeName, steps);
+    if (this.fullQuotas.has(node)) announced.push(fullQuotaNotice(nodeName));
     return { ...report, notices: [...report.notices, ...unsyncedNotices(scanned), ...announced] };
   }
 
@@ -368,7 +377,7 @@ export class ProjectService {
   }
 
   /** Counts the project's unfinished jobs whose files may be sent to another node. */
-  countJobsOf({ key }: Project): number {
+  countJobsOf({ key }: Pick<Project, 'key'>): number {
     return [...this.#jobs.values()].filter(({ project }) => project.key === key).length;
   }
 

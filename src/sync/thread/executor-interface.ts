@@ -185,6 +185,8 @@ export interface TreeRemoval {
   readonly bytes: number;
   /** The trees that stay because of their only copies. */
   readonly kept: readonly OnlyCopies[];
+  /** The projects whose trees stay for another reason. */
+  readonly busy: readonly { readonly name: string; readonly why: 'in use' | 'unsettled' }[];
 }
 
 /**

@@ -36,6 +36,7 @@ import type { Writer } from '../files/change-list.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
 import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
@@ -149,9 +150,11 @@ export class ExecutorOperations {
    * A private tree is overwritten for its next command, so only one that is spare is used again.
    */
   async #lease(request: OpenRequest): Promise<Tree | null> {
-    const trees = request.isPrivate ? this.trees.of(request.origin, request.project) : [];
+    const trees = this.trees.of(request.origin, request.project);
+    for (const tree of trees) tree.forgetRemoval();
+
     const lastUsedFirst = trees
-      .filter(({ name }) => name !== SHARED_TREE)
+      .filter(({ name }) => request.isPrivate && name !== SHARED_TREE)
       .sort((a, b) => b.record.usedMs - a.record.usedMs);
     for (const tree of lastUsedFirst) {
       const leased = await this.spare.ifSpare(tree, () => this.trees.lease(request, tree));
@@ -295,7 +298,7 @@ export class ExecutorOperations {
   }
 
   /**
-   * Releases the tree, whose files stay.
+   * Releases the tree, whose files stay unless its work tree was removed.
    * @param isUnused the command has never started
    */
   async close(id: string, isUnused = false): Promise<void> {
@@ -305,6 +308,7 @@ export class ExecutorOperations {
     tree.update({ usedMs: Date.now() });
     // No round will come for a private tree whose command has never started.
     if (isUnused && tree.name !== SHARED_TREE) tree.settle();
+    if (tree.removal !== null) await this.#removeAbandoned(tree);
   }
 
   /** Finds the tree of an attempt again after a restart of the daemon; null if there is none. */
@@ -404,18 +408,24 @@ export class ExecutorOperations {
   ): Promise<TreeRemoval> {
     const removed: string[] = [];
     const kept: OnlyCopies[] = [];
+    const busy: TreeRemoval['busy'][number][] = [];
     let bytes = 0;
     for (const { name, root, trees } of projects) {
       await this.#waitForCalls(trees);
-      if (trees.some(({ leases }) => leases.size > 0)) continue;
+      if (trees.some(({ leases }) => leases.size > 0)) {
+        busy.push({ name, why: 'in use' });
+        continue;
+      }
       for (const tree of trees) await remove(tree);
 
       const staying = trees.filter((tree) => this.trees.find(tree.id) === tree);
       for (const tree of trees) if (!staying.includes(tree)) bytes += tree.record.bytes;
       if (staying.length === 0) removed.push(name);
       kept.push(...staying.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
+      const unexplained = staying.find(({ record }) => record.kept === undefined);
+      if (unexplained) busy.push({ name, why: unexplained.isUnsettled ? 'unsettled' : 'in use' });
     }
-    return { removed, bytes, kept };
+    return { removed, bytes, kept, busy };
   }
 
   /**
@@ -428,14 +438,33 @@ export class ExecutorOperations {
   }
 
   /**
+   * Notes that these work trees were removed at their origin.
+   * @returns those that have a tree which no proof has kept since that was first noted
+   */
+  async noteGone(origin: NodeId, projects: readonly string[], budget: Budget): Promise<string[]> {
+    const trees = projects.flatMap((project) => this.trees.of(origin, project));
+    for (const tree of trees) tree.noteRemoval(budget);
+    const unjudged = trees.filter(({ record }) => record.kept === undefined);
+    return [...new Set(unjudged.map(({ project }) => project))];
+  }
+
+  /**
    * Removes the spare trees of projects deleted at their origin.
    * @param isForGood they were trials, so all trees go
    */
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     for (const tree of projects.flatMap((project) => this.trees.of(origin, project))) {
       if (isForGood) await this.spare.giveUp(tree);
-      else if (tree.leases.size === 0) await this.#removeIfIdle(tree);
+      else await this.#removeAbandoned(tree);
     }
+  }
+
+  /** This waits in the tree's queue, since the last calls of a round may still be under way. */
+  #removeAbandoned(tree: Tree): Promise<void> {
+    return this.queue.run(tree.id, async () => {
+      const isDue = tree.removal !== null && this.trees.find(tree.id) === tree;
+      if (isDue) await this.spare.removeIfProved(tree);
+    });
   }
 
   /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */

@@ -59,6 +59,14 @@ export const mirrorsIn = (workspaces: string): string => join(workspaces, 'mirro
  */
 export type ProjectFiles = Omit<OriginOperations, 'enqueue' | 'loaded'>;
 
+export interface RemovedWorkTree extends Pick<Project, 'key' | 'root'> {
+  readonly hasOpenJob: boolean;
+}
+
+/** A store that has followed a renamed folder has the same key, but another root. */
+const findRemoved = (project: Project, all: readonly RemovedWorkTree[]) =>
+  all.find(({ key, root }) => key === project.key && root === project.root);
+
 export class OriginOperations {
   readonly #settings: ThreadSettings;
   readonly #stores: ProjectStores;
@@ -236,7 +244,7 @@ export class OriginOperations {
     return last?.batch ?? last?.jobs[0] ?? null;
   }
 
-  async listStores(): Promise<readonly OwnProjectReport[]> {
+  async listStores(removed: readonly RemovedWorkTree[] = []): Promise<readonly OwnProjectReport[]> {
     const stores = [];
     for (const project of this.#stores.projects()) {
       const waitingSets = this.#stores.setsOf(project).filter(isWaiting);
@@ -246,6 +254,7 @@ export class OriginOperations {
         root: project.root,
         bytes: await this.#bytesOf(project),
         waiting: waitingJobs,
+        ...(findRemoved(project, removed) && { is_removed: true }),
       });
     }
     return stores;
@@ -253,11 +262,12 @@ export class OriginOperations {
 
   /**
    * Empties the stores of these projects. With null it trims all, but keeps held changes and the
-   * texts for merges.
+   * texts for merges. The store of a removed work tree goes whole, unless it is still needed.
    */
   async freeStores(
     names: readonly string[] | null,
     conflictsFolder: string,
+    removedWorkTrees: readonly RemovedWorkTree[],
   ): Promise<ApiResults['workspaces_rm']> {
     const isNamed = (project: Project): boolean =>
       names === null || names.includes(nameOf(project));
@@ -270,12 +280,33 @@ export class OriginOperations {
       const { hasEvicted, keepsHeldChanges } = await this.enqueue(project, (store) =>
         freeStore(store, names === null ? 'trim' : 'empty', conflictsFolder),
       );
+      const workTree = findRemoved(project, removedWorkTrees);
+      const isRemoved = workTree !== undefined;
+      const isDropped = isRemoved && !workTree.hasOpenJob && (await this.#dropIfSpare(project));
+      if (isRemoved && !isDropped && !keepsHeldChanges)
+        notices.push(`the store of ${project.root} stays, since a job or its round has not ended`);
       bytes += Math.max(0, bytesBefore - (await this.#bytesOf(project)));
 
       if (keepsHeldChanges) notices.push(keptChangesText(project));
-      else if (names !== null || hasEvicted) removed.push(nameOf(project));
+      else if (names !== null || hasEvicted || isDropped) removed.push(nameOf(project));
     }
     return { removed, bytes, notices };
+  }
+
+  #dropIfSpare(project: Project): Promise<boolean> {
+    return this.enqueue(project, ({ shelf, intentions }) => {
+      // An open intention may be the only reference to the content that its placing replaced.
+      const isNeeded = shelf.all.some(([, set]) => isWaiting(set)) || intentions.all.size > 0;
+      if (isNeeded || existsSync(project.root) || !this.#stores.hasOneUser(project)) return false;
+
+      this.#stores.unload(project.key);
+      this.#removeFoldersOf(project);
+      return true;
+    });
+  }
+
+  #removeFoldersOf(project: Project): void {
+    for (const folder of this.#foldersOf(project)) rmSync(folder, { recursive: true, force: true });
   }
 
   async #bytesOf(project: Project): Promise<number> {
@@ -294,10 +325,7 @@ export class OriginOperations {
 
   /** Removes all that is stored about a project, its shelf and its mirrors included. */
   forgetProject(project: Project): Promise<void> {
-    return this.#stores.enqueueUnloaded(project, () => {
-      for (const folder of this.#foldersOf(project))
-        rmSync(folder, { recursive: true, force: true });
-    });
+    return this.#stores.enqueueUnloaded(project, () => this.#removeFoldersOf(project));
   }
 
   /**

@@ -53,12 +53,40 @@ export async function evidenceOf(
   const ofOldOrigin = contentsOfOldOrigin(tree);
   if (ofOldOrigin !== null) return evidenceOfOldOrigin(tree, ofOldOrigin);
   const record = new AgreedRecord(tree.meta);
-  if (record.version === null) return evidenceOfHashCache(tree);
-  return evidenceOfRecord(
-    record,
-    new DependencyRecord(tree),
-    new Repositories({ root: tree.root, scratch: tree.meta, env, side: 'there' }),
-  );
+  const repositories = new Repositories({
+    root: tree.root,
+    scratch: tree.meta,
+    env,
+    side: 'there',
+  });
+  if (record.version !== null)
+    return evidenceOfRecord(record, new DependencyRecord(tree), repositories);
+  if (tree.removal !== null && tree.isUnsettled) return evidenceAfterFirstJob(tree, repositories);
+  return evidenceOfHashCache(tree);
+}
+
+/**
+ * A large tree gets its record only after its first job. If the work tree is removed before that,
+ * no round has seen what the job made, so neither machine code nor a name makes a folder spare.
+ */
+async function evidenceAfterFirstJob(tree: Tree, repositories: Repositories): Promise<Evidence> {
+  const ofHashCache = await evidenceOfHashCache(tree);
+  const dependencies = new DependencyRecord(tree);
+  return {
+    ...ofHashCache,
+    isRemakeable: (found) => dependencies.isRemakeable(found),
+    isCopiedRepository: async (folder) => {
+      const repository = repositories.find(folder);
+      if (repository === null || !(await ofHashCache.isCopiedRepository(folder))) return false;
+      return hasNothingStaged(repository).catch(asUnproved);
+    },
+  };
+}
+
+/** What git can't read is not proved to be a copy. */
+function asUnproved(error: unknown): false {
+  ignoreGitOrDiskFailure(error);
+  return false;
 }
 
 async function hasOneOf(contents: readonly string[], found: FoundContent): Promise<boolean> {
@@ -95,13 +123,7 @@ function evidenceOfRecord(
       const agreed = agreedRepositories.get(folder);
       const repository = repositories.find(folder);
       if (agreed === undefined || repository === null) return false;
-      try {
-        return await holdsNothingNew(repository, agreed);
-      } catch (error) {
-        // What git can't read is not proved to be a copy.
-        ignoreGitOrDiskFailure(error);
-        return false;
-      }
+      return holdsNothingNew(repository, agreed).catch(asUnproved);
     },
     // Only a copied repository is entered, and `holdsNothingNew` has covered all its refs.
     isCopiedRef: () => Promise.resolve(true),
@@ -120,7 +142,10 @@ async function holdsNothingNew(repository: Repository, agreed: AgreedRepository)
   if (newCommit !== '') return false;
 
   // The fingerprint covers the index, but also changes when nothing is gained, as by `git gc`.
-  if (fingerprint === agreed.mark) return true;
+  return fingerprint === agreed.mark || hasNothingStaged(repository);
+}
+
+async function hasNothingStaged(repository: Repository): Promise<boolean> {
   const staged = await repository.run(['diff-index', '--cached', '--name-only', 'HEAD', '--']);
   return staged === '';
 }

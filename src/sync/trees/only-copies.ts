@@ -12,6 +12,7 @@ import { summedUp } from '../rules/round/left-there.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
+import { findAbandonedBuilds } from './abandoned-builds.ts';
 import { type Evidence, evidenceOf, type EvidenceSources } from './evidence.ts';
 import type { Tree } from './tree.ts';
 
@@ -39,7 +40,10 @@ export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promis
   // A job may have put a link in the place of this folder. Removing that link removes nothing else.
   if (lstatSync(tree.parentFolder, { throwIfNoEntry: false })?.isDirectory() !== true) return [];
   const proof = new Proof(await evidenceOf(tree, sources));
-  await walkAfresh(tree.root, 'tree', (found) => proof.visit(found));
+  const isAbandonedBuild = await findAbandonedBuilds(tree);
+  await walkAfresh(tree.root, 'tree', (found) =>
+    isAbandonedBuild(found.path) ? 'skip' : proof.visit(found),
+  );
   return [...proof.sums(), ...(await besideRoot(tree))];
 }
 

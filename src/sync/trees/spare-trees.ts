@@ -79,12 +79,13 @@ export class SpareTrees {
   }
 
   async #ifProved<T>(tree: Tree, use: () => T | Promise<T>): Promise<T | null> {
-    const { usedMs } = tree.record;
+    const { usedMs, removal } = tree.record;
     if (tree.leases.size > 0 || !(await this.prove(tree))) return null;
     // A command may have come, and even gone, during the walk.
     const isUntouched =
       this.#exists(tree) && tree.leases.size === 0 && tree.record.usedMs === usedMs;
-    return isUntouched ? use() : null;
+    const isPathInUseAgain = removal !== undefined && tree.removal === null;
+    return isUntouched && !isPathInUseAgain ? use() : null;
   }
 
   #exists(tree: Tree): boolean {

@@ -66,13 +66,14 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees that were not used for `keepDays`, then more until each origin fits into
-   * its quota.
+   * Removes spare trees of removed work trees and those that were not used for `keepDays`, then more
+   * until each origin fits into its quota.
    */
   async sweep(keepDays: number): Promise<void> {
     for (const tree of this.#trees.all()) {
       const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
-      if (isOld && (await this.#spare.removeIfSpare(tree))) continue;
+      const isDue = isOld || tree.removal !== null;
+      if (isDue && (await this.#spare.removeIfSpare(tree))) continue;
       // Measuring updates the recorded size, by which `#shrink` decides below.
       if (tree.leases.size === 0) await this.bytesOf(tree);
     }
@@ -92,7 +93,7 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees, longest unused first, except `exempt`.
+   * Removes spare trees except `exempt`: those of removed work trees, then the longest unused.
    * @returns the bytes left of `bytesMax`, maybe negative
    */
   async #shrink(origin: NodeId, bytesMax: number, exempt: Tree | null): Promise<number> {
@@ -103,7 +104,8 @@ export class TreeQuota {
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
 
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
-    for (const tree of oldestFirst)
+    const rankOf = ({ removal }: Tree): number => (removal === null ? 1 : 0);
+    for (const tree of oldestFirst.toSorted((a, b) => rankOf(a) - rankOf(b)))
       if (bytesLeft() < 0 && tree !== exempt) await this.#spare.removeIfSpare(tree);
     return bytesLeft();
   }

@@ -7,6 +7,7 @@ import { ifThere, namesIn, NO_ACCESS, NO_ROOM, textIn } from '../../platform/fil
 import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
 import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
+import type { Budget } from '../rules/round/carried-products.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
 const LEASE = 'lease-';
@@ -31,6 +32,16 @@ const recordSchema = z.looseObject({
   holdsOnlyCopies: z.boolean().optional(),
   /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
   isThrowaway: z.boolean().optional(),
+  /**
+   * The origin has said that the work tree is removed. Earlier releases would keep this field when
+   * a job uses the tree again, so it holds only while its `usedMs` is the record's.
+   */
+  removal: z
+    .object({
+      budget: z.object({ bytesMax: z.number(), filesMax: z.number() }),
+      usedMs: z.number(),
+    })
+    .optional(),
   /** The only copies that the last proof found, and when. */
   kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
   /**
@@ -94,6 +105,7 @@ export class Tree {
     this.parentFolder = join(projectFolder, key.name);
     this.meta = `${this.parentFolder}.slot`;
     this.#record = record;
+    if (record.removal?.usedMs !== record.usedMs) this.update({ removal: undefined });
     this.#readLeases();
   }
 
@@ -136,6 +148,24 @@ export class Tree {
     return this.#record;
   }
 
+  /** Null unless the work tree was removed at its origin, and no job has used its path since. */
+  get removal(): { readonly budget: Budget } | null {
+    return this.#record.removal ?? null;
+  }
+
+  /** @param budget the origin's budget for ignored files */
+  noteRemoval(budget: Budget): void {
+    if (this.removal !== null) return;
+    this.update({ removal: { budget, usedMs: this.#record.usedMs }, kept: undefined });
+    this.saveIfRoom();
+  }
+
+  forgetRemoval(): void {
+    if (this.removal === null) return;
+    this.update({ removal: undefined });
+    this.save();
+  }
+
   update(change: Partial<TreeRecord>): void {
     this.#record = { ...this.#record, ...change };
   }
@@ -146,6 +176,7 @@ export class Tree {
     const record = {
       ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}),
       ...Object.fromEntries(definedFields),
+      ...(this.removal && { removal: { ...this.removal, usedMs: this.#record.usedMs } }),
     };
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
@@ -214,10 +245,10 @@ export class Tree {
 
   /**
    * No command uses the tree, and no round has changes to fetch. Before it may go, `onlyCopiesIn`
-   * must find none.
+   * must find none. No round will come for a removed work tree.
    */
   get isIdle(): boolean {
-    return this.#leases.size === 0 && !this.isUnsettled;
+    return this.#leases.size === 0 && (!this.isUnsettled || this.removal !== null);
   }
 
   /** Notes that the origin has all changes that jobs made in the tree. */

@@ -2,6 +2,7 @@ import {
   existsSync,
   mkdirSync,
   readdirSync,
+  readFileSync,
   realpathSync,
   renameSync,
   rmSync,
@@ -20,6 +21,7 @@ import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 const temporary = temporaryFolders();
 const origin = 'a'.repeat(52) as NodeId;
 const project = '0'.repeat(32);
+const BUDGET = { bytesMax: 1000, filesMax: 1000 };
 
 let folder: string;
 let executor: ExecutorOperations;
@@ -95,6 +97,7 @@ it('an executor leaves nothing of trees that two callers remove at once, even if
   const holder = dirname(trees[0]?.tree ?? '');
   rmSync(holder, { recursive: true });
   symlinkSync('nowhere', holder);
+  await executor.noteGone(origin, [project], BUDGET);
   await Promise.all([executor.removeGone(origin, [project]), executor.remove(null)]);
   expect(origins()).toEqual([]);
 });
@@ -113,6 +116,52 @@ it('an executor keeps a tree whose record is damaged for as long as it holds fil
   await executor.close((await open('shared')).id);
   await sweepAsIfAllHadExpired();
   expect(origins()).toEqual([]);
+});
+
+describe('a tree whose changes no round has fetched', () => {
+  async function withRunningJob(): Promise<OpenedTree> {
+    const opened = await open('shared');
+    const changesGoHome = true;
+    await executor.begin(opened.id, '{}', changesGoHome);
+    return opened;
+  }
+
+  it('the tree of a removed work tree goes with the end of its job, also after a restart', async () => {
+    const { id, tree } = await withRunningJob();
+    await executor.noteGone(origin, [project], BUDGET);
+    await executor.removeGone(origin, [project]);
+    expect(existsSync(tree)).toBe(true);
+    restart();
+    await executor.close(id);
+    expect(existsSync(tree)).toBe(false);
+  });
+
+  it('a work tree no longer counts as removed once a job uses its path, in whichever tree', async () => {
+    const { id, tree } = await withRunningJob();
+    await executor.noteGone(origin, [project], BUDGET);
+    await open('private');
+    restart();
+    await executor.close(id);
+    expect(existsSync(tree)).toBe(true);
+  });
+
+  it('a work tree no longer counts as removed once an earlier release has used its tree', async () => {
+    const { id, tree } = await withRunningJob();
+    await executor.noteGone(origin, [project], BUDGET);
+    const file = `${dirname(tree)}.slot/slot.json`;
+    const record = JSON.parse(readFileSync(file, 'utf8')) as { usedMs: number };
+    writeFileSync(file, JSON.stringify({ ...record, usedMs: record.usedMs + 1 }));
+    restart();
+    await executor.close(id);
+    expect(existsSync(tree)).toBe(true);
+  });
+
+  it('an executor says why it keeps a tree without only copies', async () => {
+    const { id } = await withRunningJob();
+    expect((await executor.remove(null)).busy).toMatchObject([{ why: 'in use' }]);
+    await executor.close(id);
+    expect((await executor.remove(null)).busy).toMatchObject([{ why: 'unsettled' }]);
+  });
 });
 
 describe('the paths of trees', () => {

@@ -23,6 +23,8 @@ import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
 import type { LeaseKey } from '../../rules/sync-events.ts';
 import type { TreeLink } from '../../thread/tree-channel.ts';
 import { dependenciesTo, type JobProject, linkedRepositoryOf } from '../job-project.ts';
+import { fullQuotaNotice } from '../full-quotas.ts';
+import { reportRemovedAhead } from '../removed-work-trees.ts';
 import { TREES_MAX } from '../round-records.ts';
 import { projectKeyOf } from '../tree-jobs.ts';
 import type {
@@ -67,6 +69,7 @@ export interface FirstCopiesOptions extends Pick<
   | 'rounds'
   | 'jobs'
   | 'registry'
+  | 'announce'
 > {
   readonly isRunningCommands: () => boolean;
 }
@@ -104,13 +107,21 @@ export class FirstCopies {
    */
   async send(job: JobId, spec: JobSpec, targets: readonly CopyTarget[]): Promise<void> {
     const copy = this.#chooseCopy(job, spec, targets);
-    if (copy === null) return;
+    if (copy === null) return this.#tellOfFullQuotas(job, targets);
 
+    void reportRemovedAhead(copy.node, this.#options.registry, this.#options);
     this.#isSending = true;
     const sent = await this.#sendUnderLease(copy).catch((error: unknown) => err(messageOf(error)));
     this.#isSending = false;
 
     this.#conclude(copy, sent);
+    this.#tellOfFullQuotas(job, targets);
+  }
+
+  #tellOfFullQuotas(job: JobId, targets: readonly CopyTarget[]): void {
+    const { projects, announce } = this.#options;
+    for (const { node, name } of targets)
+      if (projects.fullQuotas.has(node)) announce(job, fullQuotaNotice(name));
   }
 
   receive(from: NodeId, message: StartMessage): void {
@@ -189,6 +200,8 @@ export class FirstCopies {
 
     const pace = (answering: Promise<Uint8Array>) => this.#pace(answering, signal);
     const { fault, sent } = await rounds.run({ terms, why: 'first copy', signal, pace });
+    if (fault?.code === 'quota') projects.fullQuotas.noteRefused(node, scanned.project.key);
+    if (fault === null) projects.fullQuotas.noteSent(node, scanned.project.key, sent.bytes);
     return fault === null ? ok(sent) : err(fault.message);
   }
 

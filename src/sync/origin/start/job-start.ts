@@ -28,7 +28,8 @@ import {
   type RoundOutcome,
   type TreeTerms,
 } from '../../thread/origin-interface.ts';
-import { reportRemoved } from '../removed-work-trees.ts';
+import { fullQuotaNotice } from '../full-quotas.ts';
+import { reportRemoved, reportRemovedAhead } from '../removed-work-trees.ts';
 import type { Comparison } from '../installs/installs.ts';
 import { withPnpmStore } from '../installs/pnpm-store.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
@@ -118,6 +119,7 @@ export class JobStart {
     const earlier = starts.get(this.job.key.job);
     if (earlier !== undefined) earlier.#abort.abort();
     starts.set(this.job.key.job, this);
+    void reportRemovedAhead(this.job.node, this.#options.registry, this.#options);
     void this.#failOnError(() => this.#scanAndSend());
   }
 
@@ -417,7 +419,7 @@ export class JobStart {
     const { scanned } = this.#stage;
     const { cwd, notices, package_notices: packageNotices } = ready;
     const { key, node, grantedAtMs } = this.job;
-    const { log, notify, post, registry } = this.#options;
+    const { log, notify, post, registry, projects } = this.#options;
 
     this.#shared.starts.delete(key.job);
     log.info('project sent', { job: key.job, node, ms: Math.round(nowMs() - grantedAtMs) });
@@ -428,6 +430,7 @@ export class JobStart {
     ];
     notify(key.job, [...ownNotices, ...notices], this.#sent, packageNotices);
     this.#comparison?.noteAccepted();
+    projects.fullQuotas.noteSent(node, scanned.project.key, this.#sent.bytes);
     post({ kind: 'synced', ...key, cwd });
 
     // The registry is written last: it only speeds up the next job, and this command should not
@@ -462,7 +465,16 @@ export class JobStart {
 
     this.giveUp();
     log.info('files were not sent', { job: key.job, node, code: fault.code, why: fault.message });
+    if (fault.code === 'quota') this.#noteFullQuota();
     post(failureForScheduler(key, fault));
+  }
+
+  #noteFullQuota(): void {
+    if (this.#stage.name === 'scanning') return;
+    const { key, spec, node, nodeName } = this.job;
+    this.#options.projects.fullQuotas.noteRefused(node, this.#stage.scanned.project.key);
+    // A job that names its node fails, and its error says why.
+    if (spec.target.kind !== 'node') this.#options.announce(key.job, fullQuotaNotice(nodeName));
   }
 
   async #failOnError(step: () => Promise<void>): Promise<void> {

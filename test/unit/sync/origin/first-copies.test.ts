@@ -44,6 +44,14 @@ test('a node does not count as having a tree if its first copy has failed', asyn
   expect(rig.registry.nodes).toEqual([]);
 });
 
+test('each command that stays for want of a first copy is told of a full quota', async () => {
+  const rig = newRig();
+  rig.tell = () => ({ fault: { code: 'quota', message: 'no room' } });
+  for (const job of [1, 2]) await awaited(rig.stayHere(job));
+  const notices = [expect.stringContaining('beta had no room')];
+  expect([...rig.notices.values()]).toEqual([notices, notices]);
+});
+
 test.each<{ when: string; arrange: (rig: RoundsRig) => unknown }>([
   { when: 'sync.send_ahead is off', arrange: (rig) => (rig.config.sync.send_ahead = false) },
   { when: 'the node speaks protocol 4', arrange: (rig) => (rig.protocol = 4) },

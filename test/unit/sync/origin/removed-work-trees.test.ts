@@ -2,12 +2,15 @@ import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
+import { configSchema } from '../../../../src/settings/config-schema.ts';
 import { reportRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';
+const config = configSchema.parse({});
 
 interface Case {
+  readonly isLocked?: true;
   readonly gone: readonly string[];
   /** An empty folder takes the place of `disk`, as after an unmount. */
   readonly isCovered?: true;
@@ -31,10 +34,11 @@ it.each<[string, Case]>([
     { gone: ['disk'], isRemoved: false },
   ],
   ['lies on a bind mount that is not mounted', { gone: [], isCovered: true, isRemoved: false }],
+  ['is missing, and locked', { gone: ['disk/work'], isLocked: true, isRemoved: false }],
   ['is missing with its repository', { gone: ['disk/work', 'app'], isRemoved: false }],
 ])(
   'a work tree counts as removed only if it is gone for good: one that %s',
-  async (_, { gone, isCovered, isRemoved }) => {
+  async (_, { gone, isCovered, isLocked, isRemoved }) => {
     const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
     onTestFinished(() => rmSync(top, { recursive: true }));
     const tree = { root: join(top, 'disk/work'), repository: join(top, 'app/.git') };
@@ -43,6 +47,7 @@ it.each<[string, Case]>([
       'disk/other': '',
       [`${RECORD}/gitdir`]: `${tree.root}/.git\n`,
     });
+    if (isLocked) writeTree(top, { [`${RECORD}/locked`]: '' });
     for (const path of gone) rmSync(join(top, path), { recursive: true });
     if (isCovered) {
       renameSync(join(top, 'disk'), join(top, 'away'));
@@ -54,7 +59,7 @@ it.each<[string, Case]>([
     };
     const link = { protocol: 4, send: vi.fn(() => true) };
 
-    await reportRemoved(registry as never, { link: () => link } as never);
+    await reportRemoved(registry as never, { link: () => link, config } as never);
 
     expect(link.send).toHaveBeenCalledTimes(isRemoved ? 1 : 0);
   },
@@ -77,8 +82,8 @@ it('a work tree whose check fails keeps no other from being reported as removed'
   const link = { protocol: 4, send: vi.fn(() => true) };
   const log = { warn: vi.fn() };
 
-  await reportRemoved(registry as never, { link: () => link, log } as never);
+  await reportRemoved(registry as never, { link: () => link, log, config } as never);
 
-  expect(link.send.mock.calls).toEqual([[{ t: 'ws.gone', projects: ['removed'] }]]);
+  expect(link.send.mock.calls).toMatchObject([[{ t: 'ws.gone', projects: ['removed'] }]]);
   expect(log.warn.mock.calls).toMatchObject([[expect.any(String), { root: unusablePath }]]);
 });

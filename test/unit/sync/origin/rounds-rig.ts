@@ -203,6 +203,7 @@ export class RoundsRig {
       projects,
       rounds,
       receiverOf: () => null,
+      announce: (job, notice) => void this.notices.set(job, [notice]),
       isRunningCommands: () => this.isRunningCommands,
     });
     this.starts = new JobStarts({
