@@ -72,12 +72,22 @@ const SYNTAXES = byNames<Syntax>({
 /** These do something else than run the tests that their operands choose. */
 const OTHER_VITEST_COMMAND = /^(?:bench|dev|init|list|related|typecheck|watch)$/;
 
+/** The package manager that starts an installed program after these words. */
+const MANAGER_OF_LAUNCHER: ReadonlyMap<string, string> = new Map([
+  ['npx', 'npm'],
+  ['pnpm', 'pnpm'],
+  ['pnpm exec', 'pnpm'],
+  ['yarn', 'yarn'],
+]);
+
 /** The one call of a line whose tests are chosen. */
 export interface RunnerCall {
   readonly runner: string;
   readonly call: Invocation;
   /** The words of the line's other commands, and its variables. */
   readonly around: Words;
+  /** For a line such as `npx vitest`, the `around` of an `npm test` that starts only that runner. */
+  readonly aroundInScript: Words | null;
   readonly args: Words;
   readonly syntax: Syntax;
 }
@@ -115,7 +125,21 @@ export function runnerCallOf(
   const words = textsOf(call.args);
   const hasSubcommand =
     syntax.subcommand !== undefined || (runner === 'vitest' && words[0] === 'run');
-  return { runner, call, around, syntax, args: words.slice(hasSubcommand ? 1 : 0) };
+  const args = words.slice(hasSubcommand ? 1 : 0);
+  const aroundInScript = aroundInTestScript(counted, folderOf(call));
+  return { runner, call, around, aroundInScript, syntax, args };
+}
+
+/** A script with a `pretest` or a variable has further words, so its pass does not fit these. */
+function aroundInTestScript(calls: readonly Invocation[], folder: string): Words | null {
+  const [launcher, call, ...others] = calls;
+  if (launcher === undefined || call === undefined || others.length > 0) return null;
+  if (call.scripts.length > 0 || Object.keys(call.assigned).length > 0) return null;
+
+  const words = ownWordsOf(launcher, call);
+  const manager = MANAGER_OF_LAUNCHER.get(words.slice(0, -1).join(' '));
+  if (manager === undefined || words.at(-1) !== call.name) return null;
+  return [folder, manager, 'test', ';', folder, call.name, ';'];
 }
 
 function syntaxOf({ name, args }: Invocation): Syntax | undefined {
@@ -171,9 +195,19 @@ function sortWords({ args, syntax }: RunnerCall, takesValue: boolean): SortedWor
   return sorted;
 }
 
-/** @param isInSuite whether the runner would come to this path if it were given none */
-export function selectionOf(call: RunnerCall, isInSuite: (path: string) => boolean): TestSelection {
-  const { around, syntax } = call;
+/** Takes the name of a test off its path, as in `test_a.py::test_adds`. */
+export const fileOf = (path: string): string => path.replace(/::.*/s, '');
+
+/**
+ * @param isInSuite whether the runner would come to this path if it were given none
+ * @param foldersOf the words for each folder that the runner would search for this path
+ */
+export function selectionOf(
+  call: RunnerCall,
+  isInSuite: (path: string) => boolean,
+  foldersOf: (path: string) => Words = () => [],
+): TestSelection {
+  const { around, aroundInScript, syntax } = call;
   // Only the runner knows whether the word after an unknown option is its value, as in `-m slow`, or
   // a path, as in `-race ./store`. Both readings are tried. The wrong one does no harm: it takes the
   // value from an option that needs one, and such a line has never passed.
@@ -182,18 +216,28 @@ export function selectionOf(call: RunnerCall, isInSuite: (path: string) => boole
 
   // Each further path or name adds tests. So all of them are removed or none: if only `b` were, a
   // pass of `pytest a` would vouch for `pytest a b`, which runs more.
-  const wholes = readings.flatMap(({ others, paths, names }) => {
-    const files = paths.map((path) => path.replace(/::.*/s, ''));
-    const all = files.every(isInSuite) ? [syntax.allPaths ?? []] : [];
+  const widerArgs = readings.flatMap((reading) => {
+    const { others, paths, names } = reading;
+    const files = paths.map(fileOf);
+    // A folder in place of an option's value may well have passed, as in `--deselect e2e`. Go has no
+    // option that leaves out a path.
+    const arePaths = reading === withValues || call.runner === 'go';
+    const folders = arePaths ? commonWords(files.map(foldersOf)).map((folder) => [folder]) : [];
+    const all = files.every(isInSuite) ? [...folders, syntax.allPaths ?? []] : [];
     return [paths, files, ...all].flatMap((wider) => [
-      [...around, ...others, ...wider, ...names],
-      [...around, ...others, ...wider],
+      [...others, ...wider, ...names],
+      [...others, ...wider],
     ]);
   });
+  const starts = aroundInScript === null ? [around] : [around, aroundInScript];
+  const wholes = starts.flatMap((start) => widerArgs.map((args) => [...start, ...args]));
   return {
     own: [...around, ...withValues.others, ...withValues.paths, ...withValues.names],
     wholes,
   };
 }
+
+const commonWords = ([first = [], ...others]: readonly Words[]): Words =>
+  first.filter((word) => others.every((words) => words.includes(word)));
 
 const textsOf = (words: Invocation['args']): string[] => words.map(({ text }) => text);

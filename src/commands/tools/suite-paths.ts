@@ -1,13 +1,21 @@
 // vitest and jest only look for a path among the files of their suite. pytest and Go also run a path
 // that their suite leaves out, and a pass of the suite says nothing about such a one.
-import { basename, join, relative, resolve } from 'node:path';
+import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { holdsPath } from '../../util/index.ts';
+import { holdsPath, matchesPath, pathPattern } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
-import { runnerCallOf, selectionOf, type TestSelection } from '../rules/test-selection.ts';
+import {
+  fileOf,
+  type RunnerCall,
+  runnerCallOf,
+  selectionOf,
+  type TestSelection,
+} from '../rules/test-selection.ts';
 import { PYTEST_INI } from '../rules/tools/tool-reads.ts';
+import { wordsIn } from '../rules/word-lists.ts';
+import { readScripts } from './project-files.ts';
 import { type Caller, directoryOf } from './tool-calls.ts';
 
 /** `./...` leaves out `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
@@ -16,6 +24,12 @@ const GO_PACKAGE = /^\.(?:\/(?![._]|vendor\b|testdata\b)[\w-]+)*(?:\/|\/\.\.\.)?
 const FOUND_BY_PYTEST = /^(?:[^.]*|test_.*\.py|.*_test\.py)$/;
 /** With these options, pytest runs in another folder or has other settings than those read here. */
 const OTHER_SETTINGS = /^(?:-[Cco]|--(?:directory|config-file|override-ini|rootdir))/;
+const IGNORED_PATH = /(?<=--ignore[= ])[^\s"']+/g;
+/** These leave out paths that IGNORED_PATH does not find, as in `["--ignore", "e2e"]`. */
+const UNREAD_IGNORE = /--ignore(?:-glob|(?![\w-]|[= ][\w./]))/;
+const DEFAULT_NORECURSEDIRS = wordsIn('*.egg .* _darcs build CVS dist node_modules venv {arch}');
+/** The pass of a deeper folder covers no paths. */
+const FOLDER_DEPTH_MAX = 12;
 
 /** Undefined if the line starts no test runner whose words are known. */
 export async function testSelectionOf(
@@ -25,30 +39,98 @@ export async function testSelectionOf(
 ): Promise<TestSelection | undefined> {
   const found = runnerCallOf(invocations, lists, (one) => relative(cwd, directoryOf(one, cwd)));
   if (found === null) return undefined;
-  if (found.runner === 'go') return selectionOf(found, (path) => GO_PACKAGE.test(path));
-  if (found.runner !== 'pytest') return selectionOf(found, () => true);
-
-  const words = [...found.around, ...found.args];
-  if (words.some((word) => OTHER_SETTINGS.test(word))) return selectionOf(found, () => false);
 
   const folder = directoryOf(found.call, cwd);
+  const fitsScript = found.aroundInScript !== null && (await hasPlainTestScript(folder, reader));
+  const call = fitsScript ? found : { ...found, aroundInScript: null };
+  if (call.runner === 'pytest') return pytestSelectionOf(call, folder, reader);
+  if (call.runner === 'go') {
+    const patternsOf = (path: string) => foldersDownTo(path, folder).map((one) => `${one}/...`);
+    return selectionOf(call, (path) => GO_PACKAGE.test(path), patternsOf);
+  }
+  return selectionOf(
+    call,
+    () => true,
+    (filter) => foldersOfFilter(filter, folder),
+  );
+}
+
+/** A script such as `vitest run || true` passes whatever its tests do. */
+async function hasPlainTestScript(folder: string, reader: SmallFileReader): Promise<boolean> {
+  if (!(await reader.exists(join(folder, 'package.json')))) return false;
+  return /^[^;&|\n]+$/.test((await readScripts(folder, reader))['test'] ?? '');
+}
+
+/** For `a/b`, these are `.`, `./a` and `./a/b`. There are none for a path outside of the folder. */
+function foldersDownTo(named: string, folder: string): string[] {
+  const path = resolve(folder, named);
+  if (!holdsPath(folder, path)) return [];
+  const names = ['.', ...relative(folder, path).split('/', FOLDER_DEPTH_MAX).filter(Boolean)];
+  return names.map((_, at) => names.slice(0, at + 1).join('/'));
+}
+
+/** A pass is stored under its words as they were typed. */
+const spellingsOf = (folder: string): string[] =>
+  [folder, join(folder)].flatMap((one) => [one, `${one}/`]);
+
+/**
+ * vitest and jest search all paths for a word, so `test` finds more than the folder `test/` has. So
+ * does `src/a|b`, which jest reads as a regular expression.
+ */
+function foldersOfFilter(filter: string, folder: string): string[] {
+  if (filter.includes('|')) return [];
+  return foldersDownTo(filter.slice(0, filter.lastIndexOf('/') + 1), folder).flatMap(spellingsOf);
+}
+
+async function pytestSelectionOf(
+  call: RunnerCall,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<TestSelection | undefined> {
+  const words = [...call.around, ...call.args];
+  if (words.some((word) => OTHER_SETTINGS.test(word))) return selectionOf(call, () => false);
+
   const { top, text } = await pytestSettingsAt(folder, reader);
   // A `-k` on the line replaces that of the settings, and may bring back tests that it left out.
   if (/[\s"']-k/.test(text)) return undefined;
+  const options = `${text} ${words.join(' ')}`;
+  if (UNREAD_IGNORE.test(options)) return selectionOf(call, () => false);
 
   const testPaths = listIn(text, 'testpaths').map((path) => resolve(top, path));
-  const ignored = `${text} ${words.join(' ')}`.match(/(?<=--ignore[= ])[^\s"']+/g) ?? [];
-  const leftOut = [...listIn(text, 'norecursedirs'), ...ignored].map((path) =>
-    join('/', path, '/'),
-  );
-  return selectionOf(found, (named) => {
+  const ignored = (options.match(IGNORED_PATH) ?? []).map((path) => join('/', path, '/'));
+  const globs = /^[ \t]*norecursedirs/m.test(text)
+    ? listIn(text, 'norecursedirs')
+    : DEFAULT_NORECURSEDIRS;
+  const paths = call.args.map((word) => resolve(folder, fileOf(word)));
+  const ignoring = await foldersWithCollectIgnore(paths, reader);
+
+  const isInSuite = (named: string): boolean => {
     const path = resolve(folder, named);
     const isListed = testPaths.length === 0 || testPaths.some((one) => holdsPath(one, path));
-    const isLeftOut = leftOut.some((one) => `/${relative(top, path)}/`.includes(one));
+    const isLeftOut =
+      ignored.some((one) => `/${relative(top, path)}/`.includes(one)) ||
+      globs.some((glob) => fitsFolderOf(relative(top, path), glob)) ||
+      ignoring.some((one) => holdsPath(one, dirname(path)));
     return (
       holdsPath(folder, path) && isListed && !isLeftOut && FOUND_BY_PYTEST.test(basename(path))
     );
-  });
+  };
+  return selectionOf(call, isInSuite, (path) => foldersDownTo(path, folder).flatMap(spellingsOf));
+}
+
+function fitsFolderOf(path: string, glob: string): boolean {
+  const folders = path.split('/').filter((name) => !name.endsWith('.py'));
+  return matchesPath(pathPattern(join('**', glob, '.'), true), folders);
+}
+
+/** Those above the paths whose `conftest.py` leaves out something. Only Python could tell what. */
+async function foldersWithCollectIgnore(
+  paths: readonly string[],
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const folders = [...new Set(paths.flatMap((path) => withParents(dirname(path))))];
+  const texts = await Promise.all(folders.map((one) => reader.text(join(one, 'conftest.py'))));
+  return folders.filter((_, at) => /collect_ignore|pytest_ignore_collect/.test(texts[at] ?? ''));
 }
 
 /** The nearest file with settings of pytest, and its folder. */
@@ -69,8 +151,9 @@ async function pytestSettingsAt(
 /** The items of a list as TOML writes it, or as an INI file does on indented lines. */
 function listIn(text: string, key: string): string[] {
   const list = new RegExp(
-    String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\[[^\]]*|.*(?:\n[ \t].*)*)`,
+    String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\[(?:"[^"]*"|'[^']*'|[^\]"'])*|.*(?:\n[ \t].*)*)`,
     'm',
   );
-  return list.exec(text.replaceAll(/#.*/g, ''))?.[1]?.match(/[^\s"',[]+/g) ?? [];
+  const items = list.exec(text.replaceAll(/#.*/g, ''))?.[1] ?? '';
+  return items.replace(/^\[/, '').match(/[^\s"',]+/g) ?? [];
 }

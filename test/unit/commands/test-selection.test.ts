@@ -17,10 +17,15 @@ const SCRIPTS: Readonly<Record<string, string>> = {
   'test:nx': 'nx test web',
 };
 
-async function isPartOf(line: string, whole: string, files = {}): Promise<boolean> {
+async function isPartOf(
+  line: string,
+  whole: string,
+  files = {},
+  known = SCRIPTS,
+): Promise<boolean> {
   const cwd = folder();
-  writeTree(cwd, files);
-  const scripts = (name: string): string | null => SCRIPTS[name] ?? null;
+  writeTree(cwd, { 'package.json': JSON.stringify({ scripts: known }), ...files });
+  const scripts = (name: string): string | null => known[name] ?? null;
   const selectionOf = (text: string) => {
     const command = { kind: 'line', line: text.replaceAll('PROJECT', cwd) } as const;
     const { invocations } = walkCommand(command, {
@@ -70,6 +75,20 @@ it.each([
   ['cargo test adds -- --nocapture', 'cargo test'],
   ['cargo test -q -- --exact tests::adds', 'cargo test --no-fail-fast'],
   ['cargo test --workspace adds', 'cargo test --workspace'],
+  ['pytest tests/unit/test_x.py::test_a -x', 'pytest tests/'],
+  ['pytest ./tests/a tests/b/test_x.py', 'pytest tests'],
+  ['pytest PROJECT/tests/test_x.py', 'pytest ./tests'],
+  ['pytest tests -k adds', 'pytest tests/'],
+  ['pytest tests/test_x.py', 'pytest .'],
+  ['npx vitest run src/a/x.test.ts -t adds', 'npx vitest run src'],
+  ['npx vitest run src/ -t adds', 'npx vitest run src'],
+  ['npx jest src/x.test.js', 'npx jest src/'],
+  ['go test ./internal -run TestA', 'go test ./internal/...'],
+  ['go test -race ./internal/a/...', 'go test -race ./internal/...'],
+  ['npx vitest run x.test.ts | tail', 'npm run test'],
+  ['pnpm exec vitest run x.test.ts', 'pnpm test'],
+  ['pnpm vitest run x.test.ts', 'pnpm test'],
+  ['yarn vitest run x.test.ts', 'yarn test'],
 ])('`%s` is a part of `%s`', async (line, whole) => {
   expect(await isPartOf(line, whole)).toBe(true);
 });
@@ -118,6 +137,24 @@ it.each([
   ['cargo test adds -- --ignored', 'cargo test'],
   ['cargo test -p other adds', 'cargo test'],
   ['cargo test adds', 'cargo test --no-run'],
+  ['pytest', 'pytest tests'],
+  ['pytest tests_e2e/test_x.py', 'pytest tests'],
+  ['pytest tests/test_x.py e2e/test_x.py', 'pytest tests'],
+  ['pytest tests/../e2e', 'pytest tests'],
+  ['pytest tests/by_hand.py', 'pytest tests'],
+  ['pytest tests/build/test_x.py', 'pytest tests'],
+  ['pytest --deselect e2e/test_x.py', 'pytest --deselect e2e'],
+  ['npx vitest run test', 'npx vitest run test/'],
+  ['npx jest "src/a|e2e"', 'npx jest src'],
+  ['go test ./internal/a', 'go test ./internal'],
+  ['go test ./internal/a', 'go test ./internal/'],
+  ['go test ./internal/testdata/a', 'go test ./internal/...'],
+  ['cd web && npx vitest run x.test.ts', 'npm test'],
+  ['cd src && npx vitest run x.test.ts', 'cd src && npm test'],
+  ['SLOW=1 npx vitest run x.test.ts', 'npm test'],
+  ['npx vitest run --browser x.test.ts', 'npm test'],
+  ['npx -p vitest@1 vitest run x.test.ts', 'npm test'],
+  ['npx tsc && npx vitest run x.test.ts', 'npm test'],
 ])('`%s` is no part of `%s`', async (line, whole) => {
   expect(await isPartOf(line, whole)).toBe(false);
 });
@@ -137,4 +174,42 @@ it.each([
   { file: 'pytest.ini', text: '[pytest]\naddopts = -k "not e2e"', path: '-k e2e', isPart: false },
 ])('with $text in $file, that `pytest $path` is a part of `pytest` is $isPart', async (row) => {
   expect(await isPartOf(`pytest ${row.path}`, 'pytest', { [row.file]: row.text })).toBe(row.isPart);
+});
+
+it.each([
+  { settings: 'addopts = "--ignore-glob=*e2e*"', isPart: false },
+  { settings: 'addopts = ["--ignore", "tests/e2e"]', isPart: false },
+  { settings: `addopts = '--ignore="tests/e2e"'`, isPart: false },
+  { settings: 'addopts = ["--ignore=docs"]', isPart: true },
+  { settings: '[tool.poe.tasks]\ntypes = "mypy --ignore-missing-imports"', isPart: true },
+  { settings: 'norecursedirs = ["e2*"]', isPart: false },
+  { settings: 'norecursedirs = ["tests/e[0-9]?"]', isPart: false },
+  { settings: 'norecursedirs = [".*", "*.egg", "test_*"]', isPart: true },
+])('with $settings, a file in tests/e2e is a part of suite and folder: $isPart', async (row) => {
+  const files = { 'pyproject.toml': `[tool.pytest.ini_options]\n${row.settings}\n` };
+  for (const whole of ['pytest', 'pytest tests'])
+    expect(await isPartOf('pytest tests/e2e/test_x.py', whole, files), whole).toBe(row.isPart);
+});
+
+it.each([
+  { file: 'conftest.py', words: 'e2e', isPart: false },
+  { file: 'tests/conftest.py', words: 'tests/e2e/test_x.py::test_a', isPart: false },
+  { file: 'docs/conftest.py', words: 'tests/test_x.py', isPart: true },
+  { file: 'conftest.py', words: '-k adds', isPart: true },
+])('with collect_ignore in $file, `pytest $words` is a part of `pytest`: $isPart', async (row) => {
+  const files = { [row.file]: 'collect_ignore = ["e2e"]\n' };
+  expect(await isPartOf(`pytest ${row.words}`, 'pytest', files)).toBe(row.isPart);
+});
+
+it.each<{ scripts: typeof SCRIPTS; isPart: boolean }>([
+  { scripts: { test: 'vitest' }, isPart: true },
+  { scripts: { test: 'vitest run src' }, isPart: true },
+  { scripts: { test: 'vitest run lib' }, isPart: false },
+  { scripts: { test: 'vitest run --project unit' }, isPart: false },
+  { scripts: { test: 'MOCK=1 vitest run' }, isPart: false },
+  { scripts: { test: 'vitest run || true' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'mkdir -p out' }, isPart: false },
+])('with $scripts, `npm test` covers `npx vitest run FILE`: $isPart', async (row) => {
+  const line = 'npx vitest run src/x.test.ts';
+  expect(await isPartOf(line, 'npm test', {}, row.scripts)).toBe(row.isPart);
 });
