@@ -68,6 +68,12 @@ export interface PeerFindings {
   readonly overloaded_ms: number | null;
 }
 
+/** The second tries of checks that have failed here too, since the last one that passed. */
+export interface ConfirmingTries {
+  readonly count: number;
+  readonly total_ms: number;
+}
+
 /**
  * The daemon's report, which the client of `doctor` evaluates. A nullable text says what is wrong,
  * if anything.
@@ -108,6 +114,7 @@ export interface DoctorReport {
   readonly local_network?: string | null;
   /** Older daemons don't tell. */
   readonly network?: OwnNetwork;
+  readonly confirming_tries?: ConfirmingTries | undefined;
   readonly peers: readonly PeerFindings[];
   /** Addresses of `--peer` at which no member has answered yet. */
   readonly unanswered: readonly DialAnswer[];

@@ -226,7 +226,7 @@ const sections = {
     }),
     keep_days: integer({ min: 1, max: 3650, fallback: 7, unit: 'days' }),
     keep_max: integer({ min: 10, max: 100_000, fallback: 10_000, what: 'jobs that have ended' }),
-    second_try: flagOr('exact', true),
+    second_try: flagOr(['exact', 'if_lacking'], true),
   }),
   sync: section({
     ignored_bytes_max: integer({

@@ -102,9 +102,9 @@ export function decimal(range: NumberRange) {
 
 export const flag = (fallback: boolean) =>
   withNote(z.boolean().default(fallback), { accepts: 'true or false', fromText: asFlag });
-export const flagOr = <const Word extends string>(word: Word, fallback: boolean) =>
-  withNote(z.union([z.boolean(), z.literal(word)]).default(fallback), {
-    accepts: `true, false or "${word}"`,
+export const flagOr = <const Word extends string>(words: readonly Word[], fallback: boolean) =>
+  withNote(z.union([z.boolean(), z.literal(words)]).default(fallback), {
+    accepts: `true, false, ${words.map((word) => `"${word}"`).join(' or ')}`,
     fromText: asFlag,
   });
 export const optionalText = (schema: z.ZodString, accepts: string) =>

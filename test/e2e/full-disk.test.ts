@@ -129,8 +129,8 @@ describe('a node whose disk is full', () => {
     });
   });
 
-  it('a node is not left out for a check that has failed on its nearly full disk', async () => {
-    expect((await failedForLackOfRoom()).next).toMatchObject({ executed_on: 'there' });
+  it('a node is left out for a check that it has failed wrongly, while its disk is nearly full', async () => {
+    expect((await failedForLackOfRoom()).next).toMatchObject({ executed_on: 'here', attempts: 1 });
   });
 
   // The first step makes the disk of `tight` larger for good.

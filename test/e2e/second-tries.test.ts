@@ -374,6 +374,24 @@ describe('a part of a line that a node has passed', () => {
     expect(await made.call('bin/pytest -k other')).toMatchObject({ return_code: 0, attempts: 2 });
   });
 
+  it.each([
+    { name: 'RUN_E2E', ran: ['tower', 'tower', 'desk'] },
+    { name: 'UNREAD', ran: ['tower', 'tower'] },
+  ])('a red part with the new variable $name runs on $ran', async ({ name, ran }) => {
+    const made = await afterGreenSuite(`process.env.RUN_E2E; ${RED}`);
+    await desk.run(['run', '--auto', '--', PART], { cwd: made.cwd, env: { ...env, [name]: '1' } });
+    expect(made.ran()).toEqual(ran);
+  });
+
+  it('a red part runs once with a variable that its suite was sent, too', async () => {
+    const made = await afterGreenSuite('process.env.RUN_E2E;');
+    const options = { cwd: made.cwd, env: { ...env, RUN_E2E: '1' } };
+    await desk.must(['run', '--', 'bin/pytest'], options);
+    writeTree(made.cwd, { 'check.cjs': made.text('check.cjs') + RED });
+    await desk.run(['run', '--', PART], options);
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
   it('a part that is an item of `map` gets its second try', async () => {
     const made = await afterGreenSuite(RED);
     await desk.run(['map', '--', 'bin/pytest', '{}', ':::', 'test_a.py'], made.options);
@@ -871,6 +889,49 @@ describe('who sees which try', () => {
   });
 });
 
+async function restartWith(settings: string): Promise<void> {
+  writeFileSync(join(desk.home, 'config.toml'), settings);
+  await desk.must(['restart']);
+  await mesh.linked();
+}
+
+it('`doctor` advises "if_lacking" once ten second tries have only confirmed a failure', async () => {
+  const { call, options } = project('fail();');
+  for (let count = 0; count < 10; count++) await call(`make check N=${count}`);
+  const { stdout } = await desk.run(['doctor', '--json'], options);
+  expect(stdout.toString()).toMatch(/only confirmed a failure, and took .*browser.*if_lacking/s);
+});
+
+describe('second_try = "if_lacking"', () => {
+  beforeAll(() => restartWith('[jobs]\nsecond_try = "if_lacking"\n'));
+  afterAll(() => restartWith(''));
+
+  it('with "if_lacking", a check that is red twice and then green never runs here', async () => {
+    const made = project("if (!fs.existsSync('green')) fail();");
+    await made.call('make check');
+    await made.call('make check 2>&1 | tail');
+    writeTree(made.cwd, { green: '' });
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('with "if_lacking", one line says where a red check ran', async () => {
+    expect(await project('fail();').call('make check')).toMatchObject({
+      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*auto_route false/)],
+    });
+  });
+
+  it('with "if_lacking", a check whose program is missing there ends green', async () => {
+    const made = project("execSync('own-linter');");
+    expect(await made.run()).toMatchObject({ return_code: 0, attempts: 2 });
+  });
+
+  it('with "if_lacking", a build gets its second try', async () => {
+    const made = project(FAILS_ON_TOWER, BUILDS);
+    expect(await made.call('make build')).toMatchObject({ return_code: 0, attempts: 2 });
+  });
+});
+
 describe('restarts and settings', () => {
   it('a job gets one second try, although its origin restarts during both tries', async () => {
     const made = project(`waitFor(node); ${FAILS_ON_TOWER}`);
@@ -892,11 +953,6 @@ describe('restarts and settings', () => {
   });
 
   it('with jobs.second_try off, a failure counts wherever it happens', async () => {
-    const restartWith = async (settings: string): Promise<void> => {
-      writeFileSync(join(desk.home, 'config.toml'), settings);
-      await desk.must(['restart']);
-      await mesh.linked();
-    };
     await restartWith('[jobs]\nsecond_try = false\n');
     onTestFinished(() => restartWith(''));
     expect(await project(FAILS_ON_TOWER).run()).toMatchObject({

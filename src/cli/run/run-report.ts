@@ -1,7 +1,7 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { lastRemedyOf } from '../../jobs/rules/node-away-text.ts';
-import { failedAsPartText } from '../../jobs/rules/tries/try-texts.ts';
+import { countedFailureTexts } from '../../jobs/rules/tries/try-texts.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../split/split-facts.ts';
 import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
@@ -101,9 +101,9 @@ export async function reportToPeople(
 ): Promise<void> {
   // This hint is printed last, and is never shortened.
   const hint = await hintToRunHere(api, run, context);
-  // The hint says what the notice on a failed part says, with the words that suit a shim.
-  const saidByHint = hint === null ? null : failedAsPartText(run.executed_on ?? '');
-  const result = { ...run, notices: run.notices.filter((notice) => notice !== saidByHint) };
+  // The hint says what the notice on a failed first try says, with the words that suit a shim.
+  const saidByHint = hint === null ? [] : countedFailureTexts(run.executed_on ?? '');
+  const result = { ...run, notices: run.notices.filter((notice) => !saidByHint.includes(notice)) };
 
   // A refusal is printed with all its reasons, since there is no output of the command that they
   // could displace.

@@ -1,4 +1,4 @@
-// `doctor`'s advice on the commands that cost this machine most time without leaving it.
+// `doctor`'s advice on the commands that cost this machine most time: they stay, or run here again.
 import type { ApiClient } from '../../client/api-client.ts';
 import { environmentOf, jobTemplateOf } from '../../client/job-spec.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
@@ -9,6 +9,7 @@ import { LONG_WORK_S } from '../../protocol/limits.ts';
 import { walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { sentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport } from '../../protocol/control-reports.ts';
+import type { ConfirmingTries } from '../../protocol/doctor.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { operandsOf } from '../../commands/rules/operands.ts';
@@ -19,6 +20,7 @@ const NAME = 'time here';
 const NAMED_MAX = 3;
 /** Each one costs a scan of its project. */
 const EXAMINED_MAX = 8;
+const CONFIRMING_TRIES_MIN = 10;
 const COMMAND_CHARS_MAX = 80;
 /** A word that a pattern of `[classes]` can hold as it is. */
 const PLAIN_WORD = /^[\w./:@+-]+$/;
@@ -114,4 +116,16 @@ function stepOfClass(line: string, configFile: string): string[] | null {
   return [
     `if it does not act on this machine, add ${patterns} to [classes] heavy in ${configFile}, and run \`${cliCommand('restart')}\``,
   ];
+}
+
+export function secondTriesFinding(
+  tries: ConfirmingTries | undefined,
+  configFile: string,
+): Finding | null {
+  if (tries === undefined || tries.count < CONFIRMING_TRIES_MIN) return null;
+  return advice(
+    'second tries',
+    `the last ${tries.count} have only confirmed a failure, and took ${formatDuration(tries.total_ms)} here. A check's failure on another node can count at once, but then a library or browser that is missing there can look like a red test`,
+    `set [jobs] second_try = "if_lacking" in ${configFile}, and run \`${cliCommand('restart')}\``,
+  );
 }

@@ -18,7 +18,7 @@ import { buildChecks } from './builds.ts';
 import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { costlyFindings } from './costly-commands.ts';
+import { costlyFindings, secondTriesFinding } from './costly-commands.ts';
 import {
   localNetworkFinding,
   multicastFinding,
@@ -103,6 +103,7 @@ async function machineFindings(
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
     ['time here', () => api && report && costlyFindings(api, report.id, home.config)],
+    ['second tries', () => secondTriesFinding(report?.confirming_tries, home.config)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],

@@ -9,6 +9,7 @@ import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
+import type { TrustReason } from '../rules/tries/try-texts.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { MissingEngines } from './missing-engines.ts';
 import type { PreparedJob } from './preparation/job-preparation.ts';
@@ -68,8 +69,8 @@ interface FirstTry {
   holdsStdout: boolean;
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
-  /** Null unless the node has passed a line of which the command is a part. */
-  readonly signsOfLack: SignsOfLack | null;
+  /** Null unless a failure without signs of lack is to count. */
+  readonly trust: { readonly reason: TrustReason; readonly signsOfLack: SignsOfLack } | null;
 }
 
 /** A client has cancelled the job, or this node ends it of its own accord. */
@@ -133,6 +134,8 @@ export interface ActiveJob {
   prepared: PreparedJob | null;
   /** Null unless the present attempt is a first try. */
   firstTry: FirstTry | null;
+  /** The names of the variables that this daemon has sent with the last attempt. */
+  sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */
   beganOnFullDisk?: boolean;
   /** What a first try has left of the time limit for the second; absent without a limit. */

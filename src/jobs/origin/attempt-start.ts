@@ -76,6 +76,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
   stage.sentEnvironment = shared.environments.forNode(place.node, active);
+  active.sentVariables = stage.sentEnvironment?.names ?? [];
   const inheritance = {
     variables: stage.sentEnvironment?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
@@ -159,7 +160,7 @@ function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null)
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
     active.treePathInOutput?.read(bytes);
-    active.firstTry?.signsOfLack?.read(Buffer.from(bytes).toString('latin1'));
+    active.firstTry?.trust?.signsOfLack.read(Buffer.from(bytes).toString('latin1'));
   };
 }
 

@@ -16,6 +16,7 @@ import {
   LOST,
   mayGetSecondTry,
   needsSecondTry,
+  nodesWithFullDisk,
   outcomeOfChecks,
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
@@ -25,12 +26,14 @@ import {
 import { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import {
   betweenTriesText,
+  countedFailureText,
   cutShortText,
-  failedAsPartText,
   failsHereTooText,
+  fullDiskFailureText,
   noVerdictText,
   ranAgainAndStaysText,
   ranAgainText,
+  type TrustReason,
   whyHeldStays,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
@@ -82,7 +85,7 @@ function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): 
 }
 
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
-  origin.candidates().find(({ id }) => id === node)?.load?.low_disk_bytes !== undefined;
+  nodesWithFullDisk(origin.candidates()).includes(node);
 
 /**
  * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
@@ -103,13 +106,10 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
     active.streams?.releaseStdout();
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  // A part's stdout waits all the same, since a sign of lack in its output still brings a second try.
-  // A job of an earlier daemon is not trusted as a part: that daemon may have read the sign.
-  const isPart =
-    !isFromEarlierDaemon(active) &&
-    !active.beganOnFullDisk &&
-    shared.track.hasPassedWholeOn(tracked, node, prepared?.lockfiles);
-  const firstTry = { holdsStdout: true, timer, signsOfLack: isPart ? new SignsOfLack() : null };
+  // Despite any trust its stdout waits, since a sign of lack in its output still brings a second try.
+  const reason = reasonToTrust(shared, active, node);
+  const trust = reason === null ? null : { reason, signsOfLack: new SignsOfLack() };
+  const firstTry = { holdsStdout: true, timer, trust };
   active.firstTry = firstTry;
 
   if (spec.terminal !== null) return;
@@ -117,13 +117,34 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   streams?.keepEndings(ENDING_BYTES_MAX);
 }
 
+/** Why a plain failure is to count on a node that has not passed the command; null if it is not. */
+function reasonToTrust(
+  { track }: SharedState,
+  active: ActiveJob,
+  node: NodeId,
+): TrustReason | null {
+  const { spec, prepared, sentVariables = [] } = active;
+  // An earlier daemon may have read a sign of lack in the output.
+  if (prepared === null || isFromEarlierDaemon(active) || active.beganOnFullDisk) return null;
+
+  const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
+  const tracked = trackedSpecOf(spec, checks);
+  if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
+    // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
+    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, sentVariables);
+    if (newVariables.every((name) => harmlessVariables.includes(name))) return 'part';
+  }
+  return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
+}
+
 /**
- * Whether a first try has failed, and that counts because it is a part of what its node has passed.
+ * Why the failure of a first try counts; null if it does not, or if the try has not failed.
  * A job that has gone to the background has no streams, so the rest of its output was not searched.
  */
-const hasFailedAsPart = (active: ActiveJob, ended: JobEnded): boolean =>
-  active.streams !== null &&
-  active.firstTry?.signsOfLack?.isPlainFailure(outcomeOfTry(active, ended)) === true;
+function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
+  const trust = active.streams === null ? null : active.firstTry?.trust;
+  return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
+}
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
 function leftMsAfter({ spec, prepared }: ActiveJob, ended: TryEnd): number {
@@ -215,7 +236,7 @@ export function isDueForSecondTry(
     returned !== undefined && hasOwnChangeHeld(active, returned) && !hasDelivered(active, returned);
   const mayMakeUp =
     (lacksProducts || hasHeldChanges) && mayRunHereAgain(shared, active, place.node);
-  const isOnTrial = firstTry !== null && !hasFailedAsPart(active, ended);
+  const isOnTrial = firstTry !== null && whyFailureCounts(active, ended) === null;
   if (returned === undefined ? !isOnTrial : !mayMakeUp) return false;
 
   const facts = factsOfTry(shared, active, { place, ended });
@@ -367,13 +388,18 @@ function learnFromOnlyTry(
   const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
   if (place.node === self() || isProof)
-    track.notePass(trackedSpecOf(spec, prepared?.checks), place.node, prepared?.lockfiles);
+    track.notePass(
+      trackedSpecOf(spec, prepared?.checks),
+      place.node,
+      prepared?.lockfiles,
+      active.sentVariables,
+    );
 }
 
 /**
  * Adds a job's end to the track record. If its second try was cut short, the client gets the end of
  * the first one's output, since nothing else tells of the failure.
- * @returns the notice about its two tries, or about why a part of a line had only one
+ * @returns the notice about its two tries, or about why a failed first try was the only one
  */
 export function learnFromTries(
   shared: SharedState,
@@ -388,7 +414,8 @@ export function learnFromTries(
   if (failed === undefined) {
     if (result.kind !== 'ended') return [];
     learnFromOnlyTry(shared, active, result, record);
-    return hasFailedAsPart(active, result.ended) ? [failedAsPartText(result.place.name)] : [];
+    const reason = whyFailureCounts(active, result.ended);
+    return reason === null ? [] : [countedFailureText(result.place.name, reason)];
   }
 
   if (failed.held !== undefined) return [ranAgainAndStaysText(failed)];
@@ -397,13 +424,17 @@ export function learnFromTries(
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
   if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 
+  const wasAvoidable = prepared?.isRunToCheck === true && failed.outcome.mishap === undefined;
   switch (verdictOf(failed.outcome, outcome)) {
     case 'wrong failure':
-      if (failed.outcome.mishap === 'disk') return [ranAgainText(failed)];
+      if (failed.outcome.mishap === 'disk') {
+        track.noteFailureOnFullDisk(tracked, failed.node, failed.lockfiles);
+        return [fullDiskFailureText(failed)];
+      }
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':
-      track.noteFailureHere(tracked);
+      track.noteFailureHere(tracked, wasAvoidable ? record.duration_ms : undefined);
       return [failsHereTooText(failed)];
     case 'cut short':
       return [

@@ -68,6 +68,8 @@ export type SentVariables = Pick<
 >;
 
 export interface SentEnvironment {
+  /** The names of all variables that are sent. */
+  readonly names: readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
    * mention so far.
@@ -148,6 +150,7 @@ export class EnvironmentFilter {
     const namedLocales = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
       ...this.#watchForWithheldNames(submitted, root, filtered),
+      names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(filtered, rootAbove(cwd, folder)),
@@ -190,18 +193,27 @@ export class EnvironmentFilter {
 
     // An edit may add a name at any time, so only the items of a batch share this search.
     const subject = ['undecided', spec.batch ?? job, root, ...undecided];
-    const found = await this.#sharedSearch(subject, async (searchPath) => {
-      const ofRoots = await Promise.all(
-        roots.map((folder) => this.#currentSources.namesIn(folder, undecided, searchPath)),
-      );
-      return ofRoots.includes(null) ? null : ofRoots.join('\n');
-    });
+    const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, undecided));
     if (found === null) return { names: undecided, wasSearched: false };
 
     const mentions = mentionsIn(spec.command, undecided);
     mentions.read(Buffer.from(found));
     const names = undecided.filter((name) => isForBundles(name) || mentions.has(name));
     return { names, wasSearched: true };
+  }
+
+  /** Those of the variables that no source names: none if the sources can't be searched. */
+  async unnamedIn(roots: readonly string[], names: readonly string[]): Promise<string[]> {
+    const found = await this.#namesIn(roots, names);
+    return found === null ? [] : names.filter((name) => !found.split('\n').includes(name));
+  }
+
+  async #namesIn(roots: readonly string[], names: readonly string[]): SharedSearch['found'] {
+    const searchPath = this.#options.login.env['PATH'];
+    const ofRoots = await Promise.all(
+      roots.map((folder) => this.#currentSources.namesIn(folder, names, searchPath)),
+    );
+    return ofRoots.includes(null) ? null : ofRoots.join('\n');
   }
 
   #watchForWithheldNames(
@@ -336,7 +348,12 @@ function mentionsIn(command: JobSpec['command'], names: readonly string[]): Vari
 /** Sends only the variables that the job's spec names, and says why. */
 function onlyNamedVariables({ env }: JobSpec, cause: MeshError): SentEnvironment {
   const notices = [`no variables were sent: ${cause.message}`];
-  return { notices: () => notices, withoutProjectPaths: env, at: () => ({ env }) };
+  return {
+    names: Object.keys(env),
+    notices: () => notices,
+    withoutProjectPaths: env,
+    at: () => ({ env }),
+  };
 }
 
 /**

@@ -3,7 +3,7 @@ import { assert, messageOf } from '../../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../../client/batch/halt.ts';
 import type { JobTemplate } from '../../client/job-spec.ts';
 import { nullIfRefused, type RunReport } from '../../client/run-reports.ts';
-import { failedAsPartText } from '../../jobs/rules/tries/try-texts.ts';
+import { countedFailureTexts } from '../../jobs/rules/tries/try-texts.ts';
 import { askSplitOffer, withSplitNotices } from '../../split/offer-requests.ts';
 import { splitJobOf } from '../../split/split-job.ts';
 import { type SplitReport, withSplitFacts } from '../../split/split-facts.ts';
@@ -223,7 +223,7 @@ function failedElsewhereNotices(run: RunReport, ownName: string): string[] {
   const hasFailed = (reason === 'exited' || reason === 'signaled') && code !== 0;
   // Each failure of a split suite names its own node.
   if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return [];
-  const isSaidAlready = run.notices.includes(failedAsPartText(node ?? ''));
+  const isSaidAlready = countedFailureTexts(node ?? '').some((text) => run.notices.includes(text));
   return isSaidAlready ? [] : [`this ran on ${node}; auto_route false runs it here`];
 }
 

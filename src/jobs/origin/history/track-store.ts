@@ -7,6 +7,7 @@ import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
+import type { ConfirmingTries } from '../../../protocol/doctor.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
@@ -18,6 +19,7 @@ import {
   commandIdOf,
   type PartsKey,
   partsKeyOf,
+  variableHashOf,
 } from '../../rules/history/command-key.ts';
 import type { Refusals } from '../../rules/scheduling/origin-job.ts';
 import type { TrackedSpec } from '../../rules/tries/first-try.ts';
@@ -28,13 +30,22 @@ import {
   type TrackSnapshot,
   trackSnapshotSchema,
 } from '../../rules/tries/track-record.ts';
-import { CODE_WOULD_BE_LOST, whyFailingStays, whyLeftOut } from '../../rules/tries/try-texts.ts';
+import {
+  CODE_WOULD_BE_LOST,
+  whyFailingStays,
+  whyLeftOut,
+  whyLeftOutUntilRoom,
+} from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
 
 /** A batch may bring hundreds of first passes in a second. They share one write in this time. */
 const WRITE_INTERVAL_MS = 1000;
 
 const NOT_PASSED_ALL = reasonOf('other', 'has not passed all commands of this group yet');
+
+const storedSchema = trackSnapshotSchema.extend({
+  confirming_tries: z.object({ count: z.number(), total_ms: z.number() }).optional(),
+});
 
 interface TrackStoreOptions extends Pick<
   ThisNode,
@@ -51,6 +62,7 @@ export class TrackStore {
   readonly #options: TrackStoreOptions;
   readonly #path: string;
   readonly #record: TrackRecord;
+  #confirmingTries: ConfirmingTries | undefined;
   #writeTimer: NodeJS.Timeout | null = null;
   #hasUnwrittenNews = false;
 
@@ -59,14 +71,15 @@ export class TrackStore {
     this.#options = options;
     this.#path = join(options.home.jobs, 'track-record.json');
 
-    const read = readJsonFile(this.#path, trackSnapshotSchema);
+    const read = readJsonFile(this.#path, storedSchema);
     if (!read.ok) {
       const details = { path: this.#path, error: read.error.what };
       options.log.warn('the record of where commands have passed begins anew', details);
     }
-    const stored = (read.ok ? read.value : null) ?? NO_TRACK;
+    const stored: z.infer<typeof storedSchema> = (read.ok ? read.value : null) ?? NO_TRACK;
     const marks = stored.marks ?? earlierMarksIn(options.home.jobs);
     this.#record = new TrackRecord({ ...stored, marks });
+    this.#confirmingTries = stored.confirming_tries;
   }
 
   /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
@@ -74,16 +87,43 @@ export class TrackStore {
     return this.#options.config.jobs.second_try !== false;
   }
 
+  /** Undefined if there are none, or if the user has chosen another rule than the default. */
+  get confirmingTries(): ConfirmingTries | undefined {
+    return this.#options.config.jobs.second_try === true ? this.#confirmingTries : undefined;
+  }
+
   /** @param lockfiles their hash; absent for a job without a project */
   hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    return this.#record.hasPassedOn(this.idOf(spec), node, lockfiles);
+    const id = this.idOf(spec);
+    this.#record.renew(id);
+    return this.#record.hasPassedOn(id, node, lockfiles);
   }
 
   /** Whether the node has passed a line of which this one is a part. */
   hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
     if (this.#options.config.jobs.second_try === 'exact') return false;
+    return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
+  }
+
+  /** Those of the variables that none of these passes was sent: all, for the passes of 1.6.0. */
+  variablesNewToWholes(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles: string,
+    names: readonly string[],
+  ): string[] {
     const ids = this.#partsKeys(spec, spec.tests?.wholes);
-    return ids.some((id) => this.#record.hasPassedOn(id, node, lockfiles));
+    const sent = new Set(ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)));
+    return names.filter((name) => !sent.has(variableHashOf(name)));
+  }
+
+  /**
+   * Whether the user trusts a node with a check that it has not passed with the present lockfiles.
+   * If it has with others, the new dependencies may well be why it fails.
+   */
+  trustsWithoutPass(spec: CommandInFolder, node: NodeId): boolean {
+    if (this.#options.config.jobs.second_try !== 'if_lacking') return false;
+    return !this.#record.hasPassedWithAnyLockfiles(this.idOf(spec), node);
   }
 
   /**
@@ -103,14 +143,19 @@ export class TrackStore {
   }
 
   /** The nodes that automatic routing leaves out for the command, each with the reason. */
-  async leftOutNodes(spec: JobSpec): Promise<Refusals> {
+  async leftOutNodes(spec: JobSpec, withFullDisk: readonly NodeId[] = []): Promise<Refusals> {
     const id = this.idOf(spec);
     if (!this.isRuleOn || !this.#record.hasWrongFailures(id)) return new Map();
 
     const lockfiles = await this.hashOfLockfiles(spec);
     const nodes = this.#record.leftOutNodes(id, (node) => this.#circumstancesOf(node, lockfiles));
-    const reasons = [reasonOf('other', whyLeftOut(id))];
-    return new Map(nodes.filter(isNodeId).map((node) => [node, reasons]));
+    const refusals = nodes.filter(isNodeId).flatMap((node) => {
+      const isUntilRoom = this.#record.isLeftOutUntilRoom(id, node);
+      if (isUntilRoom && !withFullDisk.includes(node)) return [];
+      const reasons = [reasonOf('other', isUntilRoom ? whyLeftOutUntilRoom(id) : whyLeftOut(id))];
+      return [[node, reasons] as const];
+    });
+    return new Map(refusals);
   }
 
   /**
@@ -174,13 +219,24 @@ export class TrackStore {
     return { by_node: Object.fromEntries(circumstancesByNode) };
   }
 
-  notePass(spec: CommandInFolder, node: NodeId, lockfiles = ''): void {
+  /** @param variables the names of those that the run was sent */
+  notePass(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles = '',
+    variables: readonly string[] = [],
+  ): void {
+    this.#renewWholes(spec);
+    const hashes = variables.map(variableHashOf);
     const id = this.idOf(spec);
     const forParts = this.#partsKeys(spec, spec.tests && [spec.tests.own]);
     const news =
       node === this.#options.self()
         ? [this.#record.notePassHere(id)]
-        : [id, ...forParts].map((one) => this.#record.notePassThere(one, node, lockfiles));
+        : [
+            this.#record.notePassThere(id, node, lockfiles),
+            ...forParts.map((one) => this.#record.notePassThere(one, node, lockfiles, hashes)),
+          ];
     if (news.includes(true)) this.#writeThrottled();
   }
 
@@ -193,11 +249,24 @@ export class TrackStore {
     this.#record.noteWrongFailure(this.idOf(spec), node, circumstances);
     for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
+    this.#confirmingTries = undefined;
     this.#write();
   }
 
-  noteFailureHere(spec: CommandInFolder): void {
+  /** The command has failed on a node whose disk was nearly full, and then passed here. */
+  noteFailureOnFullDisk(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
+    const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
+    this.#record.leaveOutUntilRoom(this.idOf(spec), node, circumstances);
+    this.#confirmingTries = undefined;
+    this.#write();
+  }
+
+  /** @param avoidableMs how long the second try took, unless no setting would have spared it */
+  noteFailureHere(spec: CommandInFolder, avoidableMs?: number): void {
     this.#record.noteFailureHere(this.idOf(spec));
+    const { count = 0, total_ms: totalMs = 0 } = this.#confirmingTries ?? {};
+    if (avoidableMs !== undefined)
+      this.#confirmingTries = { count: count + 1, total_ms: totalMs + avoidableMs };
     this.#write();
   }
 
@@ -247,6 +316,13 @@ export class TrackStore {
     return lines.flatMap((words) => partsKeyOf(place, [...given.flat(), ...words]) ?? []);
   }
 
+  /** @returns the keys of the lines of which this one is a part */
+  #renewWholes(spec: CommandInFolder): PartsKey[] {
+    const ids = this.#partsKeys(spec, spec.tests?.wholes);
+    for (const id of ids) this.#record.renew(id);
+    return ids;
+  }
+
   #circumstancesOf(node: string, lockfiles: string): Circumstances | null {
     const facts = isNodeId(node) ? this.#options.factsOfNode(node) : null;
     return facts === null ? null : { tools: facts.tools, lockfiles };
@@ -266,8 +342,9 @@ export class TrackStore {
   /** A failed write is only logged, since a job's result must not depend on this file. */
   #write(): void {
     this.#hasUnwrittenNews = false;
+    const stored = { ...this.#record.snapshot(), confirming_tries: this.#confirmingTries };
     tryOrWarn(this.#options.log, 'where commands have passed cannot be written', {}, () =>
-      writeJsonFile(this.#path, this.#record.snapshot(), { makesFolder: true }),
+      writeJsonFile(this.#path, stored, { makesFolder: true }),
     );
   }
 }

@@ -67,11 +67,16 @@ export interface PreparationContext
   >;
   readonly track: Pick<
     TrackStore,
-    'whyHere' | 'leftOutNodes' | 'nodesUnfitForFirstTry' | 'nodesUnfitForGroup'
+    | 'whyHere'
+    | 'leftOutNodes'
+    | 'nodesUnfitForFirstTry'
+    | 'nodesUnfitForGroup'
+    | 'hasPassedWholeOn'
+    | 'variablesNewToWholes'
   >;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;
-  readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay'>;
+  readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay' | 'forNode' | 'unnamedIn'>;
 }
 
 /** Who chooses the job's node, as far as the command and its options tell. */

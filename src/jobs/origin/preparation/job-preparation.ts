@@ -30,7 +30,7 @@ import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
-import { mayGetSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
+import { mayGetSecondTry, nodesWithFullDisk, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
 import {
   type ContainerUse,
@@ -60,6 +60,8 @@ export interface PreparedJob extends Submission {
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
+  /** For a part of a line: variables that the line's pass was not sent, but that no source names. */
+  readonly harmlessVariables?: readonly string[];
   readonly workForm?: ExaminedCommand['workForm'];
   /** Absent unless the command is seen to use containers, or is a shell. */
   readonly containers?: ContainerUse;
@@ -100,6 +102,7 @@ export async function prepareJob(
   const findings = { command, project, environments, reasonsToStay };
   const { placement, settingsFault } = await requestForPlacement(findings, context);
   const leftOut = await leftOutNodes(findings, placement, checksOfGroup, context);
+  const harmlessVariables = await harmlessVariablesOf(findings, context);
   const cwd = await describeDirectory(findings, context);
   const notices = [
     ...placementNotices(findings, context),
@@ -120,6 +123,7 @@ export async function prepareJob(
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
+    ...(harmlessVariables.length > 0 && { harmlessVariables }),
     ...(command.workForm !== undefined && { workForm: command.workForm }),
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
@@ -190,8 +194,26 @@ async function leftOutNodes(
   const mayRunHere =
     mayGetSecondTry(spec, placement, { isCheckOrBuild }) && origin.canRunHere(placement);
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks, lockfiles) : [];
-  const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks));
+  const withFullDisk = nodesWithFullDisk(origin.candidates());
+  const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks), withFullDisk);
   return new Map([...unfit, ...failedWrongly]);
+}
+
+/** Mostly a part is sent the same variables as its suite was, and nothing has to be searched. */
+async function harmlessVariablesOf(
+  { command, project: { roots, lockfiles }, reasonsToStay }: Findings,
+  { track, origin, environments }: PreparationContext,
+): Promise<string[]> {
+  const mayLeave = command.routing.isFreeToChoose && firstReason(reasonsToStay) === null;
+  if (!mayLeave || command.checks?.tests === undefined || roots === null) return [];
+
+  const part = trackedSpecOf(command.spec, command.checks);
+  const names = origin.candidates().flatMap(({ id }) => {
+    if (!track.hasPassedWholeOn(part, id, lockfiles)) return [];
+    const sent = environments.forNode(id, command)?.names ?? [];
+    return track.variablesNewToWholes(part, id, lockfiles, sent);
+  });
+  return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
 }
 
 /**

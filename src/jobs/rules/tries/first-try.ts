@@ -4,7 +4,8 @@
 // is a part (see `signs-of-lack.ts`). Until then, the origin answers a failure by running the job
 // here, and only that result counts. It does the same for a failure on a disk that is nearly full,
 // for a build on any node that passes, but whose products don't become the ones here, and for
-// a command that left unasked, and whose changes are held.
+// a command that left unasked, and whose changes are held. With `jobs.second_try = "if_lacking"`,
+// every check is treated like a part.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
@@ -26,7 +27,8 @@ import {
   type Outcome,
 } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
-import { KIB, MIB, MS_PER_SECOND } from '../../../util/index.ts';
+import { KIB, MIB, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
+import type { Candidate } from '../scheduling/candidate.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
 import type { JobResult } from '../scheduling/origin-job.ts';
 import { whySecondTryStays } from './try-texts.ts';
@@ -58,6 +60,9 @@ export function mayGetSecondTry(
   const hasProductsElsewhere = (placement.workspace?.productsAt ?? null) !== null;
   return placement.mustLeave === undefined && !needsPrivateTree && !hasProductsElsewhere;
 }
+
+export const nodesWithFullDisk = (nodes: readonly Candidate[]): NodeId[] =>
+  nodes.filter(({ load }) => load?.low_disk_bytes !== undefined).map(({ id }) => id);
 
 /** The job as the track record knows it. */
 export type TrackedSpec = JobSpec & Pick<LineChecks, 'tests'>;

@@ -2,9 +2,9 @@
 // whether it fails here, and whether it is marked to stay here. A command is known by a key, which
 // may also stand for a unit of a suite, or for all parts of a line.
 import { z } from 'zod';
-import { RecentMap } from '../../../util/index.ts';
+import { append, RecentMap } from '../../../util/index.ts';
 
-/** Beyond these limits the oldest entries go. That costs at most one more try for each. */
+/** Beyond these limits the oldest entries go, which costs one more try. Using a pass renews it. */
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
@@ -35,7 +35,12 @@ const circumstancesSchema = z.object({
 });
 export type Circumstances = z.infer<typeof circumstancesSchema>;
 
-const leftOutSchema = circumstancesSchema.extend({ key: z.string(), node: z.string() });
+const leftOutSchema = circumstancesSchema.extend({
+  key: z.string(),
+  node: z.string(),
+  /** The node's disk was nearly full, so it is left out only while that lasts. */
+  until_room: z.boolean().optional(),
+});
 type LeftOut = z.infer<typeof leftOutSchema>;
 
 /** Each list has its oldest entry first. */
@@ -45,29 +50,63 @@ export const trackSnapshotSchema = z.object({
   failing: z.array(z.string()),
   /** Absent in the records of releases up to 1.2.0. */
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
+  /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
+  sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
 export const NO_TRACK: TrackSnapshot = { passed: [], left_out: [], failing: [] };
 
+interface Pass {
+  /** As `passOf` gives it. */
+  readonly id: string;
+  /** The hashes of the names of the variables that the run was sent, with blanks between them. */
+  readonly sent: string;
+}
+
 export class TrackRecord {
-  /** By key, a `passOf` for each of the command's passes on other nodes. */
-  readonly #passed = new RecentMap<string, readonly string[]>(PASSED_KEYS_MAX);
+  /** By key, the command's passes on other nodes. */
+  readonly #passed = new RecentMap<string, readonly Pass[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
 
-  constructor({ passed, left_out: leftOut, failing, marks = [] }: TrackSnapshot = NO_TRACK) {
-    for (const [key, nodes] of passed) this.#passed.set(key, nodes);
+  constructor({
+    passed,
+    left_out: leftOut,
+    failing,
+    marks = [],
+    sent = [],
+  }: TrackSnapshot = NO_TRACK) {
+    const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
+    for (const [key, ids] of passed) {
+      const passes = ids.map((id) => ({ id, sent: sentTo.get(`${key} ${id}`) ?? '' }));
+      this.#passed.set(key, passes);
+    }
     for (const key of failing) this.#failing.set(key, true);
     for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
 
   hasPassedOn(key: string, node: string, lockfiles: string): boolean {
-    return this.#passed.get(key)?.includes(passOf(node, lockfiles)) === true;
+    return this.#passOn(key, node, lockfiles) !== undefined;
+  }
+
+  hasPassedWithAnyLockfiles(key: string, node: string): boolean {
+    return this.#passed.get(key)?.some(({ id }) => id.split(' ')[0] === node) === true;
+  }
+
+  /** The hashes that `notePassThere` was last given. */
+  variablesOfPass(key: string, node: string, lockfiles: string): string[] {
+    return this.#passOn(key, node, lockfiles)?.sent.split(' ') ?? [];
+  }
+
+  /** Makes the key's passes the last to be pushed out. */
+  renew(key: string): void {
+    const passes = this.#passed.get(key);
+    if (passes !== undefined) this.#passed.set(key, passes);
   }
 
   failsHere(key: string): boolean {
@@ -93,19 +132,32 @@ export class TrackRecord {
       .map(({ node }) => node);
   }
 
-  /** @returns whether that was news */
-  notePassThere(key: string, node: string, lockfiles: string): boolean {
-    const wasKnown = this.hasPassedOn(key, node, lockfiles);
-    const passes = [...this.#otherPasses(key, node, lockfiles), passOf(node, lockfiles)];
-    const oldest = passes
-      .filter((pass) => pass.startsWith(`${node} `))
-      .slice(0, -PASSES_PER_NODE_MAX);
-    const kept = passes.filter((pass) => !oldest.includes(pass));
-    this.#passed.set(key, kept.slice(-PASSES_PER_KEY_MAX));
-    if (!wasKnown) this.#removeLeftOut(key, node);
+  isLeftOutUntilRoom(key: string, node: string): boolean {
+    return this.#leftOut.some((one) => one.key === key && one.node === node && one.until_room);
+  }
 
-    const wasFailing = this.#failing.delete(key);
-    return wasFailing || !wasKnown;
+  /**
+   * @param variables hashes of the names of those that the run was sent
+   * @returns whether that was news
+   */
+  notePassThere(
+    key: string,
+    node: string,
+    lockfiles: string,
+    variables: readonly string[] = [],
+  ): boolean {
+    const earlier = this.#passOn(key, node, lockfiles);
+    const pass = { id: passOf(node, lockfiles), sent: variables.toSorted().join(' ') };
+    const passes = [...this.#otherPasses(key, node, lockfiles), pass];
+    const oldest = passes
+      .filter(({ id }) => id.startsWith(`${node} `))
+      .slice(0, -PASSES_PER_NODE_MAX);
+    const kept = passes.filter((one) => !oldest.includes(one));
+    this.#passed.set(key, kept.slice(-PASSES_PER_KEY_MAX));
+
+    const isNews = earlier?.sent !== pass.sent || this.isLeftOutUntilRoom(key, node);
+    if (isNews) this.#removeLeftOut(key, node);
+    return this.#failing.delete(key) || isNews;
   }
 
   /** @returns whether that was news */
@@ -116,9 +168,12 @@ export class TrackRecord {
   /** The command has failed on the node, and then passed here. Its pass there is void. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
     this.voidPass(key, node, lockfiles);
-    this.#removeLeftOut(key, node);
-    this.#leftOut = [...this.#leftOut, { key, node, tools, lockfiles }].slice(-LEFT_OUT_MAX);
-    this.#failing.delete(key);
+    this.#leaveOut({ key, node, tools, lockfiles });
+  }
+
+  /** The disk may have been the cause of a wrong failure, so the node keeps its pass. */
+  leaveOutUntilRoom(key: string, node: string, circumstances: Circumstances): void {
+    this.#leaveOut({ key, node, ...circumstances, until_room: true });
   }
 
   voidPass(key: string, node: string, lockfiles: string): void {
@@ -147,16 +202,33 @@ export class TrackRecord {
   }
 
   snapshot(): TrackSnapshot {
+    // Thousands of passes were sent the same few sets of variables.
+    const passesBySent = new Map<string, string[]>();
+    for (const [key, passes] of this.#passed)
+      for (const { id, sent } of passes)
+        if (sent !== '') append(passesBySent, sent, `${key} ${id}`);
+
     return {
-      passed: [...this.#passed].map(([key, nodes]) => [key, [...nodes]]),
+      passed: [...this.#passed].map(([key, passes]) => [key, passes.map(({ id }) => id)]),
       left_out: [...this.#leftOut],
       failing: [...this.#failing.keys()],
       marks: [...this.#marks],
+      sent: [...passesBySent],
     };
   }
 
-  #otherPasses(key: string, node: string, lockfiles: string): string[] {
-    return (this.#passed.get(key) ?? []).filter((pass) => pass !== passOf(node, lockfiles));
+  #passOn(key: string, node: string, lockfiles: string): Pass | undefined {
+    return this.#passed.get(key)?.find(({ id }) => id === passOf(node, lockfiles));
+  }
+
+  #otherPasses(key: string, node: string, lockfiles: string): Pass[] {
+    return (this.#passed.get(key) ?? []).filter(({ id }) => id !== passOf(node, lockfiles));
+  }
+
+  #leaveOut(entry: LeftOut): void {
+    this.#removeLeftOut(entry.key, entry.node);
+    this.#leftOut = [...this.#leftOut, entry].slice(-LEFT_OUT_MAX);
+    this.#failing.delete(entry.key);
   }
 
   #removeLeftOut(key: string, node: string): void {

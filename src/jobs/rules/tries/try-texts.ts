@@ -48,8 +48,24 @@ export const wrongFailureText = (failed: FailedTry): string =>
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
 
-export const failedAsPartText = (name: string): string =>
-  `it failed on ${name}, which has passed these tests as a whole; --local (in MCP: auto_route false) runs it here`;
+/** The reasons for which the plain failure of a first try counts. */
+const WHY_TRUSTED = {
+  part: 'which has passed these tests as a whole',
+  setting: 'and that counts under second_try = "if_lacking"',
+};
+export type TrustReason = keyof typeof WHY_TRUSTED;
+
+const failedThereText = (name: string, why: string): string =>
+  `it failed on ${name}, ${why}; --local (in MCP: auto_route false) runs it here`;
+
+export const countedFailureText = (name: string, reason: TrustReason): string =>
+  failedThereText(name, WHY_TRUSTED[reason]);
+
+export const countedFailureTexts = (name: string): string[] =>
+  Object.values(WHY_TRUSTED).map((why) => failedThereText(name, why));
+
+export const fullDiskFailureText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, and passed here, so ${failed.name} is left out for this command until it has room${keptText(failed)}`;
 
 export const ranAgainText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it was run here again, and only that run counts${keptText(failed)}`;
@@ -71,6 +87,10 @@ export const leftOutText = (name: string): string =>
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
   `has failed this command, which then passed here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+
+/** Follows the name of a node. */
+export const whyLeftOutUntilRoom = (id: string): string =>
+  `has failed this command with a nearly full disk, and is left out until it has room ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
 export const CODE_WOULD_BE_LOST =

@@ -22,6 +22,8 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     worksLong: () => false,
   },
   track: {
+    hasPassedWholeOn: () => false,
+    variablesNewToWholes: () => [],
     whyHere: () => null,
     leftOutNodes: async () => new Map(),
     nodesUnfitForFirstTry: () => new Map(),
@@ -34,5 +36,10 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     serversAmong: async () => new Set(),
     isOlder: () => false,
   },
-  environments: { mayStart: async () => true, whyStay: async () => null },
+  environments: {
+    mayStart: async () => true,
+    whyStay: async () => null,
+    forNode: () => null,
+    unnamedIn: async () => [],
+  },
 };

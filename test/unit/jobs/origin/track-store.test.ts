@@ -1,11 +1,14 @@
-import { writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { lineChecksOf } from '../../../../src/commands/rules/line-checks.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
 import { commandIdOf } from '../../../../src/jobs/rules/history/command-key.ts';
+import { PASSED_KEYS_MAX } from '../../../../src/jobs/rules/tries/track-record.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import type { Config } from '../../../../src/settings/config-schema.ts';
 import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 
@@ -20,7 +23,9 @@ const commandOf = (line: string): Pick<JobSpec, 'cwd' | 'command'> => ({
 });
 const CHECKS = [commandOf('make check'), commandOf('make lint')] as const;
 
-function storeIn(jobs: string, secondTry: boolean | 'exact' = true): TrackStore {
+type Setting = Config['jobs']['second_try'];
+
+function storeIn(jobs: string, secondTry: Setting = true): TrackStore {
   return new TrackStore({
     ...fakeNode({
       home: { jobs },
@@ -30,7 +35,7 @@ function storeIn(jobs: string, secondTry: boolean | 'exact' = true): TrackStore 
       mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
       link: (node: NodeId) => ({ protocol: node === ATTIC ? 6 : 7 }),
       hasThisPlatform: () => true,
-      factsOfNode: () => null,
+      factsOfNode: () => ({ tools: {} }),
     }),
     history: { placeOf: () => PLACE },
     projects: { hashOfLockfiles: async () => '' },
@@ -77,7 +82,7 @@ const PART = {
   tests: { own: ['pytest', '-k adds'], wholes: [['pytest', '-k adds'], ['pytest']] },
 };
 
-function withPassedSuite(secondTry: boolean | 'exact' = true): TrackStore {
+function withPassedSuite(secondTry: Setting = true): TrackStore {
   const store = storeIn(folder(), secondTry);
   store.notePass(SUITE, TOWER, 'lockfiles');
   store.close();
@@ -115,6 +120,93 @@ it('a node that has failed a suite wrongly is no longer trusted with its parts',
   const store = withPassedSuite();
   store.noteWrongFailure(SUITE, TOWER, 'lockfiles');
   expect(store.hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
+});
+
+it.each([
+  { use: 'passes', step: (store: TrackStore) => store.notePass(PART, TOWER, 'lockfiles') },
+  {
+    use: 'is trusted',
+    step: (store: TrackStore) => store.hasPassedWholeOn(PART, TOWER, 'lockfiles'),
+  },
+])('a part that $use keeps the pass of its suite from being pushed out', ({ step }) => {
+  const store = withPassedSuite();
+  for (let count = 0; count < PASSED_KEYS_MAX; count++) {
+    store.notePass(commandOf(`make check-${count}`), TOWER);
+    if (count === PASSED_KEYS_MAX / 2) step(store);
+  }
+  store.close();
+  expect(store.hasPassedWholeOn(SUITE, TOWER, 'lockfiles')).toBe(true);
+});
+
+function afterSuiteWasSent(...runs: string[][]): string {
+  const jobs = folder();
+  const store = storeIn(jobs);
+  for (const names of runs) store.notePass(SUITE, TOWER, '', names);
+  store.notePass(SUITE, ATTIC, '', ['RUN_E2E']);
+  store.close();
+  return jobs;
+}
+
+it("the next daemon knows which variables a node's last pass of the suite was not sent", () => {
+  const store = storeIn(afterSuiteWasSent([], ['EDITOR']));
+  expect(store.variablesNewToWholes(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
+});
+
+it('the track record holds no name of a variable', () => {
+  const text = readFileSync(join(afterSuiteWasSent(['EDITOR']), 'track-record.json'), 'utf8');
+  expect(text).not.toContain('EDITOR');
+});
+
+it.each([
+  { setting: 'if_lacking', node: ATTIC, isTrusted: true },
+  { setting: 'if_lacking', node: TOWER, isTrusted: false },
+  { setting: true, node: ATTIC, isTrusted: false },
+] as const)(
+  'with second_try = $setting, and a pass of tower with other lockfiles, $node is trusted: $isTrusted',
+  ({ setting, node, isTrusted }) => {
+    expect(withPassedSuite(setting).trustsWithoutPass(SUITE, node)).toBe(isTrusted);
+  },
+);
+
+const CHECK = lineSpec('make check', { cwd: '/' });
+const CRAMPED = 'b'.repeat(52) as NodeId;
+
+function afterFailureOnFullDisk(): TrackStore {
+  const jobs = folder();
+  const earlier = storeIn(jobs);
+  earlier.notePass(CHECK, CRAMPED);
+  earlier.noteFailureOnFullDisk(CHECK, CRAMPED, '');
+  earlier.close();
+  return storeIn(jobs);
+}
+
+it.each([{ nearlyFull: [CRAMPED] }, { nearlyFull: [] }])(
+  'a node that has failed on a nearly full disk is left out only while that lasts: $nearlyFull',
+  async ({ nearlyFull }) => {
+    const leftOut = await afterFailureOnFullDisk().leftOutNodes(CHECK, nearlyFull);
+    expect([...leftOut.keys()]).toEqual(nearlyFull);
+  },
+);
+
+it('a failure on a nearly full disk voids no pass', () => {
+  expect(afterFailureOnFullDisk().hasPassedOn(CHECK, CRAMPED)).toBe(true);
+});
+
+it('a failure on a nearly full disk is forgotten once the node passes the command', async () => {
+  const store = afterFailureOnFullDisk();
+  store.notePass(CHECK, CRAMPED);
+  store.close();
+  expect(await store.leftOutNodes(CHECK, [CRAMPED])).toEqual(new Map());
+});
+
+it('the second tries that have confirmed a failure are summed up since the last wrong failure', () => {
+  const jobs = folder();
+  const store = storeIn(jobs);
+  store.noteFailureHere(CHECK, 1000);
+  store.noteWrongFailure(CHECK, TOWER, '');
+  store.noteFailureHere(CHECK, 2000);
+  store.noteFailureHere(CHECK, 3000);
+  expect(storeIn(jobs).confirmingTries).toEqual({ count: 2, total_ms: 5000 });
 });
 
 function unfitFor(store: TrackStore, text: string): NodeId[] {
