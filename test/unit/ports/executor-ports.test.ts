@@ -17,6 +17,10 @@ const ACCEPTING = {
 };
 
 it('an executor admits no connection to a port that the job has closed, even if its origin has stopped asking', async () => {
+  // macOS pauses between two lists of processes. On a fake timer, that pause would never end, and
+  // hold up all later tests of this process.
+  const table = await system.processes();
+  vi.spyOn(system, 'processes').mockResolvedValue(table);
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   onTestFinished(() => void vi.useRealTimers());
   const asked = { node: 'origin' as NodeId, job: 'job' as JobId, port: 5173 };

@@ -27,7 +27,8 @@ function machine(platform: NodeJS.Platform, program: string, ...lines: readonly 
   };
   const clock = { nowMs: 0 };
   const words = (platform === 'linux' ? new Linux() : new Macos()).keepAwakeCommand;
-  const lock = new WakeLock({ log, words, path: `${bin}:/usr/bin:/bin`, nowMs: () => clock.nowMs });
+  // The PATH has no folder of the system, where the real program may lie.
+  const lock = new WakeLock({ log, words, path: bin, nowMs: () => clock.nowMs });
   const seen = (): { pid: number; args: string }[] =>
     readFileSync(started, 'utf8')
       .split('\n')
@@ -46,7 +47,7 @@ describe('a machine', () => {
   ] as const)(
     'a machine on %s is kept awake by one %s, until that is no longer wanted',
     async (platform, program, words) => {
-      const { lock, warnings, seen } = machine(platform, program, 'exec cat');
+      const { lock, warnings, seen } = machine(platform, program, 'exec /bin/cat');
       lock.keepAwake(false);
       for (let round = 0; round < 3; round++) lock.keepAwake(true);
       await vi.waitFor(() => expect(seen()).toHaveLength(1), WAIT);

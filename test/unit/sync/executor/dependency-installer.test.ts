@@ -18,11 +18,12 @@ import type { AuditEntry } from '../../../../src/mesh/audit/audit-log.ts';
 import { DependencyInstaller } from '../../../../src/sync/executor/dependency-installer.ts';
 import type { PrepareRequest } from '../../../../src/sync/executor/prepare-request.ts';
 import type { DetectedFacts } from '../../../../src/platform/machine/machine-interface.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
 import type { SiblingTree } from '../../../../src/sync/thread/executor-interface.ts';
 import type { PrepareStep } from '../../../../src/protocol/sync/tree-session.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { alive, BASE_ENV, makeRig, type Rig } from '../../processes/runner/rig.ts';
+import { BASE_ENV, makeRig, type Rig } from '../../processes/runner/rig.ts';
 import { until } from '../../../fixtures/until.ts';
 
 const folder = temporaryFolders();
@@ -33,7 +34,7 @@ echo "$PWD $*" >> "$LOG"
 env > "$LOG.env"
 echo one; printf '\\033[32mtwo\\033[0m\\n' >&2
 [ "$FAIL" ] && exit "$FAIL"
-[ "$HANG" ] && { echo hanging; sleep 1000 & wait; }
+[ "$HANG" ] && { echo hanging; sleep 1000 & echo $$ $! > "$LOG.new"; mv "$LOG.new" "$LOG.pids"; wait; }
 mkdir -p node_modules && cat package-lock.json > node_modules/.locked
 exit 0
 `;
@@ -574,6 +575,12 @@ describe('a failure', () => {
 });
 
 describe('a running preparation', () => {
+  /** Those that live of the hanging step's script and its child. */
+  function stillHanging(): number[] {
+    const pids = readFileSync(`${log}.pids`, 'utf8').split(' ').map(Number);
+    return pids.filter((pid) => system.process(pid) !== null);
+  }
+
   /** Starts a step that never ends by itself, and waits until it has printed something. */
   async function startHanging() {
     const cancelling = new AbortController();
@@ -584,7 +591,7 @@ describe('a running preparation', () => {
       onProgress: (line) => progress.push(line),
     });
     await until('it tells something', () => progress.length > 1);
-    await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
+    await until('it hangs', () => existsSync(`${log}.pids`));
 
     const cancel = (): typeof failed => {
       cancelling.abort();
@@ -609,7 +616,7 @@ describe('a running preparation', () => {
       code: 'prepare_failed',
       message: expect.stringContaining('was cancelled'),
     });
-    expect(alive(cookie)).toEqual([]);
+    expect(stillHanging()).toEqual([]);
     expect(running.size).toBe(0);
   });
 
@@ -627,17 +634,15 @@ describe('a running preparation', () => {
   async function startInEarlierDaemon() {
     const cancelling = new AbortController();
     const result = failure([STEP], { env: { HANG: '1' }, signal: cancelling.signal });
-    await until('it runs', () => existsSync(`${log}.env`) && runs().length === 1);
-    const [cookie] = [...running] as JobId[];
-    if (cookie === undefined) throw new Error('nothing runs');
-    return { cookie, result, cancelling };
+    await until('it hangs', () => existsSync(`${log}.pids`));
+    return { result, cancelling };
   }
 
   it('a running preparation is left alone if the note that names it was copied from another tree', async () => {
-    const { cookie, result, cancelling } = await startInEarlierDaemon();
+    const { result, cancelling } = await startInEarlierDaemon();
     note = (note ?? '').replaceAll(tree, '/elsewhere');
     await run([{ ...STEP, run: 'true', makes: [] }]);
-    const survivors = alive(cookie);
+    const survivors = stillHanging();
 
     cancelling.abort();
     await result;
@@ -645,9 +650,9 @@ describe('a running preparation', () => {
   });
 
   it('a running preparation of an earlier daemon is ended before another begins', async () => {
-    const { cookie, result } = await startInEarlierDaemon();
+    const { result } = await startInEarlierDaemon();
     expect(await run()).toMatchObject({ ok: true });
-    expect(alive(cookie)).toEqual([]);
+    expect(stillHanging()).toEqual([]);
     expect((await result).message).toMatch(/was killed by|failed with exit code/);
     expect(runs()).toHaveLength(2);
   });
