@@ -2,7 +2,7 @@ import { readFileSync, statSync } from 'node:fs';
 import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
-import { noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
+import { IS_RUN_AS_MAC, noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
 
 /** The seconds that the files of the built product's tests take. The others are short. */
 const TIMES = JSON.parse(
@@ -37,7 +37,15 @@ const IS_SHORT_RUN = process.env['TEST_SHORT'] === '1';
 /** The short run would skip every test of these files, so it does not load them. */
 const LONG = IS_SHORT_RUN ? ['**/*.long.test.ts', '**/*.long.alone.test.ts'] : [];
 
-const EACH_FILE = ['test/fixtures/worker-title.ts', 'test/fixtures/seed-properties.ts'];
+const EACH_RUN = [
+  'scripts/test-run/test-surroundings.mjs',
+  ...(IS_RUN_AS_MAC ? ['test/fixtures/make-mac-of-run.ts'] : []),
+];
+const EACH_FILE = [
+  ...(IS_RUN_AS_MAC ? ['test/fixtures/enter-mac-of-run.ts'] : []),
+  'test/fixtures/worker-title.ts',
+  'test/fixtures/seed-properties.ts',
+];
 
 /** Test files, by what all their tests need. Where the machine lacks that, they are left out, and scripts/test says so. */
 const NEEDS = JSON.parse(
@@ -102,8 +110,8 @@ const BUILT_MS_MAX = 600_000;
 export default defineConfig({
   test: {
     reporters: ['default'],
-    globalSetup: ['scripts/test-run/test-surroundings.mjs'],
-    sequence: { sequencer: LongestFirst },
+    globalSetup: EACH_RUN,
+    sequence: { sequencer: LongestFirst, setupFiles: 'list' },
     projects: [
       suite('unit', IN_PROCESS_MS_MAX, SHARED),
       suite('alone', IN_PROCESS_MS_MAX, ALONE),

@@ -9,10 +9,11 @@ export const LAST_RELEASE = 'd0af23cbb';
 /** The times of test/times.json are those of a slow machine on which this many files ran at once. */
 const FILES_AT_ONCE = 4;
 /**
- * What the tests of the built product may take there, in seconds. Installing, the static checks and
- * the tests in one process add 9 minutes. The rest of the 45 is for days on which it is a third slower.
+ * What the tests of the built product may take there, in seconds. Installing, the static checks,
+ * the tests in one process and those with the code for macOS add about 14 minutes. The rest of the 45
+ * is for days on which it is a quarter slower.
  */
-export const BUDGET_S = 22 * 60;
+export const BUDGET_S = 21 * 60;
 
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];

@@ -62,11 +62,24 @@ async function runShort({ steps }) {
   await steps.test(TITLE, [...IN_PROCESS, '--project=smoke'], { env, workers: SHORT_WORKERS });
 }
 
+/** Repeats those files of the short run on an imitated Mac that can reach the code for macOS. */
+async function runAsMac({ steps }) {
+  if (process.platform !== 'linux') return;
+  const words = [...IMPORTING_SOURCE, '--project=smoke', '--passWithNoTests=false'];
+  await steps.test('tests with the code for macOS', words, {
+    importing: 'src/platform/system/macos.ts',
+    // What this step skips, the machine does not lack.
+    env: { TEST_AS_MAC: '1', TEST_SHORT: '1', TEST_SKIPPED_LIST: '/dev/null' },
+    workers: LONG_WORKERS,
+  });
+}
+
 async function runAll(run, { part }) {
   const { steps, skippedList, toolsFolder } = run;
   await installFor(run, allTests());
   if (part.index === 1) await runStaticChecks(steps, skippedList);
   await steps.test(TITLE, shardOf(part), { workers: LONG_WORKERS, showsSlowest: true });
+  if (part.index === part.count) await runAsMac(run);
 
   const isNewestToTry = process.platform === 'linux' && process.versions.node !== NODE_NEWEST;
   if (isNewestToTry && part.index === part.count) {
@@ -115,6 +128,7 @@ async function runCi(run) {
   await installFor(run, tests);
   await runStaticChecks(run.steps, run.skippedList);
   await run.steps.test(TITLE, tests.map(pathOf), { workers: LONG_WORKERS, showsSlowest: true });
+  await runAsMac(run);
   printLeftOut(choice);
 }
 

@@ -79,14 +79,16 @@ export class Steps {
   /**
    * Runs vitest.
    * @param words what it is to run; all suites if there are none
+   * @param options.importing a file of the source. Only tests whose imports lead to it are run
    */
-  async test(title, words, { node = process.execPath, env = {}, workers, showsSlowest = false }) {
+  async test(title, words, options) {
+    const { node = process.execPath, env = {}, workers, showsSlowest = false, importing } = options;
     const report = join(this.#folder, `${title.replaceAll(' ', '-')}.json`);
     const timesFile = `${report}.times`;
     const vitest = [
       node,
       'node_modules/vitest/vitest.mjs',
-      'run',
+      ...(importing === undefined ? ['run'] : ['related', importing, '--run']),
       '--reporter=dot',
       '--reporter=./scripts/test-run/early-failures.mjs',
       '--reporter=./scripts/test-run/file-times.mjs',

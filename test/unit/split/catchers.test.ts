@@ -15,6 +15,7 @@ import { installTestRunnerCatchers } from '../../../src/split/catching.ts';
 import { copyOfLoaderVariables } from '../../../src/split/loader-variables.ts';
 import { SESSION_PREFIX } from '../../../src/split/session.ts';
 import { homeAt } from '../../../src/settings/home-paths.ts';
+import { IS_RUN_AS_MAC } from '../../fixtures/machine-needs.ts';
 import { barePath } from '../../fixtures/bare-machine.ts';
 import { lacks } from '../../fixtures/needs.ts';
 import { startProgram } from '../../fixtures/nodes.ts';
@@ -229,16 +230,20 @@ umask; ulimit -Sn; cat; cat <&3\n`;
     return project;
   };
 
-  it(`\`${name} ${args}\` inherits through its catcher the variables that it has without it`, async () => {
-    const project = projectWith(TELL_VARIABLES);
-    const line = `greet() { echo; }; export -f greet; set -u; export SHELLOPTS; ${name} ${args}`;
-    const env = { 'CFLAGS_a.o': '-O0' };
-    const plain = await project.plain(line, env);
-    expect(plain.output).toMatch(/^(?=[^]*greet)(?=[^]*CFLAGS_a\.o)[^]*SHELLOPTS=.*nounset/);
-    // The sh of macOS adds its own option, as it does in any script.
-    const { output } = await project.caught(line, env);
-    expect(output.replace(':posix', '')).toBe(plain.output);
-  });
+  // On macOS this rests on /bin/sh being bash, which an imitated Mac's is not.
+  it.skipIf(IS_RUN_AS_MAC)(
+    `\`${name} ${args}\` inherits through its catcher the variables that it has without it`,
+    async () => {
+      const project = projectWith(TELL_VARIABLES);
+      const line = `greet() { echo; }; export -f greet; set -u; export SHELLOPTS; ${name} ${args}`;
+      const env = { 'CFLAGS_a.o': '-O0' };
+      const plain = await project.plain(line, env);
+      expect(plain.output).toMatch(/^(?=[^]*greet)(?=[^]*CFLAGS_a\.o)[^]*SHELLOPTS=.*nounset/);
+      // The sh of macOS adds its own option, as it does in any script.
+      const { output } = await project.caught(line, env);
+      expect(output.replace(':posix', '')).toBe(plain.output);
+    },
+  );
 
   it(`\`${name} ${args}\` inherits through its catcher ignored signals, limits and descriptors`, async () => {
     const project = projectWith(TELL_STATE);

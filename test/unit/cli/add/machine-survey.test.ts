@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import { type } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
@@ -24,7 +25,8 @@ describe('the look at a machine', () => {
   it('the survey of a machine without a node describes its system', () => {
     const home = realpathSync(folder());
     expect(readSurvey(look(home), 'box')).toMatchObject({
-      platform: process.platform,
+      // The survey asks `uname`, which says Linux on an imitated Mac.
+      platform: type().toLowerCase(),
       arch: process.arch,
       home,
       node: expect.stringMatching(/^\/.*node$/) as string,

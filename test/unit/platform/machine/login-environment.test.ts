@@ -16,6 +16,7 @@ import {
   pamVariables,
   withSession,
 } from '../../../../src/platform/machine/login-variables.ts';
+import { IS_RUN_AS_MAC } from '../../../fixtures/machine-needs.ts';
 import { lacks } from '../../../fixtures/needs.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
 
@@ -65,26 +66,30 @@ describe('the login environment', () => {
     }
   });
 
-  it('the login environment is read from a shell that has no POSIX syntax, such as Nushell', async () => {
-    const home = folder();
-    // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is
-    // found by its path.
-    const shell = writeScript(
-      join(home, 'nu'),
-      'while [ "$1" != -c ]; do shift; done',
-      `case "$(echo "$2" | sed "s/'[^']*'//")" in *[\\;\\&\\|\\$]*) exit 0 ;; /*) ;; *) exit 1 ;; esac`,
-      'export FROM_CONFIG="a b"',
-      'eval "exec /usr/bin/env BASH_FUNC_module%%=function $2"',
-    );
-    const login = await captureLoginEnvironment({
-      user: userWith(home, shell),
-      root: folder(),
-      daemonEnv: {},
-      timeoutMs: 60_000,
-    });
-    expect(login.warning).toBeNull();
-    expect(login.env).toMatchObject({ FROM_CONFIG: 'a b', 'BASH_FUNC_module%%': 'function' });
-  });
+  // On macOS this rests on /bin/sh being bash, which an imitated Mac's is not.
+  it.skipIf(IS_RUN_AS_MAC)(
+    'the login environment is read from a shell that has no POSIX syntax, such as Nushell',
+    async () => {
+      const home = folder();
+      // As Nushell does: of `a; b` only b is seen. Its quotes hold anything, and its one command is
+      // found by its path.
+      const shell = writeScript(
+        join(home, 'nu'),
+        'while [ "$1" != -c ]; do shift; done',
+        `case "$(echo "$2" | sed "s/'[^']*'//")" in *[\\;\\&\\|\\$]*) exit 0 ;; /*) ;; *) exit 1 ;; esac`,
+        'export FROM_CONFIG="a b"',
+        'eval "exec /usr/bin/env BASH_FUNC_module%%=function $2"',
+      );
+      const login = await captureLoginEnvironment({
+        user: userWith(home, shell),
+        root: folder(),
+        daemonEnv: {},
+        timeoutMs: 60_000,
+      });
+      expect(login.warning).toBeNull();
+      expect(login.env).toMatchObject({ FROM_CONFIG: 'a b', 'BASH_FUNC_module%%': 'function' });
+    },
+  );
 
   it.for<[string, Record<string, string>]>([
     ['bash', { '.profile': 'export SEEN=login' }],
@@ -279,14 +284,18 @@ describe('exec.user', () => {
     },
   );
 
-  it('exec.user may name another account only if the daemon runs as root', async () => {
-    const name = currentUser(process.env).name === 'nobody' ? 'daemon' : 'nobody';
-    const asked = resolveExecUser(name, {});
-    if (process.getuid?.() === 0) await expect(asked).resolves.toMatchObject({ name, own: false });
-    else await expect(asked).rejects.toThrow('needs a daemon that runs as root');
-  });
+  it.skipIf(lacks('Linux'))(
+    'exec.user may name another account only if the daemon runs as root',
+    async () => {
+      const name = currentUser(process.env).name === 'nobody' ? 'daemon' : 'nobody';
+      const asked = resolveExecUser(name, {});
+      if (process.getuid?.() === 0)
+        await expect(asked).resolves.toMatchObject({ name, own: false });
+      else await expect(asked).rejects.toThrow('needs a daemon that runs as root');
+    },
+  );
 
-  it.skipIf(lacks('root'))(
+  it.skipIf(lacks('Linux', 'root'))(
     'without setpriv in the PATH, exec.user may name only an account with one group',
     async () => {
       const { gid } = await resolveExecUser('nobody', {});
@@ -300,8 +309,11 @@ describe('exec.user', () => {
     },
   );
 
-  it.skipIf(lacks('root'))('exec.user refuses an account whose groups are unknown', async () => {
-    const withoutAnswer = resolveExecUser('nobody', {}, () => Promise.resolve(null));
-    await expect(withoutAnswer).rejects.toThrow('`id -G nobody` has failed');
-  });
+  it.skipIf(lacks('Linux', 'root'))(
+    'exec.user refuses an account whose groups are unknown',
+    async () => {
+      const withoutAnswer = resolveExecUser('nobody', {}, () => Promise.resolve(null));
+      await expect(withoutAnswer).rejects.toThrow('`id -G nobody` has failed');
+    },
+  );
 });
