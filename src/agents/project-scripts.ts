@@ -1,8 +1,10 @@
 // Reads a project's package scripts for a hook, which has no daemon and must answer at once.
 import { join, resolve } from 'node:path';
+import { kindOfEvidence } from '../commands/rules/classes/evidence.ts';
 import { valuesOf } from '../commands/rules/classes/task-tools.ts';
+import { tasksOf } from '../commands/rules/classes/tasks.ts';
 import type { ClassContext } from '../commands/rules/classify.ts';
-import { walkCommand } from '../commands/rules/shell/command-walk.ts';
+import { type Invocation, walkCommand } from '../commands/rules/shell/command-walk.ts';
 import { scriptCallOf } from '../commands/rules/shell/package-scripts.ts';
 import { lookupIn, scriptsOf } from '../commands/rules/shell/script-texts.ts';
 import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
@@ -42,3 +44,24 @@ export const callsOfOtherFolders = (command: Command): Command[] =>
     const steps = [directory ?? '.', folder].map((one) => `cd ${quoteWord(one)}`);
     return { kind: 'line', line: [...steps, `npm run ${quoteWord(script.name)}`].join(' && ') };
   });
+
+/**
+ * A hook reads no makefile and no workspace, so their tasks count by their names. What
+ * `callsOfOtherFolders` finds is left out, with the script's name, which a walk takes for a program.
+ */
+export function runsOnlyWhatIsKnown(command: Command, context: ClassContext): boolean {
+  const { invocations } = walkCommand(command, context);
+  return invocations.every((invocation, at) => {
+    const isScriptName = scriptOfOtherFolder(invocations[at - 1]) === invocation.name;
+    if (isScriptName || scriptOfOtherFolder(invocation) !== undefined) return true;
+
+    const kind = kindOfEvidence({ invocation }, context.lists);
+    const isTask = (tasksOf(invocation) ?? scriptCallOf(invocation.name, invocation.args)) !== null;
+    return kind === 'known' || (kind === 'name' && isTask);
+  });
+}
+
+const scriptOfOtherFolder = (call: Invocation | undefined): string | undefined =>
+  call?.scripts.length === 0 && valuesOf(FOLDER_OPTION, call.args).length > 0
+    ? scriptCallOf(call.name, call.args)?.name
+    : undefined;

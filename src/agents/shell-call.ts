@@ -9,7 +9,6 @@ import {
   readWord,
 } from '../commands/rules/shell/shell-line.ts';
 import { leadingCdOf } from '../commands/rules/shell/leading-cd.ts';
-import type { Command } from '../protocol/jobs/job-spec.ts';
 import { quoted } from '../util/index.ts';
 import { classOfCommand, commandMayBeHeavy } from '../commands/rules/classify.ts';
 import { defaultClassLists } from '../commands/rules/classes/class-lists.ts';
@@ -19,7 +18,7 @@ import {
   listsWithProject,
   type ProjectClasses,
 } from '../commands/rules/project-classes.ts';
-import { callsOfOtherFolders, scriptsFrom } from './project-scripts.ts';
+import { callsOfOtherFolders, runsOnlyWhatIsKnown, scriptsFrom } from './project-scripts.ts';
 import { settingsAt, takesLock } from './project-settings.ts';
 
 export interface PlainCommand {
@@ -198,20 +197,25 @@ function folderOf(text: string, cwd: string): string {
 }
 
 /**
- * Classifies by the built-in lists and the project's. A package script counts if its text is heavy,
- * as with `pnpm tc`. It also counts if only its name is, since `run --auto` reads more and decides.
- * For that, the script gets a text that does nothing: without one, `build:dev` would be bound.
+ * Classifies by the built-in lists and the project's. A package script counts if its name is heavy,
+ * since `run --auto` reads more and decides. For that, the script gets a text that does nothing:
+ * without one, `build:dev` would be bound. By its text, as with `pnpm tc`, it counts only if all of
+ * that is known: the server in `tsc && node server.js` would hold a slot for good.
  */
 function mayBeHeavy(line: string, cwd: string, classes: ProjectClasses): boolean {
   const command = { kind: 'line', line } as const;
   const lists = listsWithProject(defaultClassLists, classes.bound);
   const byText = { lists, ...scriptsFrom(cwd) };
   const byName = (name: string): string | null => (saysCheckOrBuild(name) ? ':' : null);
-  const isHeavyByText = (one: Command): boolean => commandMayBeHeavy(one, byText);
-  if (commandMayBeHeavy(command, { lists, scripts: byName }) || isHeavyByText(command)) return true;
+  if (commandMayBeHeavy(command, { lists, scripts: byName })) return true;
 
-  const hasHeavyPart =
-    isListedAsHeavy(command, classes, { cwd, resolve }) ||
-    callsOfOtherFolders(command).some(isHeavyByText);
-  return hasHeavyPart && classOfCommand(command, byText) === 'other';
+  const lineClass = classOfCommand(command, byText);
+  if (lineClass === 'bound' || lineClass === 'light') return false;
+  if (isListedAsHeavy(command, classes, { cwd, resolve })) return true;
+
+  const parts = [command, ...callsOfOtherFolders(command)];
+  return (
+    parts.some((one) => commandMayBeHeavy(one, byText)) &&
+    parts.every((one) => runsOnlyWhatIsKnown(one, byText))
+  );
 }

@@ -68,6 +68,7 @@ describe('the scripts of package.json', () => {
     test: 'vitest run',
     both: 'run-s t*',
     hello: 'echo hello',
+    api: 'tsc && node server.js',
     ship: 'tsc && npm publish',
     lint: 'eslint . && git add .',
   };
@@ -101,6 +102,11 @@ describe('the scripts of package.json', () => {
     'pnpm -C .. tc && git push',
   ])('the hook leaves %j as typed, which runs no heavy script or a bound command', (line) =>
     expect(isHandedOver(line)).toBe(false),
+  );
+
+  it.each(['pnpm api', 'pnpm -C .. api'])(
+    'the hook leaves %j as typed, whose unknown program may be a server',
+    (line) => expect(isHandedOver(line)).toBe(false),
   );
 
   it('the hook hands over a script that is named as a check, whatever it runs', () => {
