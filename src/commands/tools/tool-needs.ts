@@ -8,7 +8,7 @@ import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
-import { itemsBefore } from '../rules/word-lists.ts';
+import { skippedRestoreOf } from './dotnet-restore.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
   BY_AGENT,
@@ -101,19 +101,6 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
   if (program !== 'git' || !hasSshAgent(search)) return null;
   const address = operands.find((word) => SSH_ADDRESS.test(word));
   return address === undefined ? null : { text: `git reaches ${address} ${BY_AGENT}` };
-}
-
-/**
- * These options of dotnet rely on an earlier restore, which has put packages into the home. Where
- * those are missing, `dotnet test` takes no project for one of tests, and passes without running any.
- */
-function skippedRestoreOf({ program, operands, words }: ToolCall): OutsideNeed | null {
-  if (program !== 'dotnet') return null;
-  const ownWords = itemsBefore(words, (word) => word === '--');
-  const option = ownWords.find((word) => /^--no-(?:build|restore)(?:[:=][Tt]rue)?$/.test(word));
-  if (option === undefined) return null;
-  const call = `dotnet ${operands[0] ?? ''} ${option}`;
-  return { text: `\`${call}\` needs what an earlier restore has left on this machine` };
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */

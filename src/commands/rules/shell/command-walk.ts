@@ -1,6 +1,7 @@
 // Walks a shell line without running it, and lists the commands in it with their folders and
 // variables. The walk follows wrappers, functions, `bash -c` and package scripts.
 import {
+  type AndOr,
   type Assignment,
   forEachChild,
   type ParsedScript,
@@ -56,6 +57,7 @@ const TREE_LEVELS_MAX = 320;
  */
 const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
+const PASSED_CALLS_MAX = 16;
 const FUNCTION_CALLS_MAX = 16;
 /** The most functions that are tracked for one shell. */
 const FUNCTIONS_MAX = 64;
@@ -98,7 +100,11 @@ export interface Invocation {
    * PLACEHOLDER).
    */
   readonly assigned: Readonly<Record<string, string>>;
+  /** The last calls before it in its `&&` chains. It runs only if they have passed. */
+  readonly passedBefore?: readonly PassedCall[];
 }
+
+export type PassedCall = Pick<Invocation, 'name' | 'args' | 'directory'>;
 
 /** Whether the program is named by a path, as in `./build.sh`, and not by a bare name. */
 export const isCalledByPath = ({ argv }: Invocation): boolean =>
@@ -215,6 +221,7 @@ class Walker implements Walk {
   hasSyntaxError = false;
   hasHitLimit = false;
   private step = this.course;
+  private passed: readonly PassedCall[] = [];
   private treeLevel = 0;
   private functionCallsLeft = FUNCTION_CALLS_MAX;
   private scriptsLeft = SCRIPTS_MAX;
@@ -255,6 +262,8 @@ class Walker implements Walk {
     switch (node.type) {
       case 'Command':
         return this.followCommand(node, scope);
+      case 'AndOr':
+        return this.followChain(node, scope);
       case 'Pipeline':
         return this.followPipeline(node.commands, scope);
       case 'Function':
@@ -309,6 +318,22 @@ class Walker implements Walk {
     const items = this.addOtherWords(list ?? [], scope, 'value').flatMap(pathsOf);
     scope.possibleValues.delete(variable);
     addValue(scope, variable, list === undefined ? allParametersOf(scope) : items);
+  }
+
+  private followChain({ commands, operators }: AndOr, scope: Scope): void {
+    const outer = this.passed;
+    for (const [at, command] of commands.entries()) {
+      const isAlternative = operators[at - 1] === '||';
+      if (isAlternative) this.passed = outer;
+      this.followNode(command, scope);
+      if (isAlternative) continue;
+
+      // Only a simple command's step has calls, so one whose failure a pipe hides is not among them.
+      const calls = this.step.steps.at(-1)?.calls ?? [];
+      const passed = calls.map(({ name, args, directory }) => ({ name, args, directory }));
+      this.passed = [...this.passed, ...passed].slice(-PASSED_CALLS_MAX);
+    }
+    this.passed = outer;
   }
 
   private followPipeline(commands: readonly SyntaxNode[], scope: Scope): void {
@@ -466,6 +491,7 @@ class Walker implements Walk {
       pathsFromInput: scope.pathsFromInput,
       hereDoc,
       assigned: scope.assigned,
+      passedBefore: this.passed,
     };
     const isKnown = this.context.isKnownByCommands?.(call) === true;
     const invocation = isKnown ? { ...call, classByArguments: KNOWN_BY_COMMANDS } : call;
