@@ -239,17 +239,31 @@ describe('a command on a node that can make no namespaces', () => {
     const LINE = 'python3-coverage run app.py';
     const NOTICE = [expect.stringContaining('`relative_files = true`')];
 
-    async function measure(name: string, settings: string, flags: readonly string[] = []) {
+    async function measure(
+      name: string,
+      settings: string,
+      flags: readonly string[] = [],
+      line = LINE,
+    ) {
       const cwd = mesh.folder(name);
       writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n', '.coveragerc': settings });
       await overloadHere(mesh);
-      const ran = await run(['run', '--json', ...flags, '--', LINE], cwd);
+      const ran = await run(['run', '--json', ...flags, '--', line], cwd);
       return { cwd, result: JSON.parse(ran.stdout.toString()) as Record<string, unknown> };
     }
 
     it('`coverage run` keeps away from nodes without namespaces, and names the setting that lets it go', async () => {
       const { result } = await measure('absolute', '');
       expect(result).toMatchObject({ executed_on: 'here', notices: NOTICE });
+    });
+
+    it('`coverage run` with its report leaves for a node without namespaces', async () => {
+      const { result } = await measure('reported', '', [], `${LINE}; python3-coverage report`);
+      expect(result).toMatchObject({
+        executed_on: expect.not.stringMatching('here'),
+        stdout: expect.stringMatching(/^app\.py .*100%/m),
+        notices: NOTICE,
+      });
     });
 
     it('`coverage run` on a named node without namespaces names the setting that its data needs', async () => {

@@ -1,21 +1,23 @@
 // coverage.py notes the absolute path of each source in its data, unless `relative_files` is set. Data
 // from a node that shows the project at another path ends a report here with "No source for code".
 import { resolve } from 'node:path';
+import { isOwnFile } from '../rules/shell/command-walk.ts';
 import { wordSet, wordsIn } from '../rules/word-lists.ts';
 import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
 
 /**
  * `coverage` passes its data from one command to the next, so it works only at the project's own path.
- * `pytest --cov` prints its report itself, which is mostly all that is wanted of it.
+ * The other two make their report where they have measured, which is mostly all that is wanted.
  */
-export type CoverageTool = 'coverage' | 'pytest --cov';
+export type CoverageTool = 'coverage' | 'coverage with report' | 'pytest --cov';
 
 export const RELATIVE_FILES_REMEDY =
   "set `relative_files = true` in coverage.py's settings for `run`";
 
 const COVERAGE_PROGRAM = /^(?:python3-)?coverage(?:3|-3\.\d+)?$/;
+const REPORTS = wordSet('report html xml json lcov annotate');
 /** Projects in any language name a script or a task `coverage`, so the name alone is not enough. */
-const SUBCOMMANDS = wordSet('run report combine html xml json lcov annotate erase');
+const SUBCOMMANDS = new Set([...REPORTS, 'run', 'combine', 'erase']);
 const COVERAGE_FILES = wordsIn('.coveragerc .coveragerc.toml setup.cfg tox.ini pyproject.toml');
 const PYTEST_FILES = wordsIn('pytest.ini pytest.toml setup.cfg tox.ini pyproject.toml');
 const RELATIVE_FILES = /^[^#;\n]*\brelative_files[ \t]*[=:][ \t]*(?:true|yes|on|1)\b/im;
@@ -37,7 +39,23 @@ export async function coverageWithAbsolutePaths(caller: Caller): Promise<Coverag
   // In `pytest --cov && coverage xml`, the report is made where the data was.
   const runsCoverage = ofCoverage.some(({ operands }) => operands[0] === 'run');
   if (hasPytestCov && !runsCoverage) return 'pytest --cov';
-  return ofCoverage.length > 0 ? 'coverage' : null;
+  if (ofCoverage.length === 0) return null;
+  return reportsOwnData(ofCoverage) ? 'coverage with report' : 'coverage';
+}
+
+/** Whether these calls of `coverage` begin without earlier data, and end with a report. */
+function reportsOwnData([first, ...later]: readonly ToolCall[]): boolean {
+  if (first === undefined) return false;
+  // Calls are in order only within one line or file, and a script's operand may choose one of them.
+  const { caller, operands, words } = first;
+  const mayChoose =
+    caller !== undefined && isOwnFile(caller.invocation) && caller.operands.length > 0;
+  if (mayChoose || later.some((one) => one.caller !== caller || one.isGuess)) return false;
+
+  const appends = words.includes('-a') || words.includes('--append');
+  const beginsAnew = operands[0] === 'erase' || (operands[0] === 'run' && !appends);
+  const last = later.findLast((one) => one.operands[0] !== 'erase');
+  return beginsAnew && REPORTS.has(last?.operands[0] ?? '');
 }
 
 async function isPytestCov(call: ToolCall, caller: Caller): Promise<boolean> {
