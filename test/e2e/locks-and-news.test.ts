@@ -75,6 +75,42 @@ describe('a lock', () => {
     expect((await tool).document).toMatchObject({ stdout: 'mine\n', executed_on: 'desk' });
   });
 
+  it.each([
+    { line: 'uname -s', hasOwnSettings: false, folder: 'main', isHeld: true },
+    { line: 'npm run os', hasOwnSettings: false, folder: 'main', isHeld: true },
+    { line: 'uname -m', hasOwnSettings: false, folder: 'wt', isHeld: false },
+    { line: 'uname -s', hasOwnSettings: true, folder: 'wt', isHeld: true },
+  ])(
+    '`cd ../wt && $line` is a job of $folder, and waits for the lock of the checkout: $isHeld',
+    async ({ line, hasOwnSettings, folder, isHeld }) => {
+      const root = join(project, `${folder}-${line.replaceAll(' ', '')}`);
+      const cwd = join(root, 'main');
+      const settings = { '.meshwork.toml': '[locks]\nos = ["uname -s"]\n' };
+      writeTree(cwd, settings);
+      const commit = 'git -c user.name=a -c user.email=a@b commit -qm first --allow-empty';
+      execFileSync('sh', ['-c', `git init -q && ${commit} && git worktree add -q ../wt`], { cwd });
+      writeTree(join(root, 'wt'), {
+        'package.json': '{"scripts":{"os":"uname -s"}}',
+        ...(hasOwnSettings && settings),
+      });
+      const words = ['run', '--local', '--background', '--lock', 'os', '--', 'sleep 600'];
+      const holder = (await desk.must(words, { cwd })).trim();
+      onTestFinished(async () => void (await desk.must(['cancel', holder])));
+
+      const call = { command: `cd ../wt && ${line}`, cwd, background: isHeld, auto_route: false };
+      const job = String((await mcp.call('cluster_bash', call)).document['job_id']);
+      await expect
+        .poll(async () => (await desk.ask((api) => api.call('jobs', { all: true }))).jobs)
+        .toContainEqual(
+          expect.objectContaining({
+            job,
+            command: folder === 'wt' ? line : call.command,
+            ...(isHeld && { detail: expect.stringContaining(`the lock os to job ${holder}`) }),
+          }),
+        );
+    },
+  );
+
   it('a lock keeps the page from offering to run its job again, which would be without the lock', async () => {
     const againOf = async (...options: string[]) => {
       const { job_id: job } = (await desk.json(['run', ...options, '--', 'true'], {

@@ -1,10 +1,11 @@
 // Agents begin a line with `cd /their/work-tree &&` where they could give `cwd`. A job's project is
 // the one around its `cwd`, so such a line would work outside of its project, and could never leave.
 import { isAbsolute, resolve } from 'node:path';
+import { jobTemplateOf } from '../../client/job-spec.ts';
 import { checkProjectSettings } from '../../client/project-settings.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
 import { leadingCdOf } from '../../commands/rules/shell/leading-cd.ts';
 import { parseWholeLine } from '../../commands/rules/shell/shell-line.ts';
-import { MeshError } from '../../util/index.ts';
 import { repositoryAround } from '../callers/work-trees.ts';
 import { realFolderAt } from '../callers/working-directory.ts';
 import type { DaemonSettings } from '../daemon-connection.ts';
@@ -30,7 +31,7 @@ export async function withCdAsCwd<Arguments extends LineArguments>(
   if (cd === null || GOES_BACK.test(args.command)) return args;
 
   const allowedFolder = (cwd: string | undefined): Promise<string | null> =>
-    call.directory.resolve(cwd, roots, call).catch(nullIfNotAllowed);
+    call.directory.resolve(cwd, roots, call).catch(nullIfRefused);
   const start = await allowedFolder(args.cwd);
   const isRelative = !isAbsolute(cd.directory);
   // A call that does not tell its work tree has no start, but an absolute path needs none.
@@ -48,12 +49,24 @@ export async function withCdAsCwd<Arguments extends LineArguments>(
   if (isWithinWorkTree && (isRelative || args.outputs !== undefined)) return args;
   // A fault in those settings would refuse a job of that work tree, while the line as it is runs here.
   if (!(await checkProjectSettings(to.workTreeRoot)).ok) return args;
-  return { ...args, command: args.command.slice(cd.end), cwd };
+
+  // An uncommitted .meshwork.toml is missing in other work trees, and so are its locks.
+  const command = args.command.slice(cd.end);
+  const needed = start === null ? [] : await locksOf(args.command, start, call);
+  const kept = needed.length === 0 ? [] : await locksOf(command, cwd, call);
+  return needed.every((lock) => kept.includes(lock)) ? { ...args, command, cwd } : args;
 }
 
-function nullIfNotAllowed(error: unknown): null {
-  if (error instanceof MeshError) return null;
-  throw error;
+/** Stands for the locks of settings with a fault, about which the daemon refuses to answer. */
+const UNKNOWN_LOCK = '?';
+
+async function locksOf(line: string, cwd: string, call: ToolCall): Promise<readonly string[]> {
+  const { api } = await call.connection.daemon();
+  const submitter = call.caller.session;
+  const template = jobTemplateOf({ cwd, env: {}, submitter, requires: {}, sync: {} });
+  const spec = { ...template, command: { kind: 'line', line } } as const;
+  const classified = await api.call('classify', { spec }).catch(nullIfRefused);
+  return classified === null ? [UNKNOWN_LOCK] : (classified.locks ?? []);
 }
 
 async function repositoryOf(folder: string): ReturnType<typeof repositoryAround> {
