@@ -231,6 +231,19 @@ it.each(['zig build', 'gradle assemble', 'dotnet build && dotnet test --no-build
   },
 );
 
+it("a compiler's own call leaves, and names the skipped file of a front end", async () => {
+  const cwd = project('front-and-back', 'true', {
+    'web/.env': `VITE_API=${VALUE}\n`,
+    'server/main.c': 'int main(void) { return 0; }\n',
+  });
+  await typed(cwd, 'git init -q; meshwork secrets skip web/.env');
+  const built = await typed(cwd, 'cd server; meshwork run --json -- gcc -o app main.c');
+  expect(JSON.parse(built)).toMatchObject({
+    executed_on: 'tower',
+    notices: [expect.stringMatching(/^it was built without \S*web\/\.env, which is skipped/)],
+  });
+});
+
 it('a build on a named node names the skipped file that sets a variable for its bundle', async () => {
   expect((await forBundle()).builtAgain.notices).toContainEqual(NAMES_SKIPPED);
 });

@@ -24,12 +24,14 @@ export type Purpose =
 /** A command that `tests` compiles nothing, and may start the programs that it finds. */
 export type ProgramUse = 'compiles' | 'tests';
 
+/** These run no script of the project, as cmake and its like may. */
+const PLAIN_COMPILERS = `gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc
+  rustc swiftc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`;
 /**
  * These tools make machine code, or the state of a build tool, whatever their operands are called.
  */
 export const COMPILERS =
-  wordSet(`gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc rustc swiftc ghc
-  ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
+  wordSet(`${PLAIN_COMPILERS} cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
   node-gyp cmake-js napi prebuildify maturin`);
 /** These tools count as a build if their subcommand is one of BUILD_SUBCOMMANDS. */
 const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
@@ -81,6 +83,8 @@ export function mayMakeBundle(
   lists: ClassLists,
 ): boolean {
   const invocations = calls.map(({ invocation }) => invocation);
+  if (workingCommandsOf({ invocations }, lists).every(isLightOrCompiles)) return false;
+
   const hasBuildTask = invocations.some((one) => tasksOf(one)?.some(saysBuild) === true);
   if (hasBuildTask || runsBuildScript({ invocations })) return true;
 
@@ -91,6 +95,14 @@ export function mayMakeBundle(
   const makesNone = (one: WorkingCommand): boolean =>
     TYPESCRIPT_COMPILERS.has(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
   return work.length === 0 || !work.every(makesNone);
+}
+
+/** A back end's compiler does not read the variables of the front end beside it. */
+function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boolean {
+  const tool = canonicalName(invocation.name);
+  if (itsClass === 'light' || wordSet(PLAIN_COMPILERS).has(tool)) return true;
+  const [subcommand] = operandsOf(tool, invocation.args).operands;
+  return ['cargo build', 'cargo b', 'go build'].includes(`${tool} ${subcommand}`);
 }
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
