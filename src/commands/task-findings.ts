@@ -30,11 +30,12 @@ import { isWorkButForDev } from './rules/classes/names.ts';
 import { TASK_TOOLS, UNREAD_VALUES } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
+import { purposeOfAll } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
 import { literal } from './rules/shell/word-paths.ts';
-import { UNKNOWN, UNREAD } from './tasks/task-call.ts';
+import { UNKNOWN, UNREAD, UNREAD_KEYS } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -56,6 +57,8 @@ interface Surroundings {
   readonly env: Variables;
   /** If given, the tasks of workspaces and of tools such as poe are read (see `callsOf`). */
   readonly taskLists?: ClassLists | null;
+  /** The project's `heavy` names the line. */
+  readonly isListedAsHeavy?: boolean;
 }
 
 export async function examineTasks(
@@ -104,7 +107,7 @@ const byNameOf = (what: string, unknown: string): Evidence => ({
 
 /** A reader has put these words in the place of what it does not know, so they tell a user nothing. */
 const isStandIn = (words: string): boolean =>
-  [UNREAD, UNREAD_VALUES, UNKNOWN].some((standIn) => words.startsWith(standIn));
+  [UNREAD, UNREAD_KEYS, UNREAD_VALUES, UNKNOWN].some((standIn) => words.startsWith(standIn));
 
 /** Whether only `dev` binds a call, as in `pnpm -r build:dev`, and all that it runs is known. */
 export async function isKnownDespiteDev(
@@ -231,7 +234,8 @@ function evidenceOfWork(calls: readonly ToolCall[], lists: ClassLists): Evidence
 
 /**
  * Whether the recipe of a call's only unknown task checks or builds, and does nothing else that
- * would do harm twice.
+ * would do harm twice. A recipe of checks may have unknown values, and one that the project lists
+ * also unknown keys. Their stand-ins still leave it no better evidence than a name would.
  */
 async function isKnownByRecipe(
   invocation: Invocation,
@@ -240,14 +244,19 @@ async function isKnownByRecipe(
   lists: ClassLists,
 ): Promise<boolean> {
   if (task === undefined || more.length > 0) return false;
-  const calls = await seenToRun(withOnlyTask(invocation, task), around);
+  const { isListedAsHeavy = false } = around;
+  const [call, ...inner] = await seenToRun(withOnlyTask(invocation, task), around);
+  const excused = isListedAsHeavy ? [UNREAD_VALUES, UNREAD_KEYS] : [UNREAD_VALUES];
+  const shown = inner.filter(({ name }) => !excused.includes(name));
+  const calls: Calls = [call, ...shown];
   if (evidenceOf(calls, lists).kind !== 'known') return false;
 
   const run = calls.filter(({ isRead, isGuess }) => isRead !== true && isGuess !== true);
   const working = workingCommandsOf({ invocations: run.map((one) => one.invocation) }, lists);
   const work = working.filter((one) => one.class !== 'light' && !one.invocation.onlyRunsOthers);
   return (
-    calls[0].isReadWhole === true &&
+    call.isReadWhole === true &&
+    (shown.length === inner.length || isListedAsHeavy || purposeOfAll(work) === 'check') &&
     work.length > 0 &&
     work.every((one) => isListedWork(one) || isCompiler(one.invocation)) &&
     working.every((one) => one.class !== 'light' || isHarmless(one.invocation))

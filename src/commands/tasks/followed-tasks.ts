@@ -29,7 +29,7 @@ import {
   type TaskStep,
   UNKNOWN,
   UNKNOWN_WORD,
-  UNREAD,
+  UNREAD_KEYS,
   withWords,
 } from './task-call.ts';
 import { stepsOfTask } from './taskfile.ts';
@@ -168,7 +168,7 @@ function scriptOf(step: TaskStep): string {
   // One command sets them all, since only so many commands of a line are followed.
   const exports = assignments.length === 0 ? [] : [`export ${assignments.join(' ')}`];
   const lines = [...step.lines];
-  if (isUnreadStep(step)) lines.push(UNREAD);
+  if (isUnreadStep(step)) lines.push(UNREAD_KEYS);
   else if (hasUnknownValues(step)) lines.push(UNREAD_VALUES);
   return [...exports, ...lines.map((line) => `(${line}\n)`)].join('\n');
 }

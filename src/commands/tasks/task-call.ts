@@ -52,6 +52,9 @@ export type StepReader = (call: TaskCall) => Promise<readonly TaskStep[]>;
 /** Stands for what is no shell line, such as a plugin's code, and counts as an unknown program. */
 export const UNREAD = 'unread-task';
 
+/** Stands for a key, option or template that a reader does not know, and counts likewise. */
+export const UNREAD_KEYS = 'unread-keys';
+
 /** Stands for the value of a template that is not known. A step that has it is unread. */
 export const UNKNOWN = '$UNKNOWN';
 

@@ -9,7 +9,9 @@ import {
   hasWord,
   isComputed,
   listOf,
+  MAY_LEAD_OUT,
   readData,
+  readDotenvs,
   type Table,
   type TaskCall,
   type TaskStep,
@@ -17,6 +19,7 @@ import {
   textOfValue,
   textsOf,
   UNKNOWN,
+  UNKNOWN_WORD,
   UNREAD,
   valueAt,
   variablesOf,
@@ -44,6 +47,8 @@ const INSTALLS =
   /^\s*(?:python\s+-m\s+)?(?:uv\s+pip|pip|uv|poetry|pdm)\s+(?:install|uninstall|sync)\b/;
 /** Projects set COVERAGE_FILE for all their environments, but a linter does not heed it. */
 const MAY_MEASURE_COVERAGE = /cov|test/;
+/** Begins a line of `set_env` that names a dotenv file. */
+const FROM_FILE = 'file|';
 const ENVIRONMENTS_MAX = 256;
 /** How often a substitution may hold another one. */
 const SUBSTITUTIONS_MAX = 4;
@@ -69,15 +74,21 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   const isKnownCall =
     words.every((word) => !word.startsWith('-') || KNOWN_OPTION.test(word)) &&
     !hasWord(/^TOX_/, Object.keys(call.env));
-  return (names.length > 0 ? names : ['py']).map((name) => {
+  const steps = (names.length > 0 ? names : ['py']).map(async (name) => {
     const settingOf = (...keys: string[]): string[] =>
       keys.flatMap((key) => config.lookup(name, key));
+    const setLines = settingOf('set_env', 'setenv');
+    const dotenvs = setLines
+      .filter((line) => line.startsWith(FROM_FILE))
+      .map((line) => resolve(folder, substitute(line.slice(FROM_FILE.length), name, {}, call)));
+    const ofDotenvs = await readDotenvs(dotenvs, folder, call);
+    const env = { ...call.env, ...ofDotenvs };
     const assigned = Object.fromEntries(
-      settingOf('set_env', 'setenv').map((line) =>
-        splitAtEquals(line).map((part = '') => part.trim()),
-      ),
+      setLines
+        .filter((line) => !line.startsWith(FROM_FILE))
+        .map((line) => splitAtEquals(line).map((part = '') => part.trim())),
     );
-    const filled = (text: string): string => substitute(text, name, assigned, call);
+    const filled = (text: string): string => substitute(text, name, assigned, { ...call, env });
     const lines = settingOf(...COMMAND_KEYS)
       .map(filled)
       .map((line) => (INSTALLS.test(line) ? UNREAD : line));
@@ -91,9 +102,11 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
       folder: resolve(folder, filled(cwd)),
       lines,
       variables: Object.fromEntries(variables),
-      isUnread: !isKnown || lines.length === 0,
+      isUnread: !isKnown || ofDotenvs === null || lines.length === 0,
+      hasUnknownValues: dotenvs.length > 0,
     };
   });
+  return Promise.all(steps);
 }
 
 interface Config {
@@ -242,7 +255,9 @@ function substitute(
     if (kind === 'posargs') return passedOn.length > 0 ? withWords('', passedOn) : rest;
     if (kind === 'env') {
       const [name = '', fallback] = rest.split(/:(.*)/s);
-      return textOfValue(valueAt(assigned, name) ?? (name in env ? undefined : fallback));
+      const value = valueAt(assigned, name) ?? (name in env ? undefined : fallback);
+      if (value !== undefined) return textOfValue(value);
+      return MAY_LEAD_OUT.test([env[name], fallback].join(' ')) ? UNKNOWN : UNKNOWN_WORD;
     }
     if (/^env_?python$/.test(kind)) return 'python';
     if (/^env_?name$/.test(kind)) return environment;

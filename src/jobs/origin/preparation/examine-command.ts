@@ -93,7 +93,8 @@ interface Routing {
   readonly isFreeToChoose: boolean;
 }
 
-export interface CallerInFolder extends Caller, Pick<CommandInProject, 'taskLists'> {
+export interface CallerInFolder
+  extends Caller, Pick<CommandInProject, 'taskLists' | 'isListedAsHeavy'> {
   /** The real path of the job's directory, from which its programs look for files. */
   readonly cwd: string;
 }
@@ -190,9 +191,9 @@ async function followCalls(
   routing: Routing,
   context: PreparationContext,
 ): Promise<CallerInFolder> {
-  const { spec, classified, variables, reader, taskLists } = command;
+  const { spec, classified, variables, reader, taskLists, isListedAsHeavy } = command;
   const env = { HOME: homedir(), ...variables };
-  const caller = { env, reader, taskLists, machine: context.probe.facts() };
+  const caller = { env, reader, taskLists, isListedAsHeavy, machine: context.probe.facts() };
   if (!mayRunElsewhere(routing) || classified.invocations.length === 0)
     return { ...caller, cwd: spec.cwd, calls: [] };
 
