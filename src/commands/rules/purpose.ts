@@ -7,7 +7,7 @@ import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
 import { type WorkingCommand, workingCommandsOf } from './classes/invocation-class.ts';
 import { FILE_RUNNERS, fileRunBy } from './classes/named-work.ts';
 import { saysBuild, saysCheck } from './classes/names.ts';
-import { TASK_TOOLS } from './classes/task-tools.ts';
+import { TASK_TOOLS, UNREAD_VALUES } from './classes/task-tools.ts';
 import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
@@ -90,7 +90,7 @@ export function mayMakeBundle(
 
   const unread = invocations.filter((_, at) => calls[at]?.isReadWhole !== true);
   const work = workingCommandsOf({ invocations: unread }, lists).filter(
-    (one) => one.class !== 'light',
+    (one) => one.class !== 'light' && one.invocation.name !== UNREAD_VALUES,
   );
   const makesNone = (one: WorkingCommand): boolean =>
     TYPESCRIPT_COMPILERS.has(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
