@@ -29,6 +29,8 @@ const OWN_GIT_FOLDER =
   /^(?:objects|refs|reftable|logs|info|branches|modules|worktrees|rr-cache)(?:\/|$)/;
 const SAMPLE_HOOK = /^hooks\/.*\.sample$/;
 const NAMES_COMMITS = /(?:^|\/)(?:HEAD|packed-refs|(?:refs|reftable)\/.+)$/s;
+/** pytest writes these as its first run ends, when the work tree may be removed already. */
+const PYTEST_CACHE_LABEL = /(?:^|\/)\.pytest_cache\/(?:\.gitignore|CACHEDIR\.TAG|README\.md)$/;
 
 /**
  * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing.
@@ -87,7 +89,8 @@ class Proof {
     if (inGit !== undefined) return this.#visitInGit(found, inGit);
     // pnpm's state is in no agreed state, since rounds write it anew for the tree's own path.
     const isToolsOwn = isSelfChecking(path) || recordOf(path) !== null || path.endsWith(PNPM_STATE);
-    if (isToolsOwn || this.#evidence.isRemakeable(found)) return 'skip';
+    if (isToolsOwn || PYTEST_CACHE_LABEL.test(path) || this.#evidence.isRemakeable(found))
+      return 'skip';
     return this.#visitContent(found);
   }
 

@@ -16,7 +16,7 @@ import { noteSentSecrets, inheritedSecretDecisions } from '../../../src/sync/tre
 import { TreeRegistry } from '../../../src/sync/trees/tree-registry.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
-import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const temporary = temporaryFolders();
 const origin = 'a'.repeat(52) as NodeId;
@@ -135,6 +135,20 @@ describe('a tree whose changes no round has fetched', () => {
     await executor.close(id);
     expect(existsSync(tree)).toBe(false);
   });
+
+  it.each([
+    { files: ['.gitignore', 'CACHEDIR.TAG', 'README.md', 'v/cache/nodeids'], stays: false },
+    { files: ['CACHEDIR.TAG', 'd/results/README.md'], stays: true },
+  ])(
+    'whether the tree of a removed work tree stays for a .pytest_cache with $files: $stays',
+    async ({ files, stays }) => {
+      const { id, tree } = await withRunningJob();
+      writeTree(tree, Object.fromEntries(files.map((file) => [`.pytest_cache/${file}`, '*'])));
+      await executor.noteGone(origin, [project], BUDGET);
+      await executor.close(id);
+      expect(existsSync(tree)).toBe(stays);
+    },
+  );
 
   it('a work tree no longer counts as removed once a job uses its path, in whichever tree', async () => {
     const { id, tree } = await withRunningJob();
