@@ -652,6 +652,12 @@ describe('a command whose changes are held', () => {
     expect(notices).toContainEqual(expect.stringMatching(RUN_IT_AGAIN));
   });
 
+  it('a formatter changes a CLAUDE.md that is not yet added to git', async () => {
+    const made = project(FORMATS, TEXTS);
+    await made.call('make lint');
+    expect(made.text('CLAUDE.md')).toBe('old!');
+  });
+
   it('a build beside a formatter neither runs again nor stays here', async () => {
     const formats = `if (process.argv[2] === 'formats') { ${FORMATS} } else waitFor('go');`;
     const made = tracking(formats, BUILDS);

@@ -17,6 +17,7 @@ import {
   isFileOrLink,
   isLog,
   isNewFolderMode,
+  isSource,
   type MaybeEntry,
   pathsWhere,
   type Plan,
@@ -230,6 +231,10 @@ async function shelveHeldChanges(
   { holdReasons, units }: ToShelve,
   shelfWriter: ShelfWriter,
 ): Promise<void> {
+  // A new source counts, too, although its user has not added it to git yet.
+  const countsAsTracked = (path: string): boolean =>
+    scans.here.isTracked(path) || (isFileOrLink(states.here.get(path)) && isSource(states, path));
+
   const onOtherBranch = pathsWhere(holdReasons, (why) => why === 'another branch');
   const committed = await committedVersions(store, git, onOtherBranch);
 
@@ -244,7 +249,7 @@ async function shelveHeldChanges(
       .filter((change) => !comesWithCommits(change, committed))
       .map((change) => withRootAndUnit(change, states, units));
     shelfWriter.add(reason, shelfWriter.notYetShelved(reason, files));
-    if (files.some(({ path }) => scans.here.isTracked(path)))
+    if (files.some(({ path }) => countsAsTracked(path)))
       shelfWriter.reasonsWithTrackedFiles.add(reason);
   }
 }
