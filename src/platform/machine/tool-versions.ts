@@ -22,6 +22,7 @@ export interface ToolCaller {
 /** Folders in which version managers put shims, which choose a version when they are run. */
 const SHIM = /\/(?:shims|\.cargo\/bin|\.volta\/bin)\/[^/]+$/;
 const MANAGER_VARIABLE = /^(?:PYENV|RBENV|NODENV|GOENV|JENV|ASDF|MISE|RUSTUP|VOLTA)_/;
+const RUST_TOOLS = new Set(['cargo', 'rustc']);
 const ANSWERS_KEPT_MAX = 512;
 
 export const isShim = (path: string): boolean => SHIM.test(path);
@@ -73,7 +74,8 @@ export class ToolVersions {
     // be secrets.
     const settings = Object.entries(env).filter(([variable]) => MANAGER_VARIABLE.test(variable));
     const withSettings = { ...own.env, ...Object.fromEntries(settings), PATH };
-    return ask({ ...own, env: withSettings, cwd }, [cwd, pins, settings]);
+    const ofRustup = RUST_TOOLS.has(name) ? await rustupSettings(withSettings) : '';
+    return ask({ ...own, env: withSettings, cwd }, [cwd, pins, settings, ofRustup]);
   }
 
   /**
@@ -123,6 +125,12 @@ export class ToolVersions {
     if (version !== null) this.#answers.set(key, version);
     return version;
   }
+}
+
+/** The text of the file that `rustup override` and `rustup default` change. */
+function rustupSettings(env: ToolCaller['env']): Promise<string> {
+  const folder = env['RUSTUP_HOME'] || join(env['HOME'] ?? '/', '.rustup');
+  return smallFileText(join(folder, 'settings.toml'));
 }
 
 /** Runs the tool to get its version. Returns '' if it prints none, and null if it timed out. */

@@ -232,6 +232,23 @@ describe('versions', () => {
     expect(await versions.versionFor('node', `${plain}-gone`, caller)).toBe('');
   });
 
+  it.each([
+    { variable: 'HOME', file: '.rustup/settings.toml' },
+    { variable: 'RUSTUP_HOME', file: 'settings.toml' },
+  ])(
+    'cargo is asked again once rustup has changed $file in $variable',
+    async ({ variable, file }) => {
+      const root = folder();
+      const shim = writeScript(join(root, '.cargo/bin/cargo'), `cat '${join(root, file)}'`);
+      const versions = asking({ [variable]: root });
+      const caller = { env: {}, cwd: root, pins: {} };
+      writeTree(root, { [file]: '1.95.0' });
+      await versions.versionFor('cargo', shim, caller);
+      writeTree(root, { [file]: '1.97.0' });
+      expect(await versions.versionFor('cargo', shim, caller)).toBe('1.97.0');
+    },
+  );
+
   it('versions are asked for again after `forget`, since the default of a version manager may have changed', async () => {
     const root = folder();
     const setting = join(root, 'version');
