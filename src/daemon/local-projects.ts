@@ -114,7 +114,7 @@ export class LocalProjects implements ProjectSync {
     this.registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     const workTrees = new WorkTrees(join(home.workspaces, 'work-trees.json'), log);
-    this.secrets = new SecretDecisions(home.secrets, workTrees);
+    this.secrets = new SecretDecisions(home.secrets, workTrees, login.env['PATH']);
 
     const shared = {
       ...options,

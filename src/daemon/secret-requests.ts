@@ -58,13 +58,15 @@ export async function answerSecrets(
   if (decision === 'skip') refuseToSkip(paths.filter(isSentAnyway));
 
   const keys = [...paths.filter((path) => !isSentAnyway(path)), ...variables.map(variableKey)];
-  const { stillSending } =
+  const { stillSending, stillSkipping } =
     keys.length > 0
       ? await secrets.decide(project.root, keys, decision === 'ask' ? null : decision)
-      : { stillSending: [] };
+      : { stillSending: [], stillSkipping: [] };
 
   const notices = await noticesOf(project, paths, scan);
   if (decision === 'skip' && stillSending.length > 0) notices.push(stillSentNotice(stillSending));
+  if (decision === 'send' && stillSkipping.length > 0)
+    notices.push(stillSkippedNotice(stillSkipping));
   return {
     root: project.root,
     notices,
@@ -150,6 +152,9 @@ async function noticesOf(
 
 const stillSentNotice = (workTrees: readonly string[]): string =>
   `still sent from ${escapeControls(workTrees.join(', '))}, where that was decided: run this command there, too, to end that`;
+
+const stillSkippedNotice = (workTrees: readonly string[]): string =>
+  `an earlier \`skip\` still holds in ${escapeControls(workTrees.join(', '))} and in new work trees, until each work tree has a \`send\` of its own`;
 
 function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'] {
   const all = new Map<string, SecretDecision | null>(scan.undecided.map((path) => [path, null]));

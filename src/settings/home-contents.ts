@@ -62,6 +62,7 @@ const NODE_FILES = new Set([
   'runner.log',
   'runner.log.1',
   'runner.sock',
+  'secret-commits.json',
   'secrets.json',
   'shims/failed',
   'state.json',

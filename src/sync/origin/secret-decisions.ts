@@ -1,11 +1,14 @@
 import { existsSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { cliCommand, MeshError, messageOf, quoteWord } from '../../util/index.ts';
 import { DecidedSecrets, type SecretDecision } from '../../commands/rules/secret-files.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { type CommitNote, commitNotesSchema, FirstCommits } from './secret-commits.ts';
 import type { WorkTrees } from './work-trees.ts';
 
 const ROOTS_MAX = 1024;
@@ -44,15 +47,38 @@ type StoredDecisions = z.infer<typeof fileSchema>;
 export class SecretDecisions {
   readonly #path: string;
   readonly #workTrees: WorkTrees;
+  /** The notes have a file of their own, since earlier releases would refuse them in the other. */
+  readonly #notesPath: string;
+  readonly #commits: FirstCommits;
 
-  constructor(path: string, workTrees: WorkTrees) {
+  constructor(path: string, workTrees: WorkTrees, searchPath?: string) {
     this.#path = path;
     this.#workTrees = workTrees;
+    this.#notesPath = join(dirname(path), 'secret-commits.json');
+    this.#commits = new FirstCommits(searchPath);
   }
 
   /** Call this before the decisions for a job in this folder are read. */
   async locate(folder: string): Promise<void> {
-    if (existsSync(this.#path)) await this.#workTrees.locate(folder);
+    if (!existsSync(this.#path)) return;
+    await this.#workTrees.locate(folder);
+
+    // A damaged file stops only the jobs whose decisions are read.
+    const notes = readJsonFile(this.#notesPath, commitNotesSchema);
+    if (!notes.ok || notes.value === null) return;
+
+    const around = this.#workTrees.repositoriesAround(await realPathOf(folder));
+    const idOf = ({ repository, commit }: CommitNote): string => `${commit} in ${repository}`;
+    const areMissing = new Map<string, boolean>();
+    for (const note of notes.value)
+      if (around.includes(note.repository) && !areMissing.has(idOf(note)))
+        areMissing.set(idOf(note), await this.#commits.isMissing(note));
+
+    const isMissing = (note: CommitNote): boolean => areMissing.get(idOf(note)) ?? note.isMissing;
+    if (notes.value.every((note) => note.isMissing === isMissing(note))) return;
+    // The user may have decided something while git ran.
+    const updated = this.#readNotes().map((note) => ({ ...note, isMissing: isMissing(note) }));
+    write(this.#notesPath, updated);
   }
 
   /**
@@ -79,17 +105,25 @@ export class SecretDecisions {
   /**
    * @param files paths, or a `variableKey` for each variable
    * @param decision null makes meshwork ask the user again, unless another work tree has a `skip`
-   * @returns the other work trees that send one of the files by a decision of their own
+   * @returns the other work trees that send one of the files by a decision of their own, and
+   *   those in which a `skip` of one holds
    */
   async decide(
     root: string,
     files: readonly string[],
     decision: SecretDecision | null,
-  ): Promise<{ readonly stillSending: readonly string[] }> {
+  ): Promise<Record<'stillSending' | 'stillSkipping', readonly string[]>> {
     await this.#workTrees.locate(root);
     const present = await this.#workTrees.presentOthersOf(root);
     const { shared, others } = this.#workTrees.counterpartsOf(root);
-    const all = this.#read();
+    const own = workTreeKey(shared, root);
+    const newNotes = decision === 'send' ? await this.#notesFor(root, own, files) : [];
+
+    const all = read(this.#path, fileSchema) ?? {};
+    const notes = this.#readNotes();
+    const before = withoutForeign(all, notes);
+    const sends = (other: string, file: string): boolean =>
+      before[workTreeKey(shared, other)]?.[file] === 'send';
     const store = (project: string, file: string, stored: SecretDecision | null): void => {
       const { [file]: _earlier, ...rest } = all[project] ?? {};
       const decided = stored === null ? rest : { ...rest, [file]: stored };
@@ -102,19 +136,45 @@ export class SecretDecisions {
       if (all[project]?.[file] === 'send')
         return decision === null || (decision === 'skip' && !ofPresent.includes(project));
       // A `skip` is changed only where it was given. If that work tree is gone or not known, a `send`
-      // can't tell whose secret it would let go, unless there is no other work tree.
+      // can't tell whose secret it would let go, unless every other work tree sends its own.
       if (ofPresent.includes(project) || present.includes(project)) return false;
-      return decision === null || present.length === 0;
+      return decision === null || present.every((other) => sends(other, file));
     };
 
-    const own = workTreeKey(shared, root);
+    // The notes are written first. So one goes only after its `send` has, or for a new `send`.
+    const keptNotes = notes.filter(({ project, file }) => {
+      const isRenewed = decision === 'send' && project === own && files.includes(file);
+      return all[project]?.[file] === 'send' && !isRenewed;
+    });
+    const related = [shared, ...others, ...workTreeKeysIn(all, shared)];
     for (const file of files) {
-      for (const project of [shared, ...others, ...workTreeKeysIn(all, shared)])
-        if (isSuperseded(project, file)) store(project, file, null);
+      for (const project of related) if (isSuperseded(project, file)) store(project, file, null);
       store(root, file, null);
       store(own, file, decision);
     }
 
+    this.#refuseTooMany(all, own, root);
+    if (notes.length + newNotes.length > 0) write(this.#notesPath, [...keptNotes, ...newNotes]);
+    write(this.#path, all);
+
+    const skipped = files.filter((file) => related.some((key) => all[key]?.[file] === 'skip'));
+    return {
+      stillSending: present.filter((other) => files.some((file) => sends(other, file))),
+      stillSkipping: present.filter((other) =>
+        skipped.some((file) => this.#holdingAt(other, before)[file] === 'skip'),
+      ),
+    };
+  }
+
+  async #notesFor(root: string, project: string, files: readonly string[]): Promise<CommitNote[]> {
+    const [repository] = this.#workTrees.repositoriesAround(root);
+    if (repository === undefined) return [];
+    const commit = await this.#commits.of(repository);
+    if (commit === null) return [];
+    return files.map((file) => ({ project, file, repository, commit, isMissing: false }));
+  }
+
+  #refuseTooMany(all: StoredDecisions, own: string, root: string): void {
     if (Object.keys(all[own] ?? {}).length > FILES_MAX) {
       throw new MeshError('limit', `more than ${FILES_MAX} files of ${root}: nothing was changed`);
     }
@@ -124,11 +184,6 @@ export class SecretDecisions {
         `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`,
       );
     }
-    this.#write(all);
-
-    const sendsOne = (other: string): boolean =>
-      files.some((file) => all[workTreeKey(shared, other)]?.[file] === 'send');
-    return { stillSending: present.filter(sendsOne) };
   }
 
   #holdingAt(root: string, all: StoredDecisions): Decisions {
@@ -148,29 +203,46 @@ export class SecretDecisions {
     return overrule(inherited, storedAt(workTreeKey(shared, root)));
   }
 
-  #write(all: StoredDecisions): void {
-    try {
-      writeJsonFile(this.#path, all, { indent: 1, makesFolder: true });
-    } catch (error) {
-      const why =
-        fileFault(error, this.#path)?.message ??
-        `${this.#path} cannot be written (${messageOf(error)})`;
-      throw new MeshError('io', `${why}; nothing was changed`, error);
-    }
-  }
-
+  /** The stored decisions, without each `send` that was given for another repository. */
   #read(): StoredDecisions {
-    const read = readJsonFile(this.#path, fileSchema);
-    if (read.ok) return read.value ?? {};
-
-    const { cause } = read.error;
-    const what = `${this.#path} cannot be read (${messageOf(cause).slice(0, 200)})`;
-    throw new MeshError(
-      'bad_config',
-      `${what}: correct or remove it; nothing was sent or run`,
-      cause,
-    );
+    return withoutForeign(read(this.#path, fileSchema) ?? {}, this.#readNotes());
   }
+
+  #readNotes(): CommitNote[] {
+    return read(this.#notesPath, commitNotesSchema) ?? [];
+  }
+}
+
+function withoutForeign(all: StoredDecisions, notes: readonly CommitNote[]): StoredDecisions {
+  const kept = { ...all };
+  for (const { project, file } of notes.filter(({ isMissing }) => isMissing)) {
+    const { [file]: decision, ...rest } = kept[project] ?? {};
+    if (decision === 'send') kept[project] = rest;
+  }
+  return kept;
+}
+
+function write(path: string, value: unknown): void {
+  try {
+    writeJsonFile(path, value, { indent: 1, makesFolder: true });
+  } catch (error) {
+    const why =
+      fileFault(error, path)?.message ?? `${path} cannot be written (${messageOf(error)})`;
+    throw new MeshError('io', `${why}; nothing was changed`, error);
+  }
+}
+
+function read<T>(path: string, schema: z.ZodType<T>): T | null {
+  const stored = readJsonFile(path, schema);
+  if (stored.ok) return stored.value;
+
+  const { cause } = stored.error;
+  const what = `${path} cannot be read (${messageOf(cause).slice(0, 200)})`;
+  throw new MeshError(
+    'bad_config',
+    `${what}: correct or remove it; nothing was sent or run`,
+    cause,
+  );
 }
 
 /**

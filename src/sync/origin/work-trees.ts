@@ -59,6 +59,11 @@ export class WorkTrees {
     return [...tops].map(below).filter((other) => other !== folder);
   }
 
+  /** The shared git folders of the work trees around a located folder, the innermost first. */
+  repositoriesAround(folder: string): string[] {
+    return withParents(folder).flatMap((top) => this.#repositories.get(top) ?? []);
+  }
+
   #around(folder: string): WorkTreeAround | null {
     for (const top of withParents(folder)) {
       const repository = this.#repositories.get(top);

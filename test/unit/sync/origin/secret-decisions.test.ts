@@ -110,7 +110,9 @@ it.each([
 it('a `skip` names the work tree that still sends the secret', async () => {
   const { decide } = repository();
   await decide('one', 'send');
-  expect(await decide('main', 'skip')).toEqual({ stillSending: [expect.stringMatching(/one$/)] });
+  expect(await decide('main', 'skip')).toMatchObject({
+    stillSending: [expect.stringMatching(/one$/)],
+  });
 });
 
 it('a `send` in the only work tree that is left holds in those that are added later', async () => {
@@ -166,4 +168,87 @@ it('a `skip` holds in a work tree that is added again where 1.4.0 has stored `se
   await decide('main', 'skip');
   sh('git -C main worktree add -q ../one');
   expect(await decisionIn('one')).toBe('skip');
+});
+
+async function afterSkipInRemovedWorkTree() {
+  const made = repository();
+  await made.decide('one', 'skip');
+  made.sh('git -C main worktree remove ../one');
+  return made;
+}
+
+it.each([
+  { sending: ['main', 'two'], holding: 'send' },
+  { sending: ['main'], holding: 'skip' },
+  { sending: ['two'], holding: 'skip' },
+])(
+  'after a `skip` in a removed work tree and a `send` in $sending, a new one has $holding',
+  async ({ sending, holding }) => {
+    const { decide, decisionIn, sh } = await afterSkipInRemovedWorkTree();
+    for (const name of sending) await decide(name, 'send');
+    sh('git -C main worktree add -q ../three');
+    expect(await decisionIn('three')).toBe(holding);
+  },
+);
+
+it('a `send` names the work trees in which a `skip` still holds', async () => {
+  const { decide } = await afterSkipInRemovedWorkTree();
+  const stillSkipping = [expect.stringMatching(/two$/)];
+  expect(await decide('main', 'send')).toMatchObject({ stillSkipping });
+});
+
+const COMMIT = 'git -C main -c user.name=a -c user.email=a@b commit -q --allow-empty -m other';
+const REPLACE = `mv main moved; git init -q main; ${COMMIT}`;
+
+it.each([
+  { decision: 'send', what: 'an unrelated repository', line: REPLACE, holding: null },
+  {
+    decision: 'send',
+    what: 'an empty repository',
+    line: 'mv main moved; git init -q main',
+    holding: null,
+  },
+  {
+    decision: 'send',
+    what: 'a fresh clone',
+    line: 'mv main moved; git clone -q moved main',
+    holding: 'send',
+  },
+  {
+    decision: 'send',
+    what: 'an orphan branch',
+    line: `git -C main checkout -q --orphan pages; ${COMMIT}`,
+    holding: 'send',
+  },
+  { decision: 'skip', what: 'an unrelated repository', line: REPLACE, holding: 'skip' },
+] as const)('after a $decision, $what at the same path has $holding', async (row) => {
+  const { decide, decisionIn, sh } = repository();
+  await decide('main', row.decision);
+  sh(row.line);
+  expect(await decisionIn('main')).toBe(row.holding);
+});
+
+it('a `send` holds again once its project is back', async () => {
+  const { decide, decisionIn, sh } = repository();
+  await decide('main', 'send');
+  sh(REPLACE);
+  await decisionIn('main');
+  sh('mv main other; mv moved main');
+  expect(await decisionIn('main')).toBe('send');
+});
+
+it('a repository in the place of another can get a `send` of its own', async () => {
+  const { decide, decisionIn, sh } = repository();
+  await decide('main', 'send');
+  sh(REPLACE);
+  await decide('main', 'send');
+  expect(await decisionIn('main')).toBe('send');
+});
+
+it('a `send` from before the first commit holds after it', async () => {
+  const { decide, decisionIn, sh } = repository();
+  sh('mv main moved; git init -q main');
+  await decide('main', 'send');
+  sh(COMMIT);
+  expect(await decisionIn('main')).toBe('send');
 });
