@@ -36,7 +36,8 @@ export interface ProtocolRange {
  *   answers the question `upkeep`, and tells which containers mount nothing of a tree.
  * - 10: a node's load tells if its disk is nearly full.
  * - 11: a node remembers which work trees were removed at their origin.
- *   An executor without views tells the real path of a tree.
+ *   An executor without views tells the real path of a tree. A Mac's load tells if the pressure on
+ *   its memory is critical.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 11 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -195,6 +196,10 @@ export const LATER_FIELDS: LaterFields = {
     'job.slot_free': ['load.low_disk_bytes'],
   },
   11: {
+    'member.heartbeat': ['load.memory_critical'],
+    'job.reserved': ['load.memory_critical'],
+    'job.refused': ['load.memory_critical'],
+    'job.slot_free': ['load.memory_critical'],
     'ws.gone': ['budget', 'only_notes'],
     'ws.taken': ['real_path'],
   },

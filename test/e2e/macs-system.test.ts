@@ -207,6 +207,22 @@ describe.skipIf(lacks('cc'))(
       machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': pressure.normal });
     });
 
+    it('a Mac with critical pressure on its memory comes behind a busy one', async () => {
+      const setPressure = (level: string): void =>
+        machines.macs.laptop.set({ 'kern.memorystatus_vm_pressure_level': level });
+      onTestFinished(async () => {
+        setPressure('1');
+        await machines.overload();
+      });
+      await machines.overload('desk');
+      setPressure('4');
+
+      const cwd = machines.project({ 'a.c': '' });
+      await expect
+        .poll(() => machines.mesh.node('desk').must(['explain', '--', 'make'], { cwd }))
+        .toContain('laptop is short of memory');
+    });
+
     it('an agent on a Mac learns which folder each job waits for, while other jobs run, and those go on afterwards', async () => {
       const folders = [1, 2, 3, 4, 5].map((number) => machines.mesh.folder(`blocked/${number}`));
       const unblock = block(machines.macs.desk);

@@ -7,6 +7,7 @@ const IDLE = {
   load_1m: 0,
   psi_cpu_some_avg10: 0,
   isMemoryShort: false,
+  memory_critical: undefined,
 };
 
 /** Wraps a probe so that it reports this machine as idle. */

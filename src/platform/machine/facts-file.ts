@@ -87,7 +87,13 @@ export function overrideLoad(
   const load = { ...measured, ...cpu, ...speed, load_1m };
   if (memory_percent === undefined) return load;
   const memory_available_bytes = Math.floor(memoryBytes * (1 - memory_percent / 100));
-  return { ...load, memory_percent, memory_available_bytes, isMemoryShort: undefined };
+  return {
+    ...load,
+    memory_percent,
+    memory_available_bytes,
+    isMemoryShort: undefined,
+    memory_critical: undefined,
+  };
 }
 
 function readOverrides(path: string): FactsOverrides {

@@ -123,7 +123,7 @@ export class LoadSampler {
     // cores.
     const load = round(this.#counters.loadAverage() * (this.cores() / machineCores), 2);
 
-    const { availableBytes = null, isShort = null } = this.#options.memory() ?? {};
+    const { availableBytes = null, isShort = null, isCritical } = this.#options.memory() ?? {};
     const memory = measureMemory(this.#counters.memory(), limits.memory, availableBytes);
 
     const cpuPercent = this.#measureCpu() ?? Math.min(100, (load / this.cores()) * 100);
@@ -134,6 +134,7 @@ export class LoadSampler {
       load_1m: load,
       psi_cpu_some_avg10: this.#counters.cpuPressure(),
       ...(isShort === null ? {} : { isMemoryShort: isShort }),
+      ...(isCritical === true && { memory_critical: true }),
     };
   }
 

@@ -44,6 +44,7 @@ const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
  * is critical.
  */
 const PRESSURE_NORMAL = 1;
+const PRESSURE_CRITICAL = 4;
 /** At most this many paths are put on a command line of lsof. */
 const PATHS_PER_LSOF_MAX = 256;
 const XCODE_STUBS = [
@@ -249,7 +250,11 @@ export class Macos implements System {
   readonly readMemory = async (): Promise<MemoryReading> => {
     const level = await this.#run(SYSCTL, '-n', 'kern.memorystatus_vm_pressure_level');
     const availableBytes = availableIn((await this.#run('/usr/bin/vm_stat')) ?? '', totalmem());
-    return { availableBytes, isShort: level === null ? null : Number(level) > PRESSURE_NORMAL };
+    return {
+      availableBytes,
+      isShort: level === null ? null : Number(level) > PRESSURE_NORMAL,
+      isCritical: Number(level) >= PRESSURE_CRITICAL,
+    };
   };
 
   async isOnBattery(): Promise<boolean> {

@@ -30,6 +30,8 @@ export interface MemoryReading {
   readonly availableBytes: number | null;
   /** Whether the system itself finds its memory short. Null if it does not say. */
   readonly isShort: boolean | null;
+  /** Memory is so short that the system may end programs. */
+  readonly isCritical?: boolean;
 }
 
 export interface FileIdentity {

@@ -67,6 +67,8 @@ export const LOAD_FIELDS = {
   keep_free: { kind: 'text', later: true },
   /** The room on the disk of the node's trees, if that is nearly full. Absent otherwise. */
   low_disk_bytes: { kind: 'bytes', later: true },
+  /** Set while macOS reports critical pressure on its memory. Absent otherwise. */
+  memory_critical: { kind: 'flag', later: true },
 } as const satisfies Record<string, LoadField>;
 
 type Fields = typeof LOAD_FIELDS;

@@ -1,5 +1,5 @@
 // Orders the nodes that can take a job, and says what has put one behind a node with a worse estimate.
-import { pick, type Random } from '../../../util/index.ts';
+import { GIB, pick, type Random } from '../../../util/index.ts';
 import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 import { type Candidate, committedSlots } from './candidate.ts';
 import { isSaturated } from './run-load.ts';
@@ -22,6 +22,8 @@ const YIELDED_SENDING_S = 2;
 const YIELDED_RUN_S = 0.2;
 /** From this share of memory in use, a command of unknown size may well be killed, or swap. */
 const NEARLY_OUT_OF_MEMORY_PERCENT = 90;
+/** With this much free, the share in use does not count. */
+const AMPLE_MEMORY_BYTES = 4 * GIB;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
 
@@ -51,14 +53,19 @@ export function tierOf({ node, score }: Scored, expected: Expectation): 0 | 1 | 
 }
 
 function isShortOfMemory({ load, isSelf }: Candidate, expected: Expectation): boolean {
-  // With `--mem` the command is known to fit, since a node that lacks so much is not ranked at all.
-  if (load === null || expected.reservesMemory === true) return false;
+  if (load === null) return false;
   const { memoryPeakBytes } = expected;
-  if (memoryPeakBytes !== undefined) return load.memory_available_bytes < memoryPeakBytes;
+  const freeBytes = load.memory_available_bytes;
   // A command that has passed before and has no noted peak took little. Its next run may take more,
   // as a build does, so this only lets it stay where it would run without a mesh.
-  const hasRoomForLittle = load.memory_available_bytes >= MEMORY_NOTED_BYTES_MIN;
-  if (isSelf && expected.source === 'history' && hasRoomForLittle) return false;
+  const tookLittle = expected.source === 'history' && memoryPeakBytes === undefined;
+  if (isSelf && tookLittle && freeBytes >= MEMORY_NOTED_BYTES_MIN) return false;
+  if (load.memory_critical === true) return true;
+
+  // With `--mem` the command is known to fit, since a node that lacks so much is not ranked at all.
+  if (expected.reservesMemory === true) return false;
+  if (memoryPeakBytes !== undefined) return freeBytes < memoryPeakBytes;
+  if (freeBytes >= AMPLE_MEMORY_BYTES) return false;
   // A healthy Mac keeps its memory full, so the node must also call itself overloaded.
   return load.overloaded && load.memory_percent >= NEARLY_OUT_OF_MEMORY_PERCENT;
 }

@@ -199,6 +199,12 @@ describe('load in a container', () => {
 });
 
 describe('load elsewhere', () => {
+  it('the load tells of critical pressure on the memory', () => {
+    const memory = () => ({ availableBytes: GIB, isShort: true, isCritical: true });
+    const sampler = new LoadSampler({ hasProc: false, root: folder(), nowMs: () => 0, memory });
+    expect(sampler.sample().memory_critical).toBe(true);
+  });
+
   it('the sampler of load on other systems uses what Node.js offers, and the measured available memory', () => {
     const sampler = new LoadSampler({
       hasProc: false,

@@ -169,6 +169,7 @@ describe('the order', () => {
 
   const OVERLOADED = { overloaded: true, memory_percent: 85 };
   const NEARLY_OUT = { overloaded: true, memory_percent: 98, memory_available_bytes: 2 ** 30 };
+  const CRITICAL = { ...OVERLOADED, memory_available_bytes: 2 ** 33, memory_critical: true };
   const large = (load: Partial<Load>) => candidate('large', { facts: { cores: 64 }, load });
 
   test('an overloaded node yields a short command to an equal one, although sending takes longer', () => {
@@ -201,6 +202,12 @@ describe('the order', () => {
     { node: 'is always kept free', load: { keep_free: 'always' }, first: 'small' },
     { node: 'is nearly out of memory', load: NEARLY_OUT, first: 'small' },
     {
+      node: 'has 91 % of its memory in use, but 4 GiB free',
+      load: { ...NEARLY_OUT, memory_percent: 91, memory_available_bytes: 2 ** 32 },
+      first: 'large',
+    },
+    { node: 'has critical pressure on its memory', load: CRITICAL, first: 'small' },
+    {
       node: 'keeps its memory full without being overloaded, as a Mac does',
       load: { ...NEARLY_OUT, overloaded: false },
       first: 'large',
@@ -232,6 +239,19 @@ describe('the order', () => {
       expect(rank([here, candidate('small')], here, known, seededRandom(1))[0]?.node.name).toBe(
         first,
       );
+    },
+  );
+
+  test.each([
+    { known: { source: 'history' }, first: 'here' },
+    { known: { source: 'history', memoryPeakBytes: 2 ** 31 }, first: 'small' },
+  ] as const)(
+    'with $known and critical pressure on the memory of this much faster node, $first comes first',
+    ({ known, first }) => {
+      const here = self({ facts: { cores: 64 }, load: CRITICAL });
+      const nodes = [here, candidate('small')];
+      const [best] = rank(nodes, here, { ...expected('heavy'), ...known }, seededRandom(1));
+      expect(best?.node.name).toBe(first);
     },
   );
 
