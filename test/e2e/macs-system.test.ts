@@ -217,9 +217,9 @@ describe.skipIf(lacks('cc'))(
       await machines.overload('desk');
       setPressure('4');
 
-      const cwd = machines.project({ 'a.c': '' });
+      const cwd = machines.project({ Makefile: 'check:\n\t@true\n' });
       await expect
-        .poll(() => machines.mesh.node('desk').must(['explain', '--', 'make'], { cwd }))
+        .poll(() => machines.mesh.node('desk').must(['explain', '--', 'make check'], { cwd }))
         .toContain('laptop is short of memory');
     });
 
