@@ -320,12 +320,17 @@ export async function takeBackFirstTry(
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
   const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
+  const clock = returned?.noticeFacts?.some(({ isLossByClock }) => isLossByClock);
   const isHeld = isFailedTry !== true && hasOwnChangeHeld(active, returned);
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
-    outcome: { ...outcomeOfTry(active, ended), ...(mishap !== undefined && { mishap }) },
+    outcome: {
+      ...outcomeOfTry(active, ended),
+      ...(mishap !== undefined && { mishap }),
+      ...(clock === true && { clock }),
+    },
     lockfiles: await track.hashOfLockfiles(spec),
     ...(isHeld && { held: 'own' }),
     kept: leftInProject.length === 0 ? null : keptNames,

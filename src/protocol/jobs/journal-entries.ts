@@ -51,7 +51,11 @@ export type PlaceEntry = z.infer<typeof placeEntrySchema>;
  * part of the outcome, since only there does 1.5.0 pass over an unknown field. Anywhere else, a user
  * who goes back would be told that the journal is damaged.
  */
-const mishapSchema = z.object({ mishap: z.enum(['lost', 'disk']).optional() });
+const mishapSchema = z.object({
+  mishap: z.enum(['lost', 'disk']).optional(),
+  /** Its products were lost to its node's clock. 1.6.0 would refuse a further `mishap`. */
+  clock: z.literal(true).optional(),
+});
 export type Mishap = z.infer<typeof mishapSchema>['mishap'];
 
 /** A first try that has failed on another node, so that its job runs here again. */

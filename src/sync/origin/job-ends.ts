@@ -381,11 +381,15 @@ function lostProductsOf({
   terms,
   changes,
   lostProducts = [],
+  noticeFacts = [],
 }: TreeJob): Partial<ReturnResult> {
   if (lostProducts.length === 0) return {};
+  const whyLeft =
+    noticeFacts.find(({ isLossByClock }) => isLossByClock)?.notice ??
+    `${terms.nodeName} ${otherPlaceText(terms)}`;
   const why = lostProducts.some((path) => changes.conflicts.includes(textOfBytes(path)))
     ? `that was changed here too: it is on the shelf, and ${applyCommand(job, lostProducts)} takes it`
-    : `${terms.nodeName} ${otherPlaceText(terms)}: run it with --local, fetch files with --out, or do without them by --no-return`;
+    : `${whyLeft}: run it with --local, fetch files with --out, or do without them by --no-return`;
   const missing = `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here, since ${why}`;
   return { missing, lacksProducts: true };
 }

@@ -33,8 +33,8 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly machinesRouteOs: () => 'same' | 'any';
   /** The newest products of the project, if they are on another node. */
   readonly productsAt: ProductsAt | null;
-  /** By node, how its install of the dependencies has lately differed from the one here. */
-  readonly installDifferences: ReadonlyMap<NodeId, string>;
+  /** How a node's clock or install of the dependencies has lately differed from the one here. */
+  readonly recentDifference: (node: NodeId) => string | null;
   /** Describes a node that can receive installed dependencies as files; null for any other. */
   readonly receiverOf: (node: NodeId) => Receiver | null;
   /** Why build folders can't pass between this machine and the node; null if they can. */
@@ -155,7 +155,7 @@ function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): 
     return { text, grammar: 'predicate' };
   }
 
-  const difference = facts.installDifferences.get(node) ?? null;
+  const difference = facts.recentDifference(node);
   return difference === null ? null : { text: difference };
 }
 

@@ -74,6 +74,7 @@ import {
   type UnscannedProject,
 } from './unscanned-project.ts';
 import { unsyncedNotices } from './unsynced-paths.ts';
+import { WrongClocks } from './wrong-clocks.ts';
 
 /**
  * A scan older than this is repeated before the project's files are sent, unless scanning is slow.
@@ -100,6 +101,7 @@ interface PlacementScan {
 
 export class ProjectService {
   readonly installs: Installs;
+  readonly wrongClocks = new WrongClocks();
   readonly fullQuotas = new FullQuotas();
   readonly #options: ProjectServiceOptions;
   readonly #scans: ScanQueue;
@@ -189,7 +191,8 @@ export class ProjectService {
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       machinesRouteOs: () => currentRouteOs(home.config, config),
-      installDifferences,
+      recentDifference: (node: NodeId) =>
+        installDifferences.get(node) ?? this.wrongClocks.whyAvoided(scanned, node),
       productsAt: registry.productsAt(scanned.project),
       imagesAt: registry.imagesAt(scanned.project),
       receiverOf,

@@ -170,6 +170,11 @@ export class RoundRecords {
     const hasOnlyFailedTries =
       request.jobs.length > 0 && request.jobs.every(({ isFailedTry }) => isFailedTry);
     if (hasOnlyFailedTries) return;
+    // What a clock keeps there of a build is made here again, and a check makes nothing to follow.
+    const mayBeFollowed = request.jobs.some(
+      (job) => job.purpose !== 'check' && !job.wantsBuildHere,
+    );
+    if (outcome.areClocksApart === true && !mayBeFollowed) return;
 
     const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
     this.#options.registry.noteProducts(terms, products);

@@ -22,6 +22,8 @@ export type Conclusion = Pick<
   | 'olderPrograms'
   | 'startNotices'
   | 'boundHere'
+  | 'areClocksApart'
+  | 'missedForClock'
 >;
 
 export const NOTHING_CONCLUDED: Conclusion = {

@@ -286,6 +286,8 @@ export interface NoticeFact {
   /** The paths, as text, of which it says why they stayed on the node, and how they come. */
   readonly explainedPaths?: readonly string[];
   readonly held?: HeldFact | undefined;
+  /** It says that a build's products are lost because the clocks are apart. */
+  readonly isLossByClock?: true;
 }
 
 /** What is known of the changes that a round has held for one reason. */
@@ -335,6 +337,9 @@ export interface RoundOutcome {
    * there.
    */
   readonly boundHere: readonly string[];
+  readonly areClocksApart?: boolean;
+  /** Says what starting jobs lack for that reason, unless it is only logs and caches. */
+  readonly missedForClock?: string | undefined;
   /** Changes that can't be placed here, for people; null if there are none. */
   readonly missing: string | null;
   /**

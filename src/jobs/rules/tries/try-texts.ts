@@ -27,6 +27,8 @@ export function whySecondTryStays(failed: FailedTry): string {
   if (failed.held !== undefined) return whyHeldStays(failed.name);
   if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
   if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
+  if (failed.outcome.clock === true && hasOnlyLostProducts(failed))
+    return `what it built can't come home while the clock of ${failed.name} is off`;
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;

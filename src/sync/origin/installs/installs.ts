@@ -13,7 +13,7 @@ import { PROJECTS_MAX } from '../project-registry.ts';
  * A node whose install differed is asked again after this time, since somebody may have mended it
  * there.
  */
-const RECHECK_MS = 10 * 60_000;
+export const RECHECK_MS = 10 * 60_000;
 /** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
 

@@ -36,6 +36,7 @@ import { withSecretsHint } from '../installs/secrets-hint.ts';
 import type { JobProject } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
+import { avoidsWrongClocks } from '../wrong-clocks.ts';
 import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
@@ -333,6 +334,8 @@ export class JobStart {
     if (this.#stage.name !== 'filling' || preventsStart(outcome.fault)) return;
     const { scanned } = this.#stage;
     const { rounds, jobs, old } = this.#options;
+    if (outcome.missedForClock !== undefined && avoidsWrongClocks(scanned))
+      return this.#avoidForClock(scanned, outcome.missedForClock);
 
     const otherJobs = rounds.jobsIn(terms);
     this.#notices.push(...noticesOfRound(terms, outcome, otherJobs));
@@ -351,6 +354,13 @@ export class JobStart {
     this.#stage = { name: 'awaiting ready', scanned };
     const isAloneInTree = otherJobs.length === 0;
     this.#sendFilled(scanned, record, isAloneInTree);
+  }
+
+  #avoidForClock(scanned: JobProject, why: string): void {
+    const { key, node, nodeName } = this.job;
+    this.#options.projects.wrongClocks.note(scanned, node, why);
+    this.#options.announce(key.job, `${nodeName} is avoided for a while: ${why}; set the clocks`);
+    this.#fail({ code: 'refused', message: why });
   }
 
   /** Sends `ws.filled`, and finishes the start at once if it need not wait for `ws.ready`. */

@@ -3,10 +3,11 @@
 import { isBuildState } from '../../rules/machine-code.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
-import { hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
+import { filesOf, hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
+import { clocksApartText, keptByClocks } from './clocks-apart.ts';
 
 /**
  * Notes the products that have lost a conflict. Other commands than builds lose only a build
@@ -27,17 +28,31 @@ export function noteLostProducts(
   }
 }
 
-/** Placement can't know that a project's first build will hold machine code, as a bundle may. */
+/**
+ * Placement can't know that a project's first build will hold machine code, as a bundle may, or that
+ * a node's clock will keep its products there.
+ */
 export function noteUnfitBuilds(
-  { report }: Pick<Round, 'report'>,
-  { jobs }: Situation,
+  { request, report }: Pick<Round, 'request' | 'report'>,
+  situation: Situation,
   left: readonly LeftFiles[],
 ): void {
+  const { jobs, states, scans } = situation;
   // Nobody knows which of several builds has made a folder, and one may have been sent there for it.
   const builds = jobs.filter(({ purpose }) => purpose === 'build');
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
+
+  const kept = filesOf(states.there, keptByClocks(situation));
+  const roots = new Set(kept.map(({ path }) => states.ignoredRootOf(path)));
+  const lost = left.filter(({ path, why }) => why === 'over budget' && roots.has(path));
+  if (lost.length === 0) return;
+
+  for (const { path } of lost) report.lostProducts.add(path);
+  const notice = clocksApartText(request.nodeName, scans.skewMs);
+  report.notify(notice);
+  report.noticeFacts.push({ notice, isLossByClock: true });
 }
 
 /**

@@ -3,14 +3,7 @@
 import { DENIED } from '../../../platform/files/if-there.ts';
 import { USED_BY_CONTAINER } from '../../../protocol/sync/tree-calls.ts';
 import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
-import {
-  addCount,
-  append,
-  formatDuration,
-  pathWord,
-  quoteWord,
-  textOfBytes,
-} from '../../../util/index.ts';
+import { addCount, append, pathWord, quoteWord, textOfBytes } from '../../../util/index.ts';
 import { newestUnportable } from '../../rules/round/carried-products.ts';
 import {
   type EndpointName,
@@ -25,6 +18,7 @@ import type { Situation } from '../situation.ts';
 import type { CompletedPass } from '../state/record-pass.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { Decided } from '../steps/decide.ts';
+import { clocksApartText, keptByClocks } from './clocks-apart.ts';
 import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand } from './report.ts';
 
 /** If more files of one ignored folder are missing, a notice names the folder. */
@@ -49,9 +43,11 @@ export function startNoticesOf(
   request: RoundRequest,
   syncState: SyncState,
   pass: CompletedPass,
-): Pick<RoundOutcome, 'startNotices' | 'boundHere'> {
+): Pick<RoundOutcome, 'startNotices' | 'boundHere' | 'missedForClock'> {
+  const missed = missedPaths(request, syncState, pass.situation, pass.decided);
   return {
-    startNotices: undeliveredNotices(request, syncState, pass),
+    startNotices: undeliveredNotices(request, pass, missed),
+    missedForClock: missedForClockText(request, pass.situation, missed),
     boundHere: unportableBuildsNewerHere(pass.situation).map((folder) => shownPath(folder)),
   };
 }
@@ -67,13 +63,26 @@ function unportableBuildsNewerHere({ states }: Situation): string[] {
   return newer.filter((folder) => !lent.has(folder));
 }
 
+function missedForClockText(
+  { nodeName }: RoundRequest,
+  situation: Situation,
+  missed: readonly string[],
+): string | undefined {
+  const kept = new Set(keptByClocks(situation));
+  const names = namesToShow(
+    situation.states,
+    missed.filter((path) => kept.has(path)),
+  );
+  if (names.length === 0) return undefined;
+  return `${namesOfPaths(names)} would be missing or older there, since ${clocksApartText(nodeName, situation.scans.skewMs)}`;
+}
+
 /** One notice for each cause. */
 function undeliveredNotices(
   request: RoundRequest,
-  syncState: SyncState,
   { situation, decided, placed }: CompletedPass,
+  missed: readonly string[],
 ): string[] {
-  const missed = missedPaths(request, syncState, situation, decided);
   if (missed.length === 0) return [];
 
   const causes = [...otherOwnersCauses(request, placed), ...causesOf(request, situation, decided)];
@@ -171,8 +180,7 @@ function whyOverBudget(node: string, skewMs: number): string {
       'name the node to send all'
     );
   }
-  const skew = formatDuration(Math.abs(skewMs));
-  return `ignored files do not travel while the clock of ${node} is off by ${skew}: set the clocks`;
+  return `${clocksApartText(node, skewMs)}: set the clocks`;
 }
 
 /**

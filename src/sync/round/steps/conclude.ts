@@ -32,7 +32,8 @@ export async function concludePass(round: Round, pass: CompletedPass): Promise<C
 
   const forEndedJobs = kind === 'full' ? await concludeEndedJobs(round, pass) : null;
   const forStartingJobs = starting.length > 0 ? await informStartingJobs(round, pass) : null;
-  return { ...NOTHING_CONCLUDED, hasPending, ...forEndedJobs, ...forStartingJobs };
+  const areClocksApart = pass.situation.scans.skewMs !== 0;
+  return { ...NOTHING_CONCLUDED, hasPending, areClocksApart, ...forEndedJobs, ...forStartingJobs };
 }
 
 /**
@@ -86,11 +87,11 @@ function whyChangesAreMissing(
 async function informStartingJobs(
   round: Round,
   pass: CompletedPass,
-): Promise<Pick<Conclusion, 'startNotices' | 'boundHere'>> {
+): Promise<Pick<Conclusion, 'startNotices' | 'boundHere' | 'missedForClock'>> {
   const { situation, decided } = pass;
   keepStartScan(round.syncState, situation, round.atMs);
 
-  const { startNotices, boundHere } = startNoticesOf(round.request, round.syncState, pass);
+  const { startNotices, ...lacked } = startNoticesOf(round.request, round.syncState, pass);
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
@@ -98,7 +99,7 @@ async function informStartingJobs(
     ...lateDependencyNotices(round.request, situation.scans.here),
     ...(await outdatedCopyNotices(round, situation)),
   ];
-  return { startNotices: allNotices, boundHere };
+  return { startNotices: allNotices, ...lacked };
 }
 
 /**

@@ -1,0 +1,26 @@
+import { type NodeId, RecentMap } from '../../util/index.ts';
+import { nowMs } from '../../platform/machine-loop.ts';
+import { RECHECK_MS } from './installs/installs.ts';
+import type { JobProject } from './job-project.ts';
+import { PROJECTS_MAX } from './project-registry.ts';
+
+/** The nodes that a project avoids for a while, since their clocks keep its ignored files away. */
+export class WrongClocks {
+  readonly #found = new RecentMap<string, { why: string; atMs: number }>(PROJECTS_MAX);
+
+  note({ project }: JobProject, node: NodeId, why: string): void {
+    this.#found.set(`${node} ${project.key}`, { why, atMs: nowMs() });
+  }
+
+  whyAvoided(job: JobProject, node: NodeId): string | null {
+    const found = this.#found.get(`${node} ${job.project.key}`);
+    if (found === undefined || nowMs() - found.atMs > RECHECK_MS) return null;
+    return avoidsWrongClocks(job) ? found.why : null;
+  }
+}
+
+/** A job that its user has placed, or that can't run here, starts anyway, with a notice. */
+export const avoidsWrongClocks = ({
+  acceptsOtherPackages,
+  toolsOfOthers = [],
+}: JobProject): boolean => !acceptsOtherPackages && toolsOfOthers.length === 0;
