@@ -52,6 +52,7 @@ type FoundCall = Pick<ToolCall, 'invocation' | 'isGuess' | 'isOfTask' | 'caller'
 interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];
+  readonly course?: ToolCall['course'];
 }
 
 /**
@@ -152,6 +153,7 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
   ...call,
   isRead: followed.calls.some(({ isGuess }) => isGuess !== true),
   changes: followed.changes,
+  course: followed.course,
   goalKinds: followed.goalKinds,
   reachedTasks: followed.reachedTasks,
   usedVariables: new Set([...call.usedVariables, ...followed.usedVariables]),
@@ -286,6 +288,7 @@ function walkSource(
       invocations.map((invocation) => ({ invocation, isGuess, isOfTask })),
     ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
+    course: goals === null ? walks[0]?.course : undefined,
   };
 }
 

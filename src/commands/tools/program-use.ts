@@ -11,6 +11,7 @@ import {
   type ProgramUse,
   type Purpose,
 } from '../rules/purpose.ts';
+import { callsWithin } from '../rules/shell/sure-steps.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import type { ToolCall } from './tool-calls.ts';
 
@@ -37,12 +38,34 @@ function compiles(call: ToolCall): boolean {
   );
 }
 
+/** Leaves out what only other subcommands of a script run, such as the build for `./dev.sh test`. */
+function reachedAmong(calls: readonly ToolCall[]): readonly ToolCall[] {
+  const skipped = new Set<ToolCall>();
+  for (const script of calls) {
+    const { course, name } = script;
+    if (course === undefined) continue;
+    // A script's calls are listed once, however often it runs.
+    const runs = calls.filter((one) => one.name === name);
+    const reached = new Set(runs.flatMap(({ words }) => callsWithin(course, words)));
+    for (const one of calls)
+      if (one.caller === script && !reached.has(one.invocation)) skipped.add(one);
+  }
+
+  const rest = calls.filter((call) => !withCallers(call).some((one) => skipped.has(one)));
+  // A makefile or script that a skipped branch has read is not listed again for the chosen one.
+  const isShared = (read: ToolCall): boolean =>
+    !rest.includes(read) &&
+    rest.some((one) => one.isRead && one.isReadWhole === undefined && one.name === read.name);
+  return calls.some(isShared) ? calls : rest;
+}
+
 /** Any check that is not known to be a linter may start a program, and so counts as a test. */
 export function programUseOf(
   purpose: Purpose,
-  calls: readonly ToolCall[],
+  allCalls: readonly ToolCall[],
   lists: ClassLists,
 ): ProgramUse | undefined {
+  const calls = reachedAmong(allCalls);
   if (calls.some(compiles)) return 'compiles';
   if (purpose !== 'check') return undefined;
 
@@ -54,7 +77,8 @@ export function programUseOf(
 }
 
 /** Where ctest finds no build, it finds no tests, and passes. */
-export function runsCtestWithoutBuilding(calls: readonly ToolCall[]): boolean {
+export function runsCtestWithoutBuilding(allCalls: readonly ToolCall[]): boolean {
+  const calls = reachedAmong(allCalls);
   const isBuiltFor = (test: ToolCall): boolean =>
     compiles(test) ||
     calls.some((one) => compiles(one) && !isToolchain(one.invocation) && isFirst(one, test, calls));

@@ -10,7 +10,7 @@ import type { Variables } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
-import type { Invocation } from '../rules/shell/command-walk.ts';
+import type { Invocation, Step } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { wordSet } from '../rules/word-lists.ts';
@@ -41,6 +41,8 @@ export interface ToolCall extends SeenCall {
   readonly isOfTask?: boolean;
   /** Nothing that its tasks or its script run is missing among the calls. */
   readonly isReadWhole?: boolean;
+  /** For a shell script: where in its branches each call stands. */
+  readonly course?: Step | undefined;
   /** For make: what its makefile says of the goals. */
   readonly goalKinds?: Recipes['goalKinds'];
   readonly reachedTasks?: Recipes['reachedTasks'];

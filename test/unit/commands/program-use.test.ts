@@ -66,6 +66,42 @@ coverage:\n\tctest\n\tcmake --build build --target report\n`,
   expect(runsCtestWithoutBuilding(calls)).toBe(needs);
 });
 
+const SUBCOMMANDS = {
+  'check.sh': `compile() { cmake --build --preset dev; }
+case "$1" in
+  build) compile ;;
+  test) ctest --preset dev ;;
+  all) compile && ctest --preset dev ;;
+  both) "$0" build && "$0" test ;;
+  e2e) pytest ;;
+esac\n`,
+};
+
+test.each([
+  { line: './check.sh test', needs: true },
+  { line: 'sh check.sh test', needs: true },
+  { line: './check.sh e2e && ./check.sh test', needs: true },
+  { line: './check.sh build && ./check.sh test', needs: false },
+  { line: './check.sh all', needs: false },
+  { line: './check.sh both', needs: false },
+  { line: './check.sh e2e', needs: false },
+])('only the chosen branches tell whether ctest needs a build: $line', async ({ line, needs }) => {
+  expect(runsCtestWithoutBuilding((await read(line, SUBCOMMANDS)).calls)).toBe(needs);
+});
+
+test('a script does not compile just because another of its subcommands does', async () => {
+  const { purpose, calls } = await read('./check.sh e2e', SUBCOMMANDS);
+  expect(programUseOf(purpose, calls, defaultClassLists)).toBe('tests');
+});
+
+test('ctest is found in a script that an earlier branch calls, too', async () => {
+  const { calls } = await read('./check.sh slow', {
+    'check.sh': 'case $1 in fast) ./suite.sh ;; slow) ./suite.sh ;; esac\n',
+    'suite.sh': 'ctest\n',
+  });
+  expect(runsCtestWithoutBuilding(calls)).toBe(true);
+});
+
 const MODULE = { 'go.mod': 'module app\n', 'main.go': 'package main\n' };
 const LIBRARY = { 'lib/user_store.go': 'package lib\n' };
 
