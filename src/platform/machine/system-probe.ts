@@ -254,7 +254,8 @@ export class MachineProbe {
         ? await findExecutable(name, caller.env['PATH'] ?? this.#searchPath)
         : pathInLogin;
 
-    const dependsOnCaller = path !== null && isShim(path) && !facts.overridden;
+    const areToolsGiven = this.#factsFile?.current().tools !== undefined;
+    const dependsOnCaller = path !== null && isShim(path) && !areToolsGiven;
     const factsApply = (await isSameFile(path, pathInLogin)) && !dependsOnCaller;
     if (factsApply) return this.#toolByFacts(name, path, caller, facts);
     if (path === null) return null;

@@ -109,6 +109,22 @@ describe('the probe of this machine', () => {
     });
   });
 
+  it.each([
+    { facts: '{"cpu_percent": 95}', version: '1.97.0' },
+    { facts: '{"tools": {"cargo": "1.7"}}', version: '1.7' },
+  ])("with the facts $facts, a caller's shim has version $version", async ({ facts, version }) => {
+    const shims = join(folder(), 'shims');
+    const path = join(folder(), 'facts.json');
+    writeScript(join(shims, 'cargo'), 'echo cargo "${RUSTUP_TOOLCHAIN:-1.95.0}"');
+    writeFileSync(path, facts);
+    const probe = probeOf(shims, path);
+    await probe.start(() => undefined);
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
+    onTestFinished(() => void vi.useRealTimers());
+    const caller = { env: { RUSTUP_TOOLCHAIN: '1.97.0' }, cwd: '/', pins: {} };
+    expect((await probe.toolsOf(['cargo'], caller)).get('cargo')?.version).toBe(version);
+  });
+
   async function probeWithFactsFile() {
     const bin = folder();
     writeScript(join(bin, 'git'), 'echo git version 2.1.0');
