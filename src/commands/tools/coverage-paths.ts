@@ -52,7 +52,7 @@ function reportsOwnData([first, ...later]: readonly ToolCall[]): boolean {
     caller !== undefined && isOwnFile(caller.invocation) && caller.operands.length > 0;
   if (mayChoose || later.some((one) => one.caller !== caller || one.isGuess)) return false;
 
-  const appends = words.includes('-a') || words.includes('--append');
+  const appends = words.some((word) => /^(?:-am?|--append)$/.test(word));
   const beginsAnew = operands[0] === 'erase' || (operands[0] === 'run' && !appends);
   const last = later.findLast((one) => one.operands[0] !== 'erase');
   return beginsAnew && REPORTS.has(last?.operands[0] ?? '');
