@@ -185,7 +185,10 @@ async function decideRouting(
   };
 }
 
-/** Finds the programs that a command calls, also through makefiles and scripts, if it may leave. */
+/**
+ * Finds the programs that a command calls, also through makefiles and scripts, if it may leave.
+ * `taskLists` are the project's lists, or null if no tasks need to be read for evidence.
+ */
 async function followCalls(
   command: CommandInProject,
   routing: Routing,
