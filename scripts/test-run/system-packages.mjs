@@ -29,6 +29,7 @@ export const PACKAGES = {
   compilers: ['clang', 'clang-19', 'clang-tools-19', 'distcc', 'ccache', 'meson'],
   composer: ['composer'],
   disks: ['exfat-fuse', 'exfatprogs', 'bindfs'],
+  junit: ['junit4'],
   maven: ['maven'],
   postgresql: ['postgresql'],
   slurm: ['munge', 'slurm-client', 'slurmd', 'slurmctld'],

@@ -22,6 +22,7 @@ export const NPM_TOOLS = {
   'vitest-2': ['vitest@2.1.9', '@vitest/coverage-v8@2.1.9'],
   'vitest-3': ['vitest@3.2.7'],
   'vitest-5': ['vitest@5.1.2', '@vitest/coverage-v8@5.1.2'],
+  vite: ['vite@8.3.8', 'vitest@4.1.12', 'oxlint@1.80.0'],
   playwright: ['@playwright/test@1.66.1'],
   'playwright-158': ['@playwright/test@1.58.0'],
   c8: ['c8@12.0.0'],
