@@ -20,14 +20,14 @@ import { type Caller, directoryOf } from './tool-calls.ts';
 
 /** `./...` leaves out `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
 const GO_PACKAGE = /^\.(?:\/(?![._]|vendor\b|testdata\b)[\w-]+)*(?:\/|\/\.\.\.)?$/;
-/** A folder, or a file that pytest finds by itself. */
-const FOUND_BY_PYTEST = /^(?:[^.]*|test_.*\.py|.*_test\.py)$/;
 /** With these options, pytest runs in another folder or has other settings than those read here. */
 const OTHER_SETTINGS = /^(?:-[Cco]|--(?:directory|config-file|override-ini|rootdir))/;
+const NAMES_TESTS = /[\s"']-k/;
 const IGNORED_PATH = /(?<=--ignore[= ])[^\s"']+/g;
 /** These leave out paths that IGNORED_PATH does not find, as in `["--ignore", "e2e"]`. */
 const UNREAD_IGNORE = /--ignore(?:-glob|(?![\w-]|[= ][\w./]))/;
 const DEFAULT_NORECURSEDIRS = wordsIn('*.egg .* _darcs build CVS dist node_modules venv {arch}');
+const DEFAULT_PYTHON_FILES = wordsIn('test_*.py *_test.py');
 /** The pass of a deeper folder covers no paths. */
 const FOLDER_DEPTH_MAX = 12;
 
@@ -90,38 +90,50 @@ async function pytestSelectionOf(
   const words = [...call.around, ...call.args];
   if (words.some((word) => OTHER_SETTINGS.test(word))) return selectionOf(call, () => false);
 
-  const { top, text } = await pytestSettingsAt(folder, reader);
+  const settings = await pytestSettingsAt(folder, reader);
   // A `-k` on the line replaces that of the settings, and may bring back tests that it left out.
-  if (/[\s"']-k/.test(text)) return undefined;
-  const options = `${text} ${words.join(' ')}`;
-  if (UNREAD_IGNORE.test(options)) return selectionOf(call, () => false);
+  if (NAMES_TESTS.test(settings.text)) return undefined;
 
-  const testPaths = listIn(text, 'testpaths').map((path) => resolve(top, path));
-  const ignored = (options.match(IGNORED_PATH) ?? []).map((path) => join('/', path, '/'));
-  const globs = /^[ \t]*norecursedirs/m.test(text)
-    ? listIn(text, 'norecursedirs')
-    : DEFAULT_NORECURSEDIRS;
   const paths = call.args.map((word) => resolve(folder, fileOf(word)));
   const ignoring = await foldersWithCollectIgnore(paths, reader);
-
   const isInSuite = (named: string): boolean => {
     const path = resolve(folder, named);
-    const isListed = testPaths.length === 0 || testPaths.some((one) => holdsPath(one, path));
-    const isLeftOut =
-      ignored.some((one) => `/${relative(top, path)}/`.includes(one)) ||
-      globs.some((glob) => fitsFolderOf(relative(top, path), glob)) ||
-      ignoring.some((one) => holdsPath(one, dirname(path)));
-    return (
-      holdsPath(folder, path) && isListed && !isLeftOut && FOUND_BY_PYTEST.test(basename(path))
-    );
+    const isIgnored = ignoring.some((one) => holdsPath(one, dirname(path)));
+    return holdsPath(folder, path) && !isIgnored && isCollected(path, settings, words);
   };
-  return selectionOf(call, isInSuite, (path) => foldersDownTo(path, folder).flatMap(spellingsOf));
+
+  // pytest takes the settings that are nearest to its paths, so `pytest api` has had those of `api`.
+  const nearest = await Promise.all(paths.map((path) => pytestSettingsAt(path, reader)));
+  return selectionOf(call, isInSuite, (named) => {
+    const path = resolve(folder, named);
+    const own = nearest[paths.indexOf(path)];
+    const isLeftOut = own?.text && (NAMES_TESTS.test(own.text) || !isCollected(path, own, words));
+    return isLeftOut ? [] : foldersDownTo(path, folder).flatMap(spellingsOf);
+  });
 }
 
-function fitsFolderOf(path: string, glob: string): boolean {
-  const folders = path.split('/').filter((name) => !name.endsWith('.py'));
-  return matchesPath(pathPattern(join('**', glob, '.'), true), folders);
+/** Whether pytest finds the path by itself, with these settings and these words on its line. */
+function isCollected(path: string, { top, text }: PytestSettings, words: string[]): boolean {
+  const options = `${text} ${words.join(' ')}`;
+  if (UNREAD_IGNORE.test(options)) return false;
+
+  const below = relative(top, path);
+  const ignored = options.match(IGNORED_PATH) ?? [];
+  if (ignored.some((one) => `/${below}/`.includes(join('/', one, '/')))) return false;
+
+  const names = below.split('/');
+  const folders = names.filter((name) => !name.endsWith('.py'));
+  if (fitsAny(listIn(text, 'norecursedirs') ?? DEFAULT_NORECURSEDIRS, folders)) return false;
+
+  const fileGlobs = listIn(text, 'python_files') ?? DEFAULT_PYTHON_FILES;
+  if (basename(path).includes('.') && !fitsAny(fileGlobs, names)) return false;
+
+  const testPaths = listIn(text, 'testpaths') ?? [];
+  return testPaths.length === 0 || testPaths.some((one) => holdsPath(resolve(top, one), path));
 }
+
+const fitsAny = (globs: readonly string[], names: readonly string[]): boolean =>
+  globs.some((glob) => matchesPath(pathPattern(join('**', glob, '.'), true), names));
 
 /** Those above the paths whose `conftest.py` leaves out something. Only Python could tell what. */
 async function foldersWithCollectIgnore(
@@ -133,11 +145,13 @@ async function foldersWithCollectIgnore(
   return folders.filter((_, at) => /collect_ignore|pytest_ignore_collect/.test(texts[at] ?? ''));
 }
 
+interface PytestSettings {
+  readonly top: string;
+  readonly text: string;
+}
+
 /** The nearest file with settings of pytest, and its folder. */
-async function pytestSettingsAt(
-  folder: string,
-  reader: SmallFileReader,
-): Promise<{ readonly top: string; readonly text: string }> {
+async function pytestSettingsAt(folder: string, reader: SmallFileReader): Promise<PytestSettings> {
   for (const top of withParents(folder)) {
     for (const [name, section] of Object.entries(PYTEST_INI)) {
       const text = (await reader.text(join(top, name))) ?? '';
@@ -149,11 +163,12 @@ async function pytestSettingsAt(
 }
 
 /** The items of a list as TOML writes it, or as an INI file does on indented lines. */
-function listIn(text: string, key: string): string[] {
+function listIn(text: string, key: string): string[] | null {
   const list = new RegExp(
     String.raw`^[ \t]*${key}[ \t]*[=:][ \t]*(\[(?:"[^"]*"|'[^']*'|[^\]"'])*|.*(?:\n[ \t].*)*)`,
     'm',
   );
-  const items = list.exec(text.replaceAll(/#.*/g, ''))?.[1] ?? '';
+  const items = list.exec(text.replaceAll(/#.*/g, ''))?.[1];
+  if (items === undefined) return null;
   return items.replace(/^\[/, '').match(/[^\s"',]+/g) ?? [];
 }

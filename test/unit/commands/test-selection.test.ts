@@ -182,6 +182,8 @@ it.each([
   { settings: `addopts = '--ignore="tests/e2e"'`, isPart: false },
   { settings: 'addopts = ["--ignore=docs"]', isPart: true },
   { settings: '[tool.poe.tasks]\ntypes = "mypy --ignore-missing-imports"', isPart: true },
+  { settings: 'python_files = ["*_test.py"]', isPart: false },
+  { settings: 'python_files = "tests.py test_*.py"', isPart: true },
   { settings: 'norecursedirs = ["e2*"]', isPart: false },
   { settings: 'norecursedirs = ["tests/e[0-9]?"]', isPart: false },
   { settings: 'norecursedirs = [".*", "*.egg", "test_*"]', isPart: true },
@@ -212,4 +214,12 @@ it.each<{ scripts: typeof SCRIPTS; isPart: boolean }>([
 ])('with $scripts, `npm test` covers `npx vitest run FILE`: $isPart', async (row) => {
   const line = 'npx vitest run src/x.test.ts';
   expect(await isPartOf(line, 'npm test', {}, row.scripts)).toBe(row.isPart);
+});
+
+it.each([
+  { path: 'api/e2e/test_x.py', isPart: false },
+  { path: 'api/tests/test_x.py', isPart: true },
+])('by the settings in api, `pytest $path` is a part of `pytest api`: $isPart', async (row) => {
+  const files = { 'api/pytest.ini': '[pytest]\nnorecursedirs = e2e\n' };
+  expect(await isPartOf(`pytest ${row.path}`, 'pytest api', files)).toBe(row.isPart);
 });
