@@ -383,6 +383,14 @@ describe('a part of a line that a node has passed', () => {
     expect(made.ran()).toEqual(ran);
   });
 
+  it('with "if_lacking" too, a red part with a new variable gets its second try', async () => {
+    await restartWith('[jobs]\nsecond_try = "if_lacking"\n');
+    onTestFinished(() => restartWith(''));
+    const made = await afterGreenSuite(`process.env.RUN_E2E; ${RED}`);
+    await desk.run(['run', '--', PART], { cwd: made.cwd, env: { ...env, RUN_E2E: '1' } });
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
+  });
+
   it('a red part runs once with a variable that its suite was sent, too', async () => {
     const made = await afterGreenSuite('process.env.RUN_E2E;');
     const options = { cwd: made.cwd, env: { ...env, RUN_E2E: '1' } };

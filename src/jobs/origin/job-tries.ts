@@ -132,7 +132,7 @@ function reasonToTrust(
   if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, sentVariables);
-    if (newVariables.every((name) => harmlessVariables.includes(name))) return 'part';
+    return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
 }
