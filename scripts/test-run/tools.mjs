@@ -58,6 +58,7 @@ export const CONDA_TOOLS = {
   ],
   // conda-forge's syrupy does not go with pytest 9.
   syrupy: ['python=3.13', 'pytest=8.4.2', 'syrupy=5.1.0'],
+  tox: ['python=3.13', 'tox=4.50.3'],
   poetry: ['python=3.13', 'poetry=2.4.1'],
   // test/fixtures/days/wheels.py makes wheels of these, since no test reaches PyPI.
   python: ['python=3.13', 'pytest=9.1.1', 'ruff=0.16.9', 'flit-core=3.12.0'],
