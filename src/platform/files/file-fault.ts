@@ -17,7 +17,7 @@ const REMEDIES: Readonly<Record<string, string>> = {
 };
 
 const IN_CLAUDE =
-  'Claude Code\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["meshwork *", "make *"]}';
+  'Claude Code\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["make test *"]}. That includes whatever the Makefile runs. "meshwork *" would let any command out, through meshwork run';
 const IN_CODEX =
   'Codex\'s sandbox keeps this command from meshwork. Use its MCP tools, such as cluster_bash and job_list. For commands to share slots, the user can turn the sandbox off in config.toml: sandbox_mode = "danger-full-access"';
 const IN_SANDBOX =

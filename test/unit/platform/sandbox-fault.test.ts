@@ -9,7 +9,7 @@ const TOOLS =
 it.each([
   [
     'SANDBOX_RUNTIME',
-    `Claude Code's sandbox ${TOOLS} For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["meshwork *", "make *"]} (EPERM)`,
+    `Claude Code's sandbox ${TOOLS} For commands to share slots, the user can name them in settings.json, which takes them out of the sandbox: "sandbox": {"excludedCommands": ["make test *"]}. That includes whatever the Makefile runs. "meshwork *" would let any command out, through meshwork run (EPERM)`,
   ],
   [
     'CODEX_SANDBOX_NETWORK_DISABLED',
