@@ -2,6 +2,7 @@
 // for them goes into its own folder, and does not count.
 import { dirname, join, resolve } from 'node:path';
 import { isTable, splitAtEquals } from '../../util/index.ts';
+import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
 import { valuesOf } from '../rules/classes/task-tools.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import {
@@ -97,13 +98,18 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
       ([key]) => key !== 'COVERAGE_FILE' || hasWord(MAY_MEASURE_COVERAGE, lines),
     );
     const isKnown = isKnownCall && config.keysOf(name).every((key) => KNOWN_KEYS.has(key));
+    const text = [...lines, ...variables.flat()].join('\n');
+    const hasUnknownValues = dotenvs.length > 0 || text.includes(UNKNOWN_WORD);
+    // An unknown value may choose what docker removes on the engine's node.
+    const mayRemove =
+      hasUnknownValues && [...CONTAINER_TOOLS].some((tool) => lines.join().includes(`${tool} `));
     return {
       name,
       folder: resolve(folder, filled(cwd)),
       lines,
       variables: Object.fromEntries(variables),
-      isUnread: !isKnown || ofDotenvs === null || lines.length === 0,
-      hasUnknownValues: dotenvs.length > 0,
+      isUnread: !isKnown || mayRemove || ofDotenvs === null || lines.length === 0,
+      hasUnknownValues,
     };
   });
   return Promise.all(steps);

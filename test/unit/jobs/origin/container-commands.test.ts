@@ -113,6 +113,15 @@ beforeAll(() => {
     'sub/a.txt': '',
     'tasks/Taskfile.yml': TASKFILE,
     'tasks/.env': 'REGISTRY=example.org/acme\nRUNNER=env\nBACKUPS="/srv/backups"\n',
+    'tasks/tox.ini': `[testenv:down]
+setenv = file|.env
+commands = docker compose down -v
+[testenv:drop]
+commands = docker volume rm app-{env:NAME}
+[testenv:up]
+setenv = DATABASE_URL = postgres://db/app
+commands = docker compose up -d
+`,
     'tasks/prod.env': 'export DOCKER_HOST=ssh://prod\n',
     'prod/Makefile': 'export DOCKER_HOST = ssh://prod\nlogs:\n\tdocker logs app\n',
     'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
@@ -314,6 +323,7 @@ describe('a machine whose engine is closed', () => {
     'docker-compose up -d',
     'docker compose -f x.yml up',
     'docker --version && docker run app --help',
+    'cd tasks && tox -e up',
   ])('`%s` leaves it', async (line) => {
     expect((await placementOf(line, closed)).mustLeave).toBe('containers');
   });
@@ -377,6 +387,8 @@ describe('a machine whose engine is closed', () => {
     'cd tasks && task looped',
     'cd tasks && task last',
     'cd tasks && task each',
+    'cd tasks && tox -e down',
+    'cd tasks && tox -e drop',
     'scripts/dev clean',
     'scripts/dev reset',
     'scripts/dev fresh',
