@@ -5,7 +5,14 @@ import { MANUAL_PAGES } from '../fixtures/manual-pages.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ARCHITECTURE_COLUMNS_MAX = 140;
-const PAGES = ['README.md', 'ARCHITECTURE.md', 'CONTRIBUTING.md', 'CHANGELOG.md', ...MANUAL_PAGES];
+const PAGES = [
+  'README.md',
+  'ARCHITECTURE.md',
+  'CONTRIBUTING.md',
+  'CHANGELOG.md',
+  'SECURITY.md',
+  ...MANUAL_PAGES,
+];
 const textOf = (page: string): string => readFileSync(join(ROOT, page), 'utf8');
 
 /** The names by which a page's headings are linked to. */
