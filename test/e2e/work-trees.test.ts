@@ -175,6 +175,24 @@ describe('what a job leaves in a work tree that is removed meanwhile', { timeout
       line: `${BUILDS}; echo 1 > target/notes`,
       fate: ['target'],
     },
+    {
+      what: 'a build of which only the contents are ignored',
+      setUp: `echo 'b/*' >> .gitignore`,
+      line: `${fills('b/debug')} b/CACHEDIR.TAG`,
+      fate: 'gone',
+    },
+    {
+      what: 'a build beside a .gitkeep',
+      setUp: `printf 'b/*\\n!.gitkeep' >> .gitignore; mkdir b; touch b/.gitkeep`,
+      line: fills('b', 'CMakeCache.txt'),
+      fate: 'gone',
+    },
+    {
+      what: 'results beside a build among the sources',
+      setUp: 'echo CMakeCache.txt >> .gitignore; mkdir lib; touch lib/a.c lib/CMakeCache.txt',
+      line: fills('lib/out'),
+      fate: ['lib/out'],
+    },
     { what: 'the first build of a large project', setUp: MANY_FILES, line: BUILDS, fate: 'gone' },
     {
       what: 'the first results of a large project',

@@ -12,6 +12,8 @@ import { scannerThere } from '../scan/scanners.ts';
 import { ScanRequestFile } from './scan-request-file.ts';
 import type { Tree } from './tree.ts';
 
+const PLACEHOLDER = /\/\.(?:gitignore|gitkeep|keep)$/;
+
 /**
  * Scans the tree of a removed work tree by its origin's last rules.
  * @returns a test of whether a path, with all below it, belongs to such a build
@@ -40,12 +42,25 @@ export async function findAbandonedBuilds(tree: Tree): Promise<(path: string) =>
 /** The builds in the ignored folders that a round would not bring into an empty project. */
 function buildsOverBudget(there: Entries, budget: Budget): string[] {
   const none: Entries = new Map();
-  const ignoredRootOf = (path: string): string | null => there.get(path)?.top ?? null;
+  const ignoredRootOf = ignoredRootFinder(there);
   const sets = ignoredFileSetsOf({ agreed: none, here: none, there, ignoredRootOf }, there.keys());
   const products = sets.filter(({ name }) => !isDependencyFolder(name) || isBuildFolder(name));
   return setsOverBudget(products, budget).flatMap(({ name, paths }) =>
     paths.flatMap(folderMarkedBy).filter((folder) => ignoredRootOf(folder) === name),
   );
+}
+
+/** A rule like `target/*` ignores only what a folder holds. A build without sources counts as one. */
+function ignoredRootFinder(there: Entries): (path: string) => string | null {
+  const sources = pathsWhere(there, (entry) => !isProductEntry(entry));
+  const withSources = foldersAboveAll(sources.filter((path) => !PLACEHOLDER.test(path)));
+  const marked = new Set([...there.keys()].flatMap(folderMarkedBy));
+  const builds = new Set(sources.filter((path) => marked.has(path) && !withSources.has(path)));
+  return (path) => {
+    if (builds.has(path)) return path;
+    const top = there.get(path)?.top ?? null;
+    return top !== null && builds.has(folderOf(top)) ? folderOf(top) : top;
+  };
 }
 
 /** A mark says nothing of the folders above its own, which may hold results beside a cache. */
