@@ -37,7 +37,7 @@ export interface ProtocolRange {
  * - 10: a node's load tells if its disk is nearly full.
  * - 11: a node remembers which work trees were removed at their origin.
  *   An executor without views tells the real path of a tree. A Mac's load tells if the pressure on
- *   its memory is critical.
+ *   its memory is critical. Only the linked packages of `.pnpm` are compared.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 11 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -49,6 +49,8 @@ export const ENVIRONMENTS_PROTOCOL = 6;
 export const SIGHTINGS_PROTOCOL = 6;
 /** The first version whose nodes know `notes_codes`. */
 export const CHECK_CODES_PROTOCOL = 7;
+/** The first version whose nodes leave the unlinked packages of `.pnpm` out of a comparison. */
+export const PNPM_LINKS_PROTOCOL = 11;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';

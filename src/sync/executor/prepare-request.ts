@@ -29,6 +29,7 @@ export interface DependencyInstallerOptions extends Pick<
 
 export interface PrepareRequest {
   readonly by: NodeId;
+  readonly protocol?: number;
   readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & {
     readonly prepare: readonly PrepareStep[];
     /** The command runs even if a step fails, since containers bring their own dependencies. */

@@ -353,6 +353,7 @@ export class TreeSession {
 
     const prepared = await preparer.prepare({
       by: this.from,
+      protocol: this.#link.protocol,
       wish,
       openedTree,
       place,

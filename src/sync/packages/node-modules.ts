@@ -107,7 +107,8 @@ export class NodeModules {
       const path = `${folder}/${entry.name}`;
       const isFolder = entry.kind === 'folder';
       const isScope = isFolder && name.startsWith('@') && scope === '';
-      if (isFolder && STORES.has(name)) await this.#readStore(path);
+      const isReadWhole = name === '.pnpm' ? this.#context.countsPnpmLeftovers : STORES.has(name);
+      if (isFolder && isReadWhole === true) await this.#readStore(path);
       else if (isScratch(name, entry.kind)) continue;
       else if (entry.kind === 'link') await this.#readLink(path, name);
       else if (isScope) await this.read(path, `${name}/`);
@@ -231,7 +232,8 @@ export class NodeModules {
     }
 
     const entry = PNPM_ENTRY.exec(posix.relative(shownRoot, target))?.[0];
-    if (entry !== undefined) await this.#readStoreEntry(entry);
+    if (entry !== undefined && this.#context.countsPnpmLeftovers !== true)
+      await this.#readStoreEntry(entry);
   }
 
   #targetOf(path: string): string {

@@ -16,6 +16,7 @@ export interface PackageContext {
   readonly folder: string;
   /** Only the origin may follow links to a global store: a tree must reveal no other files. */
   readonly readsGlobalStores?: boolean;
+  readonly countsPnpmLeftovers?: boolean;
 }
 
 export const fingerprintOf = (value: unknown): string =>

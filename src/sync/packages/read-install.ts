@@ -1,6 +1,7 @@
 import { posix } from 'node:path';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { InstalledPackage } from '../../protocol/sync/tree-session.ts';
+import { PNPM_LINKS_PROTOCOL, PROTOCOLS } from '../../protocol/version.ts';
 import { bytesOfText, holdsPath, KeyedQueue, RecentMap } from '../../util/index.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -36,13 +37,14 @@ export function readInstall(request: InstallRequest): Promise<ScannedInstall> {
 }
 
 async function readAfter(last: LastReading, request: InstallRequest): Promise<ScannedInstall> {
-  const { step, env, isTree } = request;
+  const { step, env, isTree, protocol = PROTOCOLS.newest } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
   const context = {
     root,
     shownRoot: bytesOfText(request.shownRoot),
     folder: step.folder,
     readsGlobalStores: !isTree,
+    countsPnpmLeftovers: protocol < PNPM_LINKS_PROTOCOL,
   };
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>

@@ -1,10 +1,10 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get
 // other packages than those here. So the origin adds its own list of packages to each install step,
 // for the node to compare. A node whose install differed or failed is avoided for a while.
-import { MIB, type NodeId, RecentMap, type Variables } from '../../../util/index.ts';
+import { MIB, type NodeId, RecentMap } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
-import type { Project, ScannedInstall } from '../../thread/executor-interface.ts';
+import type { InstallRequest, Project, ScannedInstall } from '../../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../../thread/executor-operations.ts';
 import type { JobProject } from '../job-project.ts';
 import { PROJECTS_MAX } from '../project-registry.ts';
@@ -18,6 +18,9 @@ export const RECHECK_MS = 10 * 60_000;
 const LISTS_BYTES_MAX = 0.8 * MIB;
 
 type InstallJob = Pick<JobProject, 'project' | 'settings' | 'acceptsOtherPackages' | 'item'>;
+
+/** The environment is the submitter's, by which a package manager finds the install here. */
+type Reading = Pick<InstallRequest, 'env' | 'protocol'>;
 
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
@@ -35,8 +38,7 @@ interface PastComparison {
   readonly steps: readonly PrepareStep[];
   /** A hash of the install here at that time, and of the times of its inputs. */
   readonly changeStamp: string;
-  /** The submitter's environment, by which a package manager finds the install here. */
-  readonly env: Variables;
+  readonly reading: Reading;
   readonly batch: string | undefined;
   /** How the node's install differed or failed; null if it ran the job. */
   readonly difference: string | null;
@@ -56,15 +58,12 @@ export class Installs {
     this.#files = files;
   }
 
-  /**
-   * Adds to each install step the packages that are installed here for it.
-   * @param env the submitter's environment
-   */
+  /** Adds to each install step the packages that are installed here for it. */
   async compare(
     job: InstallJob,
     planned: readonly PrepareStep[],
     node: NodeId,
-    env: Variables,
+    reading: Reading,
   ): Promise<Comparison> {
     const { project, settings, item } = job;
     const byNode = this.#pastComparisons.get(project.key) ?? new Map<NodeId, PastComparison>();
@@ -73,7 +72,7 @@ export class Installs {
     if (last !== undefined && wasAcceptedInBatch(last, item, planned))
       return { steps: last.steps, notices: [], ...NOTHING_TO_NOTE };
 
-    const installs = await this.#read(project, planned, env);
+    const installs = await this.#read(project, planned, reading);
     const hasOwnCommand = settings.prepare.run !== null;
     const steps = installs.map(({ step, run: adaptedRun }) => ({
       ...step,
@@ -86,7 +85,7 @@ export class Installs {
         planned,
         steps,
         changeStamp,
-        env,
+        reading,
         batch: item?.batch,
         difference,
         atMs: nowMs(),
@@ -114,17 +113,21 @@ export class Installs {
     if (!isRefusedOnDifference(job)) return found;
 
     const byNode = this.#pastComparisons.get(project.key) ?? [];
-    for (const [node, { planned, changeStamp, env, difference, atMs }] of byNode) {
+    for (const [node, { planned, changeStamp, reading, difference, atMs }] of byNode) {
       if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
-      const installsNow = await this.#read(project, planned, env);
+      const installsNow = await this.#read(project, planned, reading);
       if (changeStampOf(installsNow) === changeStamp) found.set(node, difference);
     }
     return found;
   }
 
-  #read({ root }: Project, steps: readonly PrepareStep[], env: Variables): Promise<InstallHere[]> {
+  #read(
+    { root }: Project,
+    steps: readonly PrepareStep[],
+    reading: Reading,
+  ): Promise<InstallHere[]> {
     const read = (step: PrepareStep) =>
-      this.#files.readInstall({ root, shownRoot: root, step, env, isTree: false });
+      this.#files.readInstall({ root, shownRoot: root, step, ...reading, isTree: false });
     return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
   }
 }

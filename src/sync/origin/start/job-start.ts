@@ -303,9 +303,10 @@ export class JobStart {
   }
 
   async #prepareComparison(scanned: JobProject): Promise<void> {
-    const { node, environment } = this.job;
+    const { node, environment, link } = this.job;
+    const reading = { env: environment, protocol: link.protocol };
     const { installs } = this.#options.projects;
-    this.#comparison = await installs.compare(scanned, this.#installSteps, node, environment);
+    this.#comparison = await installs.compare(scanned, this.#installSteps, node, reading);
     this.#notices.push(...this.#comparison.notices);
   }
 
