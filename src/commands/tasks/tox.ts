@@ -2,8 +2,7 @@
 // for them goes into its own folder, and does not count.
 import { dirname, join, resolve } from 'node:path';
 import { isTable, splitAtEquals } from '../../util/index.ts';
-import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
-import { valuesOf } from '../rules/classes/task-tools.ts';
+import { UNREAD_CHOICES, valuesOf } from '../rules/classes/task-tools.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import {
   findAbove,
@@ -93,22 +92,19 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
     const lines = settingOf(...COMMAND_KEYS)
       .map(filled)
       .map((line) => (INSTALLS.test(line) ? UNREAD : line));
-    const [cwd = '.'] = settingOf('change_dir', 'changedir');
+    const [cwd = '.'] = settingOf('change_dir', 'changedir').map(filled);
     const variables = Object.entries(variablesOf(assigned, filled)).filter(
       ([key]) => key !== 'COVERAGE_FILE' || hasWord(MAY_MEASURE_COVERAGE, lines),
     );
     const isKnown = isKnownCall && config.keysOf(name).every((key) => KNOWN_KEYS.has(key));
     const text = [...lines, ...variables.flat()].join('\n');
     const hasUnknownValues = dotenvs.length > 0 || text.includes(UNKNOWN_WORD);
-    // An unknown value may choose what docker removes on the engine's node.
-    const mayRemove =
-      hasUnknownValues && [...CONTAINER_TOOLS].some((tool) => lines.join().includes(`${tool} `));
     return {
       name,
-      folder: resolve(folder, filled(cwd)),
-      lines,
+      folder: resolve(folder, cwd),
+      lines: hasUnknownValues ? [...lines, UNREAD_CHOICES] : lines,
       variables: Object.fromEntries(variables),
-      isUnread: !isKnown || mayRemove || ofDotenvs === null || lines.length === 0,
+      isUnread: !isKnown || isComputed(cwd) || ofDotenvs === null || lines.length === 0,
       hasUnknownValues,
     };
   });

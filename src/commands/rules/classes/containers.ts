@@ -88,11 +88,14 @@ export function containersOf(
 export const isContainerCall = ({ invocation }: SeenCall): boolean =>
   CONTAINER_TOOLS.has(canonicalName(invocation.name));
 
+const standsForPlainValues = ({ invocation: { name, args } }: SeenCall): boolean =>
+  name === UNREAD_VALUES && args.length === 0;
+
 /** The calls that are neither light nor of a container tool, and do more than run others. */
 const otherWorkOf = (calls: readonly SeenCall[], lists: ClassLists): SeenCall[] =>
   calls.filter((call) => {
     const found = classifyInvocation(call.invocation, lists)?.class ?? 'light';
-    const isWork = found !== 'light' && call.invocation.name !== UNREAD_VALUES;
+    const isWork = found !== 'light' && !standsForPlainValues(call);
     return isWork && !isContainerCall(call) && call.isRead !== true;
   });
 
@@ -108,7 +111,7 @@ export function whyAlsoBound(calls: readonly SeenCall[], lists: ClassLists): str
 
   for (const call of calls) {
     const found = classifyInvocation(call.invocation, lists);
-    if (found?.class !== 'bound' || call.invocation.name === UNREAD_VALUES) continue;
+    if (found?.class !== 'bound' || standsForPlainValues(call)) continue;
 
     const { name, args } = call.invocation;
     const isBoundByUser =

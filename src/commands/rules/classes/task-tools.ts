@@ -17,6 +17,8 @@ export type TaskFormat = 'turbo' | 'nx' | 'poe' | 'task' | 'tox' | 'composer';
  * then needs evidence, as with any unknown program. But it does not keep a task from docker's engine.
  */
 export const UNREAD_VALUES = 'unread-values';
+/** With an operand it does keep it, since those values may choose what docker removes there. */
+export const UNREAD_CHOICES = `${UNREAD_VALUES} choices`;
 
 interface TaskTool {
   readonly tasksIn: TaskReader;

@@ -118,10 +118,21 @@ setenv = file|.env
 commands = docker compose down -v
 [testenv:drop]
 commands = docker volume rm app-{env:NAME}
+[testenv:recipe]
+setenv = file|.env
+commands = make down
+[testenv:script]
+setenv = COMPOSE_PROJECT_NAME = {env:NAME}
+commands = sh ./anew.sh
+[testenv:folder]
+changedir = {env:STACK}
+commands = docker compose down -v
 [testenv:up]
 setenv = DATABASE_URL = postgres://db/app
 commands = docker compose up -d
 `,
+    'tasks/Makefile': 'down:\n\tdocker compose down -v\n',
+    'tasks/anew.sh': 'docker compose down -v\ndocker compose up -d\n',
     'tasks/prod.env': 'export DOCKER_HOST=ssh://prod\n',
     'prod/Makefile': 'export DOCKER_HOST = ssh://prod\nlogs:\n\tdocker logs app\n',
     'scripts/test.sh': '#!/bin/sh\ndocker compose up -d\ncurl -f localhost:8080\n',
@@ -389,6 +400,9 @@ describe('a machine whose engine is closed', () => {
     'cd tasks && task each',
     'cd tasks && tox -e down',
     'cd tasks && tox -e drop',
+    'cd tasks && tox -e recipe',
+    'cd tasks && tox -e script',
+    'cd tasks && tox -e folder',
     'scripts/dev clean',
     'scripts/dev reset',
     'scripts/dev fresh',
