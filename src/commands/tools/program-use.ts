@@ -4,6 +4,7 @@ import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { workingCommandsOf } from '../rules/classes/invocation-class.ts';
 import { TASK_TOOLS } from '../rules/classes/task-tools.ts';
+import { tasksOf } from '../rules/classes/tasks.ts';
 import {
   COMPILERS,
   isLinter,
@@ -20,9 +21,17 @@ const SOURCE_OR_OBJECT = /\.(?:[co]|cc|cpp|cxx)$/;
 /** With these options, cmake does more than configure, and ctest more than test. */
 const BUILDING_OPTION = /^--(?:build|workflow|build-and-test)$/;
 
+/** CMake's target `test` only runs ctest. That of ninja may be Meson's, which builds first. */
+const isTestTarget = ({ program, invocation }: ToolCall): boolean =>
+  (program === 'cmake' || program === 'ninja') && tasksOf(invocation)?.join() === 'test';
+
+const runsCtest = (call: ToolCall): boolean =>
+  call.program === 'ctest' || (call.program === 'cmake' && isTestTarget(call));
+
 function compiles(call: ToolCall): boolean {
   const { program, invocation, words, operands, goalKinds, reachedTasks = [] } = call;
   if (call.isGuess === true || asksForHelpOrVersion(invocation.args)) return false;
+  if (isTestTarget(call)) return false;
   if (program === 'cmake' || program === 'ctest')
     return words.some((word) => BUILDING_OPTION.test(word));
   if (isToolchain(invocation)) return LINKING_SUBCOMMANDS.has(operands[0] ?? '');
@@ -82,7 +91,7 @@ export function runsCtestWithoutBuilding(allCalls: readonly ToolCall[]): boolean
   const isBuiltFor = (test: ToolCall): boolean =>
     compiles(test) ||
     calls.some((one) => compiles(one) && !isToolchain(one.invocation) && isFirst(one, test, calls));
-  return calls.some((one) => one.program === 'ctest' && one.isGuess !== true && !isBuiltFor(one));
+  return calls.some((one) => runsCtest(one) && one.isGuess !== true && !isBuiltFor(one));
 }
 
 const withCallers = (call: ToolCall): ToolCall[] =>
