@@ -99,6 +99,11 @@ describe('a lock', () => {
 
       const call = { command: `cd ../wt && ${line}`, cwd, background: isHeld, auto_route: false };
       const job = String((await mcp.call('cluster_bash', call)).document['job_id']);
+      // An end that the session has not seen would wake it in another test.
+      onTestFinished(async () => {
+        await mcp.call('job_cancel', { job_id: job });
+        await mcp.call('job_output', { job_id: job, until: 'end', wait_s: 100 });
+      });
       await expect
         .poll(async () => (await desk.ask((api) => api.call('jobs', { all: true }))).jobs)
         .toContainEqual(
