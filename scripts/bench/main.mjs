@@ -56,7 +56,7 @@ const ALONE = {
 };
 /** These spend most of their time in pauses, which they share. The first one has a long pause. */
 const PAUSING = { 'short-command': shortCommand, 'live-job': liveJob, unchanged };
-/** These fill the long pause, one after the other. The longest come first, so it is hardly overrun. */
+/** These fill the pauses, one after the other. The longest come first, so no pause is much overrun. */
 const FILLING = {
   split,
   builds,
@@ -199,6 +199,16 @@ async function fillPause(ms) {
   await delay(leftMs);
 }
 
+/** What the long pause has left over fills the short ones. */
+async function measureTheRest() {
+  while (filling.length > 0) {
+    await takingTurns(async () => {
+      const name = filling.shift();
+      if (name !== undefined) await measure(name);
+    });
+  }
+}
+
 for (const name of chosenOf(ALONE)) await measure(name);
-await Promise.all(chosenOf(PAUSING).map((name) => takingTurns(() => measure(name))));
-for (const name of filling) await measure(name);
+const pausing = chosenOf(PAUSING).map((name) => takingTurns(() => measure(name)));
+await Promise.all([...pausing, measureTheRest()]);
