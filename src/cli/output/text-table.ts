@@ -1,5 +1,5 @@
 // Lays out tables and wrapped text for a terminal, by the display width of their characters.
-import { firstThatFit } from '../../util/index.ts';
+import { firstThatFit, sumOf } from '../../util/index.ts';
 import { eastAsianWidth } from 'get-east-asian-width';
 
 /** The numbers of the terminal's SGR sequence. */
@@ -52,7 +52,7 @@ export function fitted(
   if (columns === null) return rows;
 
   const otherWidths = widthsOf(rows).slice(0, -1);
-  const cellsTaken = otherWidths.reduce((sum, width) => sum + width + GAP, 0);
+  const cellsTaken = sumOf(otherWidths, (width) => width + GAP);
   const widthLeft = Math.max(charsMin, columns - cellsTaken);
 
   const lastColumn = otherWidths.length;
@@ -133,7 +133,7 @@ let segmenter: Intl.Segmenter | null = null;
 /** How many cells of a terminal a text without control characters takes. */
 export function displayWidth(text: string): number {
   if (PLAIN.test(text)) return text.length;
-  return charactersOf(text).reduce((cells, character) => cells + cellsOf(character), 0);
+  return sumOf(charactersOf(text), cellsOf);
 }
 
 /**

@@ -45,10 +45,7 @@ interface LeavingNode {
 }
 
 /** What the user is shown first. `--json` prints these fields. */
-interface Plan {
-  readonly removes: readonly string[];
-  readonly losses: readonly string[];
-  readonly notices: readonly string[];
+interface Plan extends Pick<NodeFindings, 'removes' | 'losses' | 'notices'> {
   /** The command that removes the program itself, if a package manager has installed it. */
   readonly npm: string | null;
 }

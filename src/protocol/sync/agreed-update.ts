@@ -6,8 +6,10 @@ import { MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
 
 const LINK = 'link ';
 
-const list = <T extends z.ZodType>(item: T) => z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
-const path = z.string().max(2 * TREE_PATH_BYTES_MAX);
+export const longList = <T extends z.ZodType>(item: T) =>
+  z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
+/** Any path, even one that can't travel because of its name or its length. */
+export const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
 const content = z.string().max(LINK.length + TREE_PATH_BYTES_MAX);
 export const agreedVersionSchema = z.string().max(64);
 
@@ -23,13 +25,13 @@ export function contentOf(entry: Entry): string | null {
 }
 
 const agreedRepositorySchema = z.object({
-  folder: path,
+  folder: anyPath,
   /**
    * The fingerprint that the repository in the tree had when it was agreed; null if none is known.
    */
   mark: z.string().max(256).nullable(),
   /** The objects that its refs, HEAD and stashes named. */
-  tips: list(z.string().regex(/^[0-9a-f]{40,64}$/)),
+  tips: longList(z.string().regex(/^[0-9a-f]{40,64}$/)),
 });
 export type AgreedRepository = z.infer<typeof agreedRepositorySchema>;
 
@@ -42,12 +44,12 @@ export const agreedUpdateSchema = z.object({
   /**
    * The agreed files and links that have changed, with null for a path that is agreed no longer.
    */
-  files: list(z.tuple([filePathSchema, content.nullable()])),
+  files: longList(z.tuple([filePathSchema, content.nullable()])),
   /** What the origin has at paths that `--out` named. These are in no agreed state. */
-  fetched: list(z.tuple([filePathSchema, content])),
+  fetched: longList(z.tuple([filePathSchema, content])),
   /** The dependency folders, caches and builds that a tool can make again. Absent: as before. */
-  remakeable: list(path).optional(),
+  remakeable: longList(anyPath).optional(),
   /** Absent: as before. */
-  repositories: list(agreedRepositorySchema).optional(),
+  repositories: longList(agreedRepositorySchema).optional(),
 });
 export type AgreedUpdate = z.infer<typeof agreedUpdateSchema>;

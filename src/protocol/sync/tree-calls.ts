@@ -3,12 +3,12 @@
 // the origin trusts no answer.
 import { z } from 'zod';
 import { MIB } from '../../util/index.ts';
-import { agreedUpdateSchema, agreedVersionSchema } from './agreed-update.ts';
+import { agreedUpdateSchema, agreedVersionSchema, anyPath, longList } from './agreed-update.ts';
 import { diskStateSchema, installStateSchema } from './check.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs/jobs.ts';
-import { CHUNKS_PER_FILE_MAX, MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { CHUNKS_PER_FILE_MAX } from './manifest.ts';
 import { treeRulesSchema } from './tree-rules.ts';
 import {
   outputGlobsSchema,
@@ -41,12 +41,8 @@ const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 
 const count = z.int().nonnegative();
-/** Any path, even one that can't travel because of its name or its length. */
-const anyPath = z.string().max(2 * TREE_PATH_BYTES_MAX);
 const shortList = <T extends z.ZodType>(item: T) =>
   z.array(item).max(PATHS_PER_CALL_MAX).readonly();
-const longList = <T extends z.ZodType>(item: T) =>
-  z.array(item).max(MANIFEST_ENTRIES_MAX).readonly();
 const folderPath = z.union([z.literal(''), filePathSchema]);
 const repositories = z.array(folderPath).max(REPOSITORIES_MAX).readonly();
 const chunkSchema = z.object({ hash: contentHashSchema, size: count });
