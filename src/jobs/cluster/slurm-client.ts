@@ -1,13 +1,14 @@
 import { lookUpCommand, viewTrialWords } from '../../processes/index.ts';
 import {
+  cliCommand,
   err,
   escapeControls,
   MIB,
   MS_PER_SECOND,
   ok,
-  cliCommand,
   optionIn,
   type Result,
+  type Variables,
 } from '../../util/index.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { withoutClusterVariables } from './launcher.ts';
@@ -38,10 +39,10 @@ const notStarted = (file: string): string =>
  */
 export class SlurmClient {
   readonly options: readonly string[];
-  readonly #env: Readonly<Record<string, string>>;
+  readonly #env: Variables;
   readonly #stopped = new AbortController();
 
-  constructor(login: Readonly<Record<string, string>>, options: readonly string[]) {
+  constructor(login: Variables, options: readonly string[]) {
     this.#env = withoutClusterVariables(login);
     this.options = withLoginOptions(login, options);
   }

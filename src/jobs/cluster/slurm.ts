@@ -13,9 +13,11 @@ import {
   attemptKey,
   type AttemptKey,
   attemptName,
+  countOf,
   type Logger,
   RecentMap,
   sumOf,
+  type Variables,
 } from '../../util/index.ts';
 import { clusterFacts, jobCpusOf, meetsNeeds, needsOf, needsText } from './cluster-machines.ts';
 import { withoutOwnLoad } from './idle-probe.ts';
@@ -37,7 +39,7 @@ type Reserve = JobMessageOf<'job.reserve'>;
 
 export interface SlurmOptions {
   readonly home: Pick<Home, 'path'>;
-  readonly login: Readonly<Record<string, string>>;
+  readonly login: Variables;
   readonly options: readonly string[];
   readonly log: Logger;
 }
@@ -179,6 +181,6 @@ export class Slurm implements Launcher {
 function waitingText(waits: ReadonlyMap<string, string>, idleCpus: number): string | null {
   if (waits.size === 0) return idleCpus === 0 ? 'Slurm has no free CPU: commands wait there' : null;
 
-  const jobsWait = waits.size === 1 ? '1 job waits' : `${waits.size} jobs wait`;
+  const jobsWait = countOf(waits.size, 'job waits', 'jobs wait');
   return `${jobsWait} in Slurm: ${[...new Set(waits.values())].join(', ')}`;
 }

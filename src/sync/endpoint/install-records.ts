@@ -10,7 +10,7 @@ import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { UvRecord } from '../../protocol/sync/tree-calls.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
-import { nativePath, readByteText } from '../files/byte-files.ts';
+import { bufferOf, nativePath, readByteText } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import type { FolderEndpoint } from './folder-endpoint.ts';
@@ -115,7 +115,7 @@ export async function writeUvRecords(
       ofPnpm === undefined
         ? uvRecordForTree(root, record)
         : pnpmStateForTree(root, record.text, ofPnpm.root);
-    const bytes = Buffer.from(text, 'latin1');
+    const bytes = bufferOf(text);
 
     const old = (await endpoint.entriesAt([path])).get(path);
     const hasPnpmWrittenSince = ofPnpm !== undefined && timeOf(old) > ofPnpm.timeUs;
@@ -154,7 +154,7 @@ export async function writePnpmRecord(
   if (store === null || !STORE_ENTRY.test(text)) return;
 
   const fitted = text.replace(STORE_ENTRY, () => store);
-  await replaceRecord(endpoint, path, Buffer.from(fitted, 'latin1'), Date.now() * 1000);
+  await replaceRecord(endpoint, path, bufferOf(fitted), Date.now() * 1000);
 }
 
 /**
@@ -172,7 +172,7 @@ export async function writeUnfitPnpmRecord(
   const [version] = STORE_VERSION.exec(originsStore) ?? [];
   const store = ownStore.replace(STORE_VERSION, (ownVersion) => version ?? ownVersion);
   const unfit = text.replace(STORE_ENTRY, () => store);
-  await replaceRecord(endpoint, path, Buffer.from(unfit, 'latin1'), 0);
+  await replaceRecord(endpoint, path, bufferOf(unfit), 0);
 }
 
 async function beginsWith(endpoint: FolderEndpoint, path: string, bytes: Buffer): Promise<boolean> {

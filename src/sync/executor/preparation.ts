@@ -18,7 +18,12 @@ import {
 import { lstatOrNull } from '../files/byte-files.ts';
 import { recipeOf, recipesFor } from '../rules/dependency-recipes.ts';
 import { differencesOf, fixUpCommand, isIdentical } from '../rules/package-differences.ts';
-import { PNPM_ANSWER_S_MAX, PNPM_OFFLINE, PNPM_RECORD } from '../rules/sent-dependencies.ts';
+import {
+  isVirtualEnv,
+  PNPM_ANSWER_S_MAX,
+  PNPM_OFFLINE,
+  PNPM_RECORD,
+} from '../rules/sent-dependencies.ts';
 import type { SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
 import FIT_PNPM_RECORD from './fit-pnpm-record.sh' with { type: 'text' };
@@ -270,9 +275,7 @@ export class Preparation {
 
   /** The step's folders that work only where they were made, and that it would not replace. */
   #boundToTheirPath({ makes }: PrepareStep): string[] {
-    const isBound = (path: string): boolean =>
-      recipesFor(path).some(({ copy }) => copy === 'is removed');
-    return makes.filter((path) => isBound(path) && this.#exists(path));
+    return makes.filter((path) => isVirtualEnv(path) && this.#exists(path));
   }
 
   async #removeAndRun(

@@ -46,7 +46,7 @@ const HAS_PROC = existsSync('/proc/self/fd');
  * @param prefix of its folder, see `TreeFolders.enter`
  */
 export function pathIn(prefix: string, name: string): Buffer {
-  return Buffer.from(prefix + name, 'latin1');
+  return bufferOf(prefix + name);
 }
 
 /** Removes a file or link that is in a folder's place, or throws. */

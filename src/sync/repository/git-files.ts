@@ -130,7 +130,7 @@ export class GitFiles {
     const lock = `${path}.lock`;
     const draft = `${path}.meshwork-${randomUUID()}.lock`;
     const forgetLeftovers = noteLeftovers([
-      { path: lock, sha1: digestOf(Buffer.from(content, 'latin1')) },
+      { path: lock, sha1: digestOf(bufferOf(content)) },
       { path: draft },
     ]);
 

@@ -3,7 +3,7 @@ import { randomUUID } from 'node:crypto';
 import { mkdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isRepositoryFolder, type ObjectFormat } from '../../protocol/sync/git-calls.ts';
-import { bytesOfText, isUtf8, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, isUtf8, textOfBytes, type Variables } from '../../util/index.ts';
 import { bufferOf, lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { type GitDirs, gitDirsOf } from '../git/git-folders.ts';
 import { createGit } from '../git/run-git.ts';
@@ -15,7 +15,7 @@ export interface GitEndpointOptions {
   readonly root: string;
   /** A folder in MESHWORK_HOME for this endpoint alone, which is made when needed. */
   readonly scratch: string;
-  readonly env: Readonly<Record<string, string>>;
+  readonly env: Variables;
   readonly side: 'here' | 'there';
 }
 

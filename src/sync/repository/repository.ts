@@ -10,8 +10,8 @@ import {
   refusedKeys,
 } from '../../protocol/sync/git-config.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import { isUtf8, KeyedQueue, textOfBytes } from '../../util/index.ts';
-import { listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
+import { isUtf8, KeyedQueue, textOfBytes, type Variables } from '../../util/index.ts';
+import { bufferOf, listNames, readByteText, resolveLinks } from '../files/byte-files.ts';
 import type { GitDirs } from '../git/git-folders.ts';
 import { addIndex, type GitIndex, readGitIndex } from '../git/index-file.ts';
 import {
@@ -104,7 +104,7 @@ export interface Snapshot {
 interface RunOptions extends Omit<GitStreams, 'input'> {
   /** The input may also be a text with one character per byte, or a list of lines. */
   readonly input?: GitStreams['input'] | string | string[];
-  readonly env?: Readonly<Record<string, string>>;
+  readonly env?: Variables;
 }
 
 /**
@@ -124,12 +124,7 @@ export class Repository {
   #listedSettings: Parsed<readonly GitSetting[]> | null = null;
   #lastSnapshot: Snapshot | null = null;
 
-  constructor(
-    workTree: string,
-    gitDirs: GitDirs,
-    env: Readonly<Record<string, string>>,
-    isHere: boolean,
-  ) {
+  constructor(workTree: string, gitDirs: GitDirs, env: Variables, isHere: boolean) {
     this.workTree = workTree;
     this.gitDirs = gitDirs;
     this.isHere = isHere;
@@ -194,7 +189,7 @@ export class Repository {
       throw new GitFailure(`${shownPath(notUtf8)} is not UTF-8, so git can't be told about it`);
 
     const text = Array.isArray(input) ? textOf(input) : input;
-    const stdin = typeof text === 'string' ? Buffer.from(text, 'latin1') : text;
+    const stdin = typeof text === 'string' ? bufferOf(text) : text;
     const variables = this.#variablesWith(env);
     return this.#git.run(allArgs.map(textOfBytes), variables, { ...streams, input: stdin });
   }
@@ -293,7 +288,7 @@ export class Repository {
   }
 
   /** The variables that git gets, as text. Those that are given have one character per byte. */
-  #variablesWith(env: Readonly<Record<string, string>>): Record<string, string> {
+  #variablesWith(env: Variables): Record<string, string> {
     // If this repository is damaged, git must not fall back on one in a parent folder.
     const ceiling = posix.dirname(this.workTree);
     const variables = Object.entries({ ...ENVIRONMENT, GIT_CEILING_DIRECTORIES: ceiling, ...env });

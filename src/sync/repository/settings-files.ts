@@ -8,7 +8,7 @@ import {
   parseGitConfig,
 } from '../../protocol/sync/git-config.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText } from '../../util/index.ts';
+import { bytesOfText, type Variables } from '../../util/index.ts';
 import { bufferOf, listFolder, resolveLinks } from '../files/byte-files.ts';
 import type { GitDirs } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, type Parsed, StatCache } from './git-files.ts';
@@ -68,12 +68,7 @@ export class SettingsFiles {
   readonly #xdgGitFolder: string;
   readonly #parsed = new StatCache<Parsed<GitSetting[]>>();
 
-  constructor(
-    workTree: string,
-    gitDirs: GitDirs,
-    files: GitFiles,
-    env: Readonly<Record<string, string>>,
-  ) {
+  constructor(workTree: string, gitDirs: GitDirs, files: GitFiles, env: Variables) {
     this.#workTree = workTree;
     this.#gitDirs = gitDirs;
     this.#files = files;

@@ -1,14 +1,11 @@
 // Says which of the paths that a tree's scan leaves out may go with the tree, since a tool makes
 // them again.
-import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { isBuildFolder, isOnlyNamedLikeDependencies } from './dependency-recipes.ts';
 import { isRemadeByTool } from './round/left-there.ts';
 import { pathsWhere } from './round/path-states.ts';
+import type { ScannedEndpoint } from './round/carried-products.ts';
 
-interface TreeScan {
-  readonly entries: Entries;
-  readonly excluded: ReadonlyMap<string, ExclusionReason>;
-}
+type TreeScan = Pick<ScannedEndpoint, 'entries' | 'excluded'>;
 
 /**
  * The left-out dependencies of which the tree's own record says who has made each file. Nothing is

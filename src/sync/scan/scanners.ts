@@ -1,6 +1,6 @@
 // Makes the two scanners. The one here reads the ignore rules from the project, and the one there
 // applies the rules that the origin sent, so that both classify a path alike.
-import { bytesOfText, err, ok } from '../../util/index.ts';
+import { bytesOfText, err, ok, type Variables } from '../../util/index.ts';
 import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import { ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
@@ -36,7 +36,7 @@ export interface RulesThere extends TreeScanOptions {
  * @param options `env` is the environment for git
  */
 export function scannerHere(
-  options: ScannerOptions & { readonly env: Readonly<Record<string, string>> },
+  options: ScannerOptions & { readonly env: Variables },
 ): Scanner<ScanRequest, ScanHere> {
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
@@ -126,7 +126,7 @@ function scanRulesHere(
   root: string,
   request: ScanRequest,
   readers: Map<string, RepositoryReader>,
-  env: Readonly<Record<string, string>>,
+  env: Variables,
 ): ScanRules {
   const { filesMax, bytesMax } = request;
   const decided = new DecidedSecrets(request.secrets);

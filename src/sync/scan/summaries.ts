@@ -1,6 +1,6 @@
 // Derives from a finished walk what others need: the refusal of a project that is too large, facts
 // and notices for the user, and the rules by which an executor scans its tree.
-import { escapeControls, firstThatFit, textOfBytes } from '../../util/index.ts';
+import { countOf, escapeControls, firstThatFit, textOfBytes } from '../../util/index.ts';
 import { isDependencyFile } from '../rules/dependency-recipes.ts';
 import { whyTooLarge } from '../rules/largest-folders.ts';
 import { needsOwnPath, isBuildTreeFile } from '../rules/own-path.ts';
@@ -141,7 +141,7 @@ function recurringNotices(
   const recurring = classifier.rules.git
     ? repositories.flatMap((repository) => repository.recurringNotices)
     : [];
-  const files = leftOutCount === 1 ? '1 tracked file' : `${leftOutCount} tracked files`;
+  const files = countOf(leftOutCount, 'tracked file');
   if (leftOutCount > 0)
     recurring.push(`git there misses ${files} that .meshworkignore or --exclude leaves out`);
   return [...new Set(recurring)].slice(0, NOTICES_MAX);

@@ -1,11 +1,13 @@
 import {
   err,
   type ErrorCode,
+  isTable,
   MeshError,
   messageOf,
   ok,
   type Result,
   systemCodeOf,
+  type Variables,
 } from '../../util/index.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 
@@ -126,8 +128,7 @@ const DEPTH_MAX = 2;
 export function detachable(value: unknown, transfer: ArrayBuffer[], depth = 0): unknown {
   if (value instanceof Uint8Array) return detachableBytes(value, transfer);
 
-  const hasFields = typeof value === 'object' && value !== null && !Array.isArray(value);
-  if (!hasFields || depth >= DEPTH_MAX) return value;
+  if (!isTable(value) || depth >= DEPTH_MAX) return value;
   return Object.fromEntries(
     Object.entries(value).map(([key, field]) => [key, detachable(field, transfer, depth + 1)]),
   );
@@ -156,7 +157,7 @@ export interface ThreadSettings {
   /** Home directory of the user that jobs run as. It can't be a project. */
   readonly home: string;
   /** Environment of jobs, which gives the PATH for git. */
-  readonly env: Readonly<Record<string, string>>;
+  readonly env: Variables;
   /** The account that runs commands, if it is not the daemon's own. */
   readonly user: { readonly uid: number; readonly gid: number } | null;
   /** Limit for the trees of one origin. */

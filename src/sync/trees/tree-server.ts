@@ -26,6 +26,7 @@ import {
   type Result,
   sumOf,
   unreachable,
+  type Variables,
 } from '../../util/index.ts';
 import { readDiskStates } from '../check/disk-states.ts';
 import { NO_BYTES } from '../endpoint/call-frame.ts';
@@ -87,7 +88,7 @@ export interface ServerContext {
   readonly earlier: LegacyState;
   readonly trees: TreeRegistry;
   readonly room: TreeQuota;
-  readonly env: Readonly<Record<string, string>>;
+  readonly env: Variables;
 }
 
 /** How a tree stood when a scan began. Jobs may start and end during the scan. */

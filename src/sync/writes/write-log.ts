@@ -10,12 +10,12 @@ import {
   differencesBetween,
   fileOf,
   filesOf,
-  foldersAbove,
   hasSameContent,
   isFileOrLink,
   type MaybeEntry,
   seemsTheSame,
   sizeOf,
+  withFoldersAbove,
 } from '../rules/round/path-states.ts';
 import type { Rewrites } from '../rules/round/rewrites.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
@@ -153,7 +153,7 @@ function isCache(scan: ScanHere, path: string): boolean {
 
   // A cache such as `__pycache__` travels if git does not ignore it.
   const isTagged = (folder: string): boolean => scan.entries.has(childPath(folder, CACHE_TAG));
-  return [path, ...foldersAbove(path)].some((one) => isSelfChecking(one) || isTagged(one));
+  return withFoldersAbove(path).some((one) => isSelfChecking(one) || isTagged(one));
 }
 
 /** Long lists of changes are cut. The store then tells which contents have come from a node. */

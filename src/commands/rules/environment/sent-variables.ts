@@ -40,7 +40,7 @@ export const PASSED_CHARS_MAX = 256 * 1024;
 export interface Submitter extends PathContext {
   readonly variables: ClientEnvironment;
   /** What a login shell sets at the submitter's node. */
-  readonly login: Readonly<Record<string, string>>;
+  readonly login: Variables;
   /** The names in `login` that come from /etc/environment and the like, and not from a profile. */
   readonly ofPam?: readonly string[] | undefined;
   /**
@@ -49,7 +49,7 @@ export interface Submitter extends PathContext {
    */
   readonly loginThere?: readonly string[] | undefined;
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
-  readonly named: Readonly<Record<string, string>>;
+  readonly named: Variables;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
   /** The executor has another operating system or architecture. */
   readonly isOtherPlatform: boolean;
@@ -59,11 +59,11 @@ export interface Submitter extends PathContext {
 export interface PassedOn {
   readonly roots: readonly string[];
   /** Values that are the same on any node. */
-  readonly everywhere: Readonly<Record<string, string>>;
+  readonly everywhere: Variables;
   /** Values that name places in the project, with their paths at this node. */
-  readonly inProject: Readonly<Record<string, string>>;
+  readonly inProject: Variables;
   /** Variables of the login that name places of the system, which the executor may lack. */
-  readonly ifFound: Readonly<Record<string, string>>;
+  readonly ifFound: Variables;
   /**
    * Entries to put before the executor's PATH: the project's, then system folders that a login
    * shell lacks.

@@ -1,4 +1,4 @@
-import { formatSize, totalOf } from '../../../util/index.ts';
+import { formatSize, sumOf, totalOf } from '../../../util/index.ts';
 import { MEMORY_NOTED_BYTES_MIN } from '../history/memory-history.ts';
 
 export interface MemoryUse {
@@ -26,10 +26,7 @@ export function usableMemory(availableBytes: number, others: readonly MemoryUse[
   const areAllSmall = peaks.every((bytes) => bytes < MEMORY_NOTED_BYTES_MIN);
   if (areAllSmall || totalBytes < availableBytes * NOTED_SHARE) return null;
 
-  const yetToCome = others.reduce(
-    (sum, { nowBytes, peakBytes }) => sum + Math.max(0, peakBytes - nowBytes),
-    0,
-  );
+  const yetToCome = sumOf(others, ({ nowBytes, peakBytes }) => Math.max(0, peakBytes - nowBytes));
   return Math.max(0, availableBytes - yetToCome);
 }
 

@@ -87,7 +87,7 @@ export interface Place {
   readonly cwd: string;
   /** Nothing proves that `cwd` has the same files as the submitter's directory. */
   readonly isOtherDirectory?: boolean;
-  /** What this node can't make as it is at the origin, as phrases for notices. */
+  /** The settings and versions that differ from the origin's, as phrases after the node's name. */
   readonly differs?: readonly string[];
   /** The one of these that announces a tunnel to a server of the origin. */
   readonly tunnelPhrase?: string;

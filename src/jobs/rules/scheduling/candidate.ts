@@ -48,12 +48,7 @@ export interface NodeView extends LinkSpeed {
  * A member of which this node has no record: it has been silent since this node started, or its
  * record has expired.
  */
-export interface UnseenMember {
-  readonly id: NodeId;
-  readonly name: string;
-  readonly mismatch?: string;
-  readonly barred?: string;
-}
+export type UnseenMember = Pick<NodeView, 'id' | 'name' | 'mismatch' | 'barred'>;
 
 export interface Candidate extends NodeView {
   /**

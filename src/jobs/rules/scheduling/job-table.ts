@@ -3,9 +3,10 @@ import { addCount, assert, type JobId, type NodeId } from '../../../util/index.t
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
 import {
-  PLAIN_TERMS,
   type AttemptPlace,
   type OriginJobState,
+  PLAIN_TERMS,
+  type Refusals,
   type Submission,
   type WatchedJob,
 } from './origin-job.ts';
@@ -24,7 +25,7 @@ export interface OriginJob {
    */
   readonly attempt: number;
   /** Refusals that are final for this job, by node. */
-  readonly refusals: ReadonlyMap<NodeId, readonly Reason[]>;
+  readonly refusals: Refusals;
   /**
    * By node, how often sending the job's files has failed. Too many failures count as a final
    * refusal.

@@ -6,6 +6,7 @@ import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protoc
 import type { Command, CwdEvidence } from '../../../protocol/jobs/job-spec.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { RunLoad } from './run-load.ts';
+import type { Place } from '../executor/executor-state.ts';
 
 export interface JobTerms {
   /** How often the job may be placed again after an attempt whose outcome is unknown. */
@@ -43,7 +44,7 @@ export interface Submission {
 }
 
 /** Where an attempt has got its slot. */
-export interface AttemptPlace {
+export interface AttemptPlace extends Place {
   readonly node: NodeId;
   readonly name: string;
   readonly lease: LeaseId;
@@ -52,16 +53,6 @@ export interface AttemptPlace {
    * runner.
    */
   readonly instance: string;
-  readonly cwd: string;
-  /** Nothing proves that `cwd` has the same files as the job's directory here. */
-  readonly isOtherDirectory?: boolean;
-  /**
-   * The node's settings and versions that differ from those here, as phrases to follow its name in
-   * a message.
-   */
-  readonly differs?: readonly string[];
-  /** The one of these that announces a tunnel to a server here. */
-  readonly tunnelPhrase?: string;
   /** The sentence that tells the user why this node was chosen. */
   readonly route: string;
   readonly tools: Readonly<Record<string, { readonly here: string; readonly there: string }>>;

@@ -5,7 +5,12 @@ import { childPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { describeFailure } from '../../repository/failure.ts';
 import { INDEX } from '../../rules/git-state.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
-import { entryAfter, foldersAbove, pathsWhere } from '../../rules/round/path-states.ts';
+import {
+  entryAfter,
+  foldersAbove,
+  pathsWhere,
+  withFoldersAbove,
+} from '../../rules/round/path-states.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
@@ -93,8 +98,7 @@ function clonesThatRulesLetTravel(
 
   return clones.filter((folder) => {
     const isFolder = true;
-    const doFilesStay =
-      [folder, ...foldersAbove(folder)].some(stays) || here.leavesOut(folder, isFolder);
+    const doFilesStay = withFoldersAbove(folder).some(stays) || here.leavesOut(folder, isFolder);
     if (doFilesStay) return false;
 
     // The scan here lists a clone only if its `.git` may travel.

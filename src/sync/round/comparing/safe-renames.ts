@@ -17,6 +17,7 @@ import {
   FOLDER,
   foldersAbove,
   isSource,
+  withFoldersAbove,
 } from '../../rules/round/path-states.ts';
 import {
   isRespelling,
@@ -235,7 +236,7 @@ export async function renamesThatBypassNoHold(
   if (renames.length === 0) return [];
 
   const held = await heldPathsIfRenamed(store, syncState, situation, renames);
-  const atOrAboveHeld = new Set(held.flatMap((path) => [path, ...foldersAbove(path)]));
+  const atOrAboveHeld = new Set(held.flatMap(withFoldersAbove));
   const isHeld = (path: string): boolean => held.includes(path);
   const isOrContainsHeld = (path: string): boolean => atOrAboveHeld.has(path);
 

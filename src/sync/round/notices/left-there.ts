@@ -10,7 +10,12 @@ import {
   summedUp,
   writtenAndPassedOver,
 } from '../../rules/round/left-there.ts';
-import { foldersAbove, isEquivalent, isFileOrLink, sizeOf } from '../../rules/round/path-states.ts';
+import {
+  isEquivalent,
+  isFileOrLink,
+  sizeOf,
+  withFoldersAbove,
+} from '../../rules/round/path-states.ts';
 import { patternsOf } from '../../scan/path-classifier.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Round } from '../running-round.ts';
@@ -220,5 +225,3 @@ async function withPreciseReasons(
 }
 
 const hasVagueReason = ({ why }: LeftFiles): boolean => why === 'ignore_file' || why === 'outward';
-
-const withFoldersAbove = (path: string): string[] => [path, ...foldersAbove(path)];

@@ -2,7 +2,7 @@
 // and a sync state for each of the project's trees.
 import { existsSync, mkdirSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { RecentMap } from '../../../util/index.ts';
+import { RecentMap, type Variables } from '../../../util/index.ts';
 import { namesIn, textIn } from '../../../platform/files/if-there.ts';
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import type { Project, ScanRequest } from '../../thread/executor-interface.ts';
@@ -30,7 +30,7 @@ const SYNC_STATES_FOLDER = 'agreed';
 export class ProjectStore {
   readonly project: Project;
   readonly folder: string;
-  readonly env: Readonly<Record<string, string>>;
+  readonly env: Variables;
   readonly scanner: Scanner<ScanRequest, ScanHere>;
   readonly endpoint: FolderEndpoint;
   readonly git: GitEndpoint;
@@ -47,7 +47,7 @@ export class ProjectStore {
   repositories: readonly string[] | null = null;
   readonly #syncStates = new RecentMap<string, SyncState>(SYNC_STATES_IN_MEMORY_MAX);
 
-  constructor(folder: string, project: Project, env: Readonly<Record<string, string>>) {
+  constructor(folder: string, project: Project, env: Variables) {
     const { root } = project;
     this.project = project;
     this.folder = folder;

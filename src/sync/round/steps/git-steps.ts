@@ -3,7 +3,7 @@
 import { removeIfEmpty } from '../../endpoint/only-copy.ts';
 import { GitRound } from '../../repository/git-round.ts';
 import type { HoldReason } from '../../rules/round/held-changes.ts';
-import { foldersAbove, isDeletedBy, type Plan } from '../../rules/round/path-states.ts';
+import { isDeletedBy, type Plan, withFoldersAbove } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
 import { type Situation, withheldIn } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
@@ -81,7 +81,7 @@ async function removeEmptiedFolders(
   repositories: readonly string[],
   plan: Plan,
 ): Promise<void> {
-  const folders = repositories.flatMap((folder) => [folder, ...foldersAbove(folder)]);
+  const folders = repositories.flatMap(withFoldersAbove);
   const deleted = folders.filter((folder) => isDeletedBy(plan, folder));
   if (deleted.length > 0) await removeIfEmpty(store.endpoint, deleted);
 }

@@ -2,7 +2,7 @@
 import type { DifferenceReason, InstallState } from '../../../protocol/sync/check.ts';
 import { MADE_FOLDER_MARKS, recipesFor } from '../dependency-recipes.ts';
 import { rootAmong } from '../round/left-there.ts';
-import { foldersAbove } from '../round/path-states.ts';
+import { withFoldersAbove } from '../round/path-states.ts';
 import type { BothDisks } from './differences.ts';
 
 export interface InstallEvidence {
@@ -23,7 +23,7 @@ export function isInstalledByNode(
   { here, there }: BothDisks,
   { prepared, recorded, dueInRecord, isSentAsFiles, isForThisPlatform }: InstallEvidence,
 ): boolean {
-  const pathAndAbove = [path, ...foldersAbove(path)];
+  const pathAndAbove = withFoldersAbove(path);
   if (pathAndAbove.some((at) => recorded.has(at))) return true;
   if (pathAndAbove.some((at) => dueInRecord.has(at))) return false;
 

@@ -9,7 +9,7 @@ import {
   foldedPath,
   nameOf,
 } from '../../../protocol/sync/tree-path.ts';
-import { foldersAbove } from '../round/path-states.ts';
+import { foldersAbove, withFoldersAbove } from '../round/path-states.ts';
 import { isMachineSpecific, PNPM_STATE } from '../sent-dependencies.ts';
 import { FINDER_FILE, isSelfChecking, PNPM_STORE, recordOf } from '../tool-caches.ts';
 import { type BothDisks, hasEqualContent } from './differences.ts';
@@ -94,8 +94,6 @@ export function proverOf(evidence: Evidence): (claim: Claim, path: string) => bo
     return holds;
   };
 }
-
-const withFoldersAbove = (path: string): string[] => [path, ...foldersAbove(path)];
 
 const statesAt = (path: string, { here, there }: BothDisks): DiskState[] =>
   [here.get(path), there.get(path)].filter((state) => state !== undefined);

@@ -6,7 +6,7 @@ import type { Entry, ExclusionReason } from '../../../protocol/sync/file-entry.t
 import { folderOf, isWithin } from '../../../protocol/sync/tree-path.ts';
 import type { RoundScope } from '../round/carried-products.ts';
 import { rootAmong } from '../round/left-there.ts';
-import { type EndpointName, foldersAbove, isSame } from '../round/path-states.ts';
+import { type EndpointName, foldersAbove, isSame, withFoldersAbove } from '../round/path-states.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import type { Difference, Explanation, Judgement } from './differences.ts';
 import { reasonOfInstall } from './own-installs.ts';
@@ -131,7 +131,7 @@ function claimFinder(account: RoundsAccount): (difference: Difference) => Claim[
 /** The outermost comes first. The rules here decide for both sides, so they go before the tree's. */
 function exclusionsAround({ excludedHere, excludedThere }: RoundsAccount, path: string): Claim[] {
   const claims: Claim[] = [];
-  for (const folder of [path, ...foldersAbove(path)].toReversed()) {
+  for (const folder of withFoldersAbove(path).toReversed()) {
     for (const reason of [excludedHere.get(folder), excludedThere.get(folder)])
       if (reason !== undefined) claims.push({ reason, folder });
   }

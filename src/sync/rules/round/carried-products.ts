@@ -31,7 +31,7 @@ import { otherEndpoint } from './renames.ts';
 import { unsyncedRecords, type UnsyncedRecords } from './tool-records.ts';
 import { pathSearch } from '../related-maps.ts';
 
-interface ScannedEndpoint {
+export interface ScannedEndpoint {
   readonly entries: Entries;
   readonly excluded: ReadonlyMap<string, ExclusionReason>;
   /** The disk takes names for one that differ only in case or Unicode form. */

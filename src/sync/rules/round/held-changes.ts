@@ -8,7 +8,6 @@ import {
   type AtomicUnits,
   deletionsByMove,
   fileOf,
-  foldersAbove,
   isEquivalent,
   isFileOrLink,
   isSource,
@@ -16,6 +15,7 @@ import {
   modeOf,
   pathsWhere,
   type States,
+  withFoldersAbove,
 } from './path-states.ts';
 import { changesThatRunThings, type RunRules } from './runs-things.ts';
 
@@ -183,7 +183,7 @@ function holdMassDeletion(
   changes: ReadonlySet<string>,
 ): void {
   for (const file of deleted) {
-    for (const path of [file, ...foldersAbove(file)]) {
+    for (const path of withFoldersAbove(file)) {
       if (changes.has(path)) held.set(path, 'mass deletion');
     }
   }
@@ -236,7 +236,7 @@ function holdOldPathsOfMoves(held: HoldReasons, states: States): void {
 /** Holds the deletion of each such file, and of the folders that went with it. */
 function holdMovedAway(held: HoldReasons, { there, changed }: States, rules: HoldRules): void {
   for (const file of rules.movedAway ?? []) {
-    for (const path of [file, ...foldersAbove(file)]) {
+    for (const path of withFoldersAbove(file)) {
       if (changed.has(path) && !there.has(path) && !held.has(path)) held.set(path, 'moved away');
     }
   }

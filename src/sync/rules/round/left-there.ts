@@ -13,13 +13,13 @@ import { recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
 import {
   filesOf,
-  foldersAbove,
   isEquivalent,
   isFileOrLink,
   isSame,
   pathsWhere,
   seemsTheSame,
   sizeOf,
+  withFoldersAbove,
 } from './path-states.ts';
 
 /** The reasons of exclusion by which each machine has its own version of a path. */
@@ -69,7 +69,7 @@ export interface JobsStart {
 export const rootAmong = (
   path: string,
   roots: Pick<ReadonlySet<string>, 'has'>,
-): string | undefined => [path, ...foldersAbove(path)].find((one) => roots.has(one));
+): string | undefined => withFoldersAbove(path).find((one) => roots.has(one));
 
 /**
  * Lists, one by one, the files that jobs wrote and that took no part in the round.

@@ -126,6 +126,8 @@ export function foldersAbove(path: string): string[] {
   return folders;
 }
 
+export const withFoldersAbove = (path: string): string[] => [path, ...foldersAbove(path)];
+
 /**
  * The folders above any of these paths. A path that ends with a slash is itself included, without
  * the slash.
@@ -158,7 +160,7 @@ export function deletionsByMove(
     const target = there.has(path) ? undefined : targets.get(keptByMove(agreed.get(path)));
     if (target === undefined) continue;
 
-    for (const deleted of [path, ...foldersAbove(path)]) {
+    for (const deleted of withFoldersAbove(path)) {
       if (changed.has(deleted) && !there.has(deleted)) deletions.set(deleted, target);
     }
   }

@@ -14,6 +14,7 @@ import {
   type MaybeEntry,
   pathsWhere,
   type States,
+  withFoldersAbove,
 } from './path-states.ts';
 
 export interface Rename {
@@ -44,7 +45,7 @@ export function movedBy<V>(
   const byOldName = new Map(renames.map((rename) => [rename.from, rename]));
   const moved: Moved<V>[] = [];
   for (const [from, value] of renames.length === 0 ? [] : map) {
-    const oldName = [from, ...foldersAbove(from)].find((one) => byOldName.has(one));
+    const oldName = withFoldersAbove(from).find((one) => byOldName.has(one));
     const rename = byOldName.get(oldName ?? '');
     if (rename !== undefined) moved.push({ from, to: renamedPath(from, rename), value, rename });
   }

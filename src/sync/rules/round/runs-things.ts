@@ -12,7 +12,14 @@ import {
 } from '../../../protocol/sync/tree-path.ts';
 import { isPortableTarget } from '../own-path.ts';
 import { classifyToolConfig, fromDotName } from '../tool-config-files.ts';
-import { foldersAbove, isSource, type MaybeEntry, pathsWhere, type States } from './path-states.ts';
+import {
+  foldersAbove,
+  isSource,
+  type MaybeEntry,
+  pathsWhere,
+  type States,
+  withFoldersAbove,
+} from './path-states.ts';
 
 export interface RunRules {
   /** The project's path here, as bytes. */
@@ -133,7 +140,7 @@ function bareRepositories(coming: readonly string[], afterwards: EntryAt): Set<s
   const touchedPartsByFolder = new Map<string, Set<string>>();
   for (const path of coming) {
     if (!HAS_BARE_PART.test(foldedPath(path))) continue;
-    for (const one of [path, ...foldersAbove(path)]) {
+    for (const one of withFoldersAbove(path)) {
       const name = foldedPath(nameOf(one));
       if (!BARE_PARTS.has(name) || afterwards(one) === undefined) continue;
       const parts = touchedPartsByFolder.get(folderOf(one)) ?? new Set<string>();
