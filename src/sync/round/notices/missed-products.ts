@@ -5,9 +5,11 @@ import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
 import { filesOf, hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
 import type { Round } from '../running-round.ts';
-import type { Situation } from '../situation.ts';
+import { firstStartMs, type Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { clocksApartText, keptByClocks } from './clocks-apart.ts';
+
+const COVERAGE = /(?:^|\/)(?:\.?coverage|htmlcov|\.nyc_output)$/;
 
 /**
  * Notes the products that have lost a conflict. Other commands than builds lose only a build
@@ -44,7 +46,11 @@ export function noteUnfitBuilds(
     return;
   for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
 
-  const kept = filesOf(states.there, keptByClocks(situation));
+  // Other old files count, since a build may have found its products up to date.
+  const sinceUs = (firstStartMs(builds) + scans.skewMs) * 1000;
+  const kept = filesOf(states.there, keptByClocks(situation)).filter(
+    ({ entry }) => entry.timeUs >= sinceUs || !COVERAGE.test(entry.top ?? ''),
+  );
   const roots = new Set(kept.map(({ path }) => states.ignoredRootOf(path)));
   const lost = left.filter(({ path, why }) => why === 'over budget' && roots.has(path));
   if (lost.length === 0) return;
