@@ -241,7 +241,7 @@ export class LocalProjects implements ProjectSync {
     };
     this.#sweepTimer = setTimeout(sweep, FIRST_SWEEP_MS).unref();
     this.#removedCheckTimer = setInterval(
-      () => void reportRemoved(this.registry, this.#options),
+      () => void reportRemoved(this.registry, { ...this.#options, jobs: this.#jobs }),
       REMOVED_CHECK_MS,
     ).unref();
   }
@@ -295,7 +295,7 @@ export class LocalProjects implements ProjectSync {
       projects: this.service,
     });
     this.temporary.linkUp(peer);
-    void reportRemovedAgain(peer, this.registry, this.#options);
+    void reportRemovedAgain(peer, this.registry, { ...this.#options, jobs: this.#jobs });
     this.returns.shelveHeld();
     this.#liveRounds.wake();
   }
@@ -383,7 +383,8 @@ export class LocalProjects implements ProjectSync {
 
   async removedWorkTrees(): Promise<RemovedWorkTree[]> {
     const removed: RemovedWorkTree[] = [];
-    for await (const { key, root } of removedAmong(this.registry.workTrees, this.#options)) {
+    const reporter = { ...this.#options, jobs: this.#jobs };
+    for await (const { key, root } of removedAmong(this.registry.workTrees, reporter)) {
       const isOpenInTree = this.#jobs.all.some(
         ({ job, terms }) =>
           terms.scan.project.key === key && this.#options.originJobs().isOpen(job),
@@ -401,16 +402,19 @@ export class LocalProjects implements ProjectSync {
     from: NodeId,
     { projects, budget, for_good: isForGood, only_notes: onlyNotes }: TreeMessageOf<'ws.gone'>,
   ): Promise<void> {
-    const { files, log, config } = this.#options;
+    const { files, log } = this.#options;
     try {
       if (isForGood === true) {
         await files.removeGone(from, projects, isForGood);
         return await this.#tidyIfIdle();
       }
 
+      // Earlier releases send no budget, and also report a work tree that was moved during a job.
+      if (budget === undefined) return await files.removeGone(from, projects);
+
       const unjudged = await files.noteGone(from, projects, {
-        bytesMax: budget?.bytes_max ?? config.sync.ignored_bytes_max,
-        filesMax: budget?.files_max ?? config.sync.ignored_files_max,
+        bytesMax: budget.bytes_max,
+        filesMax: budget.files_max,
       });
       if (onlyNotes !== true && unjudged.length > 0) await files.removeGone(from, unjudged);
     } catch (error) {

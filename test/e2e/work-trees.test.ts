@@ -231,6 +231,20 @@ describe('what a job leaves in a work tree that is removed meanwhile', { timeout
   );
 });
 
+it('apply brings a deletion into a work tree that was moved during its job, also after workspaces rm', async () => {
+  const desk = await Desk.start();
+  const root = desk.add('first');
+  const moved = `${root}-moved`;
+  const end = await desk.begin(root, 'trap "rm Makefile" EXIT');
+  desk.shell(`git worktree move ${root} ${moved}`);
+  await desk.run(desk.checkout, 'true');
+  const { job_id: job } = (await end()) as { job_id: string };
+  await desk.here.call('workspaces_rm', { names: [] });
+
+  await desk.here.must(['apply', job], { cwd: moved });
+  expect(existsSync(join(moved, 'Makefile'))).toBe(false);
+});
+
 it('workspaces rm keeps the store of a removed work tree that has a held change or an open job, and of one that is out of reach', async () => {
   const desk = await Desk.start();
   const roots = [desk.add('busy'), desk.add('disk/work'), desk.add('held')] as const;

@@ -407,7 +407,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
     /** Also deletes changes of jobs that the origin has not fetched yet. */
     for_good: z.boolean().optional(),
-    /** The origin's budget for ignored files. Without it, the executor goes by its own. */
+    /** The origin's budget for ignored files. Without it, only idle trees go. */
     budget: z.object({ bytes_max: count, files_max: count }).optional(),
     /** For now, the trees go only if their room is needed. A message without this follows. */
     only_notes: z.boolean().optional(),

@@ -9,11 +9,14 @@ import { MISSING, whenThere } from '../../platform/files/if-there.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { FIRST_PROTOCOL_WITH_GONE } from './old-executors.ts';
 import { nodesWithTreeOf, type ProjectRegistry, type WorkTree } from './project-registry.ts';
+import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
 
 /** From this protocol on, a node remembers which work trees were removed. */
 const REMOVALS_PROTOCOL = 11;
+/** The times of files may be coarse, or come from a server's clock. */
+const SLACK_MS = 60_000;
 
-type Reporter = Pick<ThisNode, 'link' | 'log' | 'config'>;
+type Reporter = Pick<ThisNode, 'link' | 'log' | 'config'> & { readonly jobs: TreeJobs };
 
 /**
  * Tells connected nodes which git work trees were removed here. They delete their copies that hold
@@ -56,13 +59,13 @@ export async function reportRemovedAgain(
 /** Yields each at once, since a new work tree may soon take its path. */
 export async function* removedAmong(
   workTrees: readonly WorkTree[],
-  { log }: Pick<ThisNode, 'log'>,
+  { log, jobs }: Reporter,
 ): AsyncGenerator<WorkTree> {
   for (const workTree of workTrees) {
     // A work tree on a disk that hangs is skipped. It is checked again when the next job is sent.
     if (liesOnBlockedDisk(workTree)) continue;
     try {
-      if (await wasRemoved(workTree)) yield workTree;
+      if (await wasRemoved(workTree, jobs)) yield workTree;
     } catch (error) {
       const details = { root: workTree.root, error: messageOf(error) };
       log.warn('it is not known whether a work tree was removed', details);
@@ -92,16 +95,34 @@ function tellNodesWithTree(removed: WorkTree, registry: ProjectRegistry, thisNod
  * or empty. So that folder must hold something else, or git must no longer list the work tree.
  * @throws the system's error if the path can't be looked at
  */
-async function wasRemoved({ root, repository }: WorkTree): Promise<boolean> {
+async function wasRemoved({ key, root, repository }: WorkTree, jobs: TreeJobs): Promise<boolean> {
   const isMissing = (await whenThere(userFiles.lstat(root), MISSING)) === null;
   if (!isMissing || !(await userFiles.exists(repository))) return false;
 
   const reader = new SmallFileReader();
   const record = await gitRecordOf(root, repository, reader);
+  // `apply` follows a moved folder, and needs its tree and store. After `mv`, git lists the old path.
+  const unreturned = jobs.all.find(
+    (job) => projectKeyOf(job) === key && job.returns && job.stage !== 'returned',
+  );
+  if (unreturned !== undefined)
+    return record === null && !(await wasAnyMoved(repository, unreturned.sinceMs));
+
   if (record === null) return true;
   // `git worktree lock` is meant for a disk that is not always mounted.
   if (await reader.exists(join(record, 'locked'))) return false;
   return (await reader.names(dirname(root))).length > 0;
+}
+
+/** git writes a new work tree's `gitdir` before its `commondir`, and again when it moves it. */
+async function wasAnyMoved(repository: string, sinceMs: number): Promise<boolean> {
+  const records = join(repository, 'worktrees');
+  for (const name of await new SmallFileReader().names(records)) {
+    const moved = await whenThere(userFiles.stat(join(records, name, 'gitdir')), MISSING);
+    const made = await whenThere(userFiles.stat(join(records, name, 'commondir')), MISSING);
+    if (moved && made && moved.mtimeMs > Math.max(made.mtimeMs, sinceMs - SLACK_MS)) return true;
+  }
+  return false;
 }
 
 /** A record that can't be read may be this work tree's, so it counts as that. */

@@ -455,7 +455,8 @@ export class ExecutorOperations {
   async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
     for (const tree of projects.flatMap((project) => this.trees.of(origin, project))) {
       if (isForGood) await this.spare.giveUp(tree);
-      else await this.#removeAbandoned(tree);
+      else if (tree.removal !== null) await this.#removeAbandoned(tree);
+      else if (tree.leases.size === 0) await this.#removeIfIdle(tree);
     }
   }
 

@@ -118,6 +118,13 @@ it('an executor keeps a tree whose record is damaged for as long as it holds fil
   expect(origins()).toEqual([]);
 });
 
+it('a report of an earlier release removes an idle tree', async () => {
+  const { id, tree } = await open('shared');
+  await executor.close(id);
+  await executor.removeGone(origin, [project]);
+  expect(existsSync(tree)).toBe(false);
+});
+
 describe('a tree whose changes no round has fetched', () => {
   async function withRunningJob(): Promise<OpenedTree> {
     const opened = await open('shared');
@@ -167,6 +174,13 @@ describe('a tree whose changes no round has fetched', () => {
     writeFileSync(file, JSON.stringify({ ...record, usedMs: record.usedMs + 1 }));
     restart();
     await executor.close(id);
+    expect(existsSync(tree)).toBe(true);
+  });
+
+  it('a report of an earlier release, which may mean a move, leaves the tree', async () => {
+    const { id, tree } = await withRunningJob();
+    await executor.close(id);
+    await executor.removeGone(origin, [project]);
     expect(existsSync(tree)).toBe(true);
   });
 

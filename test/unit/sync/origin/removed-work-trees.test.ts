@@ -1,3 +1,4 @@
+import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -8,6 +9,7 @@ import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';
 const config = configSchema.parse({});
+const jobs = { all: [] };
 
 interface Case {
   readonly isLocked?: true;
@@ -59,7 +61,7 @@ it.each<[string, Case]>([
     };
     const link = { protocol: 4, send: vi.fn(() => true) };
 
-    await reportRemoved(registry as never, { link: () => link, config } as never);
+    await reportRemoved(registry as never, { link: () => link, config, jobs } as never);
 
     expect(link.send).toHaveBeenCalledTimes(isRemoved ? 1 : 0);
   },
@@ -82,8 +84,49 @@ it('a work tree whose check fails keeps no other from being reported as removed'
   const link = { protocol: 4, send: vi.fn(() => true) };
   const log = { warn: vi.fn() };
 
-  await reportRemoved(registry as never, { link: () => link, log, config } as never);
+  await reportRemoved(registry as never, { link: () => link, log, config, jobs } as never);
 
   expect(link.send.mock.calls).toMatchObject([[{ t: 'ws.gone', projects: ['removed'] }]]);
   expect(log.warn.mock.calls).toMatchObject([[expect.any(String), { root: unusablePath }]]);
 });
+
+const MOVE = 'git worktree move ../1/app ../1/moved';
+const REMOVE = 'git worktree remove ../1/app';
+
+it.each([
+  { line: MOVE, stage: 'running', isRemoved: false },
+  { line: MOVE, stage: 'done', isRemoved: false },
+  { line: 'mv ../1/app ../1/moved', stage: 'done', isRemoved: false },
+  { line: MOVE, stage: 'returned', isRemoved: true },
+  { line: REMOVE, stage: 'running', isRemoved: true },
+  { line: `${REMOVE}; git worktree add -qd ../2/app`, stage: 'done', isRemoved: true },
+])(
+  'whether a work tree whose job is $stage counts as removed after $line: $isRemoved',
+  async ({ line, stage, isRemoved }) => {
+    const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
+    onTestFinished(() => rmSync(top, { recursive: true }));
+    const job = {
+      stage,
+      returns: true,
+      sinceMs: Date.now(),
+      terms: { scan: { project: { key: 'app' } } },
+    };
+    const script = `git init -q main; cd main
+      git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a
+      git worktree add -qd ../1/app; touch -t 202001010000 .git/worktrees/app/*; ${line}`;
+    execFileSync('sh', ['-ec', script], { cwd: top });
+    const tree = { key: 'app', root: join(top, '1/app'), repository: join(top, 'main/.git') };
+    const registry = {
+      workTrees: [{ ...tree, warm: [{ node: 'tower' }] }],
+      noteTreeRemoved: vi.fn(),
+    };
+    const link = { protocol: 11, send: vi.fn(() => true) };
+
+    await reportRemoved(
+      registry as never,
+      { link: () => link, config, jobs: { all: [job] } } as never,
+    );
+
+    expect(link.send).toHaveBeenCalledTimes(isRemoved ? 1 : 0);
+  },
+);
