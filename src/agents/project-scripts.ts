@@ -2,12 +2,12 @@
 import { join, resolve } from 'node:path';
 import { kindOfEvidence } from '../commands/rules/classes/evidence.ts';
 import { valuesOf } from '../commands/rules/classes/task-tools.ts';
-import { tasksOf } from '../commands/rules/classes/tasks.ts';
+import { tasksOf, unknownTasksOf } from '../commands/rules/classes/tasks.ts';
 import type { ClassContext } from '../commands/rules/classify.ts';
-import { type Invocation, walkCommand } from '../commands/rules/shell/command-walk.ts';
+import { walkCommand } from '../commands/rules/shell/command-walk.ts';
 import { scriptCallOf } from '../commands/rules/shell/package-scripts.ts';
 import { lookupIn, scriptsOf } from '../commands/rules/shell/script-texts.ts';
-import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
+import { namesIn, textIn, UNREADABLE } from '../platform/files/if-there.ts';
 import { withParents } from '../platform/files/with-parents.ts';
 import type { Command } from '../protocol/jobs/job-spec.ts';
 import { quoteWord } from '../util/index.ts';
@@ -25,14 +25,13 @@ export function scriptsFrom(cwd: string): Pick<ClassContext, 'scripts' | 'script
   return { scripts: (name) => scriptsAt('.', name), scriptsAt };
 }
 
-function nearestScripts(folder: string): Lookup {
-  for (const above of withParents(folder)) {
-    const manifest = textIn(join(above, 'package.json'), UNREADABLE);
-    if (manifest !== null) return lookupIn(scriptsOf(manifest));
-  }
-  return () => null;
-}
+const manifestIn = (folder: string) => textIn(join(folder, 'package.json'), UNREADABLE);
+const packageAt = (folder: string): string => withParents(folder).find(manifestIn) ?? folder;
 
+const nearestScripts = (folder: string): Lookup =>
+  lookupIn(scriptsOf(manifestIn(packageAt(folder)) ?? '{}'));
+
+const PACKAGE_DEPTH_MAX = 3;
 const FOLDER_OPTION = /^(?:-C|--dir|--prefix|--cwd)(?:=|$)/;
 
 /** A walk follows `cd web && npm run tc` but not `pnpm -C web tc`, so this rewrites such calls. */
@@ -46,22 +45,45 @@ export const callsOfOtherFolders = (command: Command): Command[] =>
   });
 
 /**
- * A hook reads no makefile and no workspace, so their tasks count by their names. What
- * `callsOfOtherFolders` finds is left out, with the script's name, which a walk takes for a program.
+ * Goals of make count by their names, and a workspace's script by each package below `cwd` that has
+ * it. What `callsOfOtherFolders` finds is left out.
  */
-export function runsOnlyWhatIsKnown(command: Command, context: ClassContext): boolean {
-  const { invocations } = walkCommand(command, context);
-  return invocations.every((invocation, at) => {
-    const isScriptName = scriptOfOtherFolder(invocations[at - 1]) === invocation.name;
-    if (isScriptName || scriptOfOtherFolder(invocation) !== undefined) return true;
+export function runsOnlyWhatIsKnown(
+  command: Command,
+  context: ClassContext,
+  cwd?: string,
+): boolean {
+  const { lists } = context;
+  const isKnownBelow = (script: string): boolean => {
+    const packages = cwd === undefined ? [] : packagesBelow(packageAt(cwd));
+    const owners = packages.map(scriptsFrom).filter(({ scripts }) => scripts(script) !== null);
+    const call = { kind: 'line', line: `npm run ${quoteWord(script)}` } as const;
+    return owners.length > 0 && owners.every((one) => runsOnlyWhatIsKnown(call, { lists, ...one }));
+  };
 
-    const kind = kindOfEvidence({ invocation }, context.lists);
-    const isTask = (tasksOf(invocation) ?? scriptCallOf(invocation.name, invocation.args)) !== null;
-    return kind === 'known' || (kind === 'name' && isTask);
+  // A walk takes the name of another package's script for a program.
+  let knownScript: string | undefined;
+  return walkCommand(command, context).invocations.every((invocation) => {
+    const { name, args, scripts } = invocation;
+    if (name === knownScript) return true;
+
+    const script = scriptCallOf(name, args);
+    const isLeftOut = scripts.length === 0 && valuesOf(FOLDER_OPTION, args).length > 0;
+    const isKnown = isLeftOut || (script?.isOfOtherPackage && isKnownBelow(script.name));
+    knownScript = isKnown ? script?.name : undefined;
+    if (knownScript !== undefined) return true;
+
+    const kind = kindOfEvidence({ invocation }, lists);
+    if ((tasksOf(invocation) ?? script) === null) return kind === 'known';
+    if (kind !== 'none') return kind !== 'acts';
+    return (
+      /^(?:turbo|nx|lerna)$/.test(name) && unknownTasksOf(invocation, lists).every(isKnownBelow)
+    );
   });
 }
 
-const scriptOfOtherFolder = (call: Invocation | undefined): string | undefined =>
-  call?.scripts.length === 0 && valuesOf(FOLDER_OPTION, call.args).length > 0
-    ? scriptCallOf(call.name, call.args)?.name
-    : undefined;
+const packagesBelow = (folder: string, depth = 0): string[] =>
+  (depth < PACKAGE_DEPTH_MAX ? namesIn(folder, UNREADABLE) : [])
+    .filter((name) => !name.includes('.') && name !== 'node_modules')
+    .map((name) => join(folder, name))
+    .flatMap((one) => (manifestIn(one) === null ? packagesBelow(one, depth + 1) : one));

@@ -120,6 +120,48 @@ describe('the scripts of package.json', () => {
   });
 });
 
+describe('a script that runs the scripts of a workspace', () => {
+  const folder = temporaryFolders();
+
+  function isHandedOver(go: string): boolean {
+    const root = folder();
+    writeTree(root, {
+      'package.json': JSON.stringify({ scripts: { go } }),
+      'docs/index.md': '',
+      'web/package.json': '{"scripts": {"tc": "tsc", "api": "tsc", "w": "tsc --watch"}}',
+      'apps/api/package.json': '{"scripts": {"tc": "tsc", "api": "tsc && node server.js"}}',
+      'apps/loop/package.json': '{"scripts": {"again": "cd ../.. && turbo run again"}}',
+      'node_modules/other/package.json': '{"scripts": {"tc": "node server.js"}}',
+    });
+    const shell = { isZsh: false, defines: () => false };
+    return rewriteLine('pnpm go', join(root, 'docs'), () => shell) !== null;
+  }
+
+  it.each([
+    'turbo run tc',
+    'turbo run lint tc',
+    'nx run-many -t tc',
+    'tsc && pnpm -r tc',
+    'tsc && pnpm -C web tc',
+    'tsc && npm run tc --workspaces',
+  ])('the hook hands over %j, which is known in each package', (script) => {
+    expect(isHandedOver(script)).toBe(true);
+  });
+
+  it.each([
+    'turbo run api',
+    'turbo run tc api',
+    'turbo run w',
+    'turbo run missing',
+    'turbo run again',
+    'turbo run tc && node server.js',
+    'tsc && pnpm -r api',
+    'make tc',
+  ])('the hook leaves %j as typed, which may never end', (script) => {
+    expect(isHandedOver(script)).toBe(false);
+  });
+});
+
 describe('in a project with `[classes]`', () => {
   const folder = temporaryFolders();
   const SETTINGS = `[classes]
