@@ -72,6 +72,7 @@ export const isRunToBuild = (line: Line): boolean =>
   line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
 
 const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
+const USES_FRONT_END = /\.env|dotenv|direnv|env-cmd|np[mx]|\b(?:yarn|bun|vite)\b/;
 
 /**
  * By their words, `make ci` and `tsc -b` count as builds. Yet a command makes no bundle if all its
@@ -81,9 +82,12 @@ const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
 export function mayMakeBundle(
   calls: readonly { readonly invocation: Invocation; readonly isReadWhole?: boolean }[],
   lists: ClassLists,
+  buildRs: string,
 ): boolean {
   const invocations = calls.map(({ invocation }) => invocation);
-  if (workingCommandsOf({ invocations }, lists).every(isLightOrCompiles)) return false;
+  const words = invocations.flatMap(({ argv }) => argv.map(({ text }) => text));
+  const onlyCompiles = workingCommandsOf({ invocations }, lists).every(isLightOrCompiles);
+  if (onlyCompiles && !USES_FRONT_END.test([buildRs, ...words].join())) return false;
 
   const hasBuildTask = invocations.some((one) => tasksOf(one)?.some(saysBuild) === true);
   if (hasBuildTask || runsBuildScript({ invocations })) return true;

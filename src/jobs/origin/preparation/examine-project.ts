@@ -55,11 +55,13 @@ export async function examineProject(
   const { projects, environments } = context;
   const { mustLeave, isPlacedByUser, isTooShortToSend } = routing;
   const coverage = await coverageWithAbsolutePaths(caller);
+  const cargo = caller.calls.find(({ program }) => program === 'cargo');
+  const buildRs = cargo && (await caller.reader.text(`${cargo.folder}/build.rs`));
   const needs = {
     ...classified,
     mustLeave,
     coverage,
-    mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists),
+    mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, buildRs ?? ''),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     needsBuildForCtest: runsCtestWithoutBuilding(caller.calls),
     toolsOfOthers: caller.toolsOfOthers,
