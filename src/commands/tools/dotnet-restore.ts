@@ -26,6 +26,7 @@ const restoresFor = (earlier: PassedCall, later: PassedCall): boolean =>
   skippingOptionOf(earlier) === undefined &&
   earlier.directory === later.directory &&
   later.directory?.includes(UNKNOWN_DIRECTORY) !== true &&
+  configurationOf(earlier) === configurationOf(later) &&
   projectOf(earlier) === projectOf(later);
 
 const ownWordsOf = ({ args }: PassedCall): string[] =>
@@ -33,6 +34,9 @@ const ownWordsOf = ({ args }: PassedCall): string[] =>
 
 const skippingOptionOf = (call: PassedCall): string | undefined =>
   ownWordsOf(call).find((word) => /^--no-(?:build|restore)(?:[:=][Tt]rue)?$/.test(word));
+
+const configurationOf = (call: PassedCall): string =>
+  /(?:\B-c|\bconfiguration)[ :=](\S+)/i.exec(ownWordsOf(call).join(' '))?.[1] ?? 'Debug';
 
 function projectOf(call: PassedCall): string {
   const named = ownWordsOf(call)
