@@ -35,7 +35,7 @@ import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
 import { literal } from './rules/shell/word-paths.ts';
-import { UNKNOWN, UNREAD, UNREAD_KEYS } from './tasks/task-call.ts';
+import { isComputed, UNKNOWN, UNREAD, UNREAD_KEYS } from './tasks/task-call.ts';
 import { callsOf } from './tools/followed-calls.ts';
 import { plainOptionValue, type ToolCall } from './tools/tool-calls.ts';
 
@@ -247,7 +247,8 @@ async function isKnownByRecipe(
   const { isListedAsHeavy = false } = around;
   const [call, ...inner] = await seenToRun(withOnlyTask(invocation, task), around);
   const excused = isListedAsHeavy ? [UNREAD_VALUES, UNREAD_KEYS] : [UNREAD_VALUES];
-  const shown = inner.filter(({ name }) => !excused.includes(name));
+  const computesTask = inner.some((one) => tasksOf(one.invocation)?.some(isComputed));
+  const shown = inner.filter(({ name }) => computesTask || !excused.includes(name));
   const calls: Calls = [call, ...shown];
   if (evidenceOf(calls, lists).kind !== 'known') return false;
 
