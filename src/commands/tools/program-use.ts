@@ -18,8 +18,8 @@ import type { ToolCall } from './tool-calls.ts';
 
 const LINKING_SUBCOMMANDS = wordSet('build b rustc test t nextest llvm-cov runtest bench run r');
 const SOURCE_OR_OBJECT = /\.(?:[co]|cc|cpp|cxx)$/;
-/** With these options, cmake does more than configure, and ctest more than test. */
-const BUILDING_OPTION = /^--(?:build|workflow|build-and-test)$/;
+const CTEST_BUILDS =
+  /\B-(?:S|-script|-build-and-test|T Build|D ?(?:Experimental|Nightly|Continuous)\b)/;
 
 /** CMake's target `test` only runs ctest. That of ninja may be Meson's, which builds first. */
 const isTestTarget = ({ program, invocation }: ToolCall): boolean =>
@@ -32,8 +32,8 @@ function compiles(call: ToolCall): boolean {
   const { program, invocation, words, operands, goalKinds, reachedTasks = [] } = call;
   if (call.isGuess === true || asksForHelpOrVersion(invocation.args)) return false;
   if (isTestTarget(call)) return false;
-  if (program === 'cmake' || program === 'ctest')
-    return words.some((word) => BUILDING_OPTION.test(word));
+  if (program === 'ctest') return CTEST_BUILDS.test(words.join(' '));
+  if (program === 'cmake') return words.includes('--build') || words.includes('--workflow');
   if (isToolchain(invocation)) return LINKING_SUBCOMMANDS.has(operands[0] ?? '');
 
   const tool = TASK_TOOLS.get(program);

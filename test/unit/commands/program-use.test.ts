@@ -57,6 +57,11 @@ test.each([
   { line: './compile.sh && ctest', needs: false },
   { line: 'make -C build && ctest', needs: false },
   { line: 'ctest --build-and-test . out', needs: false },
+  { line: 'ctest -S ci.cmake', needs: false },
+  { line: 'ctest -D Experimental', needs: false },
+  { line: 'ctest -T Build -T Test', needs: false },
+  { line: 'ctest -D ExperimentalTest', needs: true },
+  { line: 'cmake -S . -B out && ctest', needs: true },
   { line: 'pytest', needs: false },
 ])('whether ctest needs an earlier build in $line is $needs', async ({ line, needs }) => {
   const { calls } = await read(line, {
