@@ -246,7 +246,12 @@ describe('a command on a node that can make no namespaces', () => {
       line = LINE,
     ) {
       const cwd = mesh.folder(name);
-      writeTree(cwd, { '.meshworkignore': '', 'app.py': 'print(1)\n', '.coveragerc': settings });
+      writeTree(cwd, {
+        '.meshworkignore': '',
+        'app.py': 'print(1)\n',
+        '.coveragerc': settings,
+        'test.sh': `${LINE}\npython3-coverage report\n`,
+      });
       await overloadHere(mesh);
       const ran = await run(['run', '--json', ...flags, '--', line], cwd);
       return { cwd, result: JSON.parse(ran.stdout.toString()) as Record<string, unknown> };
@@ -257,8 +262,8 @@ describe('a command on a node that can make no namespaces', () => {
       expect(result).toMatchObject({ executed_on: 'here', notices: NOTICE });
     });
 
-    it('`coverage run` with its report leaves for a node without namespaces', async () => {
-      const { result } = await measure('reported', '', [], `${LINE}; python3-coverage report`);
+    it('`coverage run` with its report leaves in a script for a node without namespaces', async () => {
+      const { result } = await measure('reported', '', [], 'sh test.sh');
       expect(result).toMatchObject({
         executed_on: expect.not.stringMatching('here'),
         stdout: expect.stringMatching(/^app\.py .*100%/m),

@@ -43,9 +43,12 @@ export async function coverageWithAbsolutePaths(caller: Caller): Promise<Coverag
   return reportsOwnData(ofCoverage) ? 'coverage with report' : 'coverage';
 }
 
-/** Whether these calls of `coverage` begin without earlier data, and end with a report. */
+/** Whether a recipe, task or script begins without earlier data, and ends with a report. */
 function reportsOwnData([first, ...later]: readonly ToolCall[]): boolean {
   if (first === undefined) return false;
+  // Whoever types these calls often asks for another report next, which needs the data here.
+  if (first.caller === undefined && first.invocation.scripts.length === 0) return false;
+
   // Calls are in order only within one line or file, and a script's operand may choose one of them.
   const { caller, operands, words } = first;
   const mayChoose =

@@ -7,6 +7,7 @@ import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.
 
 const folder = temporaryFolders();
 const RELATIVE = '[run]\nrelative_files = True\n';
+const making = (recipe: string) => ({ line: 'make', files: { Makefile: `all:\n\t${recipe}\n` } });
 
 it.each<{ line: string; files?: Record<string, string>; tool: string | null }>([
   { line: 'coverage run -m pytest', tool: 'coverage' },
@@ -17,6 +18,19 @@ it.each<{ line: string; files?: Record<string, string>; tool: string | null }>([
   { line: 'coverage run --rcfile=ci a.py', files: { '.coveragerc': RELATIVE }, tool: 'coverage' },
   { line: 'coverage run --rcfile=ci a.py', files: { ci: RELATIVE }, tool: null },
   { line: 'COVERAGE_RCFILE=ci coverage run a.py', files: { ci: RELATIVE }, tool: null },
+  { line: 'coverage run a.py && coverage report', tool: 'coverage' },
+  ...[
+    'python -m coverage run a.py && python -m coverage html',
+    'coverage erase && coverage run -a a.py && coverage report',
+    'coverage run -p a.py && coverage combine && coverage report',
+  ].map((recipe) => ({ ...making(recipe), tool: 'coverage with report' })),
+  ...[
+    'coverage report; coverage run a.py',
+    'coverage run -a a.py && coverage report',
+    'coverage run -am pytest && coverage report',
+    'coverage combine && coverage report',
+    'coverage run a.py; coverage report; coverage run b.py',
+  ].map((recipe) => ({ ...making(recipe), tool: 'coverage' })),
   { line: 'mise run coverage', tool: null },
   { line: './coverage ./api', files: { coverage: '#!/bin/sh\ngo test -cover $1\n' }, tool: null },
   { line: './coverage', files: { coverage: '#!/bin/sh\ncoverage report\n' }, tool: 'coverage' },
