@@ -216,6 +216,6 @@ function mayBeHeavy(line: string, cwd: string, classes: ProjectClasses): boolean
   const parts = [command, ...callsOfOtherFolders(command)];
   return (
     parts.some((one) => commandMayBeHeavy(one, byText)) &&
-    parts.every((one) => runsOnlyWhatIsKnown(one, byText, folderOf(line, cwd)))
+    parts.every((one) => runsOnlyWhatIsKnown(one, byText))
   );
 }

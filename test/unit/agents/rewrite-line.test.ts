@@ -120,46 +120,35 @@ describe('the scripts of package.json', () => {
   });
 });
 
-describe('a script that runs the scripts of a workspace', () => {
+describe('a script whose name tells nothing', () => {
   const folder = temporaryFolders();
 
   function isHandedOver(go: string): boolean {
     const root = folder();
-    writeTree(root, {
-      'package.json': JSON.stringify({ scripts: { go } }),
-      'docs/index.md': '',
-      'web/package.json': '{"scripts": {"tc": "tsc", "api": "tsc", "w": "tsc --watch"}}',
-      'apps/api/package.json': '{"scripts": {"tc": "tsc", "api": "tsc && node server.js"}}',
-      'apps/loop/package.json': '{"scripts": {"again": "cd ../.. && turbo run again"}}',
-      'node_modules/other/package.json': '{"scripts": {"tc": "node server.js"}}',
-    });
+    writeTree(root, { 'package.json': JSON.stringify({ scripts: { go } }) });
     const shell = { isZsh: false, defines: () => false };
-    return rewriteLine('pnpm go', join(root, 'docs'), () => shell) !== null;
+    return rewriteLine('pnpm go', root, () => shell) !== null;
   }
 
   it.each([
+    './scripts/test.sh',
+    'eslint . && vitest run && node scripts/check-links.js',
+    'make backend',
     'turbo run tc',
-    'turbo run lint tc',
     'nx run-many -t tc',
     'tsc && pnpm -r tc',
     'tsc && pnpm -C web tc',
     'tsc && npm run tc --workspaces',
-  ])('the hook hands over %j, which is known in each package', (script) => {
+  ])('the hook hands over %j, which runs only tasks and checks', (script) => {
     expect(isHandedOver(script)).toBe(true);
   });
 
-  it.each([
-    'turbo run api',
-    'turbo run tc api',
-    'turbo run w',
-    'turbo run missing',
-    'turbo run again',
-    'turbo run tc && node server.js',
-    'tsc && pnpm -r api',
-    'make tc',
-  ])('the hook leaves %j as typed, which may never end', (script) => {
-    expect(isHandedOver(script)).toBe(false);
-  });
+  it.each(['turbo run tc && node server.js', 'tsc && node test-server.js', 'tsc && ./server'])(
+    'the hook leaves %j as typed, which may never end',
+    (script) => {
+      expect(isHandedOver(script)).toBe(false);
+    },
+  );
 });
 
 describe('in a project with `[classes]`', () => {
