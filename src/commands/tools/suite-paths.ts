@@ -23,8 +23,10 @@ const GO_PACKAGE = /^\.(?:\/(?![._]|vendor\b|testdata\b)[\w-]+)*(?:\/|\/\.\.\.)?
 /** With these options, pytest runs in another folder or has other settings than those read here. */
 const OTHER_SETTINGS = /^(?:-[Cco]|--(?:directory|config-file|override-ini|rootdir))/;
 const NAMES_TESTS = /[\s"']-k/;
+/** Matches up to the path in `["--ignore", "docs"]`. */
+const IGNORE_IN_LIST = /--ignore["'],\s*["'](?=[\w./-]+["'])/g;
 const IGNORED_PATH = /(?<=--ignore[= ])[^\s"']+/g;
-/** These leave out paths that IGNORED_PATH does not find, as in `["--ignore", "e2e"]`. */
+/** These leave out paths that IGNORED_PATH does not find, as in `--ignore="e2e"`. */
 const UNREAD_IGNORE = /--ignore(?:-glob|(?![\w-]|[= ][\w./]))/;
 const DEFAULT_NORECURSEDIRS = wordsIn('*.egg .* _darcs build CVS dist node_modules venv {arch}');
 const DEFAULT_PYTHON_FILES = wordsIn('test_*.py *_test.py');
@@ -114,7 +116,7 @@ async function pytestSelectionOf(
 
 /** Whether pytest finds the path by itself, with these settings and these words on its line. */
 function isCollected(path: string, { top, text }: PytestSettings, words: string[]): boolean {
-  const options = `${text} ${words.join(' ')}`;
+  const options = `${text.replaceAll(IGNORE_IN_LIST, '--ignore=')} ${words.join(' ')}`;
   if (UNREAD_IGNORE.test(options)) return false;
 
   const below = relative(top, path);

@@ -180,6 +180,7 @@ it.each([
   { settings: 'addopts = "--ignore-glob=*e2e*"', isPart: false },
   { settings: 'addopts = ["--ignore", "tests/e2e"]', isPart: false },
   { settings: `addopts = '--ignore="tests/e2e"'`, isPart: false },
+  { settings: 'addopts = ["--ignore", "docs"]', isPart: true },
   { settings: 'addopts = ["--ignore=docs"]', isPart: true },
   { settings: '[tool.poe.tasks]\ntypes = "mypy --ignore-missing-imports"', isPart: true },
   { settings: 'python_files = ["*_test.py"]', isPart: false },
