@@ -198,6 +198,14 @@ describe("pnpm's store", () => {
     expect(packages.map(({ name }) => name)).toEqual(['@s/b', 'a']);
   });
 
+  it.each([
+    { is_configured: true },
+    { makes: ['node_modules', ...Array.from({ length: 255 }, (_, at) => `${at}/node_modules`)] },
+  ])('all in .pnpm counts if a step may not name each member (%#)', async (fields) => {
+    const { packages } = await read(stored('a', '1'), { step: { ...NPM, ...fields } });
+    expect(packages).toHaveLength(1);
+  });
+
   it('an entry of .pnpm that is a link out of a tree is not read', async () => {
     const files = {
       'node_modules/a': '->.pnpm/a@1/node_modules/a',
