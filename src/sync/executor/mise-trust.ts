@@ -5,7 +5,17 @@ import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Variables } from '../../util/index.ts';
 
 const TRUSTED = 'MISE_TRUSTED_CONFIG_PATHS';
-const SETTINGS = ['mise.toml', '.mise.toml', 'mise.local.toml', '.mise.local.toml'];
+const SETTINGS = [
+  'mise.toml',
+  '.mise.toml',
+  'mise.local.toml',
+  '.mise.local.toml',
+  'mise/config.toml',
+  '.mise/config.toml',
+  '.config/mise.toml',
+];
+/** Nearly every user of mise has this file, and it needs no trust. */
+const GLOBAL_SETTINGS = '/.config/mise/config.toml';
 
 export type MiseTrust = (env: Variables) => Variables;
 
@@ -27,5 +37,6 @@ async function hasMiseSettingsAbove(root: string): Promise<boolean> {
     paths.push(...SETTINGS.map((name) => join(dirname(folder), name)));
 
   const reader = new SmallFileReader();
-  return (await Promise.all(paths.map((path) => reader.exists(path)))).includes(true);
+  const local = paths.filter((path) => !path.endsWith(GLOBAL_SETTINGS));
+  return (await Promise.all(local.map((path) => reader.exists(path)))).includes(true);
 }
