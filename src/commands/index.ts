@@ -35,7 +35,6 @@ export {
 export { whatLocks } from './file-locks.ts';
 export { type ServerAccess, type ServerNeeds, findLocalServers } from './local-servers.ts';
 export { noticesThere, whatItChanges, whatItSurelyChanges } from './outside-files.ts';
-export type { Evidence } from './rules/classes/evidence.ts';
 export {
   examineTasks,
   isKnownDespiteDev,
