@@ -27,8 +27,7 @@ type LateRound = Awaited<ReturnType<LocalProjects['returns']['catchUp']>> | null
 
 type ShelfRequest = Omit<UndoRequest, 'scan' | 'paths'>;
 
-const isNoMatch = (error: unknown): boolean =>
-  hasCode(error, 'nothing_to_apply') || hasCode(error, 'bad_argument');
+const isNoMatch = (error: unknown): boolean => hasCode(error, 'nothing_to_apply', 'bad_argument');
 
 /** Carries out `apply`, `undo` and `diff` for clients. */
 export class ShelfRequests {

@@ -10,20 +10,12 @@ export function checkOf(node: string, { name, ok, found, remedy }: Finding): Che
   return { name, node, ok, found, remedy };
 }
 
-export const pass = (name: string, found: string): Finding => ({
-  name,
-  ok: true,
-  found,
-  remedy: null,
-});
+export const pass = (name: string, found: string): Finding => advice(name, found, null);
 
 /** A finding that is no fault, but has a remedy that is worth applying. */
-export const advice = (name: string, found: string, remedy: string | null): Finding => ({
-  name,
-  ok: true,
-  found,
-  remedy,
-});
+export function advice(name: string, found: string, remedy: string | null): Finding {
+  return { name, ok: true, found, remedy };
+}
 
 export function fault(name: string, found: string, remedy: string | null = null): Finding {
   return { name, ok: false, found, remedy };

@@ -188,7 +188,7 @@ export class CaughtCall {
     const { testRunner, call, here, streams, spec, root } = this.#options;
     const { noticeBeforeListing: notice } = testRunner;
     if (notice !== undefined) {
-      here.announce(notice);
+      streams.announce(notice);
       this.#record.notify(notice);
     }
 

@@ -41,8 +41,6 @@ export interface ThisMachine {
   show(argv: readonly string[], options?: ProgramOptions): Promise<number>;
   /** Prints to the call's own streams. */
   write(stream: 'stdout' | 'stderr', text: string): Promise<void>;
-  /** Prints one line of meshwork's own at once, on stderr. */
-  announce(notice: string): void;
 }
 
 /** The smallest thing that a test runner can be told to run: a file, a package or a test. */

@@ -24,6 +24,7 @@ const EXIT_NOT_STARTED = 126;
 /** Where a call's own output goes. */
 export interface CallStreams {
   readonly write: Write;
+  /** Prints one line of meshwork's own at once, on stderr. */
   readonly announce: (notice: string) => void;
   /** Shows one line of progress at a terminal. Null removes it. */
   readonly showProgress: (line: string | null) => void;
@@ -103,16 +104,12 @@ export class ChildPrograms implements ThisMachine {
   async show(argv: readonly string[], options: ProgramOptions = {}): Promise<number> {
     this.#streams.showProgress(null);
     const { exitCode, fault } = await this.#run(argv, options, stdioWith(this.inheritance));
-    if (fault !== null) this.announce(fault);
+    if (fault !== null) this.#streams.announce(fault);
     return exitCode;
   }
 
   async write(stream: 'stdout' | 'stderr', text: string): Promise<void> {
     await this.#streams.write(stream, Buffer.from(text));
-  }
-
-  announce(notice: string): void {
-    this.#streams.announce(notice);
   }
 
   #run(

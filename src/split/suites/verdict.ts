@@ -17,7 +17,7 @@ export function countsOf(cases: readonly TestCase[]): Record<TestCase['status'],
   return counts;
 }
 
-export const hasFailure = (cases: readonly TestCase[]): boolean =>
+export const hasFailure = (cases: readonly Pick<TestCase, 'status'>[]): boolean =>
   cases.some(({ status }) => status === 'failed');
 
 /**

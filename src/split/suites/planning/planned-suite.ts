@@ -42,7 +42,7 @@ interface ListedSuite {
 
 /** @throws CannotSplit */
 export function planSuite(listed: ListedSuite, callNodes: CallNodes): PlannedSuite {
-  const { suite, call, history, listingMs, holdsLock, cpus, changesFiles } = listed;
+  const { suite, call, history, holdsLock, cpus, changesFiles } = listed;
   const { explained, status, secrets, circumstances } = callNodes;
   const mayShare = !holdsLock && !changesFiles && suite.needsNodeAlone !== true;
   const nodes = suiteNodesOf(explained, status, { suite, history, mayShare, cpus });
@@ -51,17 +51,7 @@ export function planSuite(listed: ListedSuite, callNodes: CallNodes): PlannedSui
 
   const known = new KnownHere(call, suite, history, secrets);
   const tries = new UnitTries(history.track, circumstances);
-  const plan = planOf({
-    suite,
-    cwd: call.cwd,
-    nodes,
-    history,
-    known,
-    tries,
-    listingMs,
-    holdsLock,
-    route,
-  });
+  const plan = planOf({ ...listed, cwd: call.cwd, nodes, known, tries, route });
   return { suite, plan, known, tries, history };
 }
 

@@ -19,7 +19,7 @@ const reportedCase = z
   .transform((test) => ({ ...test, file: test.unit }));
 
 export const runSchema = z.object({
-  ran: z.array(z.tuple([z.string(), z.number()])),
+  ran: z.array(z.tuple([z.string(), z.number()])).transform((pairs) => new Map(pairs)),
   cases: z.array(reportedCase),
 });
 

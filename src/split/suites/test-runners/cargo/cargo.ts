@@ -180,8 +180,7 @@ function casesOf(
   if (isPlainProgram && exitCode <= OWN_EXIT_CODE_MAX)
     return [caseOfPlainProgram(unit, exitCode, output, typed)];
 
-  const hasFailedTest = outcomes?.some(({ status }) => status === 'failed');
-  if (outcomes === null || hasFailedTest !== (exitCode !== 0))
+  if (outcomes === null || hasFailure(outcomes) !== (exitCode !== 0))
     throw new Error(`${unit.id} ended with exit ${exitCode}, which its output does not explain`);
 
   const flagsForIgnoredTests = typed.forTests.filter(

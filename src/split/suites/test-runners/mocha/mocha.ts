@@ -17,7 +17,7 @@ import {
   type ThisMachine,
   type WholeRun,
 } from '../../test-runner.ts';
-import { countsOf } from '../../verdict.ts';
+import { countsOf, hasFailure } from '../../verdict.ts';
 import { installedScriptOf, typedScriptOf } from '../installed-script.ts';
 import { askPreload, namesAbsolutePath, runSchema } from '../preload.ts';
 import { type PlacedProgram, Program } from '../program-files.ts';
@@ -161,9 +161,9 @@ function readPart(text: string, { bails }: Listing): Report {
   if (isCutShort) throw new Error('mocha did not come to its end');
 
   return {
-    ran: new Map(ran),
+    ran,
     cases,
-    hasStoppedEarly: bails && cases.some(({ status }) => status === 'failed'),
+    hasStoppedEarly: bails && hasFailure(cases),
     dependences: hookAfterAll === null ? [] : [{ kind: 'shared memory', hook: hookAfterAll }],
   };
 }
@@ -193,5 +193,5 @@ async function runWhole(call: TestRunnerCall, here: ThisMachine): Promise<WholeR
   const text = preload.result('report');
   if (!text) return { exitCode, report: null };
   const { ran, cases } = reportSchema.parse(JSON.parse(text));
-  return { exitCode, report: { ran: new Map(ran), cases } };
+  return { exitCode, report: { ran, cases } };
 }

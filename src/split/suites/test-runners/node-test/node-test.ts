@@ -102,10 +102,7 @@ async function resolve(call: TestRunnerCall, here: ThisMachine): Promise<Suite> 
   };
 }
 
-function readReport(text: string): Report {
-  const { ran, cases } = runSchema.parse(JSON.parse(text));
-  return { ran: new Map(ran), cases };
-}
+const readReport = (text: string): Report => runSchema.parse(JSON.parse(text));
 
 async function replay(
   call: TestRunnerCall,
