@@ -92,7 +92,6 @@ function refuseClashes(options: SyncOptions): void {
 /** Names those of the given options that work only if files are synced. */
 function flagsThatNeedSync(options: SyncOptions): string[] {
   const flags: string[] = [];
-  if (typeof options.sync === 'string') flags.push('--sync');
   if (options.out !== undefined) flags.push('--out');
   if (options.include !== undefined) flags.push('--include');
   if (options.exclude !== undefined) flags.push('--exclude');

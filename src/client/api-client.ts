@@ -61,7 +61,7 @@ export class ApiClient {
     this.#open = open;
   }
 
-  get daemon(): { readonly pid: number; readonly version: string } {
+  get daemon(): ApiConnection['daemon'] {
     return this.#connection.daemon;
   }
 

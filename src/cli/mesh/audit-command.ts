@@ -62,7 +62,7 @@ function linesOf({ segments, lines, faults, cut, gaps, more }: AuditCheck, path:
 }
 
 const gapText = ({ segment, line, entries, since, until }: AuditCheck['gaps'][number]): string => {
-  const missing = entries === 1 ? '1 entry is' : `${entries} entries are`;
+  const missing = countOf(entries, 'entry is', 'entries are');
   return `${segment}, line ${line} tells of a gap: ${missing} missing from ${since} to ${until}, when the log could not be written`;
 };
 

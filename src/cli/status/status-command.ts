@@ -40,17 +40,15 @@ export async function statusCommand(
   const isShort = options.short === true;
   if (isShort && !context.json) return showShort(context, node);
   if (options.watch === true && !isShort) return watchStatus(context, node);
-  return withApi(context.connect, (api) => showOnce(api, context, node));
+  return withApi(context.connect, async (api) => {
+    await printStatus(api, await api.call('status', {}), context.json ? 'json' : 'text', node);
+  });
 }
 
 async function showShort({ connect }: CliContext, node?: string): Promise<void> {
   const status = await askDaemon(connect, 'status', {});
   const only = node === undefined ? undefined : requireNode(node, status);
   printLine(shortStatus(status, only));
-}
-
-async function showOnce(api: ApiClient, { json }: CliContext, node?: string): Promise<void> {
-  await printStatus(api, await api.call('status', {}), json ? 'json' : 'text', node);
 }
 
 type Form = 'json' | 'json lines' | 'text' | 'redrawn screen';

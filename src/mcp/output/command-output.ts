@@ -67,7 +67,7 @@ export class CommandOutput implements JobOutput {
     this.#doing = state === 'running' || detail === '' ? `${state}${where}` : detail;
   }
 
-  #startOver(earlierBytes: { readonly stdout: number; readonly stderr: number }): void {
+  #startOver(earlierBytes: NonNullable<StateEvent['starts_over']>): void {
     const isWhole = false;
     for (const capture of [this.stdout, this.stderr]) capture.close(isWhole);
     this.#stdout.startOver(earlierBytes.stdout);

@@ -1,5 +1,5 @@
 // Searches a job's output for `job_output`, as far as one result can show what is found.
-import { MS_PER_SECOND } from '../../util/index.ts';
+import { firstThatFit, MS_PER_SECOND } from '../../util/index.ts';
 import {
   type FoundLine,
   LogSearch,
@@ -119,7 +119,9 @@ async function searchOnce(
 /** The first lines that were found, as many as fit. */
 function pieceOf(searched: Searched, offset: number, charsMax: number): Piece {
   const { job, attempt, hasEnded, gaps, lines } = searched;
-  const shown = lines.slice(0, countWithin(lines, charsMax));
+  const fitting = firstThatFit(lines, charsMax, ({ text }) => textChars(text));
+  // One line is always shown, so that every call makes progress.
+  const shown = lines.slice(0, Math.max(1, fitting.length));
   const firstLeftOut = lines[shown.length];
 
   return {
@@ -142,14 +144,4 @@ function shownLine(line: FoundLine): ShownLine {
   const from = isLong ? Math.max(0, (line.matchAt ?? 0) - CHARS_BEFORE_MATCH) : 0;
   const shown = from === 0 ? whole : `…${whole.slice(from).replace(HALF_CHARACTER_AT_START, '')}`;
   return { offset: line.offset, text: `${prefixOf(line)}${clip(shown, LINE_CHARS_MAX)}\n` };
-}
-
-/** How many of the first lines fit. One always does, so that every call makes progress. */
-function countWithin(lines: readonly ShownLine[], charsMax: number): number {
-  let chars = 0;
-  for (const [index, { text }] of lines.entries()) {
-    chars += textChars(text);
-    if (chars > charsMax) return Math.max(1, index);
-  }
-  return lines.length;
 }

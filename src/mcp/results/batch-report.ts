@@ -1,5 +1,5 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
-import { addCount, messageOf, sumOf, totalOf } from '../../util/index.ts';
+import { addCount, countOf, firstThatFit, messageOf, sumOf, totalOf } from '../../util/index.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
 import { brief, briefChanges, briefError } from './brief-fields.ts';
@@ -101,7 +101,7 @@ const isFailure = (entry: BatchEntry): boolean => entry.outcome.run.success === 
 const isUnfinished = (entry: BatchEntry): boolean => entry.outcome.run.state !== 'finished';
 
 const nextStep = (unfinished: number, waitS: number): string =>
-  `${unfinished === 1 ? '1 command goes' : `${unfinished} commands go`} on; do not start them again. Call job_output with the job_id of an entry, ${askingForEnd(waitS)}.`;
+  `${countOf(unfinished, 'command goes', 'commands go')} on; do not start them again. Call job_output with the job_id of an entry, ${askingForEnd(waitS)}.`;
 
 /** An entry before its outputs are fitted in. */
 interface Draft {
@@ -149,14 +149,11 @@ function resultsWithin(
 function draftsThatFit(entries: readonly BatchEntry[], charsMax: number): Draft[] {
   const failuresFirst = [...entries.filter(isFailure), ...entries.filter((one) => !isFailure(one))];
 
-  const chosen: Draft[] = [];
-  let charsLeft = charsMax;
-  for (const entry of failuresFirst) {
-    const draft = { entry, withoutOutput: { index: entry.index, ...bareEntry(entry, 'minimal') } };
-    charsLeft -= charsOf([draft]);
-    if (charsLeft < 0) break;
-    chosen.push(draft);
-  }
+  const drafts = failuresFirst.map((entry) => ({
+    entry,
+    withoutOutput: { index: entry.index, ...bareEntry(entry, 'minimal') },
+  }));
+  const chosen = firstThatFit(drafts, charsMax, (draft) => charsOf([draft]));
   return chosen.sort((a, b) => a.entry.index - b.entry.index);
 }
 

@@ -1,6 +1,6 @@
 // Runs the commands of one tool call. When its wait is over, unfinished ones go on in the background,
 // each with an id.
-import { MeshError, MIB } from '../../util/index.ts';
+import { MeshError, MIB, nothingRun } from '../../util/index.ts';
 import { Batch, type Progress } from '../../client/batch/batch.ts';
 import { endJob, type Halt } from '../../client/batch/halt.ts';
 import type { JobTemplate } from '../../client/job-spec.ts';
@@ -183,8 +183,7 @@ class CallRun {
   }
 
   #cancel(): void {
-    const text = 'cancelled before it was submitted; nothing was run';
-    this.#whyNotStarted = new MeshError('cancelled', text);
+    this.#whyNotStarted = nothingRun('cancelled', 'cancelled before it was submitted');
     this.#batch.stop();
   }
 
