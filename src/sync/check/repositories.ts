@@ -119,13 +119,18 @@ async function accountOfRepository(
   const isPostponed =
     syncState.facts.hasPendingGitChanges || isWithin(folder, account.postponedPaths);
   const isRebasing = repository.scan().busy === 'rebase';
+  const whyNotHome = (): RepositoryAccount['whyNotHome'] => {
+    if (!account.hasUnfinishedJobs && !isPostponed) return null;
+    if (isRebasing) return 'rebase';
+    return isPostponed ? 'postponed' : 'not_home_yet';
+  };
   return {
     agreed: agreement === undefined ? null : agreedStates.stateOf(folder),
     digits: 2 * OBJECT_BYTES[format],
     isSentNext: fingerprint !== agreement?.here,
     onlyIntended: onlyIntendedIn(state),
     held: heldChanges.flatMap(({ change }) => afterOf(change)),
-    whyNotHome: whyNotHome({ ...account, isPostponed, isRebasing }),
+    whyNotHome: whyNotHome(),
   };
 }
 
@@ -135,17 +140,4 @@ function onlyIntendedIn(state: GitState): Set<string> {
   for (const [key, value] of state)
     if (isIndex(key) && stagesOf(value)[0]?.flags.includes('i') === true) keys.add(key);
   return keys;
-}
-
-interface Delays {
-  readonly hasUnfinishedJobs: boolean;
-  readonly isPostponed: boolean;
-  readonly isRebasing: boolean;
-}
-
-function whyNotHome(delays: Delays): RepositoryAccount['whyNotHome'] {
-  const { hasUnfinishedJobs, isPostponed, isRebasing } = delays;
-  if (!hasUnfinishedJobs && !isPostponed) return null;
-  if (isRebasing) return 'rebase';
-  return isPostponed ? 'postponed' : 'not_home_yet';
 }

@@ -1,6 +1,7 @@
 // How a scan treats a path: as a source (`src/a.c`), as a product (`build/a.o`), or as excluded
 // with a reason (a cache, or a match of `.meshworkignore`).
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
+import type { Scope } from './scope.ts';
 
 /** Why the user may have to be told of a path. */
 export type Remark =
@@ -38,13 +39,9 @@ export interface Treatment extends Listing {
   readonly isDependency: boolean;
 }
 
-export interface FolderTreatment extends Treatment {
+export interface FolderTreatment extends Treatment, Pick<Scope, 'mayInclude' | 'isSentByDecision'> {
   /** Something in the folder may be listed, even if the folder is `excluded`. */
   readonly shouldEnter: boolean;
-  /** Patterns that include files may match in the folder. */
-  readonly mayInclude: boolean;
-  /** The user decided to send this ignored folder, or one above it. */
-  readonly isSentByDecision: boolean;
   /** The folder is, or lies in, dependencies whose files are listed. */
   readonly listsDependencies: boolean;
   /** A decision to send the folder overrules the ignore file that leaves it out. */

@@ -30,18 +30,20 @@ export async function findOutsideInstalls(
 ): Promise<OutsideInstalls> {
   if (prepare.run !== null) return { trackedFiles: [], stepsOnDemand: [] };
 
-  const yarnFolders = await foldersLacking('.yarn/cache', {
-    root,
-    lockfiles,
-    lockName: 'yarn.lock',
-  });
+  const foldersWith = (lockName: string): string[] =>
+    lockfiles
+      .filter((file) => nameOf(file) === lockName)
+      .slice(0, LOCKFILES_MAX)
+      .map(folderOf);
+
+  const yarnFolders = await foldersLacking('.yarn/cache', root, foldersWith('yarn.lock'));
   const plugNPlayFiles = yarnFolders
     .flatMap((folder) => PLUG_N_PLAY_FILES.map((name) => childPath(folder, name)))
     .filter((file) => !dependencies.includes(file));
   const exists = await whichExist(root, plugNPlayFiles);
   const trackedFiles = plugNPlayFiles.filter((_, at) => exists[at]);
 
-  const poetryFolders = await foldersLacking('.venv', { root, lockfiles, lockName: 'poetry.lock' });
+  const poetryFolders = await foldersLacking('.venv', root, foldersWith('poetry.lock'));
   const files = lockfiles.map(bytesOfText);
   const stepsOnDemand = poetryFolders.map((folder) =>
     poetryStepOf(bytesOfText(folder), files, prepare.inputs.map(bytesOfText)),
@@ -50,20 +52,12 @@ export async function findOutsideInstalls(
   return { trackedFiles, stepsOnDemand };
 }
 
-interface LockfileSearch {
-  readonly root: string;
-  readonly lockfiles: readonly string[];
-  /** The name of one package manager's lockfile. */
-  readonly lockName: string;
-}
-
-/** The folders that have such a lockfile, but not what its manager would install beside it. */
+/** Those of the folders that lack what their package manager would install in them. */
 async function foldersLacking(
   installFolder: string,
-  { root, lockfiles, lockName }: LockfileSearch,
+  root: string,
+  folders: readonly string[],
 ): Promise<string[]> {
-  const named = lockfiles.filter((file) => nameOf(file) === lockName);
-  const folders = named.slice(0, LOCKFILES_MAX).map(folderOf);
   const installs = folders.map((folder) => childPath(folder, installFolder));
   const isInstalled = await whichExist(root, installs);
   return folders.filter((_, at) => !isInstalled[at]);
