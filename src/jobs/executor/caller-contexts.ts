@@ -83,7 +83,7 @@ export class CallerContexts {
       return ok(await this.#applyOrThrow(effect, env));
     } catch (error) {
       const text = `cannot give the command its caller's context: ${messageOf(error)}`;
-      return err({ code: 'other', text: bounded(text, REASON_CHARS_MAX) });
+      return err(reasonOf('other', text));
     }
   }
 

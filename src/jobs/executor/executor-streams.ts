@@ -1,6 +1,6 @@
 // Keeps each attempt on this node connected with its origin, over one link at a time. If the link is
 // lost, the runner keeps the output until the origin attaches again and says how much it has.
-import { AuditedRefusals, type ThisNode } from '../../mesh/index.ts';
+import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { RunHandlers, Runner } from '../../processes/index.ts';
 import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
@@ -17,6 +17,7 @@ import {
   STREAMS_IN_USE,
   streamsAreFree,
 } from './attempt-pipes.ts';
+import type { ExecutorServiceOptions } from './executor-options.ts';
 
 /**
  * While the runner restarts, `job.attach` is retried at this interval. After the last try it gets
@@ -38,18 +39,13 @@ interface Attachment {
 
 type AttachEffect = Extract<ExecutorEffect, { kind: 'attach' }>;
 
-interface ExecutorStreamsOptions extends ThisNode {
-  readonly jobLinks: { origin(node: NodeId): JobLink | null };
-  readonly accessRefusal: (origin: NodeId) => string | null;
-}
-
 export class ExecutorStreams {
-  readonly #node: ExecutorStreamsOptions;
+  readonly #node: ExecutorServiceOptions;
   readonly #post: (input: ExecutorInput) => void;
   readonly #refusals: AuditedRefusals;
   readonly #attachments = new Map<string, Attachment>();
 
-  constructor(node: ExecutorStreamsOptions, post: (input: ExecutorInput) => void) {
+  constructor(node: ExecutorServiceOptions, post: (input: ExecutorInput) => void) {
     this.#node = node;
     this.#post = post;
     this.#refusals = new AuditedRefusals(node.audit, nowMs);

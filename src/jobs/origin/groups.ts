@@ -14,6 +14,7 @@ import { COMMAND_CHARS_MAX, type JobSpec, runsInBackground } from '../../protoco
 import {
   emptyResult,
   endedByItself,
+  hasPassed,
   type ItemEnd,
   type JobEnded,
   type Outcome,
@@ -123,9 +124,7 @@ export function resultOfEarlierItem(group: PlacedGroup, item: ItemEnd): EndedRes
  */
 export function outcomeForChanges(items: readonly ItemEnd[]): Outcome | undefined {
   const uninterrupted = items.map(({ outcome }) => outcome).filter(endedByItself);
-  const firstFailure = uninterrupted.find(
-    (outcome) => outcome.kind !== 'exited' || outcome.code !== 0,
-  );
+  const firstFailure = uninterrupted.find((outcome) => !hasPassed(outcome));
   return firstFailure ?? uninterrupted[0];
 }
 

@@ -1,6 +1,11 @@
 // Passes the messages of executors on to the scheduler, and keeps a job's streams in step with
 // them.
-import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import {
+  hasPassed,
+  type JobEnded,
+  type JobMessage,
+  type JobMessageOf,
+} from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
@@ -85,7 +90,7 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
   // The command may have failed for want of a server that has come up here just now. So that its
   // result can say so, the ports are looked at once more, and the end is handled after that.
   const lateServers = active.portAdvice?.lateServers;
-  if (lateServers?.isAwaiting === true && hasFailed(ended)) {
+  if (lateServers?.isAwaiting === true && !hasPassed(ended.outcome)) {
     void lateServers.lookLastTime().then(() => onEnded(shared, from, ended));
     return;
   }
@@ -104,9 +109,6 @@ function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: Attem
   const isFailedFirstTry = store.open.get(job)?.failed_try?.attempt === attempt;
   return isFailedFirstTry || (!jobs.has(job) && store.finished.has(job));
 }
-
-const hasFailed = ({ outcome }: JobMessageOf<'job.ended'>): boolean =>
-  outcome.kind !== 'exited' || outcome.code !== 0;
 
 function tellScheduler({ post }: SharedState, from: NodeId, message: JobMessage): void {
   post({ kind: 'message', from, message });

@@ -1,4 +1,5 @@
 import {
+  addCount,
   isJobId,
   messageOf,
   namesOf,
@@ -229,7 +230,7 @@ export class PeerAnswers {
     }
     const to = { mux, id: question.stream_id, creditBytes: question.window_bytes };
     const sink = new OutputSink(to, () => undefined);
-    this.#countRead(from, 1);
+    addCount(this.#openReadCounts, from, 1);
     const drop = (): void => sink.abort();
     dropped.addEventListener('abort', drop);
     try {
@@ -238,14 +239,8 @@ export class PeerAnswers {
       else sink.end();
       return answer;
     } finally {
-      this.#countRead(from, -1);
+      addCount(this.#openReadCounts, from, -1);
       dropped.removeEventListener('abort', drop);
     }
-  }
-
-  #countRead(of: NodeId, change: 1 | -1): void {
-    const reads = (this.#openReadCounts.get(of) ?? 0) + change;
-    if (reads === 0) this.#openReadCounts.delete(of);
-    else this.#openReadCounts.set(of, reads);
   }
 }

@@ -115,8 +115,6 @@ export class WaitingOrigins {
 
   /** When a kept slot can go to another origin; infinite if no origin waits. */
   nextDeadlineMs(): number {
-    return this.#waitingForSlot.size === 0
-      ? Number.POSITIVE_INFINITY
-      : Math.min(...this.#notifiedUntilMs.values());
+    return this.isEmpty ? Number.POSITIVE_INFINITY : Math.min(...this.#notifiedUntilMs.values());
   }
 }
