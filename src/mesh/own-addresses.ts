@@ -14,7 +14,7 @@ export const localAddresses = () =>
   );
 
 /** Those that others can dial. Link-local IPv6 needs a zone that only this machine knows. */
-const dialableAddresses = () =>
+export const dialableAddresses = () =>
   localAddresses().filter(({ internal, address }) => !internal && !address.startsWith('fe80:'));
 
 /**

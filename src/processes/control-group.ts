@@ -1,5 +1,5 @@
 // One control group of Linux (cgroup v2). `control-groups.ts` decides where the groups lie.
-import { readdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
+import { readdirSync, rmdirSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
 import { type Logger, tryOrWarn } from '../util/index.ts';
 import { ifThere, textIn } from '../platform/files/if-there.ts';
@@ -104,8 +104,7 @@ export class ControlGroup {
 
 function pidsIn(folder: string): number[] {
   // A threaded group lists no processes (EOPNOTSUPP): they are listed in the group above.
-  const read = (): string => readFileSync(path.join(folder, PROCESS_LIST_FILE), 'latin1');
-  const list = ifThere(read, [...GONE, 'EOPNOTSUPP']) ?? '';
+  const list = textIn(path.join(folder, PROCESS_LIST_FILE), [...GONE, 'EOPNOTSUPP']) ?? '';
   const pids = list.split('\n').map(Number);
   // 0 stands for a process in another PID namespace.
   return pids.filter((pid) => pid > 1);

@@ -49,7 +49,7 @@ export function hookEntry(command: string): Entry {
       const group = { matcher: '^Bash$', hooks: [{ type: 'command', command }] };
       return ok(withValue(rest.value, [...HOOKS_PATH, -1], group));
     },
-    remove: (text) => withoutOwnHooks(text),
+    remove: withoutOwnHooks,
   };
 }
 

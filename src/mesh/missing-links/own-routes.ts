@@ -3,18 +3,16 @@ import { createSocket } from 'node:dgram';
 import { isIPv6 } from 'node:net';
 import type { OwnAddress, Route } from '../../protocol/mesh/link-causes.ts';
 import { NO_HARDWARE, prefixBitsOf, subnetTest } from '../discovery/interfaces.ts';
-import { localAddresses } from '../own-addresses.ts';
+import { dialableAddresses, localAddresses } from '../own-addresses.ts';
 
 type LocalAddress = ReturnType<typeof localAddresses>[number];
 
 export const ownAddresses = (): OwnAddress[] =>
-  localAddresses()
-    .filter(({ internal, address }) => !internal && !address.startsWith('fe80:'))
-    .map((one) => ({
-      host: one.address,
-      subnet: subnetOf(one),
-      isVirtual: one.kind !== 'physical',
-    }));
+  dialableAddresses().map((one) => ({
+    host: one.address,
+    subnet: subnetOf(one),
+    isVirtual: one.kind !== 'physical',
+  }));
 
 function subnetOf(local: LocalAddress): string | null {
   if (local.family !== 'IPv4') return null;

@@ -66,5 +66,5 @@ function failureOfSsh(code: number | null, stderrText: string, at: string): Dial
   const message = `${at} cannot be reached: ${why === '' ? `ssh ended with ${code ?? 'a signal'}` : why}`;
   if (fault === 'refused_login' || fault === 'host_unknown')
     return { kind: 'refused_login', message };
-  return { kind: fault === 'unreachable' ? 'unreachable' : 'other', message };
+  return { kind: fault, message };
 }

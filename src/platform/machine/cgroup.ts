@@ -1,6 +1,5 @@
-import { readFileSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { ifThere, UNREADABLE } from '../files/if-there.ts';
+import { textIn, UNREADABLE } from '../files/if-there.ts';
 import { withParents } from '../files/with-parents.ts';
 
 interface Limit {
@@ -127,4 +126,4 @@ const fieldOf = (text: string, name: string): number | null =>
  * feature is switched off.
  */
 export const readText = (dir: string, name: string): string =>
-  ifThere(() => readFileSync(join(dir, name), 'utf8').trim(), UNREADABLE) ?? '';
+  textIn(join(dir, name), UNREADABLE)?.trim() ?? '';

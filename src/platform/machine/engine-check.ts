@@ -1,15 +1,14 @@
 // Finds out whether the client of docker or podman has an engine that answers. A request would wake
 // Docker Desktop from its resource saver, and a mere connection an engine behind a socket of
 // systemd. So the client only tells its address, and an engine counts if something listens there.
-import { once } from 'node:events';
-import { connect } from 'node:net';
 import { basename } from 'node:path';
-import { RecentMap, systemCodeOf, type Variables } from '../../util/index.ts';
+import { RecentMap, type Variables } from '../../util/index.ts';
 import type { EngineAccount } from '../container-engines.ts';
 import { realPathOrNull } from '../files/user-files.ts';
 import { outputOnSuccess, type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 import { readProcAsync } from '../system/proc-files.ts';
 import { system } from '../system/this-system.ts';
+import { tryConnect } from '../try-connect.ts';
 
 const ANSWER_MS_MAX = 3000;
 const CLIENTS_KEPT_MAX = 64;
@@ -87,13 +86,5 @@ async function isListedByLinux(socket: string): Promise<boolean> {
 
 /** The file of a socket often outlasts its engine. */
 async function mayConnect(socket: string): Promise<boolean> {
-  const connection = connect(socket);
-  try {
-    await once(connection, 'connect');
-    return true;
-  } catch (error) {
-    return systemCodeOf(error) !== 'ECONNREFUSED';
-  } finally {
-    connection.destroy();
-  }
+  return (await tryConnect({ path: socket }, ANSWER_MS_MAX)) !== 'ECONNREFUSED';
 }

@@ -5,13 +5,12 @@ import {
   MANAGED_TOOLS,
   RecentMap,
   familyOfPlugin,
+  type Variables,
 } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { userFiles } from '../files/user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable } from './path-scan.ts';
-
-type Environment = Readonly<Record<string, string>>;
 
 interface Manager {
   /**
@@ -71,7 +70,7 @@ interface Installed {
    * select the version.
    */
   readonly programFolder: string | null;
-  readonly variables: Environment;
+  readonly variables: Variables;
 }
 
 /**
@@ -79,7 +78,7 @@ interface Installed {
  * manager is run.
  */
 export class InstalledVersions {
-  readonly #env: Environment;
+  readonly #env: Variables;
   readonly #home: string;
   readonly #askVersion: (name: string, path: string) => Promise<string>;
   readonly #completePath: (path: string) => string;
@@ -93,7 +92,7 @@ export class InstalledVersions {
    *   environment was read
    */
   constructor(
-    env: Environment,
+    env: Variables,
     home: string,
     askVersion: (name: string, path: string) => Promise<string>,
     completePath = (path: string): string => path,
@@ -164,7 +163,7 @@ export class InstalledVersions {
    * The login environment in which a job finds the versions that were chosen for it, and tools
    * installed since.
    */
-  loginFor<T extends { readonly env: Environment }>(job: JobId, login: T): T {
+  loginFor<T extends { readonly env: Variables }>(job: JobId, login: T): T {
     const chosen = this.chosenFor(job).flatMap((name) => this.#installed.get(name) ?? []);
     const loginPath = login.env['PATH'] ?? '';
     const chosenFolders = chosen.flatMap(({ programFolder }) => programFolder ?? []);
