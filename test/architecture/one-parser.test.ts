@@ -29,6 +29,7 @@ const USES: Readonly<Record<string, string>> = {
   'agents/codex-hook.sh': 'asks whether it exists and is not empty',
   'agents/project-settings.ts': 'has it parsed',
   'agents/setup/codex.ts': 'means the config.toml of Codex',
+  'sync/executor/mise-trust.ts': 'means the config.toml of mise',
   'agents/shims/lock-notes.ts': 'compares it with a copy',
   'agents/shims/note-locks.ts': 'copies it, and has it parsed',
   'agents/shims/shim.sh': 'compares it with a copy',
