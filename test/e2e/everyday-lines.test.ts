@@ -134,8 +134,9 @@ describe.each(someOf(Object.entries(CASES), 2))(
       expect(alone.stdout).toMatch(stdout);
       expect(await typed.play(line, ['--local'])).toEqual(alone);
       const there = await typed.play(line, ['--on', 'there']);
-      // A server that lives long enough has its port brought here, and meshwork says so.
-      const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there; .*\n/m, '');
+      // A server that lives long enough has its port brought here, and meshwork says so. The nodes
+      // share a network, so the note may add that the port's own number is taken.
+      const stderr = there.stderr.replace(/^meshwork: localhost:\d+ leads to there[;,] .*\n/m, '');
       expect({ ...there, stderr }).toEqual(alone);
     });
   },
