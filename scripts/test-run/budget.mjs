@@ -10,10 +10,10 @@ export const LAST_RELEASE = 'd0af23cbb';
 const FILES_AT_ONCE = 4;
 /**
  * What the tests of the built product may take there, in seconds. Installing, the static checks,
- * the tests in one process and those with the code for macOS add about 14 minutes. The rest of the 45
- * is for days on which it is a third slower.
+ * the tests in one process and those with the code for macOS add about 17 minutes. The rest of the 45
+ * is for days on which it is a tenth slower.
  */
-export const BUDGET_S = 20 * 60;
+export const BUDGET_S = 23 * 60;
 
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];
@@ -38,7 +38,7 @@ function shuffled(names, seed) {
 }
 
 /**
- * Takes all tests with plain daemons. Of the costly ones, which test/tools.json lists, it takes the
+ * Takes all tests but the costly ones, which test/tools.json lists. Of those it takes the
  * touched ones and then others, each in the order of the seed, as long as they fit.
  * @param {string[]} touched names of tests
  * @param {string} seed

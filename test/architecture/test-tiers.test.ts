@@ -127,7 +127,7 @@ describe('the run for each change', () => {
     expect(secondsOf(chosen)).toBeLessThanOrEqual(BUDGET_S);
   });
 
-  it('the run for each change has all tests with plain daemons, and the upgrade', () => {
+  it('the run for each change has all tests that are not listed as costly, and the upgrade', () => {
     const { leftOut } = chooseWithinBudget([], String(drawSeed()));
     expect(leftOut.filter((name) => isPlain(name) || name === 'e2e/upgrade-release')).toEqual([]);
   });
