@@ -30,7 +30,7 @@ const POSTGRES = existsSync('/usr/lib/postgresql')
 
 /**
  * How much a daemon may grow for all connections through ports, and how much of that may stay: see
- * docs/measurements.md.
+ * docs/reference/limits.md.
  */
 const PORTS_MIB_MAX = 400;
 const KEPT_MIB_MAX = 150;

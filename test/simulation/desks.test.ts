@@ -102,7 +102,7 @@ it('a suite that is seen to use one core comes back from many slower ones', () =
   expect(suitesThere).toHaveLength(1);
 });
 
-// The bounds on misses leave room for chance. docs/measurements.md has the usual shares.
+// The bounds on misses leave room for chance. Each test prints its share.
 describe.runIf(thorough)('on random desks with long commands and changing load', () => {
   const DESKS = sized(500, 100);
 
