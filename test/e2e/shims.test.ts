@@ -68,6 +68,9 @@ beforeAll(async () => {
   usualStart = await mesh
     .node('desk')
     .must(['shims', 'bash'], { cwd: project, env: environment() });
+  // fish makes its folders in HOME at its first start, and complains if another fish does so at the
+  // same moment.
+  if (has('fish')) await startProgram('fish', ['-c', 'true'], { env: environment() }).done;
 });
 afterAll(() => mesh.stop());
 
