@@ -123,7 +123,7 @@ export const offloadArguments = z.strictObject({
   node_id: z.string().min(1).max(256).describe('Name, or start of the id.'),
   ...placementShape,
   cwd: cwdArgument.describe(
-    'Absolute, inside the project. With sync false, "~" is the home folder there.',
+    'Absolute, inside the project. Or "~", the home folder there: no files are sent.',
   ),
   ...waitShape,
 });

@@ -51,7 +51,7 @@ Read \`notices\` first. If state is not "finished", the command goes on: follow 
 export const offloadTo = defineTool({
   name: 'offload_to',
   title: 'Run a command on a named machine',
-  description: `As cluster_bash, but on the machine that node_id names, or it refuses with the reason. Use it where the user names a machine.`,
+  description: `As cluster_bash, but on the machine that node_id names, or it refuses with the reason. Use it where the user names a machine. For a question about that machine, such as uptime, pass cwd "~": otherwise the whole project is copied there first.`,
   arguments: offloadArguments,
   outputSchema: runSchema,
   readOnly: false,
@@ -61,7 +61,7 @@ export const offloadTo = defineTool({
 export const parallelExecute = defineTool({
   name: 'parallel_execute',
   title: 'Run many commands across the machines',
-  description: `As cluster_bash for up to 2,000 commands at once, spread over the machines. They must not depend on each other or write the same files. Results come in the order given. Those unfinished after wait_s go on: follow each by job_output, and do not start them again.`,
+  description: `As cluster_bash for up to 2,000 commands at once, spread over the machines. But any command that is not tied to this machine may run on another right away, even an unknown script that writes data. The commands must not depend on each other or write the same files. Results come in the order given. Those unfinished after wait_s go on: follow each by job_output, and do not start them again.`,
   arguments: batchArguments,
   outputSchema: batchSchema,
   readOnly: false,
