@@ -19,6 +19,7 @@ const executorDown = (node: string): string =>
 const MISSING_CHANGES_START = 'what it changed';
 const TUNNEL_END = 'back to this machine while the command runs';
 const DIFFERING_PACKAGES_START = 'dependencies there, made by';
+const FOLDER_ADVICE_START = '. Files go along with a project alone';
 const LOG_SIZE = / has (\d+) bytes?;/;
 const PORT_NOTICE = /^localhost:|is not open here|opens no port/;
 const MISSING_TOOL = /^has no (.+), which the command runs$/s;
@@ -103,15 +104,24 @@ function withPortNotice(record: JobRecord): JobRecord {
 }
 
 export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {
-  if (protocol >= FIRST_PROTOCOL_WITH_KINDS) return message;
-  if (message.t === 'job.refused')
-    return { ...message, reasons: message.reasons.map(reasonWithKinds) };
+  const hasKinds = protocol >= FIRST_PROTOCOL_WITH_KINDS;
+  if (message.t === 'job.refused') {
+    const reasons = message.reasons.map(withoutFolderAdvice);
+    return { ...message, reasons: hasKinds ? reasons : reasons.map(reasonWithKinds) };
+  }
+  if (hasKinds) return message;
   if (message.t === 'job.not_started')
     return { ...message, reason: reasonWithKinds(message.reason) };
   if (message.t !== 'job.reserved') return message;
 
   const phrase = message.differs?.find((text) => text.endsWith(TUNNEL_END));
   return phrase === undefined ? message : { ...message, tunnel_phrase: phrase };
+}
+
+/** Nodes of every release add this advice for origins up to 1.7.0. It fits neither a model nor a home. */
+function withoutFolderAdvice(reason: Reason): Reason {
+  const [cause = ''] = reason.text.split(FOLDER_ADVICE_START);
+  return { ...reason, text: cause };
 }
 
 function reasonWithKinds(reason: Reason): Reason {

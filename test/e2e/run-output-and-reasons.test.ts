@@ -90,7 +90,7 @@ it('a folder in no project is told as such, with what to do', async () => {
   const ran = await mesh.node('here').run(['run', '--on', 'there', '--', 'true'], { cwd: folder });
   expect({ code: ran.code, stderr: ran.stderr.toString() }).toEqual({
     code: 125,
-    stderr: expect.stringMatching(/does not exist on that node.*`git init`.*--sync \./),
+    stderr: expect.stringMatching(/does not exist on that node\. `--sync \.` sends/),
   });
 });
 

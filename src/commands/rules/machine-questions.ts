@@ -95,8 +95,12 @@ const VIEWS = byNames<Form>({
 });
 
 /** Whether the command reads nothing of the current folder and changes nothing, like `uptime`. */
-export const onlyAsksAboutMachine = (command: Command): boolean =>
-  callsOf(command)?.every((argv) => isListed(argv, QUESTIONS)) === true;
+export function onlyAsksAboutMachine(command: Command): boolean {
+  const calls = callsOf(command) ?? [];
+  // Scripts run `true` or `echo` alone to find out whether a node takes commands in their folder.
+  const asksSomething = calls.some(([program]) => program !== 'true' && program !== 'echo');
+  return asksSomething && calls.every((argv) => isListed(argv, QUESTIONS));
+}
 
 /**
  * Whether a refusal may advise the node's home: the command names no relative path and changes

@@ -87,6 +87,8 @@ export interface PlacementRequest {
    * already.
    */
   readonly workspace?: WorkspaceTerms;
+  /** If no files are sent: what the caller can do about a node that does not have its folder. */
+  readonly folderAdvice?: string;
   /** What keeps the job here in automatic routing. Absent: nothing. */
   readonly reasonToStay?: ReasonToStay;
 }

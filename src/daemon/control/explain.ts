@@ -1,5 +1,6 @@
 import type { NodeId, Random } from '../../util/index.ts';
 import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
+import { requestInHome } from '../../jobs/rules/scheduling/home-fallback.ts';
 import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
 import {
@@ -109,7 +110,10 @@ export class ExplainService {
     const refusals = await this.#askNodes(submission, beforeAsking);
     if (refusals.size === 0) return beforeAsking;
     const afterAsking = decide(refusals);
-    return isFinal(afterAsking) ? afterAsking : null;
+    if (!isFinal(afterAsking)) return null;
+
+    const inHome = afterAsking.kind === 'impossible' && requestInHome({ submission, refusals });
+    return inHome ? this.#place(inHome.submission) : afterAsking;
   }
 
   /** @returns the reasons against each node: those of the submission, and those that it answers */

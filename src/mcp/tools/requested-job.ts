@@ -16,6 +16,7 @@ import {
   jobTemplateOf,
 } from '../../client/job-spec.ts';
 import { describeDestruction, destructionOf } from '../../commands/rules/destructive-commands.ts';
+import { onlyAsksAboutMachine } from '../../commands/rules/machine-questions.ts';
 import type { Command, Requirements, SyncSpec, Target } from '../../client/types.ts';
 import type { DaemonSettings } from '../daemon-connection.ts';
 import type { PlacementArguments } from './run-arguments.ts';
@@ -37,14 +38,19 @@ export function shellLineOf(line: unknown): Extract<Command, { kind: 'line' }> {
 
 /**
  * The shell line of a call. This guards against accidents and is no sandbox: it reads only the line.
- * @throws MeshError if it is none, or would destroy a home folder or a disk on any node
+ * @throws MeshError if it is none, may not run in a home folder, or would destroy a home folder or a disk on any node
  */
 export function allowedCommand(
   given: unknown,
-  { cwd, env }: Pick<JobTemplate, 'cwd' | 'env'>,
+  { cwd, env, target, in_home: isInHome }: JobTemplate,
   settings: DaemonSettings,
 ): Command {
   const command = shellLineOf(given);
+  // Such a job may run in this machine's home, which `[mcp] roots` does not allow.
+  if (isInHome === true && target.kind !== 'node' && !onlyAsksAboutMachine(command))
+    throw badArgument(
+      'here cwd "~" is only for questions about a machine, such as `uptime`: give an absolute path, or use offload_to',
+    );
   if (settings.allow_destructive === true) return command;
 
   const variables = { ...process.env, ...env };
@@ -67,27 +73,23 @@ export async function requestedJob(
 ): Promise<JobTemplate> {
   const variables = environmentOf(args.env ?? [], call.env, 'env');
   // With `in_home`, the command starts in the home folder of its node, and not at this `cwd`.
-  const place = startsInHome(args, target)
-    ? ({ cwd: homedir(), in_home: true } as const)
-    : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };
+  const place =
+    args.cwd === HOME_THERE
+      ? ({ cwd: homedir(), in_home: true } as const)
+      : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };
 
   return jobTemplateOf({
     ...place,
     ...variables,
     ...checkedLocks(args.lock === undefined ? [] : [args.lock], 'lock'),
     submitter: call.caller.session,
+    from_mcp: true,
     target,
     requires: requirementsOf(args),
     priority: args.priority ?? 0,
     timeout_ms: Math.ceil((args.timeout_s ?? settings.timeout_s) * MS_PER_SECOND),
     sync: syncOf(args),
   });
-}
-
-function startsInHome({ cwd, sync }: PlacementArguments, target: Target): boolean {
-  if (cwd !== HOME_THERE) return false;
-  if (sync === false && target.kind === 'node') return true;
-  throw badArgument('cwd "~" is for offload_to with `sync` false; otherwise give an absolute path');
 }
 
 const requirementsOf = (args: PlacementArguments): Requirements => ({
@@ -106,9 +108,10 @@ function memoryBytesOf(size: string): number {
   return bytes.value;
 }
 
-function syncOf({ sync, outputs = [] }: PlacementArguments): Partial<SyncSpec> | null {
-  if (sync !== false) return { outputs };
-  if (outputs.length > 0)
-    throw badArgument('`outputs` brings files back, and with `sync` false no files travel');
-  return null;
+function syncOf({ cwd, sync, outputs = [] }: PlacementArguments): Partial<SyncSpec> | null {
+  if (sync !== false && cwd !== HOME_THERE) return { outputs };
+  if (outputs.length === 0) return null;
+
+  const cause = sync === false ? '`sync` false' : 'cwd "~"';
+  throw badArgument(`\`outputs\` brings files back, and with ${cause} no files travel`);
 }

@@ -1,7 +1,6 @@
 // The MCP tools that run commands, one at a time or as a batch.
 import { assert, messageOf } from '../../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../../client/batch/halt.ts';
-import type { JobTemplate } from '../../client/job-spec.ts';
 import { nullIfRefused, type RunReport } from '../../client/run-reports.ts';
 import { countedFailureTexts } from '../../jobs/rules/tries/try-texts.ts';
 import { askSplitOffer, withSplitNotices } from '../../split/offer-requests.ts';
@@ -107,7 +106,6 @@ async function resultOfOne(
   const reported = await job.finish(entry.outcome.run);
   const notices = [
     ...failedElsewhereNotices(reported, plan.daemon.ownName),
-    ...missingDirectoryNotices(reported, plan.template),
     ...reported.notices,
     ...(await lackingVariableNotices([entry], plan, call)),
   ];
@@ -225,11 +223,6 @@ function failedElsewhereNotices(run: RunReport, ownName: string): string[] {
   if (!hasFailed || isRouted !== true || node === ownName || 'tests' in run) return [];
   const isSaidAlready = countedFailureTexts(node ?? '').some((text) => run.notices.includes(text));
   return isSaidAlready ? [] : [`this ran on ${node}; auto_route false runs it here`];
-}
-
-function missingDirectoryNotices({ error }: RunReport, { sync, target }: JobTemplate): string[] {
-  const isMissingThere = error?.code === 'cwd_missing' && sync === null && target.kind === 'node';
-  return isMissingThere ? ['cwd "~" runs it in the home folder of that machine'] : [];
 }
 
 /** A shell line can read a variable by `$NAME`, and list them by `env` or `printenv`. */

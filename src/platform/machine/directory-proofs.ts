@@ -166,6 +166,7 @@ export class LocalDirectories {
   }
 }
 
+/** Only origins up to 1.7.0 show this. Later ones cut it off by its words, and give their own advice. */
 const SYNC_HINT =
   'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 

@@ -311,6 +311,8 @@ export const jobSpecSchema = z.object({
   shell: z.boolean().optional(),
   /** If no project is sent, the command starts in the home directory of its node. */
   in_home: z.literal(true).optional(),
+  /** The job is a call of an MCP tool, so advice names tools and their arguments in place of flags. */
+  from_mcp: z.literal(true).optional(),
   /**
    * The meshwork command whose work the job does, such as `cp a tower:`. Lists show it, and the job
    * needs no slot.

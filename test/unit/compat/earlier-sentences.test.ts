@@ -141,3 +141,13 @@ test.each([
 
   expect(jobMessageWithKinds(refusal, EARLIER_PROTOCOL)).toMatchObject({ reasons: [fields] });
 });
+
+test("a node's own advice on a folder that it lacks is cut off", () => {
+  const cause = 'the directory "/work" does not exist on that node';
+  const text = `${cause}. Files go along with a project alone: run \`git init\` in that folder`;
+  const refusal = { t: 'job.refused', reasons: [{ code: 'cwd_missing', text }] } as JobMessage;
+
+  expect(jobMessageWithKinds(refusal, PRESENT_PROTOCOL)).toMatchObject({
+    reasons: [{ text: cause }],
+  });
+});

@@ -55,6 +55,8 @@ describe('cluster_bash', () => {
     { mem: 'much' },
     { sync: false, outputs: ['a'] },
     { cwd: '~', sync: false },
+    { cwd: '~' },
+    { command: 'uptime', cwd: '~', outputs: ['a'] },
   ])('cluster_bash refuses %j', async (asked) => {
     const result = await clusterBash(of(new FakeDaemon())).run(
       { command: 'make', ...asked },

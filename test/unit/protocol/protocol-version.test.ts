@@ -57,6 +57,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.spec.ports',
   'request:params.spec.shell',
   'request:params.spec.typed',
+  'request:params.spec.from_mcp',
   'request:params.spec.unrecorded',
   'request:params.spec.group',
   'request:params.spec.locks',

@@ -1,4 +1,5 @@
 // Turns a submitted job into what the scheduler needs to place it.
+import { homedir } from 'node:os';
 import {
   captureContext,
   type EnvironmentNeeds,
@@ -10,6 +11,7 @@ import { installerAmong } from '../../../commands/rules/line-needs.ts';
 import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
+import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { isRunToBuild } from '../../../commands/rules/purpose.ts';
 import {
@@ -29,6 +31,7 @@ import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.t
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
+import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, nodesWithFullDisk, trackedSpecOf } from '../../rules/tries/first-try.ts';
 import { checkCommand } from './check-command.ts';
@@ -117,6 +120,7 @@ export async function prepareJob(
     job,
     command: spec.command,
     cwd,
+    ...(mayStartInHome(findings) && { mayStartInHome: true }),
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
     ...(command.mayRunTwice && { isCheckOrBuild: true }),
@@ -149,6 +153,7 @@ async function requestForPlacement(
     spec.requires.memory_bytes === null ? context.history.memoryOf(spec.cwd, spec.command) : null;
   const { locks, settingsFault } = await locksOf(command);
   const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
+  const folderAdvice = folderAdviceOf(command, project);
 
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
@@ -160,9 +165,27 @@ async function requestForPlacement(
     ...(locks.length > 0 && { locks }),
     ...(needsNewer !== undefined && { needsNewer }),
     ...(project.syncTerms !== null && { workspace: project.syncTerms }),
+    ...(folderAdvice !== null && { folderAdvice }),
     ...(reasonToStay !== null && { reasonToStay }),
   };
   return { placement, settingsFault };
+}
+
+/** Null if the folder is sent, or if the command would stay here in a project, too. */
+function folderAdviceOf(
+  { spec, routing }: ExaminedCommand,
+  project: ExaminedProject,
+): string | null {
+  if (project.roots !== null || !project.hasNodeToGoTo) return null;
+
+  const toSend = howToSendFolder(spec, homedir());
+  const toUseHome = routing.isPlacedByUser ? howToUseHome(spec) : null;
+  return toUseHome === null ? toSend : `${toSend}. Or ${toUseHome}`;
+}
+
+function mayStartInHome({ command: { spec, routing }, project }: Findings): boolean {
+  if (!routing.isPlacedByUser || project.syncTerms !== null) return false;
+  return (spec.group?.commands ?? [spec.command]).every(onlyAsksAboutMachine);
 }
 
 /** What placement learns from a job's command and options alone. */

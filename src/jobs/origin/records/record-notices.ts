@@ -1,5 +1,6 @@
 // Decides which notices the record of a job has, and keeps their list within its bounds.
 import { homedir } from 'node:os';
+import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import { getsNotice } from '../../../commands/rules/reasons-to-stay.ts';
 import {
   type JobRecord,
@@ -11,6 +12,7 @@ import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { JobEnded, Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, countOf, escapeControls, holdsPath } from '../../../util/index.ts';
+import { howToSendFolder } from '../../rules/folder-advice.ts';
 import { hasPendingChanges } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';
 import type { RecordContext } from './record-context.ts';
@@ -96,10 +98,11 @@ export function noticesFromExecutor(ended: JobEnded, name: string): string[] {
 
 /**
  * Warns that a named node ran the job in a folder of its own. The user expects that for a shell,
- * with `--no-sync`, and in the home directory or a folder above it.
+ * with `--no-sync`, and in the home directory or a folder above it. To a line that only asks about
+ * the machine, it makes no difference.
  */
 export function otherFolderNotices(
-  { cwd, sync, shell }: Pick<JobSpec, 'cwd' | 'sync' | 'shell'>,
+  spec: JobSpec,
   {
     name,
     cwd: cwdThere,
@@ -107,11 +110,11 @@ export function otherFolderNotices(
   }: Pick<AttemptPlace, 'name' | 'cwd' | 'isOtherDirectory'>,
 ): readonly string[] {
   if (isOtherDirectory !== true) return [];
-  const isExpected = shell === true || sync === null || holdsPath(cwd, homedir());
-  if (isExpected) return [];
+  const isExpected = spec.shell === true || spec.sync === null || holdsPath(spec.cwd, homedir());
+  if (isExpected || (spec.group?.commands ?? [spec.command]).every(onlyAsksAboutMachine)) return [];
 
   const text = `this folder is in no project: ${name} used its own ${cwdThere}, and what changed there stays there`;
-  return [`${text}. \`git init\` or \`--sync .\` sends yours`];
+  return [`${text}. ${howToSendFolder(spec, homedir())}`];
 }
 
 const asRecorded = (notice: string): string => bounded(notice, NOTICE_CHARS_MAX);

@@ -91,10 +91,16 @@ export function assessNode(
   );
   return {
     node: candidate,
-    exclusions: [...exclusions, ...refused],
+    exclusions: [...exclusions, ...refused.map((reason) => withFolderAdvice(reason, request))],
     missingTools,
     platformMismatches: node.isSelf ? [] : routingReasons(node, self, request, context.rules),
   };
+}
+
+function withFolderAdvice(reason: Reason, { folderAdvice }: PlacementRequest): Reason {
+  const isAboutFolder = reason.code === 'cwd_missing' || reason.code === 'files';
+  if (!isAboutFolder || folderAdvice === undefined) return reason;
+  return { ...reason, text: `${reason.text}. ${folderAdvice}` };
 }
 
 /**

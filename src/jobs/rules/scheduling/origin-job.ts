@@ -33,6 +33,8 @@ export interface Submission {
   readonly job: JobId;
   readonly command: Command;
   readonly cwd: CwdEvidence;
+  /** The command only asks about the machine, so a node that lacks `cwd` may use its home. */
+  readonly mayStartInHome?: true;
   readonly placement: PlacementRequest;
   readonly variables?: readonly string[];
   readonly settings?: JobMessageOf<'job.reserve'>['settings'];

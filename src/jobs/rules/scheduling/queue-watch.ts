@@ -3,6 +3,7 @@
 import { GROUP_MS_MIN } from '../../../protocol/jobs/groups.ts';
 import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Rejection } from './candidate.ts';
+import { requestInHome } from './home-fallback.ts';
 import { type Impossible, placementOf, sharedPlacements } from './job-placement.ts';
 import {
   type OriginJob,
@@ -117,6 +118,9 @@ export class QueueWatch {
 
     if (this.#maySoonBePlaceable(job, placement, nowMs))
       return this.#store({ ...job, impossibleSinceMs: job.impossibleSinceMs ?? nowMs });
+
+    const inHome = requestInHome(job);
+    if (inHome !== null) return this.#store(withSignature({ ...job, ...inHome }));
 
     this.#refuse(job, placement, nowMs);
     return null;

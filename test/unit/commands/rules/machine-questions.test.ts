@@ -182,7 +182,9 @@ it('a command after a line break counts', () => {
 it.each([
   { argv: ['uptime'], asks: true },
   { argv: ['df', '-h', '/'], asks: true },
-  { argv: ['echo', '*'], asks: true },
+  { argv: ['grep', '*', '/proc/cpuinfo'], asks: true },
+  { argv: ['true'], asks: false },
+  { argv: ['echo', 'hello'], asks: false },
   { argv: ['hostname', 'NEW'], asks: false },
   { argv: ['hostname', ''], asks: false },
   { argv: ['cat', '/etc/os-release /etc/issue'], asks: false },

@@ -1,0 +1,24 @@
+// Words what a caller can do about a folder whose files are not sent. The origin does that, since
+// only it knows the caller, the line, and whether the folder could be a project.
+import { mayAdviseHome } from '../../commands/rules/machine-questions.ts';
+import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
+import { holdsPath } from '../../util/index.ts';
+
+type Call = Pick<JobSpec, 'command' | 'cwd' | 'sync' | 'from_mcp'>;
+
+/** A model is to ask first, since the folder may be large, or hold what its user would not send. */
+export function howToSendFolder({ cwd, sync, from_mcp: isModel }: Call, home: string): string {
+  if (holdsPath(cwd, home)) return "A home folder is never sent, so work in a project's folder";
+  if (sync === null)
+    return `A project's files are sent only without ${isModel ? 'sync=false' : '--no-sync'}`;
+  return isModel
+    ? 'An empty .meshwork.toml here would send this whole folder: ask your user first'
+    : '`--sync .` sends this whole folder';
+}
+
+/** Nothing comes back from a node's home, so that is advised only for a line that may be meant for it. */
+export function howToUseHome({ command, from_mcp: isModel }: Call): string | null {
+  if (!mayAdviseHome(command)) return null;
+  const option = isModel ? 'offload_to with cwd "~"' : '`--cwd ~`';
+  return `${option} runs the command in that node's home, on its own files`;
+}
