@@ -369,13 +369,13 @@ function toCallResult(
 /** What the model reads about the server as a whole. Clients cut it off after 2,048 characters. */
 export const INSTRUCTIONS = `meshwork runs commands on the best of the user's own machines, which may be this one, as if they ran here.
 
-Use cluster_bash for builds, tests, compilers, type checks and linters over about 5 s, unless you were told that meshwork already routes your shell's commands: then type them as usual. Use the plain shell for git, servers, watchers, package installs and quick commands. Use cluster_bash for docker or podman if that shell lacks them. Use parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines.
+Use cluster_bash for builds, tests, type checks and linters over about 5 s, unless you were told that meshwork already routes your shell's commands: then type them as usual. Use the plain shell for git, servers, watchers, installs and quick commands. Use cluster_bash for docker or podman if that shell lacks them, parallel_execute for many independent commands, offload_to where the user names a machine, cluster_status to see the machines.
 
 - Pass an absolute cwd inside the project.
 - Shell state does not persist: cd, variables and functions last for one command. stdin is empty. What a command leaves running is ended when it exits.
-- Unknown scripts stay here until one run has computed for 5 s. A command leaves only for a machine of the same platform and tool versions. The project's files go along, uncommitted edits included, and what the command changes comes back. changes lists what returned, what is held back and what was left there (outputs brings it). job_diff shows it, job_undo takes it back.
+- cluster_bash keeps unknown scripts here until one run has computed for 5 s; parallel_execute sends them out at once. A command leaves only for a machine of the same platform and tool versions. The project's files go along, uncommitted edits included, and what the command changes comes back. changes lists what returned, what is held back and what was left there (outputs brings it). job_diff shows it, job_undo takes it back.
 - Read notices before you trust a pass or a failure. executed_on and route say where it ran and why.
-- When a failure on another machine concerns missing tools, variables, files or localhost, run it again with auto_route false before you edit code.
-- state "running" or "queued": the command took longer than wait_s and goes on. Do not start it again: job_output with its job_id, until "end" and tail gives its exit code and last lines. background true returns the id at once. A call that timed out at the client goes on, too: job_list finds its id. job_cancel ends a job.
-- isError: meshwork refused or failed; a command that fails by itself has its return_code. reason "timeout": longer than timeout_s (default 3600, execution alone). reason "unknown" or "lost": it may have run; look before you run it again.
-- Long output keeps its beginning and end. job_output with grep searches all of it.`;
+- If a failure on another machine concerns missing tools, variables, files or localhost, run it again with auto_route false before you edit code.
+- state "running" or "queued": it took longer than wait_s and goes on. Do not start it again: job_output with its job_id, until "end" and tail gives its exit code and last lines. background true returns the id at once. A call that timed out at the client goes on, too: job_list finds its id. job_cancel ends a job.
+- isError: meshwork refused or failed; a command that fails by itself has its return_code. reason "timeout": it ran longer than timeout_s (default 3600). reason "unknown" or "lost": it may have run; look before you run it again.
+- Long output keeps its start and end. job_output with grep searches all of it.`;

@@ -77,6 +77,7 @@ describe('the MCP server', () => {
       'auto_route false',
       'unknown',
       'job_output',
+      'parallel_execute sends them',
     ]) {
       expect(instructions).toContain(word);
     }
@@ -93,6 +94,14 @@ describe('the MCP server', () => {
       expect(tool.description?.length, tool.name).toBeGreaterThan(100);
       expect(tool.description?.length, tool.name).toBeLessThan(2000);
     }
+  });
+
+  it.each([
+    { tool: 'parallel_execute', says: 'even an unknown script' },
+    { tool: 'offload_to', says: 'cwd "~"' },
+  ])('the description of $tool has the words $says', async ({ tool, says }) => {
+    const { tools } = await session.client.listTools();
+    expect(tools.find(({ name }) => name === tool)?.description).toContain(says);
   });
 
   it('the MCP server gives a schema for the result of every tool', async () => {
