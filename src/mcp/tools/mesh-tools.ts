@@ -4,6 +4,7 @@ import { withCdAsCwd } from './cd-as-cwd.ts';
 import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
 import { bashArguments, noArguments } from './run-arguments.ts';
 import { defineTool } from '../tool.ts';
+import { withoutMinorTools } from '../results/minor-tools.ts';
 import { explainSchema, statusSchema } from '../results/result-schemas.ts';
 import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, briefError } from '../results/brief-fields.ts';
 import {
@@ -21,7 +22,7 @@ const NEARBY_MAX = 50;
 export const clusterStatus = defineTool({
   name: 'cluster_status',
   title: 'Machines of the mesh and their load',
-  description: `Lists the user's machines with their platform, load, free slots and tools. cluster_bash chooses without it.`,
+  description: `Lists the user's machines with their platform, load, free slots and main tools. cluster_bash chooses without it.`,
   arguments: noArguments,
   outputSchema: statusSchema,
   readOnly: true,
@@ -35,7 +36,8 @@ export const clusterStatus = defineTool({
   },
   answer: async (_, { connection, client }) => {
     const report = await connection.ask(({ api }) => api.call('status', {}));
-    const document = statusDocument(report, client.resultCharsMax);
+    const shown = client.showsResultsToModel ? withoutMinorTools(report) : report;
+    const document = statusDocument(shown, client.resultCharsMax);
     return { document, summary: withoutRepeats(document) };
   },
 });

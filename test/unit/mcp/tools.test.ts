@@ -5,7 +5,7 @@ import {
   explainDocument,
   statusDocument,
 } from '../../../src/mcp/tools/mesh-tools.ts';
-import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
+import { clientNamed, RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
 import type { ToolResult } from '../../../src/mcp/tool.ts';
 import type {
@@ -277,6 +277,29 @@ describe('cluster_status', () => {
     expect(keys(10)).toContain('capabilities');
     expect(keys(11)).not.toContain('capabilities');
     expect(keys(11)).toContain('labels');
+  });
+
+  async function statusWithTools(clientName: string): Promise<ToolResult> {
+    const nodes = [
+      node(0, { capabilities: ['tool:ar', 'tool:gcc', 'tool:nm', 'tool:tar'] }),
+      node(1, { capabilities: ['tool:ar', 'tool:docker', 'tool:gcc', 'tool:strip', 'gpu'] }),
+    ];
+    const daemon = new FakeDaemon(undefined, { status: () => ({ ...status(2), nodes }) });
+    return clusterStatus(of(daemon)).run({}, { ...quiet(), client: clientNamed(clientName, {}) });
+  }
+
+  it('cluster_status shows a model only the tools by which a machine is chosen', async () => {
+    expect((await statusWithTools('claude-code')).summary).toMatchObject({
+      all_have: ['tool:gcc'],
+      nodes: [{ also_has: [] }, { also_has: ['tool:docker', 'gpu'] }],
+    });
+  });
+
+  it('cluster_status shows every tool to any other client', async () => {
+    expect(await statusWithTools('script')).toMatchObject({
+      document: { nodes: [{ capabilities: ['tool:ar', 'tool:gcc', 'tool:nm', 'tool:tar'] }, {}] },
+      summary: { all_have: ['tool:ar', 'tool:gcc'] },
+    });
   });
 
   /** Every other node is reachable, but not this one. */
