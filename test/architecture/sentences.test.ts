@@ -34,6 +34,7 @@ const READERS: Readonly<Record<string, string>> = {
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
 
   'commands/rules/files/word-uses.ts': 'looks into a list of kinds, whose names have two words',
+  'mcp/results/said-once.ts': 'compares two texts to drop a repeat, whatever their words are',
 };
 
 function looksIntoSentence(file: string): boolean {

@@ -1,6 +1,7 @@
 // Shortens a result for a model, which pays for every word: fields that are empty, that say what
 // others say, or that have the expected value are left out, and ids are shortened.
 import { isTable, JOB_ID_CHARS } from '../../util/index.ts';
+import { saidOnce } from './said-once.ts';
 import type { JsonDocument } from './shown-text.ts';
 
 /** For each field: whether it is left out of this document. */
@@ -56,15 +57,17 @@ export const resultText = (document: JsonDocument): string =>
   JSON.stringify(condensed(document, OMITTED_IN_TEXT));
 
 /** The result for a client that shows it to a model as it is. */
-export function formForModels(document: JsonDocument): JsonDocument {
+export const formForModels = (document: JsonDocument): JsonDocument =>
+  shortForm(saidOnce(document));
+
+/** An entry of a batch in the short form. Its repeats stay until all entries can be compared. */
+export const entryForModels = (run: JsonDocument): JsonDocument => shortForm({ ...run, cwd: null });
+
+function shortForm(document: JsonDocument): JsonDocument {
   const short = condensed(document, OMITTED_FOR_MODELS);
   const first = FIRST_FIELDS.filter((key) => key in short).map((key) => [key, short[key]]);
   return { ...Object.fromEntries(first), ...short };
 }
-
-/** An entry of a batch, as `formForModels` will show it. */
-export const entryForModels = (run: JsonDocument): JsonDocument =>
-  formForModels({ ...run, cwd: null });
 
 /** The JSON Schema that the short forms of a schema's documents fit: any field may be missing. */
 export function withOptionalFields(schema: JsonDocument): JsonDocument {
