@@ -1,12 +1,14 @@
 // Takes a job from the scheduler's result to its final record. A job ends in this order: its
 // changes come home, its record is written, and only then its executor may forget it.
+import { homedir } from 'node:os';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
-import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
+import { type AttemptKey, cliCommand, type JobId, namesOf } from '../../util/index.ts';
+import { howToSendFolder } from '../rules/folder-advice.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -56,7 +58,7 @@ type Returns = ProjectSync['returns'];
 export class OriginEnds {
   readonly #shared: SharedState;
   readonly #recurringNotices = new RepeatedNotices();
-  readonly #noticesOnPrograms = new RepeatedNotices(Infinity);
+  readonly #singleNotices = new RepeatedNotices(Infinity);
 
   constructor(shared: SharedState) {
     this.#shared = shared;
@@ -314,7 +316,19 @@ export class OriginEnds {
     if (olderPrograms === undefined || !hasPassed(outcomeOfTry(active, ended))) return [];
     const { job, spec } = active;
     const build = `${this.#shared.history.placeOf(spec.cwd).root} ${olderPrograms.builtHereUs}`;
-    return this.#noticesOnPrograms.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
+    return this.#singleNotices.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
+  }
+
+  /** Tells each session once why the commands of a folder stay on this overloaded machine. */
+  #unsentFolderNotices({ job, spec }: ActiveJob, result: JobResult): string[] {
+    const { kind, idleWithoutFolder = [] } = result;
+    if (kind !== 'ended' || idleWithoutFolder.length === 0 || spec.sync === null) return [];
+
+    // The names are no part of the key, since another idle node is no news.
+    const remedy = howToSendFolder(spec, homedir());
+    if (this.#singleNotices.takeDue(job, spec, spec.cwd, [remedy], nowMs()).length === 0) return [];
+    const cause = `this folder is in no project, so it is not sent to ${namesOf(idleWithoutFolder)}`;
+    return [`ran here, although this machine is overloaded: ${cause}. ${remedy}`];
   }
 
   /** Each failure that prints the tree's path is told, but not each build that bundles it. */
@@ -348,7 +362,7 @@ export class OriginEnds {
       job,
       environment: active.environment,
       noticesIfFailed: possibleCausesOfFailure(active),
-      notices: noticesOf(active),
+      notices: [...noticesOf(active), ...this.#unsentFolderNotices(active, result)],
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>
         this.#recurringNotices.takeDue(job, spec, projectAndNode, notices, nowMs()),

@@ -58,6 +58,7 @@ export interface OriginJob {
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
   readonly keptHereBy?: ReasonToStay | undefined;
+  readonly idleWithoutFolder?: readonly string[] | undefined;
 }
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {

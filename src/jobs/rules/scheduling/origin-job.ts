@@ -216,6 +216,8 @@ export type JobResult = JobEnd & {
   readonly route: string;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
+  /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
+  readonly idleWithoutFolder?: readonly string[];
   readonly automatic: boolean;
   readonly reruns: readonly string[];
 };

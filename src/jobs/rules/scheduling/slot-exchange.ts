@@ -3,6 +3,7 @@ import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
 import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { NodeId } from '../../../util/index.ts';
 import { AnswerTimes } from './answer-times.ts';
+import { idleNodesWithoutFolder } from './idle-without-folder.ts';
 import { type OriginJob, termsOf, waitsForRestart, withRefusal } from './job-table.ts';
 import type { AttemptPlace, OriginJobState } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
@@ -48,8 +49,12 @@ export class SlotExchange {
       askedAtMs: nowMs,
       deadlineMs: nowMs + this.#answerTimes.timeLimitMs(id, nowMs),
     };
+    const comesBackHere = node.isSelf && job.refusals.size > 0;
+    const idleWithoutFolder = comesBackHere
+      ? idleNodesWithoutFolder(job, this.#shared.candidates())
+      : undefined;
     this.#shared.move(
-      { ...job, route, keptHereBy: node.keptHereBy },
+      { ...job, route, keptHereBy: node.keptHereBy, idleWithoutFolder },
       reserving,
       `asks ${name} for a slot`,
     );
