@@ -70,6 +70,9 @@ export class Launchd implements ServiceHost {
     if (isLoaded && (await this.state()).pid !== null) return;
     const words = isLoaded ? ['kickstart', this.#target] : ['bootstrap', this.#domain, this.file];
     mustSucceed('launchctl', await launchctl(...words), 'daemon_start_failed');
+    // While an update of macOS is staged, launchd leaves a job pending that it has just loaded.
+    // Otherwise the job runs already, so a failure here means nothing: the caller waits for the daemon.
+    if (!isLoaded) await launchctl('kickstart', this.#target);
   }
 
   /**

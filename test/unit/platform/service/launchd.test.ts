@@ -71,8 +71,20 @@ it('an agent of launchd is unloaded before it is enabled', async () => {
 });
 
 it('an agent of launchd is started by loading it into the session of the screen', async () => {
-  const { service, callsToStart, domain, file } = await macWithRunningService();
-  expect(callsToStart).toEqual([`bootstrap ${domain} ${file}`]);
+  const { service, callsToStart, domain, file, target } = await macWithRunningService();
+  expect(callsToStart).toEqual([`bootstrap ${domain} ${file}`, `kickstart ${target}`]);
+  expect(await service.state()).toEqual({ enabled: true, pid: 4711 });
+});
+
+it('an agent that launchd leaves pending, as while an update of macOS is staged, is started', async () => {
+  const { service } = await macWithService('[ $1 != bootstrap ] || { : > "$HOME/loaded"; exit; }');
+  await service.start();
+  expect(await service.state()).toEqual({ enabled: true, pid: 4711 });
+});
+
+it('an agent that launchd has started by loading it needs no successful kickstart', async () => {
+  const { service } = await macWithService('[ $1 != kickstart ] || exit 1');
+  await service.start();
   expect(await service.state()).toEqual({ enabled: true, pid: 4711 });
 });
 
