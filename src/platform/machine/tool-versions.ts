@@ -20,7 +20,7 @@ export interface ToolCaller {
 }
 
 /** Folders in which version managers put shims, which choose a version when they are run. */
-const SHIM = /\/(?:shims|\.cargo\/bin|\.volta\/bin)\/[^/]+$/;
+const SHIM = /\/(?:shims|\.cargo\/bin|opt\/rustup\/bin|\.volta\/bin)\/[^/]+$/;
 const MANAGER_VARIABLE = /^(?:PYENV|RBENV|NODENV|GOENV|JENV|ASDF|MISE|RUSTUP|VOLTA)_/;
 const RUST_TOOLS = new Set(['cargo', 'rustc']);
 const ANSWERS_KEPT_MAX = 512;

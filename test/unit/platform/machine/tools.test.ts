@@ -233,13 +233,14 @@ describe('versions', () => {
   });
 
   it.each([
-    { variable: 'HOME', file: '.rustup/settings.toml' },
-    { variable: 'RUSTUP_HOME', file: 'settings.toml' },
+    { bin: '.cargo/bin', variable: 'HOME', file: '.rustup/settings.toml' },
+    { bin: '.cargo/bin', variable: 'RUSTUP_HOME', file: 'settings.toml' },
+    { bin: 'homebrew/opt/rustup/bin', variable: 'HOME', file: '.rustup/settings.toml' },
   ])(
-    'cargo is asked again once rustup has changed $file in $variable',
-    async ({ variable, file }) => {
+    'cargo in $bin is asked again once rustup has changed $file in $variable',
+    async ({ bin, variable, file }) => {
       const root = folder();
-      const shim = writeScript(join(root, '.cargo/bin/cargo'), `cat '${join(root, file)}'`);
+      const shim = writeScript(join(root, bin, 'cargo'), `cat '${join(root, file)}'`);
       const versions = asking({ [variable]: root });
       const caller = { env: {}, cwd: root, pins: {} };
       writeTree(root, { [file]: '1.95.0' });
