@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
-import { dirname, join } from 'node:path';
+import { dirname, join, relative } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { launcherOf, renewLauncher } from '../../../../src/cli/add/launcher.ts';
 import type { MachineSurvey } from '../../../../src/cli/add/survey/machine-survey.ts';
@@ -59,5 +59,35 @@ describe('after nvm has replaced Node.js', () => {
     onTestFinished(() => void (process.execPath = execPath));
     process.execPath = gone;
     expect(outputOf(...lastingNode(cli), cli, 'up')).toBe('up\n');
+  });
+});
+
+describe('the search for Node.js', () => {
+  const MISE = 'home/.local/share/mise/installs/node/22.1.0/bin/node';
+  const NVM = 'home/.nvm/versions/node/v22.1.0/bin/node';
+
+  /** What the search finds on a machine that has only these, with Homebrew's folders moved into it. */
+  function foundAmong(...nodes: readonly string[]): string {
+    const root = join(folder(), 'a machine');
+    for (const node of nodes) writeScript(join(root, node), 'exit 0');
+    const script = readFileSync('src/platform/service/find-node.sh', 'utf8').replaceAll(
+      / (?=\/usr\/local\/|\/opt\/homebrew\/)/g,
+      ' "$$ROOT"',
+    );
+    const env = { ROOT: root, HOME: join(root, 'home'), PATH: root };
+    return relative(root, spawnSync('/bin/sh', ['-c', script], { env }).stdout.toString().trim());
+  }
+
+  it.each([
+    MISE,
+    'home/.asdf/installs/nodejs/22.1.0/bin/node',
+    'opt/homebrew/opt/node@22/bin/node',
+    'usr/local/opt/node@22/bin/node',
+  ])('the search finds %s', (node) => {
+    expect(foundAmong(node)).toBe(node);
+  });
+
+  it("the search prefers nvm's Node.js to that of mise", () => {
+    expect(foundAmong(MISE, NVM)).toBe(NVM);
   });
 });
