@@ -1,7 +1,7 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { MANUAL_PAGES } from '../fixtures/manual-pages.ts';
+import { blocksOf, commandsOf, MANUAL_PAGES } from '../fixtures/manual-pages.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
 const ARCHITECTURE_COLUMNS_MAX = 140;
@@ -44,6 +44,20 @@ it.each(PAGES)('%s names only files and headings that exist', (page) => {
 it('the README links to every page of the manual', () => {
   const readme = textOf('README.md');
   expect(MANUAL_PAGES.filter((page) => !readme.includes(`](${page})`))).toEqual([]);
+});
+
+/** Quoted text, or a character after a backslash. */
+const QUOTED = /'[^']*'|"(?:\\.|[^"\\])*"|\\./gs;
+const hasComment = (command: string): boolean => /(^|[\s;&|(])#/.test(command.replace(QUOTED, 'x'));
+
+it('no block of commands has a comment, since `#` begins none at the prompt of zsh', () => {
+  const commented = [...PAGES, 'integrations/claude/skills/meshwork/SKILL.md'].flatMap((page) =>
+    blocksOf(page)
+      .flatMap(commandsOf)
+      .filter(({ command }) => hasComment(command))
+      .map(({ command }) => `${page}: ${command}`),
+  );
+  expect(commented, 'explain beside the block').toEqual([]);
 });
 
 /** A page, as in `docs/a.md`, `docs/a.md#heading` or `"Heading" in docs/a.md`. */
