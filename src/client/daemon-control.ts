@@ -24,6 +24,7 @@ import {
   MALLOC_ARENAS,
   mergedFlags,
   settingsOfEnv,
+  V8_FLAGS,
 } from '../settings/daemon-flags.ts';
 import type { SystemService } from './system-service.ts';
 import { ensureHome } from '../settings/ensure-home.ts';
@@ -236,11 +237,17 @@ function withStoredSettings(
   };
 }
 
-function startDetached(home: Home, options: LaunchOptions): Starting {
+async function startDetached(home: Home, options: LaunchOptions): Promise<Starting> {
+  // These modules are imported only here, since most commands start no daemon.
+  const { acceptedFlags } = await import('../platform/service/accepted-flags.ts');
+  const { nodeForChildren } = await import('../platform/service/lasting-node.ts');
+  const node = nodeForChildren();
+  const v8Flags = await acceptedFlags(node, V8_FLAGS);
+
   const reportFd = openSync(home.startReport, 'w', 0o600);
   const words = daemonArguments(options.cliPath, home, ['--detached-child', ...options.flags]);
   const stdio: StdioOptions = ['ignore', 'ignore', reportFd];
-  const child = spawn(process.execPath, words, {
+  const child = spawn(node, [...v8Flags, ...words], {
     detached: true,
     stdio,
     cwd: '/',

@@ -3,7 +3,8 @@ import { hash } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
-import { lastingNode } from '../platform/service/lasting-node.ts';
+import { startWithAccepted } from '../platform/service/accepted-flags.ts';
+import { lastingNode, sameNode } from '../platform/service/lasting-node.ts';
 import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
 import type {
@@ -17,7 +18,7 @@ import { fileFault } from '../platform/files/file-fault.ts';
 import { NO_ACCESS, textIn } from '../platform/files/if-there.ts';
 import { replaceFile, temporaryOf, writeTemporary } from '../platform/files/replace-file.ts';
 import { system } from '../platform/system/this-system.ts';
-import { daemonArguments, MALLOC_ARENAS } from '../settings/daemon-flags.ts';
+import { daemonArguments, MALLOC_ARENAS, V8_FLAGS } from '../settings/daemon-flags.ts';
 import { type Home, isDefaultHome } from '../settings/home-paths.ts';
 import { missingFolders, noteMadeFolders, tidyMadeFolders } from '../settings/made-folders.ts';
 import { writeJsonFile } from '../platform/files/json-file.ts';
@@ -183,6 +184,13 @@ export class SystemService {
     return this.#fileText() === this.host.textOf(command);
   }
 
+  /** Whether the file starts this program, be it in the words of 1.7.0, which has no probe. */
+  startsProgram(cliPath: string): boolean {
+    const earlierNode = [...this.#nodeWords(cliPath), ...V8_FLAGS];
+    const earlier = this.#commandOf(this.#recordOf({ cliPath }), cliPath, earlierNode);
+    return this.isCurrent({ cliPath }) || this.#fileText() === this.host.textOf(earlier);
+  }
+
   /**
    * Writes the file and has the manager read it.
    * @throws MeshError `refused`, `io`
@@ -238,9 +246,13 @@ export class SystemService {
     return `the service runs ${node}: after you remove that version of Node.js, \`${cliCommand('up')}\` gives it the one in use`;
   }
 
-  /** A service of launchd is Node.js itself, since macOS gives its permissions to that program. */
+  /** A service of launchd keeps its Node.js, since macOS gives its permissions to that program. */
   get #looksForNode(): boolean {
     return this.host.manager === 'systemd';
+  }
+
+  #nodeWords(cliPath: string, start?: string): string[] {
+    return this.#looksForNode ? lastingNode(stablePath(cliPath), start) : sameNode(start);
   }
 
   async #writeAndLoad(text: string, record: ServiceRecord): Promise<void> {
@@ -274,10 +286,12 @@ export class SystemService {
   }
 
   /** @throws MeshError `bad_argument` if a word or variable has a control character */
-  #commandOf({ flags, env, path }: ServiceRecord, cliPath: string): ServiceCommand {
-    const program = stablePath(cliPath);
-    const node = this.#looksForNode ? lastingNode(program) : [stablePath(process.execPath)];
-    const words = [...node, ...daemonArguments(program, this.#home, flags)];
+  #commandOf(
+    { flags, env, path }: ServiceRecord,
+    cliPath: string,
+    node = this.#nodeWords(cliPath, startWithAccepted(V8_FLAGS)),
+  ): ServiceCommand {
+    const words = [...node, ...daemonArguments(stablePath(cliPath), this.#home, flags)];
     const variables = {
       PATH: stableSearchPath(path),
       [MALLOC_ARENAS.name]: MALLOC_ARENAS.value,

@@ -9,6 +9,8 @@ import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
 import { lockHolder } from '../platform/storage/instance-lock.ts';
 import { groupsOfProcess } from '../platform/machine/exec-user.ts';
+import { acceptedFlags } from '../platform/service/accepted-flags.ts';
+import { nodeForChildren } from '../platform/service/lasting-node.ts';
 import { sharesControlGroup } from './control-groups.ts';
 import { type ClientOptions, RunnerClient, type RunnerDifference } from './runner-client.ts';
 import { watchChild, type WatchedProcess, watchPid } from './watched-process.ts';
@@ -131,17 +133,19 @@ async function end(runner: WatchedProcess): Promise<void> {
 
 async function spawnRunner(options: RunnerOptions): Promise<RunnerClient> {
   const { runnerPath, socketPath, logPath, patience = DEFAULT_TIMEOUTS, instance } = options;
+  const node = nodeForChildren();
+  const v8Flags = await acceptedFlags(node, [YOUNG_SPACE]);
   const logFd = openLog(logPath);
   const env = Object.fromEntries(INHERITED_NAMES.map((name) => [name, process.env[name]]));
   const args = [
-    YOUNG_SPACE,
+    ...v8Flags,
     runnerPath,
     socketPath,
     String(patience.reconnectMs),
     String(patience.stopGraceMs),
     ...(instance === undefined ? [] : [instance]),
   ];
-  const child = spawn(process.execPath, args, {
+  const child = spawn(node, args, {
     cwd: '/',
     detached: true,
     env: { ...env, STARTED_BY: `${ownLaunchdJob()} ${ownNodeJs()}` },

@@ -23,26 +23,19 @@ const GROWTH = '--heap-growing-percent=60';
  * (measured).
  */
 const SWEEPING = '--no-concurrent-array-buffer-sweeping';
+export const V8_FLAGS: readonly string[] = [YOUNG_SPACE, OLD_SPACE, GROWTH, SWEEPING];
 /**
  * Without this, glibc keeps freed memory for each of a dozen threads: 10 to 20 MB after a large
  * project (measured).
  */
 export const MALLOC_ARENAS = { name: 'MALLOC_ARENA_MAX', value: '2' } as const;
 
-/** What Node.js is given to run a daemon, by `up` or by the system's service manager. */
+/**
+ * What Node.js is given to run a daemon, by `up` or by the system's service manager, after those of
+ * V8_FLAGS that it accepts.
+ */
 export function daemonArguments(cliPath: string, home: Home, flags: readonly string[]): string[] {
-  return [
-    YOUNG_SPACE,
-    OLD_SPACE,
-    GROWTH,
-    SWEEPING,
-    cliPath,
-    '--home',
-    home.path,
-    'up',
-    '--foreground',
-    ...flags,
-  ];
+  return [cliPath, '--home', home.path, 'up', '--foreground', ...flags];
 }
 
 export function settingsOfEnv(env: NodeJS.ProcessEnv): Record<string, string> {

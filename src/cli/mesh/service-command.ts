@@ -347,7 +347,7 @@ async function statusCommand(context: CliContext): Promise<void> {
     : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
   const hasOwnFile = service.isInstalled && !service.hasForeignFile;
-  const runsThisProgram = hasOwnFile ? service.isCurrent({ cliPath: context.cliPath }) : null;
+  const runsThisProgram = hasOwnFile ? service.startsProgram(context.cliPath) : null;
 
   const document = {
     ...serviceFacts(service),

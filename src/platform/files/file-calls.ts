@@ -6,6 +6,7 @@ import fs, { type Stats } from 'node:fs';
 import { err, messageOf, ok, type Result } from '../../util/index.ts';
 import { BLOCKED_MS, holdingThread } from './held-threads.ts';
 import { Pending } from '../pending-requests.ts';
+import { nodeForChildren } from '../service/lasting-node.ts';
 import ANSWER_CALLS from './file-calls.program.cjs' with { type: 'text' };
 
 const IN_POOL_MAX = 2;
@@ -88,7 +89,7 @@ class SpareProcess {
   }
 
   #start(): ChildProcess {
-    const child = spawn(process.execPath, ['-e', SPARE_PROGRAM], {
+    const child = spawn(nodeForChildren(), ['-e', SPARE_PROGRAM], {
       argv0: 'meshwork-files',
       cwd: '/',
       env: { ...process.env, UV_THREADPOOL_SIZE: String(SPARE_THREADS) },

@@ -4,6 +4,7 @@ import { z } from 'zod';
 import type { Logger } from '../../util/index.ts';
 import { readJsonFile, writeJsonFile } from '../files/json-file.ts';
 import { outputOnSuccess, runProgram, whyFailed } from '../run-program.ts';
+import { nodeForChildren } from '../service/lasting-node.ts';
 import PROGRAM from './core-speed.program.cjs' with { type: 'text' };
 
 /** The pauses between measurements grow, so that a bad first one is soon mended at little cost. */
@@ -71,7 +72,7 @@ export class CoreSpeed {
  */
 export async function measureCore(signal: AbortSignal): Promise<Measurement | null> {
   const end = await runProgram({
-    file: process.execPath,
+    file: nodeForChildren(),
     args: ['-e', PROGRAM],
     // A Node.js that is not linked statically may need this variable to start.
     env: { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] },

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
+import { nodeForChildren } from '../service/lasting-node.ts';
 import LIST_CARDS_SCRIPT from './list-cards.program.cjs' with { type: 'text' };
 import { readProcAsync } from '../system/proc-files.ts';
 import { system } from '../system/this-system.ts';
@@ -76,7 +77,7 @@ async function graphicsCards({
   timeoutMs = PROBE_TIMEOUT_MS,
 }: HardwareOptions): Promise<readonly string[]> {
   const args = ['-e', LIST_CARDS_SCRIPT, libraryPath('systeminformation')];
-  const text = await outputOf({ file: process.execPath, args, env, timeoutMs });
+  const text = await outputOf({ file: nodeForChildren(), args, env, timeoutMs });
   const cards = JSON.parse(text ?? '[]') as readonly {
     readonly vendor: string;
     readonly model: string;

@@ -4,6 +4,7 @@ import { access, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
+import { nodeForChildren } from '../service/lasting-node.ts';
 import { system } from '../system/this-system.ts';
 import type { ExecUser } from './exec-user.ts';
 import { hasAccountsHome, pamVariables, withSession } from './login-variables.ts';
@@ -146,7 +147,7 @@ function printCommand(marker: string): string {
   // bash functions.
   const print = system.hasProc
     ? 'PATH=$PATH:/usr/bin:/bin cat /proc/$$/environ'
-    : `"${process.execPath}" -e "${PRINT_ENVIRONMENT}"`;
+    : `"${nodeForChildren()}" -e "${PRINT_ENVIRONMENT}"`;
   return `/bin/sh -c 'echo ${marker}; ${print}; echo; echo ${marker}'`;
 }
 

@@ -175,8 +175,11 @@ async function versionByFile(name: string, path: string): Promise<string | null>
   const real = await userFiles.realpath(path);
   // …/npm/bin/npm-cli.js, …/typescript/bin/tsc, …/java-17-openjdk-amd64/bin/java
   const root = dirname(dirname(real));
-  if (name === 'node')
-    return real === (await userFiles.realpath(process.execPath)) ? process.versions.node : null;
+  if (name === 'node') {
+    // An upgrade may have removed the Node.js that runs this process.
+    const own = await whenThere(userFiles.realpath(process.execPath), NO_ACCESS);
+    return real === own ? process.versions.node : null;
+  }
   if (name === 'npm' || name === 'npx') return packageVersion(root, 'npm');
   if (name === 'tsc') return packageVersion(root, 'typescript');
   return name === 'java' || name === 'javac' ? javaVersion(root) : null;

@@ -24,14 +24,16 @@ const LINKS: readonly (readonly [folder: RegExp, link: string])[] = [
  */
 const PNPM_INSTALL = /^(.*\/v\d+)\/[^/]+\/(node_modules\/meshwork\/dist\/cli\.js)$/;
 
-const realPathOf = (path: string): string | null => ifThere(() => realpathSync(path), NO_ACCESS);
+export const realPathOf = (path: string): string | null =>
+  ifThere(() => realpathSync(path), NO_ACCESS);
+
+/** Where package managers would keep the version in use of this file. */
+export const linksOf = (path: string): string[] =>
+  LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) => path.replace(folder, link));
 
 /** Another path of the same file that survives upgrades; the path itself if there is none. */
 export function stablePath(path: string, realPath = realPathOf): string {
-  const links = LINKS.filter(([folder]) => folder.test(path)).map(([folder, link]) =>
-    path.replace(folder, link),
-  );
-  return links.find((link) => realPath(link) === path) ?? path;
+  return linksOf(path).find((link) => realPath(link) === path) ?? path;
 }
 
 /**

@@ -1,0 +1,206 @@
+import { spawnSync } from 'node:child_process';
+import { hash } from 'node:crypto';
+import { cpSync, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ensureDaemon, resolveHome } from '../../../../src/client/daemon-control.ts';
+import { SystemService } from '../../../../src/client/system-service.ts';
+import { CallDispatcher, type Operation } from '../../../../src/platform/files/file-calls.ts';
+import { currentUser } from '../../../../src/platform/machine/exec-user.ts';
+import { captureLoginEnvironment } from '../../../../src/platform/machine/login-environment.ts';
+import { ToolVersions } from '../../../../src/platform/machine/tool-versions.ts';
+import { finderOf } from '../../../../src/platform/service/lasting-node.ts';
+import type { ServiceCommand } from '../../../../src/platform/service/service-host.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
+import { silentLogger } from '../../../../src/util/log.ts';
+import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { makeRig, run } from '../../processes/runner/rig.ts';
+
+const folder = temporaryFolders();
+const { execPath: REAL_NODE, argv: REAL_ARGV } = process;
+afterEach(() => {
+  process.execPath = REAL_NODE;
+  process.argv = REAL_ARGV;
+  vi.restoreAllMocks();
+});
+
+function imitate(facts: Partial<typeof system>): void {
+  const before = { ...system };
+  onTestFinished(() => void Object.assign(system, before));
+  Object.assign(system, facts);
+}
+
+async function outputOfNewRunner(): Promise<string> {
+  const rig = await makeRig();
+  onTestFinished(() => rig.close());
+  return (await run(rig.runner, 'echo ran').result).stdout;
+}
+
+/** This process runs version 22, whose folder is gone, and Homebrew's link leads to version 24. */
+function upgradeByBrew(): void {
+  const brew = folder();
+  writeScript(join(brew, 'Cellar/node/24.0.0/bin/node'), `exec '${REAL_NODE}' "$@"`);
+  mkdirSync(join(brew, 'opt'));
+  symlinkSync('../Cellar/node/24.0.0', join(brew, 'opt/node'));
+  process.execPath = join(brew, 'Cellar/node/22.0.0/bin/node');
+}
+
+describe('after the running Node.js was removed', () => {
+  it('the version of the Node.js that replaces the running one is reported', async () => {
+    upgradeByBrew();
+    const node = writeScript(join(folder(), 'node'), 'echo v24.0.0');
+    const options = { env: {}, cwd: '/', user: null, log: silentLogger, timeoutMs: 60_000 };
+    const seen: string[] = [];
+    await new ToolVersions(options).detectAll(new Map([['node', node]]), (_, version) =>
+      seen.push(version),
+    );
+    expect(seen).toEqual(['24.0.0']);
+  });
+
+  it('a runner starts after `brew upgrade node`', async () => {
+    upgradeByBrew();
+    expect(await outputOfNewRunner()).toBe('ran\n');
+  });
+
+  it('a runner starts with a Node.js that is searched for, if no link leads to a new one', async () => {
+    const dist = folder();
+    writeTree(dist, { 'cli.js': '' });
+    cpSync('src/platform/service/find-node.sh', finderOf(join(dist, 'cli.js')));
+    process.argv = [REAL_NODE, join(dist, 'cli.js')];
+    process.execPath = join(folder(), '.nvm/versions/node/v22.0.0/bin/node');
+    expect(await outputOfNewRunner()).toBe('ran\n');
+  });
+
+  it('a runner starts with the running Node.js while that is there, although a newer one is linked', async () => {
+    upgradeByBrew();
+    const mark = join(folder(), 'mark');
+    writeScript(process.execPath, `echo 22 > '${mark}'`, `exec '${REAL_NODE}' "$@"`);
+    await outputOfNewRunner();
+    expect(readFileSync(mark, 'utf8')).toBe('22\n');
+  });
+
+  it("a Mac's login environment is read after `brew upgrade node`", async () => {
+    upgradeByBrew();
+    imitate({ hasProc: false });
+    const home = folder();
+    writeTree(home, { '.profile': 'export FROM_PROFILE=yes' });
+    const user = { ...currentUser(process.env), home, shell: '/bin/sh' };
+    const options = { user, root: folder(), daemonEnv: {}, timeoutMs: 60_000 };
+    expect((await captureLoginEnvironment(options)).env['FROM_PROFILE']).toBe('yes');
+  });
+
+  it('files are read while other calls hang, after `brew upgrade node`', async () => {
+    upgradeByBrew();
+    const { promises } = await import('node:fs');
+    const hanging = vi.spyOn(promises, 'access');
+    const releases: (() => void)[] = [];
+    hanging.mockImplementation(() => new Promise((resolve) => releases.push(resolve)));
+    onTestFinished(() => releases.forEach((release) => release()));
+    const dispatcher = new CallDispatcher();
+    const call = (operation: Operation): Promise<unknown> =>
+      new Promise((resolve, reject) =>
+        dispatcher.submit({ operation, args: ['/'], resolve, reject }),
+      );
+    void Promise.all([call('access'), call('access')]);
+    expect(await call('realpath')).toBe('/');
+  });
+});
+
+const FLAGS = [
+  '--max-semi-space-size=1',
+  '--initial-old-space-size=48',
+  '--heap-growing-percent=60',
+  '--no-concurrent-array-buffer-sweeping',
+];
+
+/** Makes this process's Node.js one that does not know a flag. */
+function refuse(flag: string): void {
+  process.execPath = writeScript(
+    join(folder(), 'a folder/node'),
+    `for word; do [ "$word" != '${flag}' ] || { echo "bad option: $word" >&2; exit 9; }; done`,
+    `exec '${REAL_NODE}' "$@"`,
+  );
+}
+
+/** A home, and a program that ends as a failed daemon does, with its flags as the message. */
+function reportingDaemon() {
+  const root = folder();
+  const report = '{ code: "refused", message: process.execArgv.join(" "), pid: process.pid }';
+  writeTree(root, { 'cli.js': `console.error(JSON.stringify(${report}))` });
+  return { home: resolveHome(join(root, 'home'), {}), cliPath: join(root, 'cli.js') };
+}
+
+function serviceOf(serviceManager: 'launchd' | 'systemd') {
+  imitate({ serviceManager });
+  const { home, cliPath } = reportingDaemon();
+  const file = join(dirname(cliPath), 'service-file');
+  const withFile = (text: string): SystemService => {
+    const record = { scope: 'user', file, flags: [], env: {}, path: '' };
+    mkdirSync(home.path, { recursive: true });
+    writeFileSync(file, text);
+    writeFileSync(home.service, JSON.stringify({ ...record, sum: hash('sha256', text, 'hex') }));
+    return new SystemService(home);
+  };
+  const service = withFile('');
+  const textOf = vi.spyOn(service.host, 'textOf');
+  service.isCurrent({ cliPath });
+  const command = textOf.mock.calls[0]?.[0] as ServiceCommand;
+  const wordsOf170 = [
+    process.execPath,
+    ...FLAGS,
+    cliPath,
+    '--home',
+    home.path,
+    'up',
+    '--foreground',
+  ];
+  const textOf170 = service.host.textOf({ ...command, words: wordsOf170 });
+  return { cliPath, command, asOf170: () => withFile(textOf170) };
+}
+
+describe.each([
+  { refused: '--heap-growing-percent=60', which: 'the flags that Node.js accepts' },
+  { refused: '--none', which: 'all flags, if Node.js accepts them' },
+])('with $refused refused', ({ refused, which }) => {
+  const message = FLAGS.filter((flag) => flag !== refused).join(' ');
+
+  it(`\`up\` starts the daemon with ${which}`, async () => {
+    refuse(refused);
+    const { home, cliPath } = reportingDaemon();
+    await expect(ensureDaemon(home, { cliPath, flags: [] })).rejects.toMatchObject({ message });
+  });
+
+  it.each(['launchd', 'systemd'] as const)(
+    `the process that %s starts becomes the daemon, with ${which}`,
+    (manager) => {
+      refuse(refused);
+      const [program = '', ...args] = serviceOf(manager).command.words;
+      const { pid, stderr } = spawnSync(program, args, { encoding: 'utf8' });
+      expect(stderr).toContain(JSON.stringify({ code: 'refused', message, pid }));
+    },
+  );
+});
+
+it('a runner starts with a Node.js that refuses its flag', async () => {
+  refuse('--max-semi-space-size=1');
+  expect(await outputOfNewRunner()).toBe('ran\n');
+});
+
+describe.each(['launchd', 'systemd'] as const)('a file that 1.7.0 wrote for %s', (manager) => {
+  it(`a file of 1.7.0 for ${manager} is unedited, and starts this program but no other`, () => {
+    refuse('--none');
+    const { cliPath, asOf170 } = serviceOf(manager);
+    const service = asOf170();
+    expect({
+      isEdited: service.hasForeignFile,
+      startsThis: service.startsProgram(cliPath),
+      startsOther: service.startsProgram('/other/cli.js'),
+    }).toEqual({ isEdited: false, startsThis: true, startsOther: false });
+  });
+
+  it(`a file of 1.7.0 for ${manager} is due to be written anew`, () => {
+    refuse('--none');
+    const { cliPath, asOf170 } = serviceOf(manager);
+    expect(asOf170().isCurrent({ cliPath })).toBe(false);
+  });
+});
