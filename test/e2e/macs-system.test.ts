@@ -4,10 +4,11 @@ import {
   readdirSync,
   readFileSync,
   readlinkSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { ifThere } from '../../src/platform/files/if-there.ts';
 import { linkNotices } from '../../src/client/link-reports.ts';
@@ -27,14 +28,17 @@ import { lacks } from '../fixtures/needs.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { VERSIONED } from '../fixtures/small-projects.ts';
 import { writeScript } from '../fixtures/temporary-folder.ts';
-import { ranOn, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+import { ranOn, type RunDocument, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 /** More than `ulimit -n` allows on a Mac. */
 const MANY_FILES = 300;
 
 const flagOf = (mac: ImitatedMac): string => join(mac.folder, 'is-holding');
 
-/** Until the returned function is called, each call on a path with `/blocked` hangs on this Mac. */
+/**
+ * Until the returned function is called, each call on a path with `/blocked` hangs on this Mac, and
+ * each write below `Documents`.
+ */
 function block(mac: ImitatedMac): () => void {
   const unblock = (): void => rmSync(flagOf(mac), { force: true });
   writeFileSync(flagOf(mac), '');
@@ -266,6 +270,59 @@ describe.skipIf(lacks('cc'))(
       expect(ranOn('laptop', await machines.on('laptop', root, 'echo free'))).toBe('free\n');
       unblock();
       expect(await wholeOutputOf(job)).toMatch(/\nran\n$/);
+    });
+
+    function projectInDocuments(files: Record<string, string> = { 'in.txt': 'hello' }): string {
+      const made = machines.project(files);
+      const moved = join(machines.mesh.folder('ada/Documents'), basename(made));
+      renameSync(made, moved);
+      return moved;
+    }
+    const pwdOnLaptop = (cwd: string) => machines.on('laptop', cwd, 'echo "$PWD"', { wait_s: 20 });
+    const aboutDialog = ({ notices }: RunDocument) => notices.filter((one) => /dialog/.test(one));
+
+    it('a project in Documents has its own path on a Mac that has granted access', async () => {
+      const cwd = projectInDocuments();
+      const ran = await pwdOnLaptop(cwd);
+      expect([ranOn('laptop', ran), aboutDialog(ran)]).toEqual([`${cwd}\n`, []]);
+    });
+
+    it("commands run at the tree's real path, each with one notice, until a dialog about Documents is answered", async () => {
+      const cwd = projectInDocuments();
+      const answer = block(machines.macs.laptop);
+      for (const ran of [await pwdOnLaptop(cwd), await pwdOnLaptop(cwd)]) {
+        expect(ranOn('laptop', ran)).toContain('/meshwork-projects/');
+        expect(aboutDialog(ran)).toEqual([expect.stringMatching(/^laptop runs /)]);
+      }
+      answer();
+      await expect.poll(async () => (await pwdOnLaptop(cwd)).stdout).toBe(`${cwd}\n`);
+    });
+
+    it('dialogs about several projects in Documents hold up no other project of that Mac', async () => {
+      block(machines.macs.laptop);
+      const waiting = [projectInDocuments(), projectInDocuments(), projectInDocuments()];
+      for (const ran of await Promise.all(waiting.map(pwdOnLaptop))) ranOn('laptop', ran);
+      expect(ranOn('laptop', await pwdOnLaptop(root))).toBe(`${root}\n`);
+    });
+
+    it('a command that names its project in Documents runs here while the other Mac shows a dialog', async () => {
+      const cwd = projectInDocuments({ Makefile: 'check:\n\t@true\n' });
+      block(machines.macs.laptop);
+      await machines.overload('desk', 'builder');
+      onTestFinished(() => machines.overload());
+      ranOn('laptop', await machines.bash(cwd, 'make check', { wait_s: 20 }));
+      ranOn('desk', await machines.bash(cwd, `make -C '${cwd}' check`));
+    });
+
+    it("a Mac's daemon goes down although a link waits for a dialog", async () => {
+      const laptop = machines.mesh.node('laptop');
+      const pid = laptop.pid ?? 0;
+      block(machines.macs.laptop);
+      ranOn('laptop', await pwdOnLaptop(projectInDocuments()));
+      await laptop.down();
+      await until('the daemon is gone', () => !isAlive(pid));
+      await laptop.up();
+      await machines.mesh.linked();
     });
 
     it('an agent on a Mac finds the laptop by its name after a crash, in another network and time zone', async () => {

@@ -11,9 +11,15 @@ import {
 import { replaceFile } from '../../platform/files/replace-file.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
+import { waitUpTo } from '../../platform/pause.ts';
 
 /** With these errors, no link can be made at a path. */
 const NOT_LINKABLE = [...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'];
+/** In folders such as ~/Documents, macOS blocks a write until somebody answers its dialog. */
+const LINK_MS_MAX = 2000;
+
+/** A `pending` link was not made in time, and may still appear. */
+export type LinkOutcome = 'linked' | 'impossible' | 'pending';
 
 /** A folder or symlink that was made. */
 interface MadePath {
@@ -48,6 +54,8 @@ export class MadePaths {
   readonly #listFile: string;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
+  /** The paths whose links have taken too long, and are still being made. */
+  readonly #pending = new Set<string>();
   /** Set if a command has asked for a path since `tidy` began. */
   #isTidyingStopped = false;
 
@@ -65,13 +73,23 @@ export class MadePaths {
     if (!this.#readLines().includes(line)) appendFileSync(this.#listFile, `${line}\n`);
   }
 
-  /**
-   * Makes a link from `path` to a tree if nothing is there.
-   * @returns true if the path leads to the tree now
-   */
-  link(tree: string, path: string): Promise<boolean> {
+  /** Makes a link from `path` to a tree if nothing is there. Nobody waits twice for a pending one. */
+  async link(tree: string, path: string): Promise<LinkOutcome> {
     this.#isTidyingStopped = true;
-    return this.#queue.run(path, () => this.#link(tree, path));
+    if (this.#pending.has(path)) return 'pending';
+
+    let outcome: LinkOutcome = 'pending';
+    const linking = this.#queue.run(path, async () => {
+      try {
+        outcome = (await this.#link(tree, path)) ? 'linked' : 'impossible';
+      } finally {
+        this.#pending.delete(path);
+      }
+    });
+    // If it fails after this wait, the next command tries again and gets the error.
+    await waitUpTo(linking, LINK_MS_MAX);
+    if (outcome === 'pending') this.#pending.add(path);
+    return outcome;
   }
 
   async #link(tree: string, path: string): Promise<boolean> {
@@ -82,6 +100,7 @@ export class MadePaths {
         await userFiles.unlink(path);
       if ((await whenThere(userFiles.lstat(path))) === null) {
         const topmostMade = await userFiles.mkdir(dirname(path), { recursive: true });
+        // The record comes first, since the link may appear long after it was asked for.
         this.record({ topmostMade: topmostMade ?? path, path, target: tree });
         await userFiles.symlink(tree, path);
       }
@@ -134,6 +153,11 @@ export class MadePaths {
     const busy: string[] = [];
     for (const path of deepestFirst) {
       if (this.#isTidyingStopped) return;
+      // A pending link keeps its folders and its record, by which a later call removes them.
+      if ([...this.#pending].some((pending) => holdsPath(path, pending))) {
+        busy.push(path);
+        continue;
+      }
       await this.#queue.run(path, async () => {
         if (!(await tryRemove(path, await this.#isOwnLink(path)))) busy.push(path);
       });

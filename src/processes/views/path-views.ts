@@ -6,7 +6,7 @@ import { system } from '../../platform/system/this-system.ts';
 import type { OtherMachines } from '../launcher-interface.ts';
 import type { ShownFolder } from '../rules/shown-folder.ts';
 import { freePort, HeldView, type PathView, tryToEnter, type ViewUser } from './held-view.ts';
-import { MadePaths, topmostMissing } from './made-paths.ts';
+import { type LinkOutcome, MadePaths, topmostMissing } from './made-paths.ts';
 import { IDLE_MS_MAX, ViewCache } from './view-cache.ts';
 import { ownPathOf, trialPlan, type ViewPlan, wordsWithOwnView } from './view-making.ts';
 
@@ -80,17 +80,18 @@ export class PathViews {
 
   /**
    * For systems without views: symlinks the project's paths to the tree.
-   * @returns true if all of them lead there
+   * @returns `linked` if all of them lead there
    */
-  async link(tree: string, shown: readonly ShownFolder[]): Promise<boolean> {
-    if (this.#options.user !== null || this.#options.elsewhere) return false;
+  async link(tree: string, shown: readonly ShownFolder[]): Promise<LinkOutcome> {
+    if (this.#options.user !== null || this.#options.elsewhere) return 'impossible';
     this.#usedAtMs = performance.now();
 
     for (const { folder, path } of shown) {
       const target = folder === '' ? tree : `${tree}/${folder}`;
-      if (!(await this.#made.link(target, path))) return false;
+      const outcome = await this.#made.link(target, path);
+      if (outcome !== 'linked') return outcome;
     }
-    return true;
+    return 'linked';
   }
 
   release(view: PathView): void {

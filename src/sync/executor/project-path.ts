@@ -38,6 +38,8 @@ export interface ProjectPlace {
    * which may be late.
    */
   readonly links?: ShownPlace[];
+  /** A link at the project's path still waits, as for a dialog of macOS. */
+  readonly isLinkPending?: boolean;
   /**
    * Changes a command so that it finds its project at `root`.
    * @param cwd its directory, as the command sees it
@@ -138,8 +140,9 @@ export async function placeOf(
   if (shunsView) return { ...placeAtRealPath(origin, tree), isOwnPath: view !== null };
 
   // Scripts that name the project's path need the link in any case.
-  const isLinked = await views.link(tree, origin.shown);
-  return isLinked && !keepsBuilds ? placeByLinks(origin, tree) : placeAtRealPath(origin, tree);
+  const outcome = await views.link(tree, origin.shown);
+  if (outcome === 'linked' && !keepsBuilds) return placeByLinks(origin, tree);
+  return { ...placeAtRealPath(origin, tree), isLinkPending: outcome === 'pending' };
 }
 
 /** The paths by which the submitter knows the project. */

@@ -47,6 +47,7 @@ const READY_MS = 10_000;
 const SYSTEM_PYTHON = /^(?:\/usr(?:\/local)?)?\/bin\/python[\d.]*$/;
 /** The value for `isUnused` of `releaseTree`. */
 const UNUSED = true;
+const DIALOG_TEXT = `macOS seems to ask there in a dialog whether "node" may use the project's folder. Allow it on that screen`;
 const TREES_MAX = 1024;
 /** The trees whose user has been told that an engine gets no view, which each `podman ps` would repeat. */
 const TOLD_OF_ENGINE = new RecentMap<string, true>(TREES_MAX);
@@ -294,7 +295,8 @@ export class TreeSession {
     const earlyPlace = await this.#placeOf({ root, folder: '', parts, home }, openedTree.tree);
     leased.place = earlyPlace;
     if (pathBoundFile !== undefined && earlyPlace.root !== root) {
-      const message = `${pathBoundFile} works at ${root} only, and this node cannot show the project there`;
+      const why = earlyPlace.isLinkPending === true ? ` yet: ${DIALOG_TEXT}` : '';
+      const message = `${pathBoundFile} works at ${root} only, and this node cannot show the project there${why}`;
       return err({ code: 'refused', message });
     }
 
@@ -305,7 +307,9 @@ export class TreeSession {
     if (bypass !== null) return err({ code: 'refused', message: bypass });
     const shunsView = viewBlocker !== null;
     const asked = { root, folder, typed, parts, home, keepsBuilds, shunsView };
-    const cwd = shunsView ? undefined : cwdExpected(asked, openedTree.tree, earlyPlace);
+    // An origin that knows the `cwd` starts without waiting for `ws.ready`, and so for its notices.
+    const mayGetNotice = shunsView || earlyPlace.isLinkPending === true;
+    const cwd = mayGetNotice ? undefined : cwdExpected(asked, openedTree.tree, earlyPlace);
     if (this.#isClosed) return err(null);
 
     const transfer = await this.#fill(openedTree, {
@@ -373,9 +377,11 @@ export class TreeSession {
     leased.changesSince = changesSince;
     this.#announceReady(cwdInTree.value, {
       cwd: place.cwd,
-      notices: hasLostOwnPath
-        ? [movedNotice(viewBlocker, wish.root, place), ...notices]
-        : [...notices],
+      notices: [
+        ...(hasLostOwnPath ? [movedNotice(viewBlocker, wish.root, place)] : []),
+        ...(place.isLinkPending === true ? [dialogNotice(this.#options.name)] : []),
+        ...notices,
+      ],
       ...(noticesOnPackages.length > 0 && { package_notices: boundedNotices(noticesOnPackages) }),
       prepare_ms: ms,
       has_run: hasRun,
@@ -467,6 +473,9 @@ export async function programsOf(
 
 const movedNotice = (program: string, root: string, place: ProjectPlace): string =>
   `${program} does not work in the view that shows a project at its own path, so the command sees the project at ${place.root} instead of ${root}`;
+
+const dialogNotice = (node: string): string =>
+  `${node} runs the command at another path: ${DIALOG_TEXT}`;
 
 function wantsPrivateTree(wish: SessionRequest): boolean {
   return wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
