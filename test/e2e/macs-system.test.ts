@@ -257,6 +257,42 @@ describe.skipIf(lacks('cc'))(
       expect(await wholeOutputOf(job)).toBe('read\n');
     });
 
+    it.each([
+      { step: 'is examined', below: 'blocked', machine: 'desk' },
+      { step: 'sends its files', below: '', machine: 'builder' },
+    ] as const)(
+      'every caller without a terminal is told once that a folder does not answer while its command $step',
+      async ({ below, machine }) => {
+        const project = machines.project({ 'blocked/in': '', Makefile: 'check:\n\t@true\n' });
+        const cwd = join(project, below);
+        ranOn('builder', await machines.on('builder', cwd, 'true'));
+        const unblock = block(machines.macs.desk);
+        const calls = [
+          ['run', '--on', 'builder', '--', 'true'],
+          ['run', '--auto', '--os', 'linux', '--', 'make', '-C', project, '-s', 'check'],
+          ['--json', 'run', '--on', 'builder', '--', 'true'],
+          ['map', '--on', 'builder', 'true', ':::', '1', '2'],
+        ].map((words) => start(machines.mesh.node('desk').home, words, { cwd }));
+        const told = new Set<object>();
+        for (const call of calls) call.child.stderr?.on('data', () => told.add(call));
+
+        const { job_id: job } = await machines.on(machine, cwd, 'true', { background: true });
+        const wait = /waits for \S*\/blocked\S*, which does not answer/g;
+        await expect
+          .poll(async () =>
+            String((await ask('job_output', { job_id: job }))['notices']).match(wait),
+          )
+          .toHaveLength(1);
+        await expect.poll(() => told.size).toBe(calls.length);
+        unblock();
+
+        for (const { stderr, code } of await Promise.all(calls.map(({ done }) => done))) {
+          expect(stderr.toString().match(wait)).toHaveLength(1);
+          expect(code).toBe(0);
+        }
+      },
+    );
+
     it("an agent on a Mac learns of the laptop's folders that do not answer: in a job's output, or in a refusal", async () => {
       const unblock = block(machines.macs.laptop);
       const env = { PATH: '/blocked/bin:/usr/bin:/bin' };

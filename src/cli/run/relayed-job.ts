@@ -11,7 +11,7 @@ import type {
 import { exitCodeAfterSignal, exitCodeOf, onSignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output/print.ts';
-import { showNotice, writeJobOutput } from './live-notices.ts';
+import { writeJobOutput } from './live-notices.ts';
 import { isTerse } from './one-line.ts';
 import { controlJob, type JobTerminal } from './terminal.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
@@ -92,7 +92,7 @@ export class RelayedJob {
   #showEvent(event: JobEvent): void {
     this.input.terminal?.onEvent(event);
 
-    if (event.kind === 'state' && event.notice !== undefined) showNotice(event.notice);
+    if (event.kind === 'state' && event.notice !== undefined) this.#waitLine.onNotice(event.notice);
     else if (isTerse(this.#options)) this.#waitLine.onEventBriefly(event);
     else this.#waitLine.onEvent(event);
   }

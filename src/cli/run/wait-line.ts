@@ -1,7 +1,7 @@
 // Tells the user why a job does not run yet.
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
 import type { JobEvent } from '../../client/types.ts';
-import { LinkReporter } from './live-notices.ts';
+import { LinkReporter, showNotice, wasShown } from './live-notices.ts';
 import { hideProgress } from '../output/screen.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 
@@ -19,6 +19,7 @@ export class WaitLine {
   readonly #print: (line: string) => void;
   readonly #linkReporter = new LinkReporter();
   #text = '';
+  #shownText = '';
   #hasReportedWait = false;
   #preparingSinceMs: number | null = null;
   #timer: NodeJS.Timeout | null = null;
@@ -56,8 +57,14 @@ export class WaitLine {
     this.#text = waitText(event);
     this.#timer ??= setTimeout(() => {
       this.#hasReportedWait = true;
+      this.#shownText = this.#text;
       this.#print(this.#text);
     }, QUEUED_DELAY_MS).unref();
+  }
+
+  /** Prints a notice, unless this line has said the same, as it may of a folder that hangs. */
+  onNotice(notice: string): void {
+    showNotice(notice, this.#shownText.includes(notice) ? () => undefined : this.#print);
   }
 
   /** Removes the line, and draws it no more until the next event. */
@@ -72,6 +79,8 @@ export class WaitLine {
     const tookMs = this.#preparingSinceMs === null ? 0 : performance.now() - this.#preparingSinceMs;
     const took = tookMs < MS_PER_SECOND ? '' : `, ${Math.round(tookMs / MS_PER_SECOND)} s`;
     const line = `${this.#text}${took}`;
+    if (this.#bar === null && wasShown(this.#text)) return;
+    this.#shownText = this.#text;
     if (this.#bar === null) return this.#print(line);
     const isLast = false;
     this.#bar.show(() => line, null, isLast);

@@ -15,6 +15,7 @@ import { RESERVE_TIMEOUT_MS } from '../rules/scheduling/answer-times.ts';
 import { stdoutWaitsNotices } from '../rules/tries/try-texts.ts';
 import {
   type ActiveJob,
+  addResultNotice,
   connectedAttemptOf,
   isFromEarlierDaemon,
   noticesOf,
@@ -118,6 +119,18 @@ export function notifyFollowers(
 
   const { state, executed_on: nodeName } = recordOfActive(shared, active);
   if (state !== 'finished') notifyClient(active, state, nodeName, notice);
+}
+
+/** Like `notifyFollowers`, but only once for each text, and the job's result has the notice, too. */
+export function announceNotice(
+  shared: OriginServiceOptions,
+  active: ActiveJob,
+  notice: string,
+): void {
+  if (active.resultNotices.includes(notice)) return;
+
+  addResultNotice(active, notice);
+  notifyFollowers(shared, active, notice);
 }
 
 const timeOfDay = (): string => new Date().toTimeString().slice(0, 'hh:mm:ss'.length);

@@ -1,11 +1,11 @@
 // Takes a submitted job to the scheduler. A failure or a cancellation on the way finishes the job.
-import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
+import { realPathOrNull, reportAndAnnounceIfBlocked } from '../../platform/files/user-files.ts';
 import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
-import { answerUnfinished, waitWhileReserving } from './client-answers.ts';
+import { announceNotice, answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { isUnfinished, type SharedState } from './shared-state.ts';
@@ -51,11 +51,12 @@ async function examineAndSchedule(shared: SharedStateWithEnds, active: ActiveJob
 
   active.stage = { at: 'examining' };
   try {
-    const prepared = await reportIfBlocked(
-      () => examineJob(shared, active),
-      spec.cwd,
-      (detail) => reportSlowDisk(shared, active, detail),
-    );
+    const prepared = await reportAndAnnounceIfBlocked(() => examineJob(shared, active), spec.cwd, {
+      report: (detail) => reportSlowDisk(shared, active, detail),
+      announce: (notice) => {
+        if (isUnfinished(shared, active)) announceNotice(shared, active, notice);
+      },
+    });
     if (isUnfinished(shared, active)) submitToScheduler(shared, active, prepared);
   } catch (error) {
     if (!(error instanceof MeshError))

@@ -28,14 +28,14 @@ import { FollowedContainers } from '../containers/followed-containers.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
 import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
 import { Acknowledgements } from './acknowledgements.ts';
+import { type ActiveJob, activeJobOf, connectedAttemptOf, type OnEvent } from './active-job.ts';
 import {
-  type ActiveJob,
-  activeJobOf,
-  addResultNotice,
-  connectedAttemptOf,
-  type OnEvent,
-} from './active-job.ts';
-import { answerUnfinished, lateAnswer, notifyFollowers, recordOfActive } from './client-answers.ts';
+  announceNotice,
+  answerUnfinished,
+  lateAnswer,
+  notifyFollowers,
+  recordOfActive,
+} from './client-answers.ts';
 import { CopyLeases } from './copy-leases.ts';
 import { endJob } from './end-requests.ts';
 import { asSubmitted, eventsOfEnded } from './groups.ts';
@@ -484,10 +484,7 @@ export class OriginService {
   /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
   announce(job: JobId, notice: string): void {
     const active = this.#jobs.get(job);
-    if (active === undefined || active.resultNotices.includes(notice)) return;
-
-    addResultNotice(active, notice);
-    this.showNotice(job, notice);
+    if (active !== undefined) announceNotice(this.#shared, active, notice);
   }
 
   /**

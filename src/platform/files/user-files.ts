@@ -173,6 +173,17 @@ export async function reportIfBlocked<T>(
   }
 }
 
+/** After this time a job's wait for a path becomes a notice, which callers get who see no progress. */
+const ANNOUNCE_AFTER_MS = 10_000;
+
+/** Like `reportIfBlocked`, and also calls `announce` once if the work hangs for long. */
+export const reportAndAnnounceIfBlocked = <T>(
+  work: () => Promise<T>,
+  near: string,
+  { report, announce }: Record<'report' | 'announce', (text: string) => void>,
+): Promise<T> =>
+  reportIfBlocked(() => reportIfBlocked(work, near, report), near, announce, ANNOUNCE_AFTER_MS);
+
 /**
  * Wraps a command so that a shell enters `cwd` and execs it. `spawn` would block the main thread on
  * these paths.

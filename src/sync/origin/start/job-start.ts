@@ -15,7 +15,7 @@ import {
   unreachable,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { reportIfBlocked } from '../../../platform/files/user-files.ts';
+import { reportAndAnnounceIfBlocked } from '../../../platform/files/user-files.ts';
 import {
   type PrepareStep,
   SHARED_TREE,
@@ -323,10 +323,13 @@ export class JobStart {
         void this.#failOnError(async () => this.#onRoundEnded(terms, outcome)),
       confirmGuess,
     };
-    return reportIfBlocked(
+    return reportAndAnnounceIfBlocked(
       () => this.#options.rounds.run({ terms, why: 'start', item: scanned.item, starting, signal }),
       scanned.project.root,
-      (text) => this.#reportProgress('syncing', text),
+      {
+        report: (text) => this.#reportProgress('syncing', text),
+        announce: (text) => this.#options.announce(this.job.key.job, text),
+      },
     );
   }
 

@@ -87,6 +87,22 @@ describe('the line of a waiting job over time', () => {
     expect(written).toEqual([]);
   });
 
+  test('without a terminal, a wait that a notice has named gets no second line', () => {
+    const { line, written } = lineOn('pipe');
+    line.onEvent({ ...QUEUED, detail: 'waits for /mnt' });
+    line.onNotice('waits for /mnt');
+    vi.advanceTimersByTime(60_000);
+    expect(written).toEqual(['waits for /mnt']);
+  });
+
+  test('at a terminal, a notice that repeats the line is not printed', () => {
+    const { line, written } = lineOn('terminal');
+    line.onEvent({ ...SYNCING, detail: 'sends files: waits for /net' });
+    vi.advanceTimersByTime(600);
+    line.onNotice('waits for /net');
+    expect(written).not.toContain('waits for /net');
+  });
+
   test('without a terminal, a longer wait gets one line with the latest reason', () => {
     const { line, written } = lineOn('pipe');
     // An earlier, short wait does not count.
