@@ -44,11 +44,13 @@ const QUESTIONS = byNames<Form>({
   ...readersOf(MACHINE_FILE),
   'sort uniq': { flag: String.raw`-[cghnru]+|-[ghnr]*k[\d,]+`, withValue: '-[ghnr]*k' },
   echo: { rest: '.*' },
-  'arch whoami true': {},
+  'arch hostnamectl ifconfig lspci sensors true w who whoami': {},
+  ip: { rest: ' (a|addr|r|route)' },
+  top: { flag: String.raw`-b|-b?[ln]\d+`, withValue: '-b?[lno]' },
   'uptime uname nproc free id lscpu lsblk lsb_release sw_vers vm_stat': { flag: '--?[A-Za-z]+' },
   hostname: { flag: '-[fsiI]|--fqdn|--short' },
   date: { flag: '-[uR]|-I[a-z]*|--utc', rest: String.raw`( \+\S*)?` },
-  df: { flag: '-[hHiklmPT]+|--total', withValue: '-[tx]', rest: String.raw`( /\w*)*` },
+  df: { flag: '-[hHiklmPT]+|--total', withValue: '-[tx]', rest: String.raw`( /[\w/-]*)*` },
   ps: { rest: String.raw`( [\w%,=+-]+)*` },
   pgrep: { flag: '-[acfilx]+', rest: ` ${SEARCHED_TEXT}` },
   sysctl: { flag: '-[an]+', rest: NAMES },
@@ -70,7 +72,8 @@ const QUESTIONS = byNames<Form>({
   },
   'node npm bun ruby': { rest: ' (--version|-v)' },
   'python python3 cargo rustc uv': { rest: ' (--version|-V)' },
-  'bash cc clang cmake g++ gcc git make nvcc': { rest: ' --version' },
+  'bash cc clang cmake g++ gcc git make nvcc pip pip3 swift': { rest: ' --version' },
+  xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },
   go: { rest: ' version' },
 });
@@ -115,9 +118,10 @@ function isListed([program = '', ...args]: Words, forms: ReadonlyMap<string, For
   const form = forms.get(program);
   if (form === undefined) return false;
 
-  // A value never begins with a dash, since a program may take such a word for another option.
-  const isValue = (at: number): boolean =>
-    matches(form.withValue, args[at - 1] ?? '') && !args[at]?.startsWith('-');
+  const isValue = (at: number): boolean => matches(form.withValue, args[at - 1] ?? '');
+  // Programs differ in whether they take such a word for the value, or for another option.
+  if (args.some((word, at) => isValue(at) && word.startsWith('-'))) return false;
+
   const isOption = (word: string): boolean =>
     matches(form.flag, word) || matches(form.withValue, word.replace(/^(--[\w-]+)=.*/s, '$1'));
   const rest = args.filter((word, at) => !isOption(word) && !isValue(at));

@@ -326,7 +326,9 @@ export class OriginEnds {
 
     // The names are no part of the key, since another idle node is no news.
     const remedy = howToSendFolder(spec, homedir());
-    if (this.#singleNotices.takeDue(job, spec, spec.cwd, [remedy], nowMs()).length === 0) return [];
+    const session = { submitter: spec.submitter };
+    const due = this.#singleNotices.takeDue(job, session, spec.cwd, [remedy], nowMs());
+    if (due.length === 0) return [];
     const cause = `this folder is in no project, so it is not sent to ${namesOf(idleWithoutFolder)}`;
     return [`ran here, although this machine is overloaded: ${cause}. ${remedy}`];
   }

@@ -10,7 +10,7 @@ type Call = Pick<JobSpec, 'command' | 'cwd' | 'sync' | 'from_mcp'>;
 export function howToSendFolder({ cwd, sync, from_mcp: isModel }: Call, home: string): string {
   if (holdsPath(cwd, home)) return "A home folder is never sent, so work in a project's folder";
   if (sync === null)
-    return `A project's files are sent only without ${isModel ? 'sync=false' : '--no-sync'}`;
+    return `Only a project's files are sent, and none with ${isModel ? 'sync=false' : '--no-sync'}`;
   return isModel
     ? 'An empty .meshwork.toml here would send this whole folder: ask your user first'
     : '`--sync .` sends this whole folder';

@@ -109,6 +109,7 @@ export const batchSchema = resultSchema({
   failed: count,
   wall_ms: count,
   ran_on: z.record(text, count).describe('How many commands ran on each machine.'),
+  routes: z.record(text, text).optional(),
   unfinished: count.optional().describe('Commands that go on in the background: see their job_id.'),
   results_left_out: count.optional(),
   next: text.optional().describe('What to call for the unfinished ones. Do not start them again.'),

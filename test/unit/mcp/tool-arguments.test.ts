@@ -125,6 +125,7 @@ describe('a job from the arguments', () => {
     // The context holds the limits of whoever runs the tests.
     expect({ ...(await template({})), context: undefined }).toEqual({
       cwd: OUTSIDE_GIT,
+      from_mcp: true,
       env: inherited,
       umask: process.umask(),
       requires: { os: null, arch: null, capabilities: [], cpus: null, memory_bytes: null },

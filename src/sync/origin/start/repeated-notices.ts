@@ -25,12 +25,13 @@ export class RepeatedNotices {
    */
   takeDue(
     job: JobId,
-    { command, submitter }: Pick<JobSpec, 'command' | 'submitter'>,
+    { command, submitter }: Pick<JobSpec, 'submitter'> & Partial<Pick<JobSpec, 'command'>>,
     projectKey: string,
     notices: readonly string[],
     atMs: number,
   ): string[] {
-    const isGit = /\bgit\b/.test(command.kind === 'line' ? command.line : command.argv.join(' '));
+    const line = command?.kind === 'argv' ? command.argv.join(' ') : command?.line;
+    const isGit = /\bgit\b/.test(line ?? '');
     // A caller without a session is named by its shell, which may be a new one for each command.
     const reader = submitter.startsWith('cli:') ? '' : submitter;
     return notices.filter((text) => {

@@ -17,6 +17,16 @@ const QUESTIONS = linesIn(`
   uname -a
   df -h
   df -h /
+  df -h /var/lib/docker
+  top -bn1 | head
+  top -l 1 -n 5
+  who
+  ip a
+  ifconfig
+  hostnamectl
+  xcodebuild -version
+  swift --version
+  pip --version
   free -m
   nproc
   sw_vers -productVersion
@@ -68,6 +78,10 @@ const VIEWS = linesIn(`
 
 const CHANGES = linesIn(`
   hostname NEW
+  hostnamectl hostname NEW
+  ifconfig eth0 down
+  ip a flush eth0
+  systemctl --state --state reboot
   hostname -F /etc/hostname
   date -s 10:00
   date 0101
