@@ -9,8 +9,25 @@ import {
   type JobSpec,
   PORTS_MAX,
 } from '../protocol/jobs/job-spec.ts';
-import { escapeControls, holdsPath, type JobId, KIB, type NodeId } from '../util/index.ts';
 import {
+  escapeControls,
+  holdsPath,
+  type JobId,
+  KIB,
+  type NodeId,
+  type Variables,
+} from '../util/index.ts';
+import {
+  hostOfTests,
+  POSTGRES_PORT,
+  type RailsDatabase,
+  railsDatabasesIn,
+  type SettingsText,
+  usesApplication,
+} from './rails-databases.ts';
+import type { ClassLists } from './rules/classes/class-lists.ts';
+import {
+  localPortOn,
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,
@@ -22,15 +39,20 @@ import {
   socketsInWords,
   socketsNamedBy,
 } from './rules/environment/local-sockets.ts';
+import { fillPlaceholders, hasPlaceholders } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
+import { programUseOf } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 interface Addresses {
   readonly ports: readonly NamedPort[];
   readonly sockets: readonly NamedSocket[];
+  /** The files with placeholders. Their ports depend on the job, and so are not among `ports`. */
+  readonly templates: readonly SettingsText[];
+  readonly databases: readonly RailsDatabase[];
 }
 
 /** Caches what a list of files names. The jobs of a batch share that list. */
@@ -49,6 +71,7 @@ interface OutgoingJob {
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
   readonly classified: { readonly servesOrWatches: boolean };
+  readonly projectLists: ClassLists;
   /**
    * Null if no files are sent. `settings` are the project's settings files, as the scan found them.
    */
@@ -133,10 +156,62 @@ async function readAddresses(
       text: (await reader.text(path, FILE_BYTES_MAX)) ?? '',
     })),
   );
+  const templates = files.filter(({ text }) => hasPlaceholders(text));
+  const plain = files.filter((file) => !templates.includes(file));
+  const databases = await Promise.all(files.map((file) => railsDatabasesIn(file, files, root)));
   return {
-    ports: files.flatMap(({ name, text }) => localPortsInFile(name, text)),
+    ports: plain.flatMap(({ name, text }) => localPortsInFile(name, text)),
     sockets: files.flatMap(({ name, text }) => socketsInFile(name, text)),
+    templates,
+    databases: databases.flat(),
   };
+}
+
+const onlyLints = ({ calls, projectLists }: OutgoingJob): boolean =>
+  programUseOf('check', calls, projectLists) === undefined;
+
+/** Adds the variables that the line sets. */
+const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Variables => ({
+  ...inherited,
+  ...Object.fromEntries(calls.flatMap((call) => Object.entries(call.variables))),
+});
+
+/**
+ * The databases of Rails that a command may use. Nearly each application has one, so they count only
+ * while Postgres runs here.
+ */
+async function databasesInUse(
+  outgoing: OutgoingJob,
+  inFiles: readonly Addresses[],
+  access: ServerAccess,
+): Promise<RailsDatabase[]> {
+  const used = inFiles
+    .flatMap(({ databases }) => databases)
+    .filter((database) => outgoing.calls.some((call) => usesApplication(call, database)));
+  if (used.length === 0 || onlyLints(outgoing)) return [];
+
+  const listening = await access.serversAmong([POSTGRES_PORT], outgoing);
+  return listening.has(POSTGRES_PORT) ? used : [];
+}
+
+/** The ports that files name by way of variables, if the command inherits these. */
+function portsThatVary(
+  outgoing: OutgoingJob,
+  inFiles: readonly Addresses[],
+  databases: readonly RailsDatabase[],
+  inherited: Variables,
+): NamedPort[] {
+  const variables = withVariablesOf(outgoing.calls, inherited);
+  const templates = inFiles.flatMap((addresses) => addresses.templates);
+  const fills = templates.length > 0 && !onlyLints(outgoing);
+  return [
+    ...templates.flatMap(({ name, text }) =>
+      localPortsInFile(name, fills ? fillPlaceholders(text, variables) : text),
+    ),
+    ...databases.flatMap((database) =>
+      localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),
+    ),
+  ];
 }
 
 /**
@@ -146,14 +221,18 @@ async function readAddresses(
 async function stayForSocket(
   { variables, calls }: OutgoingJob,
   inFiles: readonly Addresses[],
+  databases: readonly RailsDatabase[],
 ): Promise<ReasonToStay | null> {
-  const named = [
+  const named: NamedSocket[] = [
     ...socketsNamedBy(variables),
     ...calls.flatMap((call) => [
       ...socketsNamedBy(call.variables, variables),
       ...socketsInWords(call.name, call.words, { ...variables, ...call.variables }),
     ]),
     ...inFiles.flatMap(({ sockets }) => sockets),
+    ...databases
+      .filter((database) => hostOfTests(database, withVariablesOf(calls, variables)) === '')
+      .map(({ file }) => ({ by: file })),
   ];
 
   const reader = new SmallFileReader();
@@ -207,11 +286,16 @@ export async function findLocalServers(
 ): Promise<ServerNeeds> {
   const { terms, isNamed } = outgoing;
   const inFiles = await addressesInFiles(outgoing);
-  const ofSocket = await stayForSocket(outgoing, inFiles);
+  const databases = await databasesInUse(outgoing, inFiles, access);
+  const ofSocket = await stayForSocket(outgoing, inFiles, databases);
 
   const inherited = await inheritedPorts(outgoing, access);
   const ofCommand = portsOfCommand(outgoing, inFiles);
-  const named = [...inherited, ...ofCommand];
+  const portsWith = (variables: Variables): NamedPort[] => [
+    ...ofCommand,
+    ...portsThatVary(outgoing, inFiles, databases, variables),
+  ];
+  const named = [...inherited, ...portsWith(outgoing.variables)];
 
   const numbers = named.map(({ port }) => port);
   const listening = await access.serversAmong(numbers, outgoing);
@@ -221,8 +305,10 @@ export async function findLocalServers(
   if (firstNeeded === undefined)
     return { workspace: terms, reasonToStay: ofSocket, ports: undefined, silentPorts };
 
+  const sentVariables = access.sentToAnyNode(outgoing);
+  const knownThere = [...localPortsNamedBy(sentVariables), ...portsWith(sentVariables)];
   const { back, reasonToStay } = mayLeadBack(outgoing)
-    ? chooseTunnels(needed, [...localPortsNamedBy(access.sentToAnyNode(outgoing)), ...ofCommand])
+    ? chooseTunnels(needed, knownThere, outgoing.variables)
     : { back: [], reasonToStay: stayForListener(firstNeeded) };
   return {
     reasonToStay: reasonToStay ?? ofSocket,
@@ -263,6 +349,7 @@ const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
 function chooseTunnels(
   needed: readonly NamedPort[],
   knownThere: readonly NamedPort[],
+  variables: Variables,
 ): { readonly back: number[]; readonly reasonToStay: ReasonToStay | null } {
   const usable = knownThere.filter(
     ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
@@ -273,7 +360,9 @@ function chooseTunnels(
   if (leftOut === undefined) return { back, reasonToStay: null };
 
   const isSent = knownThere.some(({ port }) => port === leftOut.port);
-  const remedy = isSent ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
+  const isOfVariable = Object.hasOwn(variables, leftOut.by);
+  const remedy =
+    isSent || !isOfVariable ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
   return { back, reasonToStay: stayForListener(leftOut, remedy) };
 }
 

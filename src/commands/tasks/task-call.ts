@@ -147,7 +147,7 @@ const YAML_TEXTS_KEPT_MAX = 16;
 /** By their texts. A Taskfile is asked for each task that another one calls. */
 const parsedYaml = new RecentMap<string, Promise<unknown>>(YAML_TEXTS_KEPT_MAX);
 
-const yamlOf = async (text: string): Promise<unknown> =>
+export const yamlOf = async (text: string): Promise<unknown> =>
   text.length > YAML_CHARS_MAX ? null : parsedYaml.getOrCreate(text, () => parseYaml(text));
 
 async function parseYaml(text: string): Promise<unknown> {

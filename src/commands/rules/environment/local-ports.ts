@@ -139,6 +139,10 @@ export function localPortsInFile(file: string, text: string): NamedPort[] {
   return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
 }
 
+/** The port on a host, if that host is this machine. */
+export const localPortOn = (by: string, host: string, port: number): NamedPort[] =>
+  namedBy(by, host, ONLY_HOST.test(host) ? [port] : []);
+
 function namedBy(by: string, text: string, ports: readonly number[]): NamedPort[] {
   const isUsual = ports.length === 0 || !OTHER_LOOPBACK.test(text);
   return [...new Set(ports)].map((port) => ({ by, port, isUsual }));

@@ -72,7 +72,7 @@ export function socketsInFile(file: string, text: string): NamedSocket[] {
   });
 }
 
-const hasPostgresHost = ({ PGHOST, PGHOSTADDR, PGSERVICE }: Variables): boolean =>
+export const hasPostgresHost = ({ PGHOST, PGHOSTADDR, PGSERVICE }: Variables): boolean =>
   Boolean(PGHOST || PGHOSTADDR || PGSERVICE);
 
 function isSocketSetting(name: string, value: string, allVariables: Variables): boolean {

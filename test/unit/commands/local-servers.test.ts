@@ -1,0 +1,142 @@
+import { join } from 'node:path';
+import { describe, expect, test } from 'vitest';
+import { callsOf, findLocalServers } from '../../../src/commands/index.ts';
+import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
+import { newJobId } from '../../../src/jobs/origin/origin-service.ts';
+import type { Variables } from '../../../src/util/index.ts';
+import { lineSpec } from '../../fixtures/plain-spec.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+
+const newFolder = temporaryFolders();
+
+interface Desk {
+  readonly line?: string;
+  readonly env?: Variables;
+  /** Those of `env` that another node gets; all by default. */
+  readonly sent?: Variables;
+  readonly listening?: readonly number[];
+}
+
+async function serversOf(files: Record<string, string>, desk: Desk) {
+  const { line = 'bundle exec rspec', env = {}, sent = env, listening = [5432, 5433] } = desk;
+  const root = newFolder();
+  writeTree(root, files);
+  const spec = lineSpec(line, { cwd: root });
+  const { classified, reader } = await readCommand(spec, defaultClassLists, {});
+  const outgoing = {
+    job: newJobId(),
+    spec,
+    environment: env,
+    variables: env,
+    calls: await callsOf(classified.invocations, root, reader),
+    classified,
+    projectLists: defaultClassLists,
+    sent: { root, settings: Object.keys(files).map((name) => join(root, name)) },
+    terms: null,
+    isNamed: true,
+  };
+  const { ports, reasonToStay, silentPorts } = await findLocalServers(outgoing, {
+    sentToAnyNode: () => sent,
+    mayMention: async () => true,
+    serversAmong: async (named) => new Set(named.filter((port) => listening.includes(port))),
+    isOlder: () => false,
+  });
+  return { back: ports?.back ?? [], stays: reasonToStay?.text, silentPorts };
+}
+
+describe('a placeholder with a default', () => {
+  const URL = 'url=jdbc:postgresql://${DB_HOST:localhost}:${DB_PORT:5432}/app';
+
+  test.each<Desk & { text?: string; back: number[] }>([
+    { back: [5432] },
+    { env: { DB_PORT: '5433' }, back: [5433] },
+    { env: { DB_HOST: 'db.example.org' }, back: [] },
+    { line: 'DB_PORT=5433 mvn test', back: [5433] },
+    { line: 'ktlint', back: [] },
+    { listening: [], back: [] },
+    { text: 'host: ${DB_HOST:localhost}\nport: ${DB_PORT:5433}', back: [5433] },
+    { text: 'url=${URL:postgresql://${db.host:localhost}:${PORT:5433}/app}', back: [5433] },
+    { text: 'url=postgresql://localhost:${db.port:5432}', env: { DB_PORT: '5433' }, back: [5433] },
+    { text: 'url=${URL:postgresql://localhost/app}', env: { URL: 'postgresql://db/a' }, back: [] },
+    { text: 'url=${URL:postgresql://localhost/app}', back: [5432] },
+    { text: 'url=${URL:postgresql://localhost/app}', line: 'ktlint', back: [5432] },
+    { text: 'url=${URL:-postgresql://localhost/app}', back: [5432] },
+  ])('leads ports back as in %j', async ({ text = URL, back, ...desk }) => {
+    const servers = await serversOf({ 'app.properties': text }, { line: 'mvn test', ...desk });
+    expect(servers).toMatchObject({ back, stays: undefined });
+  });
+
+  test('keeps the command here if the variable that gives its port is not sent', async () => {
+    const desk = { line: 'mvn test', env: { DB_PORT: '5433' }, sent: {} };
+    const { stays } = await serversOf({ 'app.properties': URL }, desk);
+    expect(stays).toBe('app.properties names port 5433 of localhost, where something listens');
+  });
+});
+
+/** Rails's file, with further settings for the tests. */
+const railsWith = (...settings: string[]) => ({
+  'config/database.yml': [
+    '<% name = "shop" %>',
+    'default: &default',
+    '  adapter: postgresql',
+    '  pool: <%= Sidekiq.server? ? 10 : 5 %>',
+    'development:',
+    '  <<: *default',
+    'test:',
+    '  <<: *default',
+    '  database: <%= name %>_test',
+    ...settings.map((setting) => `  ${setting}`),
+  ].join('\n'),
+});
+
+describe("Rails's database.yml", () => {
+  const SOCKET = 'config/database.yml names a server by a socket of this machine';
+
+  test.each([
+    '#host: localhost',
+    'port: 5432',
+    'host: ""',
+    "host: <%= ENV['DB_HOST'] %>",
+    'host: "<%= ENV.fetch("DB_HOST", nil) %>"',
+  ])('names a socket with `%s`', async (setting) => {
+    expect(await serversOf(railsWith(setting), {})).toMatchObject({ stays: SOCKET });
+  });
+
+  test.each([
+    { 'config/database.yml': 'test:\n  primary:\n    adapter: postgresql' },
+    { 'spec/dummy/config/database.yml': 'test:\n  adapter: postgis' },
+  ])('names a socket in %j', async (files) => {
+    expect((await serversOf(files, {})).stays).toContain('by a socket');
+  });
+
+  test.each<Desk & { setting: string }>([
+    { setting: 'host: localhost' },
+    { setting: 'host: 127.0.0.1' },
+    { setting: "host: <%= ENV['DB_HOST'] || 'localhost' %>" },
+    { setting: 'host: <%= ENV.fetch("DB_HOST") { "localhost" } %>' },
+    { setting: "host: <%= ENV.fetch('DB_HOST', 'db') %>", env: { DB_HOST: 'localhost' } },
+  ])('leads 5432 back with %j', async ({ setting, ...desk }) => {
+    const servers = await serversOf(railsWith(setting), desk);
+    expect(servers).toMatchObject({ back: [5432], stays: undefined });
+  });
+
+  test.each<Desk & { setting?: string; dotenv?: string }>([
+    { listening: [] },
+    { setting: 'host: localhost', listening: [] },
+    { setting: 'host: localhost', line: 'bundle exec rubocop' },
+    { setting: 'host: db' },
+    { setting: 'host: <%= Settings.host %>' },
+    { setting: 'port: 5433' },
+    { setting: 'adapter: sqlite3' },
+    { setting: "url: <%= ENV['TEST_URL'] %>" },
+    { setting: 'host: [' },
+    { env: { DATABASE_URL: 'postgres://db/app' } },
+    { env: { PGHOST: 'db' } },
+    { env: { PGPORT: '5433' } },
+    { dotenv: 'DATABASE_URL=postgres://db/app' },
+  ])('names no server with %j', async ({ setting = '', dotenv = '', ...desk }) => {
+    const servers = await serversOf({ ...railsWith(setting), '.env.test': dotenv }, desk);
+    expect(servers).toEqual({ back: [], stays: undefined, silentPorts: [] });
+  });
+});
