@@ -83,8 +83,9 @@ async function needsOfTools(
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
-    const ofRestore = toolsOfOthers.includes(call.program) ? null : skippedRestoreOf(call);
-    checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofRestore));
+    const isToolHere = !toolsOfOthers.includes(call.program);
+    const ofEarlierStep = isToolHere ? (skippedRestoreOf(call) ?? direnvApprovalOf(call)) : null;
+    checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofEarlierStep));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;
@@ -101,6 +102,12 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
   if (program !== 'git' || !hasSshAgent(search)) return null;
   const address = operands.find((word) => SSH_ADDRESS.test(word));
   return address === undefined ? null : { text: `git reaches ${address} ${BY_AGENT}` };
+}
+
+/** direnv keeps its approval of an `.envrc` in the user's home, for one path and one text. */
+function direnvApprovalOf({ program, operands }: ToolCall): OutsideNeed | null {
+  if (program !== 'direnv' || operands[0] !== 'exec') return null;
+  return { text: '`direnv exec` needs the approval that `direnv allow` gave on this machine' };
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */
