@@ -5,6 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { buildAt, FIFTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
 
@@ -503,6 +504,76 @@ describe('a wrapper that leads back to a shim', () => {
 it('a shim leaves `which node` to nvm, which tells the current version by it', async () => {
   const { out } = await typed('which node; which npm', { env: { NVM_DIR: mesh.folder('nvm') } });
   expect(out.match(/meshwork-shims-.*/g)).toEqual([expect.stringMatching(/\/npm$/)]);
+});
+
+describe.each(['bash', 'zsh'] as const)('in %s, with a stand-in for nvm', (shell) => {
+  /** As the real one does, it changes the PATH, calls `\hash -r`, and only then sets NVM_BIN. */
+  const NVM = String.raw`nvm() {
+    export PATH="$NVM_DIR/versions/node/$2/bin:$PATH"; \hash -r
+    export NVM_BIN="$NVM_DIR/versions/node/$2/bin"; echo "Now using $2"; return 3
+  }`;
+
+  /** Defines nvm, whose version v1 has a `node` and a `jest` of its own. */
+  function loadNvm(): string {
+    const folder = mesh.folder(`nvm-${shell}`);
+    const bin = join(folder, 'versions/node/v1/bin');
+    mkdirSync(bin, { recursive: true });
+    for (const name of ['node', 'jest'])
+      writeFileSync(join(bin, name), '#!/bin/sh\necho its own\n', { mode: 0o755 });
+    return `NVM_DIR='${folder}'; ${NVM}`;
+  }
+
+  it.skipIf(!has(shell)).each(['before', 'after'])(
+    'the shims come first again after `nvm use`, if nvm was loaded %s them',
+    async (order) => {
+      const start = order === 'before' ? startLine(shell) : '';
+      const line = `${loadNvm()}\n${start}\nnvm use v1 >/dev/null; command -v jest; jest --version`;
+      expect((await typed(line, {}, shell)).out).toMatch(/^.*meshwork-shims-\w+\/jest\nits own\n$/);
+    },
+  );
+
+  it.skipIf(!has(shell))('`nvm use` keeps its output, its exit code and its `node`', async () => {
+    expect(await typed(`${loadNvm()}\nnvm use v1; echo $?; which node`, {}, shell)).toMatchObject({
+      out: expect.stringMatching(/^Now using v1\n3\n.*\/v1\/bin\/node\n$/),
+      said: '',
+    });
+  });
+
+  it.skipIf(!has(shell))('`nvm use` says nothing of a removed Node.js of the shims', async () => {
+    const start = usualStart.replaceAll(process.execPath, '/removed/node');
+    const line = `${start}\n${loadNvm()}\nnvm use v1`;
+    const { stderr } = await startProgram(shell, ['-c', line], { env: environment() }).done;
+    expect(stderr.toString()).toBe('');
+  });
+});
+
+describe.skipIf(lacks('direnv'))('with direnv', () => {
+  /** Runs a line in a project whose `.envrc` is allowed, and changes the PATH. */
+  function typedWithEnvrc(line: string) {
+    const cwd = mesh.folder('with-envrc');
+    writeFileSync(join(cwd, '.envrc'), 'export MODE=dev\nPATH_add bin\n');
+    const env = { XDG_DATA_HOME: mesh.folder('direnv'), XDG_CONFIG_HOME: mesh.folder('direnv') };
+    return typed(`direnv allow; ${line}`, { cwd, env });
+  }
+
+  it('the shims stay first in the PATH after `direnv export`', async () => {
+    const { out } = await typedWithEnvrc(
+      'eval "$(direnv export bash)"; echo $MODE; command -v make',
+    );
+    expect(out).toMatch(/^dev\n.*meshwork-shims-\w+\/make\n$/);
+  });
+
+  it('a named node runs `direnv exec`, and says what it may lack there', async () => {
+    expect(await typed('meshwork run --on tower -- direnv exec . ./where it')).toMatchObject({
+      out: 'it on tower\n',
+      said: expect.stringContaining('`direnv allow` gave on this machine: on tower'),
+    });
+  });
+
+  it('what `direnv exec` starts in place meets no shim', async () => {
+    const { out } = await typedWithEnvrc('direnv exec . printenv MODE PATH');
+    expect(out).toMatch(/^dev\n(?!.*meshwork-shims-).+\n$/);
+  });
 });
 
 it('a shim leaves exported functions to what timeout starts', async () => {

@@ -45,13 +45,17 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
 
 /**
  * The scripts that activate an environment of Python put it first in the PATH, and then call
- * `hash -r`. This function then puts the shims first again.
+ * `hash -r`. So does `nvm use` with its Node.js. This function then puts the shims first again,
+ * unless they can't be made: in a sandbox, or after nvm has removed the Node.js that made them.
  */
 function hashFunction(shim: string, command: readonly string[]): string {
-  const beforeShims = (variable: string): string =>
-    `"\${${variable}:-:}"/bin:*/${SHIM_FOLDER_PREFIX}*`;
-  const isActivated = `${beforeShims('VIRTUAL_ENV')} | ${beforeShims('CONDA_PREFIX')}`;
-  const putFirst = `if [[ -x ${shim} ]]; then eval "$(${command.map(quoted).join(' ')} bash)"; fi`;
+  const isActivated = ['"${VIRTUAL_ENV:-:}"', '"${CONDA_PREFIX:-:}"', '"${NVM_DIR:-:}"/*']
+    .map((folder) => `${folder}/bin:*/${SHIM_FOLDER_PREFIX}*`)
+    .join(' | ');
+  const canMake = `-x ${shim} && -w ${shim} && -x ${quoted(command[0] ?? '')}`;
+  // nvm does not export an NVM_DIR that the user has set.
+  const make = `NVM_DIR=\${NVM_DIR-} ${command.map(quoted).join(' ')} bash`;
+  const putFirst = `if [[ ${canMake} ]]; then eval "$(${make})"; fi`;
   return `function hash { builtin hash "$@" || return; case $PATH in ${isActivated}) ${putFirst} ;; esac; }`;
 }
 

@@ -69,7 +69,7 @@ case ${0##*/}:${PATH%%:*} in meshwork-shim:* | */@prefix@*) ;; *)
 esac
 
 mw_run_real() {
-  case $mw_program in @keepers@)
+  case $mw_program in @keepers@ | "$mw_keeper")
     # These programs start agents and scripts, whose commands must find the shims, so the PATH stays unchanged.
     set -f
     IFS=:
@@ -86,6 +86,9 @@ mw_run_real() {
   mw_exec "$mw_program" "$@"
 }
 
+# `direnv export` prints a PATH for the caller's shell, which it makes from its own. Only `direnv exec` runs a command.
+mw_keeper=''
+if [ "$mw_program" = direnv ] && [ "$1" != exec ]; then mw_keeper=direnv; mw_run_real "$@"; fi
 # A command that leaves a sandbox through the daemon may have been allowed only because of that sandbox.
 [ "$SANDBOX_RUNTIME$CODEX_SANDBOX$CODEX_SANDBOX_NETWORK_DISABLED$CURSOR_SANDBOX$SANDBOX" ] && mw_run_real "$@"
 # A command within a job has its slot already, and a hook of git works on an index that is locked.
