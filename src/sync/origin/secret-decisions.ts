@@ -13,6 +13,8 @@ import type { WorkTrees } from './work-trees.ts';
 
 const ROOTS_MAX = 1024;
 const FILES_MAX = 1024;
+/** What begins the key of an entry that lists the skips which other work trees don't inherit. */
+const NOT_INHERITED = 'not inherited from ';
 
 const decisionSchema = z.enum(['send', 'skip']);
 const fileSchema = z.record(
@@ -43,6 +45,10 @@ type StoredDecisions = z.infer<typeof fileSchema>;
  * | `GIT_FOLDER for ROOT` | in the work tree at that root                           |
  * | `GIT_FOLDER`          | with release 1.5.0, which did not note the work tree    |
  * | `ROOT`                | with an earlier release, or before the folder was in git |
+ *
+ * A removed work tree may be made again with the same secret. So its `skip` stays in its entry, and
+ * can only stop being inherited. It is then repeated under `not inherited from KEY`, which earlier
+ * releases pass over.
  */
 export class SecretDecisions {
   readonly #path: string;
@@ -130,6 +136,16 @@ export class SecretDecisions {
       if (Object.keys(decided).length === 0) delete all[project];
       else all[project] = decided;
     };
+    const forget = (project: string, file: string): void => {
+      store(project, file, null);
+      store(NOT_INHERITED + project, file, null);
+    };
+    const supersede = (project: string, file: string): void => {
+      // Release 1.5.0 did not note a path at which its `skip` could go on holding.
+      const holdsAtItsPath = all[project]?.[file] === 'skip' && project !== shared;
+      if (holdsAtItsPath) store(NOT_INHERITED + project, file, 'skip');
+      else forget(project, file);
+    };
 
     const ofPresent = present.map((other) => workTreeKey(shared, other));
     const isSuperseded = (project: string, file: string): boolean => {
@@ -148,8 +164,9 @@ export class SecretDecisions {
     });
     const related = [shared, ...others, ...workTreeKeysIn(all, shared)];
     for (const file of files) {
-      for (const project of related) if (isSuperseded(project, file)) store(project, file, null);
-      store(root, file, null);
+      for (const project of related) if (isSuperseded(project, file)) supersede(project, file);
+      forget(root, file);
+      forget(own, file);
       store(own, file, decision);
     }
 
@@ -157,11 +174,12 @@ export class SecretDecisions {
     if (notes.length + newNotes.length > 0) write(this.#notesPath, [...keptNotes, ...newNotes]);
     write(this.#path, all);
 
+    const after = withoutForeign(all, keptNotes);
     const skipped = files.filter((file) => related.some((key) => all[key]?.[file] === 'skip'));
     return {
       stillSending: present.filter((other) => files.some((file) => sends(other, file))),
       stillSkipping: present.filter((other) =>
-        skipped.some((file) => this.#holdingAt(other, before)[file] === 'skip'),
+        skipped.some((file) => this.#holdingAt(other, after)[file] === 'skip'),
       ),
     };
   }
@@ -178,7 +196,7 @@ export class SecretDecisions {
     if (Object.keys(all[own] ?? {}).length > FILES_MAX) {
       throw new MeshError('limit', `more than ${FILES_MAX} files of ${root}: nothing was changed`);
     }
-    if (Object.keys(all).length > ROOTS_MAX) {
+    if (Object.keys(all).filter((key) => !key.startsWith(NOT_INHERITED)).length > ROOTS_MAX) {
       throw new MeshError(
         'limit',
         `more than ${ROOTS_MAX} projects in ${this.#path}: nothing was changed`,
@@ -189,8 +207,13 @@ export class SecretDecisions {
   #holdingAt(root: string, all: StoredDecisions): Decisions {
     const { shared, others } = this.#workTrees.counterpartsOf(root);
     const storedAt = (project: string): Decisions => all[project] ?? {};
+    const inheritedFrom = (project: string): Decisions => {
+      const notInherited = storedAt(NOT_INHERITED + project);
+      const decided = Object.entries(storedAt(project));
+      return Object.fromEntries(decided.filter(([key, one]) => notInherited[key] !== one));
+    };
 
-    const ofOthersUpTo14 = withSkipWinning(others.map(storedAt));
+    const ofOthersUpTo14 = withSkipWinning(others.map(inheritedFrom));
     const of15 = storedAt(shared);
     const ofEarlierReleases = overrule(overrule(ofOthersUpTo14, of15), storedAt(root));
     // A work tree that did not exist at the time of a `skip` may still have an earlier `send`.
@@ -198,7 +221,7 @@ export class SecretDecisions {
 
     const inherited = withSkipWinning([
       { ...ofEarlierReleases, ...Object.fromEntries(skippedBy15) },
-      ...workTreeKeysIn(all, shared).map(storedAt),
+      ...workTreeKeysIn(all, shared).map(inheritedFrom),
     ]);
     return overrule(inherited, storedAt(workTreeKey(shared, root)));
   }

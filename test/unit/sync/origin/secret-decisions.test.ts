@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { realpathSync, writeFileSync } from 'node:fs';
+import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
@@ -40,6 +40,8 @@ function repository(stored: Stored = {}) {
   return {
     sh,
     decisionIn,
+    storedFor: (name: string): unknown =>
+      (JSON.parse(readFileSync(file, 'utf8')) as Stored)[`${top}/main/.git for ${top}/${name}`],
     decide: (name: string, decision: 'send' | 'skip' | null): Promise<unknown> =>
       open().decide(join(top, name), [KEY], decision),
     decisions: async (): Promise<string> =>
@@ -195,6 +197,53 @@ it('a `send` names the work trees in which a `skip` still holds', async () => {
   const { decide } = await afterSkipInRemovedWorkTree();
   const stillSkipping = [expect.stringMatching(/two$/)];
   expect(await decide('main', 'send')).toMatchObject({ stillSkipping });
+});
+
+/** The `skip` of `one` is inherited no more, and `one` has been added again. */
+async function afterSkippingWorkTreeIsBack() {
+  const made = await afterSkipInRemovedWorkTree();
+  await made.decide('two', 'send');
+  await made.decide('main', 'send');
+  made.sh('git -C main worktree add -q ../one; git -C main worktree add -q ../three');
+  return made;
+}
+
+it.each<{ stored?: Stored; steps: readonly ('send' | 'skip' | null)[] }>([
+  { steps: ['send'] },
+  { steps: [null, 'send'] },
+  { steps: ['skip', 'send'] },
+  { stored: { one: { [KEY]: 'skip' } }, steps: ['send'] },
+])(
+  'a work tree that is added again has its `skip`, after $steps in the only other, with $stored from before',
+  async ({ stored, steps }) => {
+    const { decide, decisions, sh } = repository(stored);
+    await (stored === undefined ? decide('one', 'skip') : decisions());
+    sh('git -C main worktree remove ../one; git -C main worktree remove ../two');
+    for (const decision of steps) await decide('main', decision);
+    sh('git -C main worktree add -q ../one; git -C main worktree add -q ../two');
+    expect(await decisions()).toBe('send skip send');
+  },
+);
+
+it('a `skip` that is inherited no more stays where 1.7.0 reads it', async () => {
+  const { storedFor } = await afterSkippingWorkTreeIsBack();
+  expect(storedFor('one')).toEqual({ [KEY]: 'skip' });
+});
+
+it.each(['send', 'skip', null] as const)(
+  'a work tree that is added again can decide anew on %s, which others inherit',
+  async (decision) => {
+    const { decide, decisionIn } = await afterSkippingWorkTreeIsBack();
+    await decide('one', decision);
+    expect([await decisionIn('one'), await decisionIn('three')]).toEqual([decision, decision]);
+  },
+);
+
+it('a `send` names no work tree for a `skip` that is inherited no more', async () => {
+  const { decide, sh } = await afterSkippingWorkTreeIsBack();
+  sh('git -C main worktree remove ../one');
+  await decide('main', 'skip');
+  expect(await decide('main', 'send')).toMatchObject({ stillSkipping: [] });
 });
 
 const COMMIT = 'git -C main -c user.name=a -c user.email=a@b commit -q --allow-empty -m other';
