@@ -1,19 +1,37 @@
-// A node that has passed a line is trusted with its parts. But a new test may need a program or a
-// server that no earlier one did, and the output then mostly says so.
+// A node that has passed a line is trusted with its parts. But a new test may need a program, a
+// package or a server that no earlier one did, and the output then mostly says so.
 import type { Outcome } from '../../../protocol/jobs/jobs.ts';
 
 /** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
 const OVERLAP_CHARS = 64;
 /** A shell ends with these codes if it can't start a program. */
 const NOT_STARTED_CODES: readonly number[] = [126, 127];
-/**
- * Python and Rust report a missing program as they do a missing file, so that counts, too. A missing
- * module does not: it is how a test fails that was written before its code.
- */
+/** Python and Rust report a missing program as they do a missing file, so that counts, too. */
 const MISSING_PROGRAM =
   /command not found|(?:sh|\d): \S+: not found|\bENOENT\b|no such file or directory|executable (?:file not found|doesn't exist)/i;
 const REFUSED_CONNECTION =
   /ECONNREFUSED|connection ?refused|(?:can ?not|can't|could not|couldn't|failed to) connect/i;
+/**
+ * A name with a dot means that its package was found, as when a test was written before its code.
+ * `python -m` prints the name without quotes.
+ */
+const MISSING_PYTHON_MODULE = /No module named '?\w+['\s]/;
+/**
+ * The words of Node.js, jest and vitest. A path, or an alias that begins with `@/`, `~` or `#`, names
+ * a file of the project, which may not be written yet.
+ */
+const MISSING_NODE_PACKAGE =
+  /(?:Cannot find (?:module|package) '|Failed to (?:load url |resolve import "))@?\w/;
+/** The words of ld.so, and those of Apple's dyld for a linked library and for `dlopen`. */
+const MISSING_LIBRARY = /cannot open shared object file|Library not loaded: |' \(no such file[,)]/;
+
+const SIGNS = [
+  MISSING_PROGRAM,
+  REFUSED_CONNECTION,
+  MISSING_PYTHON_MODULE,
+  MISSING_NODE_PACKAGE,
+  MISSING_LIBRARY,
+];
 
 export class SignsOfLack {
   #lastOutput = '';
@@ -24,7 +42,7 @@ export class SignsOfLack {
     if (this.#hasSeenAny) return;
     const text = this.#lastOutput + chunk;
     this.#lastOutput = text.slice(-OVERLAP_CHARS);
-    this.#hasSeenAny = MISSING_PROGRAM.test(text) || REFUSED_CONNECTION.test(text);
+    this.#hasSeenAny = SIGNS.some((sign) => sign.test(text));
   }
 
   /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */

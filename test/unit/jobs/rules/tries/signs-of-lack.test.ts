@@ -1,0 +1,76 @@
+import { expect, it } from 'vitest';
+import { SignsOfLack } from '../../../../../src/jobs/rules/tries/signs-of-lack.ts';
+
+function isPlainFailure(chunks: readonly string[]): boolean {
+  const signs = new SignsOfLack();
+  for (const chunk of chunks) signs.read(chunk);
+  return signs.isPlainFailure({ kind: 'exited', code: 1 });
+}
+
+const SIGNS = [
+  { of: 'python', line: "ModuleNotFoundError: No module named 'numpy'" },
+  { of: 'python -m', line: '/usr/bin/python3: No module named pytest' },
+  { of: 'pytest', line: "E   ModuleNotFoundError: No module named 'yaml'\u001B[0m" },
+  { of: "node's require", line: "Error: Cannot find module 'left-pad'" },
+  { of: "node's require", line: "Error: Cannot find module '@scope/pkg/sub'" },
+  { of: "node's require", line: "Error: Cannot find module 'lodash.merge'" },
+  {
+    of: "node's import",
+    line: "Error [ERR_MODULE_NOT_FOUND]: Cannot find package '@scope/pkg' imported from /p/a.mjs",
+  },
+  {
+    of: 'vitest',
+    line: "\u001B[1mError\u001B[22m: Cannot find package 'left-pad' imported from /p/a.test.mjs",
+  },
+  {
+    of: 'vitest 2',
+    line: 'Error: Failed to load url left-pad (resolved id: left-pad) in /p/a.test.mjs. Does the file exist?',
+  },
+  {
+    of: 'vitest with jsdom',
+    line: 'Error: Failed to resolve import "left-pad" from "a.test.mjs". Does the file exist?',
+  },
+  { of: 'jest', line: "    Cannot find module 'left-pad' from 'a.test.js'" },
+  {
+    of: 'ld.so',
+    line: './app: error while loading shared libraries: libf.so: cannot open shared object file: No such file or directory',
+  },
+  {
+    of: 'ld.so in German',
+    line: 'OSError: libf.so: cannot open shared object file: Datei oder Verzeichnis nicht gefunden',
+  },
+  { of: 'dyld', line: 'dyld[4711]: Library not loaded: @rpath/libf.dylib' },
+  {
+    of: "dyld's dlopen",
+    line: "OSError: dlopen(libf.dylib, 0x0006): tried: 'libf.dylib' (no such file), '/usr/lib/libf.dylib' (no such file, not in dyld cache)",
+  },
+];
+
+/** How tests fail that were written before their code. */
+const NO_SIGNS = [
+  "E   ModuleNotFoundError: No module named 'shop.cart'",
+  '/usr/bin/python3: No module named shop.cart',
+  "E   ImportError: cannot import name 'total' from 'shop' (/p/shop/__init__.py)",
+  "Error: Cannot find module './sum'",
+  "Error [ERR_MODULE_NOT_FOUND]: Cannot find module '/p/sum.js' imported from /p/a.mjs",
+  "Error [ERR_MODULE_NOT_FOUND]: Cannot find package '@/sum' imported from /p/a.mjs",
+  "Error [ERR_MODULE_NOT_FOUND]: Cannot find package '~' imported from /p/a.mjs",
+  "Error: Cannot find module '#sum' imported from /p/a.test.mjs",
+  "Error: Cannot find package '$lib/sum' imported from /p/a.test.mjs",
+  "    Cannot find module '../sum' from 'a.test.js'",
+  'Error: Failed to load url ./sum (resolved id: ./sum) in /p/a.test.mjs. Does the file exist?',
+  'Error: Failed to resolve import "@/sum" from "a.test.mjs". Does the file exist?',
+];
+
+it.each(SIGNS)('a failure does not count if $of prints: $line', ({ line }) => {
+  expect(isPlainFailure([`${line}\n`])).toBe(false);
+});
+
+it('a sign is seen wherever the output is cut into chunks', () => {
+  const missed = SIGNS.filter(({ line }) => isPlainFailure(`${line}\n`.split('')));
+  expect(missed).toEqual([]);
+});
+
+it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s', (line) => {
+  expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
+});
