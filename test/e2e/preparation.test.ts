@@ -318,6 +318,52 @@ describe('what cannot be prepared', () => {
   });
 });
 
+describe('a .venv that is not sent, and has no lockfile', () => {
+  const noticesOfRuns = sharedRun(async () => {
+    const root = mesh.folder('venv');
+    put(root, {
+      '.gitignore': '.venv\n',
+      '.meshwork.toml': '[route]\nos = "any"\n',
+      '.venv/pyvenv.cfg': 'home = /usr/bin\n',
+      '.venv/bin/pytest': '#!/bin/sh\n',
+    });
+    here(root, 'chmod', '+x', '.venv/bin/pytest');
+    here(root, 'git', 'init', '-q');
+
+    const origin = mesh.node('origin');
+    const noticesOf = async (session: string, line: string): Promise<readonly string[]> => {
+      const env = { CLAUDE_CODE_SESSION_ID: session };
+      const ran = await origin.run(['run', '--json', '--', line], { cwd: root, env });
+      return (JSON.parse(ran.stdout.toString()) as Answer).notices;
+    };
+    const otherOs = process.platform === 'darwin' ? 'linux' : 'darwin';
+    const hasOtherOs = (status: StatusJson): boolean =>
+      status.nodes.some((node) => node['os'] === otherOs);
+
+    mesh.node('peer').setFacts({ os: otherOs });
+    try {
+      await origin.sees('the peer has another system', hasOtherOs);
+      return {
+        first: await noticesOf('one', '.venv/bin/pytest'),
+        second: await noticesOf('one', '.venv/bin/pytest tests/a'),
+        ofOtherSession: await noticesOf('two', '.venv/bin/pytest tests/b'),
+      };
+    } finally {
+      mesh.node('peer').setFacts({});
+      await origin.sees('the peer has this system again', (status) => !hasOtherOs(status));
+    }
+  });
+  const ADVICE = [expect.stringMatching(/\.venv .*`uv lock`.*\[prepare\] run/)];
+
+  it('tests that stay for a .venv without a lockfile name `uv lock` and [prepare] run', async () => {
+    expect((await noticesOfRuns()).first).toEqual(ADVICE);
+  });
+
+  it('each session is told once of a .venv without a lockfile', async () => {
+    expect(await noticesOfRuns()).toMatchObject({ second: [], ofOtherSession: ADVICE });
+  });
+});
+
 describe('while it is prepared', () => {
   const slow = (name: string, line: string): { readonly root: string; readonly trace: string } => {
     const root = npmProject(name);

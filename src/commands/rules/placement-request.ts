@@ -140,6 +140,8 @@ export interface WorkspaceTerms {
   readonly needsOwnPath: string | null;
   /** Refuses a node that can't use the dependencies as they are, if no recipe installs them. */
   readonly refusedBy?: (node: NodeId) => Pick<Reason, 'code' | 'text'> | null;
+  /** What the user is told if the job stays only because no lockfile says how to install there. */
+  readonly lockAdvice?: string | undefined;
   /** Bytes of the project's files that a node lacks. */
   readonly bytesTo: (node: NodeId) => number;
   /** Whether a node would be sent the whole project, and not only changes. */

@@ -333,6 +333,14 @@ export class OriginEnds {
     return [`ran here, although this machine is overloaded: ${cause}. ${remedy}`];
   }
 
+  /** Tells each session once that a project's commands stay here for want of a lockfile. */
+  #lockfileNotices({ job, spec }: ActiveJob, { kind, lockAdvice }: JobResult): string[] {
+    if (kind !== 'ended' || lockAdvice === undefined) return [];
+    const { root } = this.#shared.history.placeOf(spec.cwd);
+    const session = { submitter: spec.submitter };
+    return this.#singleNotices.takeDue(job, session, root, [`ran here: ${lockAdvice}`], nowMs());
+  }
+
   /** Each failure that prints the tree's path is told, but not each build that bundles it. */
   #treePathNotices(active: ActiveJob, { ended, place }: EndedResult): string[] {
     const path = this.#shared.projects.returns.otherPathOf(ended);
@@ -364,7 +372,11 @@ export class OriginEnds {
       job,
       environment: active.environment,
       noticesIfFailed: possibleCausesOfFailure(active),
-      notices: [...noticesOf(active), ...this.#unsentFolderNotices(active, result)],
+      notices: [
+        ...noticesOf(active),
+        ...this.#unsentFolderNotices(active, result),
+        ...this.#lockfileNotices(active, result),
+      ],
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>
         this.#recurringNotices.takeDue(job, spec, projectAndNode, notices, nowMs()),

@@ -68,6 +68,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   return {
     needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)) ?? ofCoverage,
     refusedBy: (node) => refusalOfDependencies(facts, node),
+    lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node) => whyAvoided(facts, node, neededBuild),

@@ -55,6 +55,8 @@ export interface PrepareSettings {
 export interface PrepareRefusal {
   readonly code: 'needs_prepare';
   readonly message: string;
+  /** For a virtual environment: the cause and its remedy, short enough for a notice. */
+  readonly lockAdvice?: string;
 }
 
 const SHOWN_FOLDERS_MAX = 5;
@@ -315,9 +317,14 @@ function refuseFoldersWithoutLock(
   const are = names.length === 1 ? 'is' : 'are';
   const them = names.length === 1 ? 'it' : 'them';
   const example = JSON.stringify(names.slice(0, SHOWN_FOLDERS_MAX));
+  const environment = names.find((name) => recipesFor(name).some(({ tool }) => tool === 'uv'));
+  const sayIt = environment === undefined ? 'Say it' : 'Run `uv lock`, or say it';
   return err({
     code: 'needs_prepare',
-    message: `${namesOf(names, names.length, SHOWN_FOLDERS_MAX)} ${are} ignored, so not sent, and ${lack} tells how to make ${them} on another node. Say it in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them} to nodes of this platform`,
+    ...(environment !== undefined && {
+      lockAdvice: `${environment} has no lockfile from which other machines could install it. Run \`uv lock\`, or set [prepare] run = "COMMAND" in .meshwork.toml`,
+    }),
+    message: `${namesOf(names, names.length, SHOWN_FOLDERS_MAX)} ${are} ignored, so not sent, and ${lack} tells how to make ${them} on another node. ${sayIt} in .meshwork.toml: [prepare] run = "COMMAND" makes ${them}, run = false does without; [ship] ignored = ${example} sends ${them} to nodes of this platform`,
   });
 }
 

@@ -58,6 +58,7 @@ export interface OriginJob {
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
   readonly keptHereBy?: ReasonToStay | undefined;
+  readonly lockAdvice?: string | undefined;
   readonly idleWithoutFolder?: readonly string[] | undefined;
 }
 

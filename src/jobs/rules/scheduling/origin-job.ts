@@ -216,6 +216,8 @@ export type JobResult = JobEnd & {
   readonly route: string;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
+  /** Set if the job has stayed only because its dependencies have no lockfile. */
+  readonly lockAdvice?: string;
   /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
   readonly idleWithoutFolder?: readonly string[];
   readonly automatic: boolean;

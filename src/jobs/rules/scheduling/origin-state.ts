@@ -240,6 +240,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
     ...(job.keptHereBy && { keptHereBy: job.keptHereBy }),
+    ...(job.lockAdvice !== undefined && { lockAdvice: job.lockAdvice }),
     ...(job.idleWithoutFolder && { idleWithoutFolder: job.idleWithoutFolder }),
     automatic: isAutomatic(job.submission.placement),
     reruns: job.reruns,

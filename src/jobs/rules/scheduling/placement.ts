@@ -3,7 +3,7 @@
 // them by estimated finish (`ranking.ts`), and says why each was chosen (`routes.ts`).
 import { type ErrorCode, type NodeId, assert, ID_CHARS_SHOWN } from '../../../util/index.ts';
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
-import { chooseNodes } from './eligible-nodes.ts';
+import { type Choice, chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import {
@@ -43,6 +43,8 @@ export interface RankedCandidate {
   readonly route: string;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
+  /** That of the project, if nothing else keeps the job here. */
+  readonly lockAdvice?: string | undefined;
   readonly tools: ReturnType<typeof toolDifferences>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
@@ -200,7 +202,12 @@ function placeAutomatically(
     (node) => (node.id === timing?.on.node.id ? { ...node, times: timing.of.node.id } : node),
   );
   const { keptHereBy } = choice;
-  const ordered = keptHereBy ? ranked.map((node) => ({ ...node, keptHereBy })) : ranked;
+  const lockAdvice = staysForInstall(choice, assessed) ? request.workspace?.lockAdvice : undefined;
+  const ordered = ranked.map((node) => ({
+    ...node,
+    ...(keptHereBy && { keptHereBy }),
+    ...(lockAdvice !== undefined && { lockAdvice }),
+  }));
   return {
     kind: 'candidates',
     ordered,
@@ -209,6 +216,14 @@ function placeAutomatically(
     expected,
     missingCopies: ordered.filter(({ id }) => missingCopies.some(({ node }) => node.id === id)),
   };
+}
+
+/** Whether the job can't leave, but could if some node were able to install its dependencies. */
+function staysForInstall({ nodes, explanation }: Choice, assessed: readonly Assessment[]): boolean {
+  if (explanation.kind === 'rule' || nodes.some(({ isSelf }) => !isSelf)) return false;
+  return assessed
+    .map(reasonsOf)
+    .some((reasons) => reasons.length > 0 && reasons.every(({ code }) => code === 'needs_prepare'));
 }
 
 const hasCapabilities = (item: Assessment): boolean =>

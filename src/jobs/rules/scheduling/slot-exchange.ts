@@ -54,7 +54,13 @@ export class SlotExchange {
       ? idleNodesWithoutFolder(job, this.#shared.candidates())
       : undefined;
     this.#shared.move(
-      { ...job, route, keptHereBy: node.keptHereBy, idleWithoutFolder },
+      {
+        ...job,
+        route,
+        keptHereBy: node.keptHereBy,
+        lockAdvice: node.lockAdvice,
+        idleWithoutFolder,
+      },
       reserving,
       `asks ${name} for a slot`,
     );

@@ -311,6 +311,13 @@ describe('a refusal', () => {
     expect(message).toContain('[ship] ignored = ["node_modules"]');
   });
 
+  it.each([
+    { folder: '.venv', isNamed: true },
+    { folder: 'node_modules', isNamed: false },
+  ])('the refusal for $folder without a lockfile names `uv lock`: $isNamed', (row) => {
+    expect(refusal([row.folder], []).includes('`uv lock`')).toBe(row.isNamed);
+  });
+
   it('the refusal of a preparation shows a few of many folders', () => {
     const folders = Array.from({ length: 9 }, (_, at) => `p${at}/venv`);
     expect(refusal(folders, [])).toMatch(/^p0\/venv, .*p4\/venv and 4 more are ignored/);

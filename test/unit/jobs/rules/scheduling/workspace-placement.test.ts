@@ -233,6 +233,38 @@ describe('what refuses every other node', () => {
   });
 });
 
+describe('dependencies without a lockfile', () => {
+  const refusal = { code: 'needs_prepare', text: 'no lockfile' } as const;
+  const lockAdvice = 'lock them';
+  const ofBeta = {
+    lockAdvice,
+    refusedBy: (node: NodeId) => (node === idOf('beta') ? refusal : null),
+  };
+  const adviceOf = (placement: Placement): string[] =>
+    placement.kind === 'candidates' ? placement.ordered.flatMap((one) => one.lockAdvice ?? []) : [];
+
+  test('a command that stays only for the lack of a lockfile gets the advice', () => {
+    expect(adviceOf(decide(ofBeta, [self(), candidate('beta')]))).toEqual([lockAdvice]);
+  });
+
+  test('the advice on a lockfile also follows a refusal at the start, as for another Python', () => {
+    const refusals = new Map([[idOf('beta'), [refusal]]]);
+    const placement = decide({ lockAdvice }, [self(BUSY), candidate('beta')], {}, refusals);
+    expect(adviceOf(placement)).toEqual([lockAdvice]);
+  });
+
+  test.each<{ why: string; others: readonly Candidate[]; asked?: Asked }>([
+    { why: 'another node can take it', others: [candidate('beta'), candidate('gamma')] },
+    {
+      why: 'the node has another system',
+      others: [candidate('beta', { facts: { os: 'darwin' } })],
+    },
+    { why: 'it is light', others: [candidate('beta')], asked: { jobClass: 'light' } },
+  ])('a command gets no advice on a lockfile if $why', ({ others, asked }) => {
+    expect(adviceOf(decide(ofBeta, [self(), ...others], asked))).toEqual([]);
+  });
+});
+
 describe('large ignored files', () => {
   const lackedBy = (node: NodeId) =>
     node === idOf('gamma') ? { text: 'data (9 GiB) is too large' } : null;
