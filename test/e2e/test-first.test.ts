@@ -30,7 +30,13 @@ const testWith = (statement: string): string =>
   `import subprocess\ndef test_new():\n    ${statement}\n`;
 
 it.skipIf(PYTEST === null).each([
-  { test: 'is red', path: 'tests/test_new.py', statement: 'import not_written_yet', attempts: 1 },
+  {
+    test: 'is red',
+    path: 'tests/test_new.py',
+    statement: 'import shop.not_written_yet',
+    attempts: 1,
+  },
+  { test: 'lacks a package', path: 'tests/test_new.py', statement: 'import own_tool', attempts: 2 },
   {
     test: 'lacks a program',
     path: 'tests/test_new.py',
@@ -48,6 +54,7 @@ it.skipIf(PYTEST === null).each([
   writeTree(cwd, {
     '.gitignore': '__pycache__\n',
     'pytest.ini': '[pytest]\ntestpaths = tests\n',
+    'tests/shop/__init__.py': '',
     'tests/test_old.py': testWith('pass'),
   });
   execFileSync('git', ['init', '-q'], { cwd });
