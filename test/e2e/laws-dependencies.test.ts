@@ -2,6 +2,7 @@
  * A folder of dependencies is a node's own install only by the record of who has made it. All
  * others follow the rules of any ignored folder.
  */
+import { hash } from 'node:crypto';
 import { describe, expect, it } from 'vitest';
 import type { NodeName, PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
@@ -157,6 +158,24 @@ describe('dependencies that stay on their node', () => {
     const { changes } = await p.run('mac', `${writes(row.result, 'only')}; ${row.install}`);
     expect(changes?.left_there).toMatchObject([{ files: 1 }]);
   });
+
+  it.each([
+    { fate: 'is linked elsewhere', afterwards: 'ln dep.py link; rm link', onlyCopies: [] },
+    { fate: 'is edited', afterwards: 'echo two > dep.py', onlyCopies: ['.venv'] },
+  ])(
+    "a package's file that $fate after its RECORD leaves $onlyCopies as only copies",
+    async (row) => {
+      const p = await inProcess.project(IGNORED);
+      const record = `dep.py,sha256=${hash('sha256', 'one\n', 'base64url')},4`;
+      const install = `${writes('dep.py', 'one')}; ${writes('dep.dist-info/RECORD', record)}`;
+      const nextTick =
+        'until touch tick && [ "$(find tick -newer dep.dist-info/RECORD)" ]; do :; done; rm tick';
+      const line = `mkdir -p .venv/lib; cd .venv/lib; ${install}; ${nextTick}; ${row.afterwards}`;
+      const { changes } = await p.run('mac', line);
+      expect(changes?.left_there).toHaveLength(row.onlyCopies.length);
+      expect(await onlyCopiesOn(inProcess, 'mac', p)).toEqual(row.onlyCopies);
+    },
+  );
 
   it('`workspaces check` knows that a command has made a folder of dependencies there', async () => {
     const p = await inProcess.project(IGNORED);

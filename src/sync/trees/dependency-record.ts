@@ -133,7 +133,7 @@ export class DependencyRecord {
   async #review(folders: readonly string[], { isFinal }: { isFinal: boolean }) {
     const found = await this.#walk(folders);
     const changed = found.filter((one) => !this.#isAsNoted(one));
-    const installedByCommands = installedByManagers(this.#tree.root, found, changed);
+    const installedByCommands = await installedByManagers(this.#tree.root, found, changed);
     const isWorkOfInstall = (one: FoundPath): boolean =>
       this.isRemakeable(one) ||
       installedByCommands.has(one.path) ||

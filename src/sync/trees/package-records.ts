@@ -6,10 +6,11 @@ import { closing } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { largestOf, MIB } from '../../util/index.ts';
-import type { FoundPath } from '../check/fresh-walk.ts';
+import { type FoundPath, walkAfresh } from '../check/fresh-walk.ts';
 import { readRegular } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';
 import { RECIPES } from '../rules/dependency-recipes.ts';
+import { foldersAboveAll } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 
 const RECORD_BYTES_MAX = 16 * MIB;
@@ -18,6 +19,9 @@ const RECORD_BYTES_MAX = 16 * MIB;
 const JAVASCRIPT_RECORDS = [...RECIPES.flatMap(({ markerFile }) => markerFile ?? []), PNPM_STATE];
 const MANIFEST_OF_PACKAGE = /(?:^|\/)node_modules\/(?:@[^/]+\/)?[^/]+\/package\.json$/;
 const BESIDE_PACKAGES = /(?:^|\/)node_modules\/(?:\.bin\/[^/]+|\.pnpm\/lock\.yaml)$/;
+
+/** A path from the folder of all packages, in quotes if it has a comma, and then its hash. */
+const LINE_OF_RECORD = /^(?:"(.+?)"|([^,\n]+)),(?:sha256=([\w-]+))?/gm;
 
 /** What Python and uv put into a new environment, from its top on. No record lists these. */
 const EMPTY_ENVIRONMENT =
@@ -28,14 +32,14 @@ const EMPTY_ENVIRONMENT =
  * @param all what lies in the folders
  * @param changed those of them that are new or have changed
  */
-export function installedByManagers(
+export async function installedByManagers(
   root: string,
   all: readonly FoundPath[],
   changed: readonly FoundPath[],
-): Set<string> {
+): Promise<Set<string>> {
   return new Set([
     ...javaScriptPackages(all, changed),
-    ...pythonPackages(root, changed),
+    ...(await pythonPackages(root, changed)),
     ...newEnvironments(changed),
   ]);
 }
@@ -59,29 +63,63 @@ function javaScriptPackages(all: readonly FoundPath[], changed: readonly FoundPa
   return changedByThen.filter(isOfManager).map(({ path }) => path);
 }
 
-/** pip, uv and poetry end the install of each package with a RECORD, which lists its files. */
-function pythonPackages(root: string, changed: readonly FoundPath[]): string[] {
+/**
+ * pip, uv and poetry end the install of each package with a RECORD, which lists its files. uv makes
+ * them hard links into its cache, so another install moves their change times. A file that seems to
+ * have changed after its RECORD is therefore judged by its hash.
+ */
+async function pythonPackages(root: string, changed: readonly FoundPath[]): Promise<string[]> {
   const records = changed.filter(({ path }) => path.endsWith('.dist-info/RECORD'));
   if (records.length === 0) return [];
 
   const changedMsOf = new Map(changed.map(({ path, stat }) => [path, stat.ctimeMs]));
-  const wasWrittenUpTo = (file: string, recordedMs: number): boolean =>
-    (changedMsOf.get(file) ?? Infinity) <= recordedMs;
-  return closing(new TreeFolders(root, null), (folders) =>
-    records.flatMap(({ path, stat }) =>
-      [path, ...filesInRecord(folders, path)].filter((file) => wasWrittenUpTo(file, stat.ctimeMs)),
-    ),
-  );
+  const installed = records.map(({ path }) => path);
+  const hashesOfLater = new Map<string, string>();
+  closing(new TreeFolders(root, null), (folders) => {
+    for (const record of records) {
+      for (const { path, hash } of filesInRecord(folders, record.path)) {
+        const changedMs = changedMsOf.get(path);
+        if (changedMs === undefined) continue;
+        if (changedMs <= record.stat.ctimeMs) installed.push(path);
+        else if (hash !== undefined) hashesOfLater.set(path, hash);
+      }
+    }
+  });
+  return [...installed, ...(await filesWithHashes(root, hashesOfLater))];
 }
 
-/** Each line begins with a path from the folder of all packages, in quotes if it has a comma. */
-function filesInRecord(folders: TreeFolders, record: string): string[] {
+/** The files that a RECORD lists, each with its SHA-256 in hex if the line has one. */
+function filesInRecord(
+  folders: TreeFolders,
+  record: string,
+): { readonly path: string; readonly hash: string | undefined }[] {
   const diskPath = folders.find(record);
   const bytes = diskPath && ifThere(() => readRegular(diskPath, RECORD_BYTES_MAX), NO_ACCESS);
-  const lines = (bytes?.toString('latin1') ?? '').matchAll(/^(?:"(.+?)"|([^,\n]+)),/gm);
+  const lines = (bytes?.toString('latin1') ?? '').matchAll(LINE_OF_RECORD);
 
   const packagesFolder = folderOf(folderOf(record));
-  return [...lines].map(([, quoted, plain]) => posix.join(packagesFolder, quoted ?? plain ?? ''));
+  return [...lines].map(([, quoted, plain, hash]) => ({
+    path: posix.join(packagesFolder, quoted ?? plain ?? ''),
+    hash: hash && Buffer.from(hash, 'base64url').toString('hex'),
+  }));
+}
+
+/** Reads these files now, and keeps those that have the given hashes. */
+async function filesWithHashes(
+  root: string,
+  hashes: ReadonlyMap<string, string>,
+): Promise<string[]> {
+  if (hashes.size === 0) return [];
+
+  const onTheWay = foldersAboveAll(hashes.keys());
+  const matching: string[] = [];
+  await walkAfresh(root, 'tree', async (found) => {
+    const { kind, path } = found;
+    if (kind === 'file' && hashes.has(path) && (await found.hash()) === hashes.get(path))
+      matching.push(path);
+    return onTheWay.has(path) ? 'go on' : 'skip';
+  });
+  return matching;
 }
 
 function newEnvironments(changed: readonly FoundPath[]): string[] {
