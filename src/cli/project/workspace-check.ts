@@ -49,6 +49,7 @@ const REASONS: Readonly<Record<DifferenceReason, string>> = {
   over_budget: 'too large to travel unless you name the node',
   same_name: 'one of the disks takes its name for another one in the project',
   tool_record: "a tool's record of its work, which holds for one side only",
+  jj_state: "jj's own state, which never comes home; the next command there gets yours",
   git_stays: 'a repository that does not travel',
   never_travels: 'a ref or an entry of the index of a kind that does not travel',
   temporary: 'a temporary file of meshwork',

@@ -56,6 +56,7 @@ export type LastingReason =
   | 'over_budget'
   | 'same_name'
   | 'tool_record'
+  | 'jj_state'
   | 'git_stays'
   | 'never_travels'
   | 'temporary';

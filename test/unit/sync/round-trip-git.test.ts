@@ -481,3 +481,74 @@ describe('a tree whose repository has lost objects', () => {
     },
   );
 });
+
+describe('the `.jj` of a repository that jj shares with git', () => {
+  const ignored = { filesMax: 100, bytesMax: 1000 };
+  const INIT =
+    "mkdir -p .jj/heads; echo '/*' > .jj/.gitignore; echo 1 > .jj/state; touch .jj/heads/1";
+  /** Like jj, this replaces the head of its log of operations, and rewrites its state. */
+  const OPERATION = 'rm .jj/heads/1; touch .jj/heads/2; echo 2 >> .jj/state';
+
+  function project(setUp = `${REPOSITORY}; ${INIT}`): { root: string; mesh: RoundTrips } {
+    const root = temporaryFolder();
+    sh(root, setUp);
+    return { root, mesh: new RoundTrips(temporaryFolder()) };
+  }
+
+  const CHANGES = [
+    { change: 'an operation', line: OPERATION },
+    { change: 'its removal', line: 'rm -r .jj' },
+    { change: 'growth beyond the budget', line: 'head -c 2000 /dev/zero > .jj/large' },
+  ];
+
+  it.each(CHANGES)('$change there does not come home, not even by `--out`', async ({ line }) => {
+    const { root, mesh } = project();
+    const before = seenIn(root);
+    const { applied } = await mesh.run(root, line, { ignored, outputs: ['.jj/**'] });
+    expect(seenIn(root)).toEqual(before);
+    expect(applied).toMatchObject({ overBudget: [], changes: { left_there: [], held_back: [] } });
+    expect(await mesh.unexplained(root)).toEqual([]);
+  });
+
+  it.each(CHANGES.slice(0, 2))('the next start undoes $change there', async ({ line }) => {
+    const { root, mesh } = project();
+    await mesh.run(root, line, { ignored });
+    sh(root, 'echo 3 >> .jj/state');
+    mesh.restart();
+    const { tree, filled } = await mesh.begin(root, { ignored });
+    expect(seenIn(tree)).toEqual(seenIn(root));
+    expect(filled.changes).toMatchObject({ conflicts: [], held_back: [] });
+  });
+
+  it('it stays here if a command renames it there', async () => {
+    const { root, mesh } = project();
+    await mesh.run(root, 'mv .jj old', { ignored });
+    expect(ask(root, 'cat .jj/state')).toBe('1\n');
+  });
+
+  it('one that a command has made there does not come home', async () => {
+    const { root, mesh } = project(REPOSITORY);
+    await mesh.run(root, INIT, { ignored });
+    expect(existsSync(join(root, '.jj'))).toBe(false);
+  });
+
+  it.each([true, false])('no round changes it under a running job (live: %s)', async (isLive) => {
+    const { root, mesh } = project();
+    const job = await mesh.begin(root, { ignored, isLive });
+    sh(job.tree, OPERATION);
+    const before = seenIn(job.tree);
+    sh(root, 'touch .jj/heads/3');
+    await job.tick();
+    expect(seenIn(job.tree)).toEqual(before);
+  });
+
+  it.each([
+    { owner: 'a repository of jj alone', setUp: INIT },
+    { owner: 'a store of its own', setUp: `${REPOSITORY}; ${INIT}; mkdir -p .jj/repo/store/git` },
+    { owner: 'tracked files', setUp: `${INIT}; rm .jj/.gitignore; ${REPOSITORY}` },
+  ])('the changes of a `.jj` with $owner come home', async ({ setUp }) => {
+    const { root, mesh } = project(setUp);
+    await mesh.run(root, OPERATION, { ignored });
+    expect(ask(root, 'cat .jj/state')).toBe('1\n2\n');
+  });
+});

@@ -57,6 +57,7 @@ export function planStart(
   if (whyNoInstall !== undefined && scanned.waitsForInstall([]))
     notices.push(withoutInstallText(whyNoInstall));
   if (scanned.coverage && !grant.is_own_path) notices.push(coverageNotice(job.nodeName));
+  if (callsJjBesideGit(scanned)) notices.push(jjNotice(job.nodeName));
 
   const runsHere = projects.runsProgramsOf(job.node);
   const fit = {
@@ -68,6 +69,12 @@ export function planStart(
 
 const coverageNotice = (node: string): string =>
   `${node} has the project at another path, so its data of coverage fits no \`coverage report\` here (${RELATIVE_FILES_REMEDY})`;
+
+const callsJjBesideGit = ({ project, typed }: JobProject): boolean =>
+  project.kind === 'git' && typed.invocations.some(({ name }) => name === 'jj');
+
+const jjNotice = (node: string): string =>
+  `jj's own state does not come home from ${node}, only files and git's HEAD and branches do: run jj here to change history`;
 
 function withheldIgnoredNotices({ nodeName, scan }: TreeTerms): string[] {
   if (scan.isForOtherPlatform !== true) return [];

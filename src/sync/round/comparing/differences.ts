@@ -76,7 +76,7 @@ export async function compareAndMendAgreedState(
   };
 
   // The version there counts as agreed, so the one here is sent like any edit.
-  for (const path of loan?.toSend ?? []) {
+  for (const path of [...(loan?.toSend ?? []), ...changedInJjFolders(compared)]) {
     syncState.agreed.set(path, compared.there.get(path) ?? NOT_AGREED);
     for (const { grew } of [hashed.here, hashed.there]) grew.delete(path);
   }
@@ -91,6 +91,13 @@ export async function compareAndMendAgreedState(
     for (const paths of [unsteady, hashed.here.grew, hashed.there.grew]) paths.delete(path);
   }
   return compared;
+}
+
+/** Those over the budget are among them, or a later round would try to bring them home. */
+function changedInJjFolders({ jjFolders, changed, overBudget }: Compared): string[] {
+  if (jjFolders.size === 0) return [];
+  const differing = [...changed, ...overBudget.flatMap(({ paths }) => paths)];
+  return differing.filter((path) => isWithin(path, jjFolders));
 }
 
 /**
@@ -160,7 +167,10 @@ export function scopeOfScans(
   const project = scannedProjectOf(scans.here);
   const budget = budgetForProducts(request, scans);
   const followsBuild = budget !== null && request.jobs.some(({ awaitsProducts }) => awaitsProducts);
-  const rules = { isSamePlace: request.isSamePlace, budget, followsBuild };
+  // A first copy has no job. Under a running one, jj may be amid an operation.
+  const sendsJj =
+    request.starting.length > 0 || request.jobs.length + scans.there.running.length === 0;
+  const rules = { isSamePlace: request.isSamePlace, budget, followsBuild, sendsJj };
 
   // A clone that a job has made needs its folder here, even if it has no file yet.
   const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];

@@ -125,15 +125,15 @@ async function takeNextUpdate(
 }
 
 /**
- * The tree's own dependencies, its caches, and builds of another place. Caches that its node knows
- * by name are not listed. Dependencies that were sent are recorded file by file.
+ * The tree's own dependencies, its caches, builds of another place, and jj's state. Caches that its
+ * node knows by name are not listed. Dependencies that were sent are recorded file by file.
  */
 function remakeableIn(request: RoundRequest, { scans, states }: Situation): string[] {
   const judgedByTree = new Set(dependenciesJudgedByTree(scans.there));
   const leftOut = remakeableLeftOut(scans.there, request.prepared).filter(
     (path) => !isSelfChecking(path) && !judgedByTree.has(path),
   );
-  return [...leftOut, ...states.unportable];
+  return [...leftOut, ...states.unportable, ...states.jjFolders];
 }
 
 /**

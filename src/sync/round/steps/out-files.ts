@@ -114,9 +114,9 @@ function noteFetchedTimes(
 }
 
 /**
- * What `--out` leaves alone: names that this disk would take for others, and secrets. As with
- * `--include`, a secret is meant only if the command's own option spells its path, since anybody
- * may have committed the project's settings.
+ * What `--out` leaves alone: names that this disk would take for others, jj's state, and secrets.
+ * As with `--include`, a secret is meant only if the command's own option spells its path, since
+ * anybody may have committed the project's settings.
  */
 function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   const globsOfOptions = new Set(
@@ -124,7 +124,8 @@ function sparedPaths({ scans, states, jobs }: Situation): Set<string> {
   );
   const isUnaskedSecret = (why: string, path: string): boolean =>
     why === 'secret' && !globsOfOptions.has(literalGlob(textOfBytes(path)));
-  return new Set([...pathsWhere(scans.here.excluded, isUnaskedSecret), ...states.collidingNames]);
+  const secrets = pathsWhere(scans.here.excluded, isUnaskedSecret);
+  return new Set([...secrets, ...states.collidingNames, ...states.jjFolders]);
 }
 
 /**

@@ -7,8 +7,10 @@ import {
   childPath,
   filePathProblem,
   foldedPath,
+  folderOf,
   nameOf,
 } from '../../../protocol/sync/tree-path.ts';
+import { JJ_FOLDER } from '../round/jj-folders.ts';
 import { foldersAbove, withFoldersAbove } from '../round/path-states.ts';
 import { isMachineSpecific, PNPM_STATE } from '../sent-dependencies.ts';
 import { FINDER_FILE, isSelfChecking, PNPM_STORE, recordOf } from '../tool-caches.ts';
@@ -62,12 +64,18 @@ const PROOFS: Readonly<Record<RuleReason, Proof>> = {
   over_budget: (_, { exceedsBudget }) => exceedsBudget,
   same_name: hasNamesake,
   tool_record: (path) => recordOf(path) !== null || path.endsWith(PNPM_STATE),
+  jj_state: isJjBesideGit,
   // The name is all that marks such a file.
   temporary: () => true,
 };
 
 /** These rest on a name alone. What git tracks is the user's work, whatever it is called. */
-const NOT_FOR_TRACKED: ReadonlySet<RuleReason> = new Set(['cache', 'tool_record', 'temporary']);
+const NOT_FOR_TRACKED: ReadonlySet<RuleReason> = new Set([
+  'cache',
+  'tool_record',
+  'jj_state',
+  'temporary',
+]);
 
 /** These hold for all of an ignored folder, but for the files in it that git tracks. */
 const OF_WHOLE_FOLDER: ReadonlySet<RuleReason> = new Set(['unreadable', 'too_many']);
@@ -128,6 +136,11 @@ function isLinkThatLeadsOut(path: string, { here, leadsOut }: Evidence): boolean
 function isLinkedWorkTree(path: string, { here }: Evidence): boolean {
   const dotGit = here.get(`${path}/.git`);
   return dotGit?.kind === 'repository' && !dotGit.isFolder;
+}
+
+function isJjBesideGit(path: string, { here }: Evidence): boolean {
+  const dotGit = here.get(childPath(folderOf(path), '.git'));
+  return nameOf(path) === JJ_FOLDER && dotGit?.kind === 'repository';
 }
 
 function holdsUnreadable(folder: string, { here, there }: Evidence): boolean {

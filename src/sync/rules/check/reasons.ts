@@ -118,6 +118,7 @@ function claimFinder(account: RoundsAccount): (difference: Difference) => Claim[
     claimFor('other_place', unportableBuildAround(scope, path));
     claimFor('over_budget', overBudget.get(path));
     claimFor('same_name', rootAmong(path, collidingNames));
+    claimFor('jj_state', rootAmong(path, scope.jjFolders));
     const isPnpmStateOfOtherPlace = !account.isSamePlace && path.endsWith(PNPM_STATE);
     if (isPnpmStateOfOtherPlace || scope.records.staysBehind(path))
       claims.push({ reason: 'tool_record' });

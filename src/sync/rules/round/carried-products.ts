@@ -12,6 +12,7 @@ import { foldedPath, isWithin } from '../../../protocol/sync/tree-path.ts';
 import { addCount } from '../../../util/index.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { OLDEST_US } from './file-times.ts';
+import { oneWayJjFolders } from './jj-folders.ts';
 import {
   deletionsByMove,
   type EndpointName,
@@ -63,6 +64,8 @@ interface ScopeRules {
   readonly budget: Budget | null;
   /** A build has passed there. No budget may leave an older version here of what it has made. */
   readonly followsBuild?: boolean;
+  /** The round makes the `jjFolders` there as they are here. Other rounds leave them alone. */
+  readonly sendsJj?: boolean;
 }
 
 /**
@@ -103,6 +106,8 @@ export interface RoundScope extends States {
    * they name do.
    */
   readonly records: UnsyncedRecords;
+  /** The `.jj` folders whose changes there never come home. */
+  readonly jjFolders: ReadonlySet<string>;
 }
 
 /** Begins with all paths that differ, and takes out those that can't travel, reason by reason. */
@@ -117,11 +122,13 @@ export function scopeOf(
   const scanned = { agreed, here: here.entries, there: there.entries, ignoredRootOf, builds };
   const { unportable, unportableRootOf, isPortable } = portabilityOf(scanned, rules);
   const excluded = new Set([...here.excluded.keys(), ...there.excluded.keys()]);
+  const jjFolders = oneWayJjFolders(here.repositories, here.entries, there.entries);
+  const leftAlone = rules.sendsJj === true ? excluded : new Set([...excluded, ...jjFolders]);
 
   const differing = differingPaths(agreed, here.entries, there.entries, unportable);
   const changed = new Set<string>();
   for (const path of differing) {
-    if (!isWithin(path, excluded) && !wouldBeLeftOutHere(here, there, path) && isPortable(path))
+    if (!isWithin(path, leftAlone) && !wouldBeLeftOutHere(here, there, path) && isPortable(path))
       changed.add(path);
   }
   const states = { ...scanned, changed };
@@ -151,6 +158,7 @@ export function scopeOf(
     overBudget,
     collidingNames,
     records,
+    jjFolders,
   };
 }
 

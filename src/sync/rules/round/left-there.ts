@@ -8,6 +8,7 @@ import {
   type ExclusionReason,
   ignoredRootOfEntry,
 } from '../../../protocol/sync/file-entry.ts';
+import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { PNPM_STATE } from '../sent-dependencies.ts';
 import { recordOf } from '../tool-caches.ts';
 import type { RoundScope } from './carried-products.ts';
@@ -111,6 +112,8 @@ function reasonFinder(
   const collidingNames = new Set(scope.collidingNames);
 
   return (path, entry) => {
+    if (isWithin(path, scope.jjFolders)) return null;
+
     const excludedRoot = rootAmong(path, rules.excluded) ?? path;
     const why = rules.excluded.get(excludedRoot);
     if (why !== undefined) return why === 'cache' ? null : { path: excludedRoot, why };

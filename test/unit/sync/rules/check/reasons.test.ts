@@ -23,6 +23,7 @@ const SCOPE: RoundScope = {
   overBudget: [],
   collidingNames: [],
   records: { clashing: new Set(), staysBehind: no },
+  jjFolders: new Set(),
 };
 /** A job runs, which would excuse any change there that the next round carries. */
 const ACCOUNT: RoundsAccount = {
