@@ -54,7 +54,7 @@ export {
   RELATIVE_FILES_REMEDY,
 } from './tools/coverage-paths.ts';
 export { callsOf } from './tools/followed-calls.ts';
-export { buildsSeveralGoPackages } from './tools/go-packages.ts';
+export { buildsGoByOs, buildsSeveralGoPackages } from './tools/go-packages.ts';
 export { programUseOf, runsCtestWithoutBuilding } from './tools/program-use.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';

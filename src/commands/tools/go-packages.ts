@@ -1,28 +1,42 @@
 // `go build` writes a program only if it builds a single package (`go help build`). With several,
-// it only checks that they compile.
+// it only checks that they compile, and only the sources for the system on which it runs.
 import { join } from 'node:path';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import type { Variables } from '../../util/index.ts';
+import { KIB, type Variables } from '../../util/index.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { wordSet } from '../rules/word-lists.ts';
-import { directoryOf } from './tool-calls.ts';
+import { directoryOf, type ToolCall } from './tool-calls.ts';
 
 const PATHS_SEARCHED_MAX = 256;
 const SOURCES_PER_FOLDER_MAX = 4;
+/** A module with more files and folders than this counts as one that differs by OS. */
+const MODULE_PATHS_MAX = 4096;
+/** Constraints stand at the top of a source, below its licence. */
+const HEAD_BYTES_MAX = 16 * KIB;
 
 /** These neither name an output nor change which folders are built. */
 const PLAIN_OPTIONS = /^(?: +-(?:[avx]|race|trimpath|(?:p|mod|tags|buildvcs)[= ][\w,]+))* *$/;
 const SKIPPED_NAME = /^[_.]|^(?:testdata|vendor)$/;
 /** A source that imports "C" is built only with cgo. */
 const CONSTRAINT = /\/\/\s*(?:go:build|\+build)|^\s*(?:import\b[\s(]*)?"C"/m;
+const SYSTEMS = `aix android darwin dragonfly freebsd hurd illumos ios js linux nacl netbsd openbsd
+  plan9 solaris wasip1 windows zos`;
+const PROCESSORS = `386 amd64 arm arm64 loong64 mips mipsle mips64 mips64le ppc ppc64 ppc64le riscv
+  riscv64 s390 s390x sparc sparc64 wasm`;
 /** The end of a file's name is a constraint, too: `service_windows.go`. */
-const CONSTRAINING_ENDS = wordSet(`test aix android darwin dragonfly freebsd hurd illumos ios js
-  linux nacl netbsd openbsd plan9 solaris wasip1 windows zos 386 amd64 arm arm64 loong64 mips mipsle
-  mips64 mips64le ppc ppc64 ppc64le riscv riscv64 s390 s390x sparc sparc64 wasm`);
+const CONSTRAINING_ENDS = wordSet(`test ${SYSTEMS} ${PROCESSORS}`);
+const anyOf = (words: string): string => words.replaceAll(/\s+/g, '|');
+const NAME_FOR_OS = new RegExp(
+  String.raw`_(?:${anyOf(SYSTEMS)})(?:_(?:${anyOf(PROCESSORS)}))?\.(?:go|[cmsS]|cc|cpp)$`,
+);
+const LINE_FOR_OS = new RegExp(
+  String.raw`^(?://)?[ \t]*(?:go:build|\+build|#cgo)\b.*\b(?:unix|${anyOf(SYSTEMS)})\b`,
+  'm',
+);
 
 /** Whether a call is a `go build ./...` that surely writes nothing. */
 export async function buildsSeveralGoPackages(
@@ -67,3 +81,50 @@ async function hasSeveralPackages(top: string, reader: SmallFileReader): Promise
 
 const isNameOfPlainSource = (name: string): boolean =>
   name.endsWith('.go') && !CONSTRAINING_ENDS.has(/_([^_.]+)\./.exec(name)?.[1] ?? '');
+
+/** Whether a `go build ./...` among the calls may compile other sources on another system. */
+export async function buildsGoByOs(
+  calls: readonly ToolCall[],
+  reader: SmallFileReader,
+): Promise<boolean> {
+  for (const { program, operands, folder, invocation } of calls) {
+    if (program !== 'go' || operands[0] !== 'build' || !operands.includes('./...')) continue;
+    if (invocation.directory?.includes(UNKNOWN_DIRECTORY) === true) return true;
+
+    // The packages of a folder may import any other of their module.
+    const above = withParents(folder);
+    const isTop = await Promise.all(above.map((one) => reader.exists(join(one, 'go.mod'))));
+    if (await mayHaveSourceForOs(above[isTop.indexOf(true)] ?? folder, reader)) return true;
+  }
+  return false;
+}
+
+async function mayHaveSourceForOs(top: string, reader: SmallFileReader): Promise<boolean> {
+  let pathsLeft = MODULE_PATHS_MAX;
+  const sources: string[] = [];
+  // The loop also reaches the folders that it adds.
+  const folders = [top];
+  for (const folder of folders) {
+    const names = (await reader.names(folder)).filter(
+      (name) => !SKIPPED_NAME.test(name) && name !== 'node_modules' && !name.endsWith('_test.go'),
+    );
+    if (folder !== top && names.includes('go.mod')) continue;
+    pathsLeft -= names.length;
+    if (pathsLeft < 0 || names.some((name) => NAME_FOR_OS.test(name))) return true;
+
+    const paths = names.map((name) => join(folder, name));
+    sources.push(...paths.filter((path) => path.endsWith('.go')));
+    folders.push(...(await foldersAmong(paths.filter((path) => !path.endsWith('.go')))));
+  }
+  return (await Promise.all(sources.map(hasLineForOs))).includes(true);
+}
+
+async function foldersAmong(paths: readonly string[]): Promise<string[]> {
+  const found = await Promise.all(paths.map((one) => whenThere(userFiles.lstat(one), UNREADABLE)));
+  return paths.filter((_, at) => found[at]?.isDirectory() === true);
+}
+
+async function hasLineForOs(source: string): Promise<boolean> {
+  const head = await whenThere(userFiles.readStart(source, HEAD_BYTES_MAX), UNREADABLE);
+  return LINE_FOR_OS.test(head?.bytes.toString() ?? '');
+}

@@ -1,9 +1,15 @@
 import { symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { callsOf, programUseOf, runsCtestWithoutBuilding } from '../../../src/commands/index.ts';
+import {
+  buildsGoByOs,
+  callsOf,
+  programUseOf,
+  runsCtestWithoutBuilding,
+} from '../../../src/commands/index.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
 import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
+import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
@@ -140,4 +146,30 @@ test('a link to a folder is no further package of Go', async () => {
   symlinkSync('_lib', join(root, 'lib'));
   const files = { ...MODULE, '_lib/lib.go': 'package lib\n' };
   expect((await read('go build ./...', files, root)).purpose).toBe('build');
+});
+
+test.each([
+  { path: 'lib/x_darwin.go', text: '', isByOs: true },
+  { path: 'lib/x_linux_arm64.go', text: '', isByOs: true },
+  { path: 'lib/yaml.v3/deep/x_darwin.c', text: '', isByOs: true },
+  { path: 'lib/x.go', text: '// Copyright\n\n//go:build !windows\n', isByOs: true },
+  { path: 'lib/x.go', text: '//go:build cgo && unix\n', isByOs: true },
+  { path: 'lib/x.go', text: '// +build darwin,cgo\n', isByOs: true },
+  { path: 'lib/x.go', text: '// #cgo darwin LDFLAGS: -framework Security\n', isByOs: true },
+  { path: 'lib/x.go', text: '//go:build tools\n\n// It runs on linux.\n', isByOs: false },
+  { path: 'lib/darwin.go', text: '', isByOs: false },
+  { path: 'lib/x_linux_helper.go', text: '', isByOs: false },
+  { path: 'lib/x_darwin_test.go', text: '//go:build darwin\n', isByOs: false },
+  { path: 'docs/setup_windows.md', text: '', isByOs: false },
+  { path: 'testdata/x_darwin.go', text: '', isByOs: false },
+  { path: 'plugin/x_darwin.go', text: '', isByOs: false },
+])('$path with $text makes `go build ./...` differ by OS: $isByOs', async (row) => {
+  const files = { ...MODULE, 'plugin/go.mod': 'module plugin\n', [row.path]: row.text };
+  const { calls } = await read('go build ./...', files);
+  expect(await buildsGoByOs(calls, new SmallFileReader())).toBe(row.isByOs);
+});
+
+test('`go build ./...` in an unknown folder may differ by OS', async () => {
+  const { calls } = await read('cd "$1" && go build ./...', MODULE);
+  expect(await buildsGoByOs(calls, new SmallFileReader())).toBe(true);
 });

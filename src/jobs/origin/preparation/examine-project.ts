@@ -1,6 +1,7 @@
 // The second step of preparing a job: which files would go with it, and what ties it to this
 // machine, such as a file outside of the project or a server on localhost.
 import {
+  buildsGoByOs,
   type CoverageTool,
   coverageWithAbsolutePaths,
   findLocalServers,
@@ -23,6 +24,8 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
+import { sharePlatform } from '../../../protocol/mesh/facts.ts';
+import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
 import {
   type ExaminedCommand,
   mayRunElsewhere,
@@ -88,7 +91,7 @@ export async function examineProject(
   if (hasNodeToGoTo && scan === null) reasonOfCommand = await whyCommandStays(command, null);
 
   const sent = projects.placeOf(job);
-  const terms = scan?.terms ?? null;
+  const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
   const outgoing = { ...command, calls: caller.calls, sent, terms, isNamed: isPlacedByUser };
   const servers = mayUseServersHere(command)
     ? await findLocalServers(outgoing, context.servers)
@@ -113,6 +116,34 @@ export async function examineProject(
     ],
     servers,
     coverage,
+  };
+}
+
+/**
+ * On Linux, `go build ./...` passes although `x_darwin.go` does not compile. So `[route] os` lets it
+ * go to no other platform, and is not advised. A command's own `--os` or `--arch` still counts.
+ */
+async function withPlatformOfGo(
+  terms: WorkspaceTerms,
+  { spec: { requires }, caller }: ExaminedCommand,
+  { origin }: PreparationContext,
+): Promise<WorkspaceTerms> {
+  const { routeSetting, ...withoutAdvice } = terms;
+  const heedsSetting = terms.runsAnywhere || routeSetting !== undefined;
+  const canRunHere = (caller.toolsOfOthers ?? []).length === 0;
+  if (!heedsSetting || !canRunHere || relaxesPlatformRule(requires)) return terms;
+
+  const nodes = origin.candidates();
+  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
+  const unlike = nodes.filter(({ facts }) => !sharePlatform(facts, here)).map(({ id }) => id);
+  if (unlike.length === 0 || !(await buildsGoByOs(caller.calls, caller.reader))) return terms;
+  if (!terms.runsAnywhere) return withoutAdvice;
+
+  const text = "has another platform, on which `go build` may skip this one's sources";
+  return {
+    ...terms,
+    whyAvoided: (node) =>
+      unlike.includes(node) ? { text, grammar: 'predicate' } : terms.whyAvoided(node),
   };
 }
 

@@ -94,7 +94,7 @@ export function versionHere(
  * Whether the user named an OS (or `any`) or an architecture. The same-platform rule is then
  * switched off.
  */
-const relaxesPlatformRule = ({ os, arch }: Requirements): boolean =>
+export const relaxesPlatformRule = ({ os, arch }: Requirements): boolean =>
   os !== null || (arch !== null && arch !== 'any');
 
 /**
