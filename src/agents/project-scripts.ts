@@ -1,10 +1,12 @@
 // Reads a project's package scripts for a hook, which has no daemon and must answer at once.
 import { join, resolve } from 'node:path';
-import { kindOfEvidence } from '../commands/rules/classes/evidence.ts';
+import { isListedWork } from '../commands/rules/classes/checks-and-builds.ts';
+import { isNamedWork, kindOfEvidence } from '../commands/rules/classes/evidence.ts';
+import { workingCommandsOf } from '../commands/rules/classes/invocation-class.ts';
 import { valuesOf } from '../commands/rules/classes/task-tools.ts';
 import { tasksOf } from '../commands/rules/classes/tasks.ts';
 import type { ClassContext } from '../commands/rules/classify.ts';
-import { walkCommand } from '../commands/rules/shell/command-walk.ts';
+import { type Invocation, walkCommand } from '../commands/rules/shell/command-walk.ts';
 import { scriptCallOf } from '../commands/rules/shell/package-scripts.ts';
 import { lookupIn, scriptsOf } from '../commands/rules/shell/script-texts.ts';
 import { textIn, UNREADABLE } from '../platform/files/if-there.ts';
@@ -45,17 +47,37 @@ export const callsOfOtherFolders = (command: Command): Command[] =>
     return { kind: 'line', line: [...steps, `npm run ${quoteWord(script.name)}`].join(' && ') };
   });
 
-/** Whether each program is a known tool, a runner of tasks, or named as a check or a build. */
+/**
+ * Whether each program is a known tool, a runner of tasks, named as a check or a build, or only
+ * prepares one.
+ */
 export function runsOnlyWhatIsKnown(command: Command, context: ClassContext): boolean {
   return walkCommand(command, context).invocations.every((invocation, at, all) => {
-    const { name, args } = invocation;
     // A walk takes the name of another package's script for a program.
     const before = all[at - 1];
     const script = before && scriptCallOf(before.name, before.args);
-    if (script?.isOfOtherPackage && script.name === name) return true;
+    if (script?.isOfOtherPackage && script.name === invocation.name) return true;
 
     const kind = kindOfEvidence({ invocation }, context.lists);
-    const isTask = (tasksOf(invocation) ?? scriptCallOf(name, args)) !== null;
-    return kind === 'none' ? isTask : kind !== 'acts';
+    if (kind !== 'none') return kind !== 'acts';
+    return isTask(invocation) || preparesCheckOrBuild(invocation, all, context);
   });
+}
+
+const isTask = (call: Invocation): boolean =>
+  (tasksOf(call) ?? scriptCallOf(call.name, call.args)) !== null;
+
+/** A program of a script is no server if a check or build follows it by `&&`, and so awaits its end. */
+function preparesCheckOrBuild(
+  { args, scripts }: Invocation,
+  all: readonly Invocation[],
+  { lists }: ClassContext,
+): boolean {
+  if (scripts.length === 0) return false;
+
+  // Each call has its own list of arguments, which tells it from others with the same words.
+  const invocations = all.filter((one) => one.passedBefore?.some((call) => call.args === args));
+  return workingCommandsOf({ invocations }, lists).some((one) =>
+    isTask(one.invocation) ? isNamedWork(one.invocation, lists) : isListedWork(one),
+  );
 }

@@ -143,6 +143,28 @@ describe('a script whose name tells nothing', () => {
     expect(isHandedOver(script)).toBe(true);
   });
 
+  it.each([
+    './scripts/fixtures.sh && vitest run',
+    'node a.js && echo made && cross-env A=1 node b.js && tsc',
+    'node fixtures.js && npx jest',
+    'node fixtures.js && make test',
+    'node fixtures.js && pnpm -r test',
+  ])('the hook hands over %j, whose unknown program has to end before a check', (script) => {
+    expect(isHandedOver(script)).toBe(true);
+  });
+
+  it.each([
+    'node gen.js && tsc && node server.js',
+    'node server.js & vitest run',
+    'node server.js; tsc',
+    'node server.js || tsc',
+    'tsc && node server.js && echo done',
+    'tsc && node server.js && make stop',
+    'node migrate.js reset && jest',
+  ])('the hook leaves %j as typed, where no check excuses the unknown program', (script) => {
+    expect(isHandedOver(script)).toBe(false);
+  });
+
   it.each(['turbo run tc && node server.js', 'tsc && node test-server.js', 'tsc && ./server'])(
     'the hook leaves %j as typed, which may never end',
     (script) => {
