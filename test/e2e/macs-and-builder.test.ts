@@ -237,7 +237,8 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
     });
 
     it.each([
-      { machine: 'laptop', env: [], value: 'false' },
+      { machine: 'laptop', env: [], value: 'unset' },
+      { machine: 'builder', env: [], value: 'false' },
       { machine: 'laptop', env: ['NX_DAEMON=true'], value: 'true' },
       { machine: 'desk', env: [], value: 'unset' },
     ] as const)(

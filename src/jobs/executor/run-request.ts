@@ -111,7 +111,7 @@ function projectPlaceOf(
  */
 export function environmentOf(
   node: ExecutorServiceOptions,
-  { from, start, runsInTree }: RunEffect,
+  { from, start, runsInTree, isPlacedByUser }: RunEffect,
   cwd: string,
 ): Variables {
   const { job, spec } = start;
@@ -126,7 +126,8 @@ export function environmentOf(
   if (ofSubmitter !== null) return environmentHere(ofSubmitter, spec, { job, cwd, home });
 
   const managed = probe.managers.loginFor(job, login);
-  const switches = runsInTree && from !== node.self() ? WITHOUT_NX_DAEMON : {};
+  const wasSentUnasked = runsInTree && from !== node.self() && !isPlacedByUser;
+  const switches = wasSentUnasked ? WITHOUT_NX_DAEMON : {};
   const loginOfJob = { ...managed, env: { ...managed.env, ...switches } };
   return { ...jobEnvironment(loginOfJob, spec, { job, home }, config.exec), PWD: cwd };
 }

@@ -39,8 +39,9 @@ interface ServerTool {
 }
 
 /**
- * A command in a tree gets this also without a view. The daemon of nx has no marker, so it would
- * count as left running, and keep its command from other nodes.
+ * A command whose node meshwork chose gets this also without a view. The daemon of nx has no marker,
+ * so it would count as left running, and keep its command from other nodes. A node that the user
+ * chose keeps the daemon, which `nx watch` needs.
  */
 export const WITHOUT_NX_DAEMON = { NX_DAEMON: 'false' };
 

@@ -158,6 +158,8 @@ export type ExecutorEffect =
       readonly cwd: string;
       readonly grant: Grant;
       readonly runsInTree: boolean;
+      /** The user has chosen this node, by its name or by a requirement. */
+      readonly isPlacedByUser: boolean;
     }
   /**
    * Connect the attempt with the streams that the message names, instead of earlier ones; answer

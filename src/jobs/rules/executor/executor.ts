@@ -300,6 +300,7 @@ export class Executor {
       cwd: place.cwd,
       grant,
       runsInTree: reserve.workspace,
+      isPlacedByUser: reserve.explicit,
     });
   }
 
