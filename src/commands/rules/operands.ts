@@ -1,7 +1,7 @@
 // Tells the operands of a command from the values of its options, for the tools that are known.
 import { type CommandArg, type Operands, sortWords } from '../../settings/rules/command-pattern.ts';
 import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-tools.ts';
-import { byNames, wordsIn } from './word-lists.ts';
+import { byNames, itemsBefore, wordSet, wordsIn } from './word-lists.ts';
 
 /**
  * Options before a subcommand that take the next word, so that `git -C dir push` is seen as
@@ -37,7 +37,24 @@ const valuedOptionsOf = (name: string): readonly string[] =>
   wordsIn(TASK_TOOLS.get(name)?.valuedOptions ?? VALUED_OPTIONS.get(name) ?? '');
 
 export const operandsOf = (name: string, args: readonly CommandArg[]): Operands =>
-  sortWords(name, valuedOptionsOf(name), args);
+  sortWords(name, valuedOptionsOf(name), withoutOverruled(name, args));
+
+/** These heed the last of `--watch --watch=false`. Node.js would still watch, and vitest refuses. */
+const HEED_LAST_WATCH_OPTION = wordSet('jest react-scripts craco mocha');
+
+/** The option that a word turns on or off, if that is `watch` or `watchAll`. */
+export const watchOptionOf = ({ text }: CommandArg): string | undefined =>
+  /^--(?:no-)?(watch|watchAll)(?:=|$)/.exec(text)?.[1];
+
+/** Drops each option for watching that comes again. The tool may stand behind `npx` or the like. */
+function withoutOverruled(name: string, args: readonly CommandArg[]): readonly CommandArg[] {
+  if (!args.some(watchOptionOf)) return args;
+  const words = args.map(({ text }) => text);
+  if (![name, ...words].some((word) => HEED_LAST_WATCH_OPTION.has(word))) return args;
+
+  const names = itemsBefore(args, ({ text }) => text === '--').map(watchOptionOf);
+  return args.filter((_, at) => names[at] === undefined || !names.includes(names[at], at + 1));
+}
 
 /** The index of the next operand from `at` on. It may lie beyond the end. */
 export function nextOperand(name: string, args: readonly CommandArg[], at: number): number {

@@ -16,11 +16,10 @@ import {
   canonicalName,
   type CommandArg,
 } from '../../../settings/rules/command-pattern.ts';
-import { quoteWord } from '../../../util/index.ts';
 import { type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
-import { isRunAtTopLevel, type ScriptCall, scriptCallOf } from './package-scripts.ts';
+import { isRunAtTopLevel, lineOfScript, type ScriptCall, scriptCallOf } from './package-scripts.ts';
 import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import { assignmentsOf, hereDocOf, scriptOnInput, setsPath } from './simple-command.ts';
@@ -564,7 +563,7 @@ class Walker implements Walk {
     };
     const lines = [
       this.scriptText({ ...call, name: `pre${call.name}` }, scope),
-      [text, ...call.args.map((arg) => quoteWord(arg.text))].join(' '),
+      lineOfScript(text, call),
       this.scriptText({ ...call, name: `post${call.name}` }, scope),
     ];
 

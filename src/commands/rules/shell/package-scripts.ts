@@ -1,6 +1,7 @@
 // Recognises calls of package scripts, such as `npm run build`.
 import { type CommandArg, lookupTable } from '../../../settings/rules/command-pattern.ts';
-import { operandsOf } from '../operands.ts';
+import { quoteWord } from '../../../util/index.ts';
+import { operandsOf, watchOptionOf } from '../operands.ts';
 import { wordSet } from '../word-lists.ts';
 
 export interface ScriptCall {
@@ -8,6 +9,8 @@ export interface ScriptCall {
   readonly label: string;
   readonly name: string;
   readonly args: readonly CommandArg[];
+  /** Those of `args` that do not reach the script as options. */
+  readonly notAsOptions?: readonly CommandArg[];
   /** The script belongs to another package than that of the current directory. */
   readonly isOfOtherPackage: boolean;
   /**
@@ -100,6 +103,7 @@ export function scriptCallOf(manager: string, args: readonly CommandArg[]): Scri
     label: script.label,
     name: script.name ?? script.word,
     args: argsAfter(manager, script.word, args),
+    notAsOptions: notAsOptions(manager, args),
     isOfOtherPackage: namesPackage || script.isInEveryPackage === true,
     mayBeExecutable: script.mayBeExecutable === true,
   };
@@ -174,4 +178,22 @@ function argsAfter(
 function withoutDashes(rest: readonly CommandArg[]): readonly CommandArg[] {
   const dashesAt = rest.findIndex((arg) => arg.text === '--');
   return dashesAt < 0 ? rest : rest.toSpliced(dashesAt, 1);
+}
+
+/** npm keeps the options before `--` for itself, and pnpm hands on the `--` with what follows. */
+function notAsOptions(manager: string, args: readonly CommandArg[]): readonly CommandArg[] {
+  const found = args.findIndex((arg) => arg.text === '--');
+  const dashesAt = found < 0 ? args.length : found;
+  if (manager === 'npm') return args.slice(0, dashesAt);
+  return manager === 'pnpm' ? args.slice(dashesAt) : [];
+}
+
+/** A script's text with its arguments. `npm test --watch=false` does not stop it from watching. */
+export function lineOfScript(text: string, call: ScriptCall): string {
+  const isInVain = (arg: CommandArg): boolean =>
+    call.notAsOptions?.includes(arg) === true &&
+    watchOptionOf(arg) !== undefined &&
+    text.split(/\s+/).includes(`--${watchOptionOf(arg)}`);
+  const args = call.args.filter((arg) => !isInVain(arg));
+  return [text, ...args.map((arg) => quoteWord(arg.text))].join(' ');
 }
