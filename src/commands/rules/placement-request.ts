@@ -149,8 +149,11 @@ export interface WorkspaceTerms {
   /**
    * Why automatic routing avoids a node, such as for large files that it lacks; null if it need
    * not.
+   * @param hasNeededBuild the node's own build serves the command, so it needs none from here
    */
-  readonly whyAvoided: (node: NodeId) => WhyAvoided | null;
+  readonly whyAvoided: (node: NodeId, hasNeededBuild?: boolean) => WhyAvoided | null;
+  /** Whether build folders can't pass between this machine and the node. */
+  readonly keepsOwnBuild?: (node: NodeId) => boolean;
   /**
    * The other node that has the newest ignored products of this project; null if they are here or
    * nowhere.

@@ -48,7 +48,7 @@ function compiles(call: ToolCall): boolean {
 }
 
 /** Leaves out what only other subcommands of a script run, such as the build for `./dev.sh test`. */
-function reachedAmong(calls: readonly ToolCall[]): readonly ToolCall[] {
+export function reachedAmong(calls: readonly ToolCall[]): readonly ToolCall[] {
   const skipped = new Set<ToolCall>();
   for (const script of calls) {
     const { course, name } = script;
@@ -85,20 +85,36 @@ export function programUseOf(
   return work.length > 0 && work.every(isLinter) ? undefined : 'tests';
 }
 
-/** Where ctest finds no build, it finds no tests, and passes. */
-export function runsCtestWithoutBuilding(allCalls: readonly ToolCall[]): boolean {
-  const calls = reachedAmong(allCalls);
-  const isBuiltFor = (test: ToolCall): boolean =>
-    compiles(test) ||
-    calls.some((one) => compiles(one) && !isToolchain(one.invocation) && isFirst(one, test, calls));
-  return calls.some((one) => runsCtest(one) && one.isGuess !== true && !isBuiltFor(one));
+interface CtestCalls {
+  /** The command builds something that ctest might test. */
+  readonly builds: boolean;
+  readonly withBuild: readonly ToolCall[];
+  readonly withoutBuild: readonly ToolCall[];
 }
+
+/** Sorts a command's calls of ctest by whether it builds before them. */
+export function ctestCallsOf(allCalls: readonly ToolCall[]): CtestCalls {
+  const calls = reachedAmong(allCalls);
+  const builds = calls.filter((one) => compiles(one) && !isToolchain(one.invocation));
+  const isBuiltFor = (test: ToolCall): boolean =>
+    compiles(test) || builds.some((one) => isFirst(one, test, calls));
+  const tests = calls.filter((one) => runsCtest(one) && one.isGuess !== true);
+  return {
+    builds: builds.length > 0,
+    withBuild: tests.filter(isBuiltFor),
+    withoutBuild: tests.filter((one) => !isBuiltFor(one)),
+  };
+}
+
+/** Where ctest finds no build, it finds no tests, and passes. */
+export const runsCtestWithoutBuilding = (calls: readonly ToolCall[]): boolean =>
+  ctestCallsOf(calls).withoutBuild.length > 0;
 
 const withCallers = (call: ToolCall): ToolCall[] =>
   call.caller === undefined ? [call] : [...withCallers(call.caller), call];
 
 /** Compares two calls in the line, script or makefile in which their ways part. */
-function isFirst(build: ToolCall, test: ToolCall, calls: readonly ToolCall[]): boolean {
+export function isFirst(build: ToolCall, test: ToolCall, calls: readonly ToolCall[]): boolean {
   const toBuild = withCallers(build);
   const toTest = withCallers(test);
   const ofBuild = toBuild.find((call) => !toTest.includes(call));

@@ -13,6 +13,7 @@ import { type EndedResult, itemOf } from './groups.ts';
 import { endFirstTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
+import { learnStates } from './left-states.ts';
 import type { SharedState } from './shared-state.ts';
 import { withNotices } from './records/record-notices.ts';
 import { withoutRepeatInfo } from './records/repeat-info.ts';
@@ -81,9 +82,10 @@ function completeRecord(
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
   const tryNotices = learnFromTries(shared, active, result, draft);
   const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
+  const stateNotices = hasRun ? learnStates(shared, active, result) : [];
 
   const record = {
-    ...withNotices(draft, [...tryNotices, ...markNotices, ...lateNotices]),
+    ...withNotices(draft, [...stateNotices, ...tryNotices, ...markNotices, ...lateNotices]),
     trace: active.stepTimes?.trace(nowMs()),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;

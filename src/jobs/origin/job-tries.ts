@@ -46,6 +46,7 @@ import {
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
+import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
@@ -81,6 +82,7 @@ function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boole
 function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
   const { prepared } = active;
   if (prepared === null || node === shared.self()) return false;
+  if (readsStateOn(node, prepared.states)) return false;
   return mayHaveFirstTry(shared, active) && shared.origin.canRunHere(prepared.placement);
 }
 

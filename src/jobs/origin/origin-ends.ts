@@ -7,7 +7,7 @@ import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
-import { type AttemptKey, cliCommand, type JobId, namesOf } from '../../util/index.ts';
+import { type AttemptKey, cliCommand, type JobId, namesOf, type NodeId } from '../../util/index.ts';
 import { howToSendFolder } from '../rules/folder-advice.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
@@ -35,6 +35,7 @@ import {
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
+import { readsStateOn } from './preparation/state-needs.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
@@ -292,7 +293,7 @@ export class OriginEnds {
     const checks = active.prepared?.checks;
     const hasExitedWithError =
       draft.reason === 'exited' && hasFailedByItself(outcomeOfTry(active, result.ended));
-    if (hasExitedWithError && mayBeRepeatedByHand(active))
+    if (hasExitedWithError && mayBeRepeatedByHand(active, result.place.node))
       await triesByHand.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;
 
@@ -402,7 +403,8 @@ function enterReturningStage(active: ActiveJob, draft: JobRecord, nodeName: stri
 }
 
 /** Whether a run of the same command here could show that meshwork chose its node wrongly. */
-function mayBeRepeatedByHand({ spec, prepared }: ActiveJob): boolean {
+function mayBeRepeatedByHand({ spec, prepared }: ActiveJob, node: NodeId): boolean {
+  if (readsStateOn(node, prepared?.states)) return false;
   const isSingleCheck = prepared?.isCheckOrBuild === true && spec.batch === undefined;
   return leavesOnlyIfWorthIt(spec) || (isSingleCheck && isAutomatic(spec));
 }

@@ -103,6 +103,7 @@ export interface OriginServiceOptions extends ThisNode {
     | 'noteWrongFailure'
     | 'noteFailureOnFullDisk'
     | 'noteFailureHere'
+    | 'noteStates'
     | 'mark'
     | 'close'
   >;

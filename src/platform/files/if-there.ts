@@ -74,6 +74,8 @@ export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T 
 export const textIn = (file: string, codes = ABSENT): string | null =>
   ifThere(() => readFileSync(file, 'utf8'), codes);
 
+export const textIfReadable = (file: string): string | null => textIn(file, UNREADABLE);
+
 /** Lists a folder; empty if that fails with one of these codes. */
 export const namesIn = (folder: string, codes = ABSENT): string[] =>
   ifThere(() => readdirSync(folder), codes) ?? [];

@@ -71,7 +71,9 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),
-    whyAvoided: (node) => whyAvoided(facts, node, neededBuild),
+    whyAvoided: (node, hasNeededBuild = false) =>
+      whyAvoided(facts, node, hasNeededBuild ? undefined : neededBuild),
+    keepsOwnBuild: (node) => facts.placeDifference(node) !== null,
     productsAt,
     imagesAt,
     ...platformTermsOf(facts),

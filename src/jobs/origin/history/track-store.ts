@@ -11,6 +11,7 @@ import type { ConfirmingTries } from '../../../protocol/doctor.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
+import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
@@ -43,7 +44,25 @@ const WRITE_INTERVAL_MS = 1000;
 
 const NOT_PASSED_ALL = reasonOf('other', 'has not passed all commands of this group yet');
 
+const LEFT_STATES_MAX = 256;
+
+/** A build or data of coverage that is the project's newest, and of use only on its node. */
+const leftStateSchema = z.object({
+  /** The top of the work tree. */
+  root: z.string(),
+  kind: z.enum(['build', 'coverage']),
+  key: z.string(),
+  node: nodeIdSchema,
+  name: z.string(),
+  /** The state is outdated once one of the paths `signs` is newer than this, by the wall clock. */
+  since_ms: z.number(),
+  signs: z.array(z.string()),
+});
+export type LeftState = z.infer<typeof leftStateSchema>;
+
 const storedSchema = trackSnapshotSchema.extend({
+  /** The oldest comes first. Releases up to 1.7.0 drop this list. */
+  left_states: z.array(leftStateSchema).optional(),
   confirming_tries: z.object({ count: z.number(), total_ms: z.number() }).optional(),
 });
 
@@ -63,6 +82,7 @@ export class TrackStore {
   readonly #path: string;
   readonly #record: TrackRecord;
   #confirmingTries: ConfirmingTries | undefined;
+  #leftStates: readonly LeftState[];
   #writeTimer: NodeJS.Timeout | null = null;
   #hasUnwrittenNews = false;
 
@@ -80,6 +100,7 @@ export class TrackStore {
     const marks = stored.marks ?? earlierMarksIn(options.home.jobs);
     this.#record = new TrackRecord({ ...stored, marks });
     this.#confirmingTries = stored.confirming_tries;
+    this.#leftStates = stored.left_states ?? [];
   }
 
   /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
@@ -270,6 +291,34 @@ export class TrackStore {
     this.#write();
   }
 
+  /** The states that commands of the project around this directory have left on other nodes. */
+  statesElsewhere(cwd: string): LeftState[] {
+    const { root } = this.#options.history.placeOf(cwd);
+    return this.#leftStates.filter((state) => state.root === root);
+  }
+
+  /**
+   * Notes that a node has built or measured, which replaces what it had left before.
+   * @param left null if this machine has the result too, so that no node has a newer one
+   */
+  noteStates(
+    cwd: string,
+    maker: Pick<LeftState, 'kind' | 'node' | 'name'>,
+    left: readonly Pick<LeftState, 'key' | 'signs' | 'since_ms'>[] | null,
+  ): void {
+    const { root } = this.#options.history.placeOf(cwd);
+    const isReplaced = ({ node, key }: LeftState): boolean =>
+      left === null || node === maker.node || left.some((one) => one.key === key);
+    const kept = this.#leftStates.filter(
+      (state) => state.root !== root || state.kind !== maker.kind || !isReplaced(state),
+    );
+    const added = (left ?? []).map((state) => ({ root, ...maker, ...state }));
+    if (added.length === 0 && kept.length === this.#leftStates.length) return;
+
+    this.#leftStates = [...kept, ...added].slice(-LEFT_STATES_MAX);
+    this.#writeThrottled();
+  }
+
   /** Keeps the command here until `unmark`. */
   mark(line: CommandInFolder, why: string): void {
     this.#record.mark(this.idOf(line), why);
@@ -342,7 +391,11 @@ export class TrackStore {
   /** A failed write is only logged, since a job's result must not depend on this file. */
   #write(): void {
     this.#hasUnwrittenNews = false;
-    const stored = { ...this.#record.snapshot(), confirming_tries: this.#confirmingTries };
+    const stored = {
+      ...this.#record.snapshot(),
+      confirming_tries: this.#confirmingTries,
+      ...(this.#leftStates.length > 0 && { left_states: this.#leftStates }),
+    };
     tryOrWarn(this.#options.log, 'where commands have passed cannot be written', {}, () =>
       writeJsonFile(this.#path, stored, { makesFolder: true }),
     );

@@ -43,6 +43,7 @@ import type { EnvironmentFilter } from '../sent-environment.ts';
 import { type CommandInProject, readCommand, workFormIn } from './command-in-project.ts';
 import { bareClientsOf, toolsMissingHere, whyItMustLeave } from './missing-here.ts';
 import { isTooShortToSend, type ShortCommandContext } from './short-commands.ts';
+import { type StateNeed, stateNeedsOf } from './state-needs.ts';
 
 export interface PreparationContext
   extends Pick<ThisNode, 'link'>, Pick<ShortCommandContext, 'ownLoad'> {
@@ -68,6 +69,7 @@ export interface PreparationContext
   readonly track: Pick<
     TrackStore,
     | 'whyHere'
+    | 'statesElsewhere'
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'
     | 'nodesUnfitForGroup'
@@ -111,6 +113,7 @@ interface FollowedCommand extends CommandInProject {
 export interface ExaminedCommand extends FollowedCommand {
   readonly job: JobId;
   readonly viewNeeds: ViewNeeds;
+  readonly states: readonly StateNeed[];
   /** Null if meshwork does not choose among nodes for the job. */
   readonly tasks: TaskFindings | null;
   /** It is a check or a build that may get a second try. */
@@ -138,7 +141,8 @@ export async function examineCommand(
     // The history answers for the right project only once it has found that project.
     context.history.loadProject(spec.cwd),
   ]);
-  const routing = await decideRouting(read, context);
+  const statesElsewhere = await statesIfAnyElsewhere(read, context);
+  const routing = await decideRouting(read, statesElsewhere ?? [], context);
   const caller = await followCalls(read, routing, context);
   const command = { ...read, routing, caller };
 
@@ -154,6 +158,7 @@ export async function examineCommand(
     ...command,
     job,
     viewNeeds: viewNeedsOf(command),
+    states: statesElsewhere ?? (await stateNeedsOf(caller, [])),
     tasks,
     mayRunTwice: (tasks ?? read.classified).isCheckOrBuild && !runsOnce,
     lackOfEvidence: evidence ? await lackOfEvidence(command, evidence, checks, context) : null,
@@ -162,8 +167,31 @@ export async function examineCommand(
   };
 }
 
+/**
+ * While a project has a state on another node, even a command that stays here may read or replace it.
+ * @returns null if it has none, so that no makefile or script has to be read for this
+ */
+async function statesIfAnyElsewhere(
+  command: CommandInProject,
+  { track }: PreparationContext,
+): Promise<StateNeed[] | null> {
+  const noted = track.statesElsewhere(command.spec.cwd);
+  if (noted.length === 0) return null;
+  const { calls } = await readCalls(command);
+  return stateNeedsOf({ calls, reader: command.reader }, noted);
+}
+
+async function readCalls(
+  command: CommandInProject,
+): Promise<Pick<CallerInFolder, 'cwd' | 'calls'>> {
+  const { spec, classified, variables, reader, taskLists } = command;
+  const cwd = (await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ?? spec.cwd;
+  return { cwd, calls: await callsOf(classified.invocations, cwd, reader, variables, taskLists) };
+}
+
 async function decideRouting(
   command: CommandInProject,
+  states: readonly StateNeed[],
   context: PreparationContext,
 ): Promise<Routing> {
   const { spec, classified } = command;
@@ -171,7 +199,10 @@ async function decideRouting(
   const mustLeave = await whyItMustLeave(command, context.probe, bareClients);
 
   const canRunHere = mustLeave === undefined;
-  const isTooShort = canRunHere && (await isTooShortToSend(spec, classified, context));
+  // A command that has found nothing to read here was short for that reason.
+  const readsElsewhere = states.some(({ elsewhere }) => elsewhere.length > 0);
+  const isTooShort =
+    canRunHere && !readsElsewhere && (await isTooShortToSend(spec, classified, context));
   const job = { jobClass: classified.class, target: spec.target, mustLeave };
   const mayLeave = isAutomatic(spec) && !isTooShort && whenClassLeaves(job) !== 'never';
 
@@ -200,8 +231,7 @@ async function followCalls(
   if (!mayRunElsewhere(routing) || classified.invocations.length === 0)
     return { ...caller, cwd: spec.cwd, calls: [] };
 
-  const cwd = (await whenThere(userFiles.realpath(spec.cwd), NO_ACCESS)) ?? spec.cwd;
-  const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
+  const { cwd, calls } = await readCalls(command);
   return { ...caller, cwd, calls, toolsOfOthers: await findToolsOfOthers(command, calls, context) };
 }
 

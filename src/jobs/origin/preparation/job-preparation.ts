@@ -51,6 +51,7 @@ import {
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
 import { locksOf } from './job-locks.ts';
+import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 
 export interface PreparedJob extends Submission {
@@ -65,6 +66,7 @@ export interface PreparedJob extends Submission {
   readonly checks?: ExaminedCommand['checks'];
   /** For a part of a line: variables that the line's pass was not sent, but that no source names. */
   readonly harmlessVariables?: readonly string[];
+  readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
   /** Absent unless the command is seen to use containers, or is a shell. */
   readonly containers?: ContainerUse;
@@ -128,6 +130,7 @@ export async function prepareJob(
     ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(harmlessVariables.length > 0 && { harmlessVariables }),
+    ...(command.states.length > 0 && { states: command.states }),
     ...(command.workForm !== undefined && { workForm: command.workForm }),
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
@@ -154,6 +157,9 @@ async function requestForPlacement(
   const { locks, settingsFault } = await locksOf(command);
   const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
   const folderAdvice = folderAdviceOf(command, project);
+  const canRunHere = routing.isFreeToChoose && !command.caller.toolsOfOthers?.length;
+  const workspace =
+    project.syncTerms && termsWithStates(project.syncTerms, command.states, { spec, canRunHere });
 
   const placement: PlacementRequest = {
     ...placementByWords(spec, command.classified),
@@ -164,7 +170,7 @@ async function requestForPlacement(
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),
     ...(needsNewer !== undefined && { needsNewer }),
-    ...(project.syncTerms !== null && { workspace: project.syncTerms }),
+    ...(workspace !== null && { workspace }),
     ...(folderAdvice !== null && { folderAdvice }),
     ...(reasonToStay !== null && { reasonToStay }),
   };
@@ -219,7 +225,8 @@ async function leftOutNodes(
   const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks, lockfiles) : [];
   const withFullDisk = nodesWithFullDisk(origin.candidates());
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks), withFullDisk);
-  return new Map([...unfit, ...failedWrongly]);
+  const onTrial = [...unfit].filter(([node]) => !readsStateOn(node, command.states));
+  return new Map([...onTrial, ...failedWrongly]);
 }
 
 /** Mostly a part is sent the same variables as its suite was, and nothing has to be searched. */

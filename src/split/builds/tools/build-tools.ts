@@ -7,9 +7,10 @@
 import { existsSync } from 'node:fs';
 import { basename, delimiter, resolve } from 'node:path';
 import { setsJobCount } from '../../../commands/rules/parallel-builds.ts';
+import { presetWithParents, treeOfPreset } from '../../../commands/tools/cmake-presets.ts';
+import { textIfReadable } from '../../../platform/files/if-there.ts';
 import { foldersOf } from '../../variables.ts';
 import { LAUNCHER, withoutCatchers } from '../../catching.ts';
-import { presetWithParents, treeOfPreset } from '../../cmake-presets.ts';
 import type { BuildCatchers } from '../catching/build-catchers.ts';
 import {
   CMAKE_CACHE,
@@ -128,14 +129,14 @@ function cmakeBuildOf({ args, cwd }: ProgramCall): {
 } {
   const [name] = valuesOf(args, '--preset');
   if (name === undefined) return { tree: resolve(cwd, args[1] ?? ''), presetMaySetJobs: false };
-  const presets = presetWithParents('buildPresets', name, cwd) ?? [];
+  const presets = presetWithParents('buildPresets', name, cwd, textIfReadable) ?? [];
   const [configurePresetName = ''] = presets.flatMap(
     ({ configurePreset }) => configurePreset ?? [],
   );
   const presetMaySetJobs = presets.some(
     (preset) => (preset.jobs ?? preset.nativeToolOptions) !== undefined,
   );
-  return { tree: treeOfPreset(configurePresetName, cwd), presetMaySetJobs };
+  return { tree: treeOfPreset(configurePresetName, cwd, textIfReadable), presetMaySetJobs };
 }
 
 function planConfiguring(call: ProgramCall, { canSpread }: ToolContext): ToolPlan {
@@ -153,7 +154,7 @@ function configuresNewTree({ args, cwd }: ProgramCall): boolean {
   if (namedTrees.length > 0) return namedTrees.every(isNew);
   const [preset] = valuesOf(args, '--preset');
   if (preset === undefined) return ['.', ...args].every(isNew);
-  return isNew(treeOfPreset(preset, resolve(cwd, ...valuesOf(args, '-S'))));
+  return isNew(treeOfPreset(preset, resolve(cwd, ...valuesOf(args, '-S')), textIfReadable));
 }
 
 function planNinja(call: ProgramCall, { catchers, commandFolder }: ToolContext): ToolPlan {

@@ -24,6 +24,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
   track: {
     hasPassedWholeOn: () => false,
     variablesNewToWholes: () => [],
+    statesElsewhere: () => [],
     whyHere: () => null,
     leftOutNodes: async () => new Map(),
     nodesUnfitForFirstTry: () => new Map(),

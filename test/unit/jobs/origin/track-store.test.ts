@@ -266,3 +266,34 @@ it('a mark of 1.2.0 does not come back after `unmark` and a restart', () => {
 it('`unmark` refuses an id that keeps no command from any node', () => {
   expect(() => storeIn(folder()).unmark(MOCK_ID)).toThrow('there is no such mark');
 });
+
+const buildOn = (node: NodeId) => ({ kind: 'build', node, name: node }) as const;
+const testedIn = (key: string) => [{ key, signs: [], since_ms: 1 }];
+const placesOfStates = (store: TrackStore): string[] =>
+  store.statesElsewhere('/').map(({ key, node }) => `${key} on ${node}`);
+
+it.each([
+  { later: 'a build here', node: DESK, left: null, places: [] },
+  { later: 'a build there without ctest', node: TOWER, left: [], places: [] },
+  { later: 'such a build on a third node', node: ATTIC, left: [], places: ['dev on tower'] },
+  {
+    later: 'its like on a third node',
+    node: ATTIC,
+    left: testedIn('dev'),
+    places: ['dev on attic'],
+  },
+])('a tested build on tower, and then $later, leave $places', ({ node, left, places }) => {
+  const store = storeIn(folder());
+  store.noteStates('/', buildOn(TOWER), testedIn('dev'));
+  store.noteStates('/', buildOn(node), left);
+  store.close();
+  expect(placesOfStates(store)).toEqual(places);
+});
+
+it('the node with the newest build is still known after a restart', () => {
+  const jobs = folder();
+  const store = storeIn(jobs);
+  store.noteStates('/', buildOn('a'.repeat(52) as NodeId), testedIn('dev'));
+  store.close();
+  expect(storeIn(jobs).statesElsewhere('/')).toEqual([expect.objectContaining({ key: 'dev' })]);
+});

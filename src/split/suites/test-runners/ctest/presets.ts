@@ -1,7 +1,8 @@
 // A test preset may name files for ctest's JUnit report and its log. ctest tells nobody of them,
 // and the report that meshwork asks for would take the place of the user's. So this one setting is
 // read from the presets themselves.
-import { presetWithParents } from '../../../cmake-presets.ts';
+import { presetWithParents } from '../../../../commands/tools/cmake-presets.ts';
+import { textIfReadable } from '../../../../platform/files/if-there.ts';
 import type { CtestArguments } from './arguments.ts';
 
 /**
@@ -16,6 +17,7 @@ export function presetMayWriteFiles(args: CtestArguments, cwd: string): boolean 
     'testPresets',
     chosen,
     cwd,
+    textIfReadable,
     presetsFile === undefined ? undefined : [presetsFile],
   );
   return presets?.some(({ output }) => output?.outputJUnitFile || output?.outputLogFile) ?? true;

@@ -1,0 +1,66 @@
+// Follows the builds and the data of coverage that commands have left on a node, and that are of no
+// use elsewhere. Whether a command leaves or reads them, `src/commands/tools/left-state.ts` tells.
+import { type Caller, type StateUse, stateUsesOf } from '../../../commands/index.ts';
+import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
+import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
+import { userFiles } from '../../../platform/files/user-files.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import type { NodeId } from '../../../util/index.ts';
+import type { LeftState } from '../history/track-store.ts';
+
+export interface StateNeed extends StateUse {
+  /** What the command reads, as far as its newest version is on another node. */
+  readonly elsewhere: readonly LeftState[];
+}
+
+/** @param noted the states that the project has on other nodes */
+export async function stateNeedsOf(
+  caller: Pick<Caller, 'calls' | 'reader'>,
+  noted: readonly LeftState[],
+): Promise<StateNeed[]> {
+  const needs: StateNeed[] = [];
+  for (const use of await stateUsesOf(caller)) {
+    const read = noted.filter(({ kind, key }) => kind === use.kind && use.reads.includes(key));
+    const areOutdated = await Promise.all(read.map(wasMadeHereSince));
+    needs.push({ ...use, elsewhere: read.filter((_, at) => !areOutdated[at]) });
+  }
+  return needs;
+}
+
+/** Not every command here is a job, so the disk is asked. */
+async function wasMadeHereSince({ signs, since_ms: sinceMs }: LeftState): Promise<boolean> {
+  const stats = await Promise.all(signs.map((path) => whenThere(userFiles.stat(path), UNREADABLE)));
+  return stats.some((stat) => stat !== null && stat.mtimeMs > sinceMs);
+}
+
+/** If so, a run on another machine says nothing about the result on that node. */
+export const readsStateOn = (node: NodeId, needs: readonly StateNeed[] = []): boolean =>
+  needs.some(({ elsewhere }) => elsewhere.some((state) => state.node === node));
+
+/** A private tree has nothing of earlier commands, and leaves nothing to later ones. */
+export const usesSharedTree = ({ sync, avoid }: JobSpec): boolean =>
+  sync?.returns === true && !sync.clean && avoid.length === 0;
+
+/** ctest may also go to the node with its build. A reader of coverage follows its data. */
+export function termsWithStates(
+  terms: WorkspaceTerms,
+  needs: readonly StateNeed[],
+  { spec, canRunHere }: { readonly spec: JobSpec; readonly canRunHere: boolean },
+): WorkspaceTerms {
+  const build = needs.find(({ kind, elsewhere }) => kind === 'build' && elsewhere.length > 0);
+  const hasBuilds = (node: NodeId): boolean =>
+    build?.reads.every((key) =>
+      build.elsewhere.some((state) => state.key === key && state.node === node),
+    ) === true && !terms.lacksCopy(node);
+  const withBuilds: WorkspaceTerms = {
+    ...terms,
+    whyAvoided: (node) => terms.whyAvoided(node, usesSharedTree(spec) && hasBuilds(node)),
+  };
+
+  const coverage = needs.find(({ kind, reads }) => kind === 'coverage' && reads.length > 0);
+  const data = coverage?.elsewhere[0];
+  if (data !== undefined)
+    return { ...withBuilds, productsAt: { node: data.node, what: `coverage on ${data.name}` } };
+  if (coverage === undefined || !canRunHere) return withBuilds;
+  return { ...withBuilds, needsOwnPath: 'the data of coverage names sources by their paths' };
+}

@@ -1,0 +1,165 @@
+/** A command that reads what an earlier one has left on one of two Macs: a build, or coverage data. */
+import { execSync } from 'node:child_process';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { nextSecondBegins } from '../fixtures/apples-make.ts';
+import { installInto } from '../fixtures/installed-tool.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { ranOn, type RunDocument, UnlikeMachines } from '../fixtures/unlike-machines.ts';
+
+let machines: UnlikeMachines;
+beforeAll(async () => void (machines = await UnlikeMachines.start()));
+afterAll(async () => machines.stop());
+
+const BUILD = 'cmake --preset dev && cmake --build build';
+const CTEST = 'ctest --preset dev';
+const CMAKE = {
+  '.gitignore': 'build/\nother/\n',
+  Makefile: `test:\n\t${BUILD} && ${CTEST}\n`,
+  'main.c': 'int main(void) { return 0; }\n',
+  'CMakeLists.txt': `cmake_minimum_required(VERSION 3.20)
+project(app C)
+add_executable(app main.c)
+enable_testing()
+add_test(NAME app COMMAND app)
+`,
+  'CMakePresets.json': JSON.stringify({
+    version: 2,
+    configurePresets: [
+      { name: 'dev', generator: 'Unix Makefiles', binaryDir: '${sourceDir}/build' },
+      { name: 'other', inherits: 'dev', binaryDir: 'other' },
+    ],
+    testPresets: ['dev', 'other'].map((name) => ({ name, configurePreset: name })),
+  }),
+};
+
+describe.skipIf(lacks('make', 'gcc', 'cmake'))('ctest after a build on the other Mac', () => {
+  const onBuild = ({ notices }: RunDocument): string[] =>
+    notices.filter((notice) => notice.includes('newer build'));
+
+  const day = sharedRun(async () => {
+    await machines.overload('desk');
+    const root = machines.project(CMAKE);
+    const options = { env: { CC: 'cc', CFLAGS: '-O0' } };
+    const routed = (line: string): Promise<RunDocument> => machines.bash(root, line, options);
+    const here = (line: string): Promise<RunDocument> => machines.on('desk', root, line, options);
+    ranOn('laptop', await routed('make test'));
+    await nextSecondBegins();
+    writeFileSync(join(root, 'main.c'), 'int main(void) { return 1; }\n');
+    const failsThere = async (): Promise<void> =>
+      expect(await routed('make test')).toMatchObject({
+        executed_on: 'laptop',
+        return_code: 2,
+      });
+
+    await failsThere();
+    const byPreset = await routed(CTEST);
+    const local = await here(CTEST);
+    const afterLocal = await routed(CTEST);
+    const byFolder = await routed('ctest --test-dir build');
+    const otherPreset = await routed('ctest --preset other');
+    await machines.overload('laptop');
+    const idleDesk = await routed(CTEST);
+    await machines.overload('desk');
+
+    ranOn('desk', await here(BUILD));
+    const afterJobHere = await routed(CTEST);
+    await failsThere();
+    execSync('cmake --build build', { cwd: root });
+    const afterBuildByHand = await routed(CTEST);
+    const there = { byPreset, afterLocal, byFolder };
+    return { ...there, local, idleDesk, otherPreset, afterJobHere, afterBuildByHand };
+  });
+
+  it.each(['byPreset', 'afterLocal', 'byFolder'] as const)(
+    'ctest goes to the newer build, and its failure there counts: %s',
+    async (step) => {
+      expect((await day())[step]).toMatchObject({ executed_on: 'laptop', return_code: 8 });
+    },
+  );
+
+  it.each(['local', 'idleDesk'] as const)(
+    'ctest here is told of the newer build: %s',
+    async (step) => {
+      const run = (await day())[step];
+      expect(run.executed_on).toBe('desk');
+      expect(onBuild(run)).toEqual([expect.stringContaining('laptop')]);
+    },
+  );
+
+  it.each(['otherPreset', 'afterJobHere', 'afterBuildByHand'] as const)(
+    'ctest stays without a notice if no node has a newer build for it: %s',
+    async (step) => {
+      const run = (await day())[step];
+      expect(run.executed_on).toBe('desk');
+      expect(onBuild(run)).toEqual([]);
+    },
+  );
+});
+
+const HALF_COVERED = {
+  '.gitignore': 'coverage/\n.nyc_output/\nnode_modules\n',
+  'lib.js': 'exports.used = () => 1;\nexports.unused = () => {\n  let x = 1;\n  return x;\n};\n',
+  'test.js': "require('./lib.js').used();\n",
+};
+
+for (const tool of ['c8', 'nyc']) {
+  const folder = toolFolder(tool);
+
+  describe.skipIf(folder === null)(`${tool} on two Macs`, () => {
+    const check = `npx ${tool} check-coverage --lines 90`;
+    const onData = ({ notices }: RunDocument): string[] =>
+      notices.filter((notice) => notice.includes('coverage was'));
+
+    const day = sharedRun(async () => {
+      await machines.overload('desk');
+      const manifest = JSON.stringify({ scripts: { test: `${tool} node test.js` } });
+      const root = machines.project({ ...HALF_COVERED, 'package.json': manifest });
+      installInto(root, folder ?? '');
+
+      ranOn('desk', await machines.on('desk', root, 'npm test'));
+      const measuredHere = await machines.bash(root, check);
+      const named = await machines.on('laptop', root, check);
+      const tests = await machines.bash(root, `npx ${tool} node test.js`);
+
+      await machines.overload();
+      const measuredThere = await machines.bash(root, check);
+      const local = await machines.on('desk', root, check);
+      const localAgain = await machines.on('desk', root, check);
+      const afterLocal = await machines.bash(root, check);
+      const report = await machines.bash(root, `npx ${tool} report`);
+      execSync('npm test', { cwd: root });
+      const measuredByHand = await machines.bash(root, check);
+      const checks = { measuredHere, measuredThere, afterLocal, measuredByHand };
+      return { ...checks, named, local, localAgain, tests, report };
+    });
+
+    it.each([
+      { step: 'measuredHere', machine: 'desk' },
+      { step: 'measuredThere', machine: 'laptop' },
+      { step: 'afterLocal', machine: 'laptop' },
+      { step: 'measuredByHand', machine: 'desk' },
+    ] as const)(`${tool} checks where it has measured, and fails: $step`, async (row) => {
+      const run = (await day())[row.step];
+      expect(run).toMatchObject({ executed_on: row.machine, return_code: 1 });
+      expect(run.stderr).toMatch(/Coverage for lines \([1-9]/);
+      expect(onData(run)).toEqual([]);
+    });
+
+    it(`a report of ${tool} has what was measured on the other Mac`, async () => {
+      expect(ranOn('laptop', (await day()).report)).toContain('lib.js');
+    });
+
+    it.each(['named', 'local', 'localAgain'] as const)(
+      `${tool} gets a notice where it has not measured: %s`,
+      async (step) => expect(onData((await day())[step])).toHaveLength(1),
+    );
+
+    it(`tests under ${tool} leave`, async () => {
+      ranOn('laptop', (await day()).tests);
+    });
+  });
+}
