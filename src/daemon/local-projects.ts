@@ -264,6 +264,8 @@ export class LocalProjects implements ProjectSync {
         return void this.sessions.scanEarly(from, message.project);
       case 'ws.gone':
         return void this.#removeGone(from, message);
+      case 'ws.back':
+        return void this.#noteBack(from, message);
       case 'ws.taken':
       case 'ws.progress':
       case 'ws.ready':
@@ -398,10 +400,8 @@ export class LocalProjects implements ProjectSync {
     return removed;
   }
 
-  async #removeGone(
-    from: NodeId,
-    { projects, budget, for_good: isForGood, only_notes: onlyNotes }: TreeMessageOf<'ws.gone'>,
-  ): Promise<void> {
+  async #removeGone(from: NodeId, message: TreeMessageOf<'ws.gone'>): Promise<void> {
+    const { projects, budget, for_good: isForGood, only_notes: onlyNotes } = message;
     const { files, log } = this.#options;
     try {
       if (isForGood === true) {
@@ -413,8 +413,8 @@ export class LocalProjects implements ProjectSync {
       if (budget === undefined) return await files.removeGone(from, projects);
 
       const unjudged = await files.noteGone(from, projects, {
-        bytesMax: budget.bytes_max,
-        filesMax: budget.files_max,
+        budget: { bytesMax: budget.bytes_max, filesMax: budget.files_max },
+        isCertain: message.is_certain === true,
       });
       if (onlyNotes !== true && unjudged.length > 0) await files.removeGone(from, unjudged);
     } catch (error) {
@@ -422,6 +422,13 @@ export class LocalProjects implements ProjectSync {
         error: messageOf(error),
       });
     }
+  }
+
+  async #noteBack(from: NodeId, { projects }: TreeMessageOf<'ws.back'>): Promise<void> {
+    const { files, log } = this.#options;
+    await files.noteBack(from, projects).catch((error: unknown) => {
+      log.warn('it could not be noted that a work tree is back', { error: messageOf(error) });
+    });
   }
 
   get shelfTerms(): ShelfTerms {

@@ -38,8 +38,9 @@ export interface ProtocolRange {
  * - 11: a node remembers which work trees were removed at their origin.
  *   An executor without views tells the real path of a tree. A Mac's load tells if the pressure on
  *   its memory is critical. Only the linked packages of `.pnpm` are compared.
+ * - 12: a node tells a removed work tree from one that is only missing, and learns when that is back.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 11 };
+export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 12 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
 export const isBeforeProtocol4 = (link: { readonly protocol?: number } | null): boolean =>
   (link?.protocol ?? 4) < 4;
@@ -204,6 +205,9 @@ export const LATER_FIELDS: LaterFields = {
     'job.slot_free': ['load.memory_critical'],
     'ws.gone': ['budget', 'only_notes'],
     'ws.taken': ['real_path'],
+  },
+  12: {
+    'ws.gone': ['is_certain'],
   },
 };
 

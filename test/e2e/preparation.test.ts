@@ -12,6 +12,7 @@ import {
   type StatusJson,
 } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { treeAt } from '../fixtures/tree-places.ts';
 import { until } from '../fixtures/until.ts';
 
 /**
@@ -199,9 +200,14 @@ const rust = spawnSync('rustc', ['--print', 'sysroot'], { encoding: 'utf8' }).st
 describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : null))(
   'a new work tree of a Rust project',
   () => {
-    it('a new work tree of a Rust project gets what another one has built there, and builds from its own sources', async () => {
-      const root = mesh.folder('rust');
-      const crates = mesh.folder('crates');
+    const git = (root: string, ...words: readonly string[]): string =>
+      here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
+    const build = (cwd: string): Promise<Answer> =>
+      onPeer(cwd, `PATH='${rust}/bin':$PATH cargo run --offline 2>&1`);
+
+    function rustProject(name: string): string {
+      const root = mesh.folder(name);
+      const crates = mesh.folder(`${name}-crates`);
       put(crates, {
         'word/Cargo.toml': '[package]\nname = "word"\nversion = "1.0.0"\nedition = "2021"\n',
         'word/src/lib.rs': 'pub fn word() -> u8 { 1 }\n',
@@ -214,27 +220,52 @@ describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : nu
           '[package]\nname = "app"\nversion = "0.1.0"\nedition = "2021"\n[dependencies]\nword = "1"\n',
         'src/main.rs': 'fn main() { println!("{} main", word::word()); }\n',
       });
-      const git = (...words: readonly string[]): string =>
-        here(root, 'git', '-c', 'user.name=t', '-c', 'user.email=t@example.org', ...words);
-      git('init', '-q');
-      const build = (cwd: string): Promise<Answer> =>
-        onPeer(cwd, `PATH='${rust}/bin':$PATH cargo run --offline 2>&1`);
+      git(root, 'init', '-q');
+      execFileSync(`${rust}/bin/cargo`, ['generate-lockfile', '--offline', '-q'], { cwd: root });
+      git(root, 'add', '-A');
+      git(root, 'commit', '-q', '-m', 'first');
+      return root;
+    }
+
+    function addWorkTree(root: string, name: string): string {
+      const linked = `${root}-${name}`;
+      git(root, 'worktree', 'add', '-q', '-b', name, linked);
+      put(linked, { 'src/main.rs': `fn main() { println!("{} ${name}", word::word()); }\n` });
+      return linked;
+    }
+
+    it('a new work tree of a Rust project gets what another one has built there, and builds from its own sources', async () => {
+      const root = rustProject('rust');
       const first = await build(root);
       expect(first).toMatchObject({
         return_code: 0,
         stdout: expect.stringMatching(/Compiling word.*1 main/s),
       });
-      git('add', '-A');
-      git('commit', '-q', '-m', 'first');
-      const linked = join(mesh.folder('rust-linked'), 'feature');
-      git('worktree', 'add', '-q', '-b', 'feature', linked);
-      put(linked, { 'src/main.rs': 'fn main() { println!("{} edit", word::word()); }\n' });
-      const second = await build(linked);
+      const second = await build(addWorkTree(root, 'edit'));
       expect(second.notices).toContainEqual(
         expect.stringMatching(/^copied there from another work tree: target \(/),
       );
       expect(second.stdout).toMatch(/Compiling app.*1 edit/s);
       expect(second.stdout).not.toContain('Compiling word');
+    });
+
+    it('a new work tree of a Rust project builds on the target of the last one that was removed', async () => {
+      const root = rustProject('tasks');
+      const first = addWorkTree(root, 'first');
+      const witness = addWorkTree(root, 'witness');
+      await build(first);
+      await onPeer(witness, 'true');
+      for (const done of [first, witness]) git(root, 'worktree', 'remove', '--force', done);
+      // Each start reports the removed work trees.
+      await onPeer(root, 'true');
+      await until(
+        'the tree without a target is gone',
+        () => treeAt(mesh.node('peer'), witness) === null,
+      );
+
+      const { stdout } = await build(addWorkTree(root, 'next'));
+      expect(stdout).toMatch(/Compiling app.*1 next/s);
+      expect(stdout).not.toContain('Compiling word');
     });
   },
 );

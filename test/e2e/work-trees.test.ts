@@ -274,6 +274,61 @@ it('a node that needs room gives up the tree of a work tree that was just remove
   expect((await desk.trees()).map(({ root }) => root).toSorted()).toEqual([desk.checkout, next]);
 });
 
+describe('work trees that git still lists', { timeout: LONG_MS }, () => {
+  const BENCHMARKS = `${BUILDS} target/baseline`;
+  const story = sharedRun(async () => {
+    const desk = await Desk.start({
+      env: { ...LIMITS, tower: { MESHWORK_WORKSPACES_QUOTA_BYTES: '7MiB' } },
+    });
+    const roots = { back: desk.add('back'), away: desk.add('away'), moved: desk.add('moved') };
+    const plain = desk.add('plain');
+    const withBaseline = (): string[] =>
+      Object.entries(roots)
+        .filter(([, root]) => existsSync(`${treeAt(desk.tower, root)}/target/baseline`))
+        .map(([name]) => name);
+    const live = desk.add('live');
+    await desk.run(live, 'true');
+    for (const root of Object.values(roots)) await desk.run(root, BENCHMARKS);
+    await desk.run(plain, 'true');
+    // A node counts what jobs have written only now and then, but always after a restart.
+    await desk.trees();
+    await desk.tower.down();
+    await desk.tower.up();
+    await desk.mesh.linked();
+
+    desk.shell(`git worktree move ${roots.moved} ${roots.moved}-new
+      for root in ${roots.away} ${roots.back} ${plain}; do mv $root $root.away; done`);
+    await desk.run(desk.checkout, 'true');
+    for (const root of Object.values(roots)) await desk.fateOf(root);
+    const fateOfPlain = await desk.fateOf(plain);
+    const whileThereIsRoom = withBaseline();
+
+    desk.shell(`mv ${roots.back}.away ${roots.back}`);
+    await desk.run(desk.checkout, 'true');
+    for (let number = 1; number <= 20; number++)
+      writeFileSync(join(desk.checkout, `data${number}`), drawBytes(230 * KIB));
+    await desk.run(desk.checkout, 'true');
+    const hasLiveTree = treeAt(desk.tower, live) !== null;
+    return { fateOfPlain, whileThereIsRoom, afterFullQuota: withBaseline(), hasLiveTree };
+  });
+
+  it('a work tree that is away or moved keeps its large build while there is room', async () => {
+    expect((await story()).whileThereIsRoom).toEqual(['back', 'away', 'moved']);
+  });
+
+  it('the tree of a work tree that is away goes at once if it has no only copies', async () => {
+    expect((await story()).fateOfPlain).toBe('gone');
+  });
+
+  it('a full quota costs a work tree its large build only while it is away or moved', async () => {
+    expect((await story()).afterFullQuota).toEqual(['back']);
+  });
+
+  it('a full quota takes the trees of missing work trees before an older live one', async () => {
+    expect((await story()).hasLiveTree).toBe(true);
+  });
+});
+
 describe('a full quota', { timeout: LONG_MS }, () => {
   const NOTICE = /tower had no room .*`meshwork workspaces rm` on tower/;
   const told = sharedRun(async () => {

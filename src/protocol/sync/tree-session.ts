@@ -411,6 +411,13 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     budget: z.object({ bytes_max: count, files_max: count }).optional(),
     /** For now, the trees go only if their room is needed. A message without this follows. */
     only_notes: z.boolean().optional(),
+    /** Git has dropped these work trees. Without this, they may be only away or moved. */
+    is_certain: z.boolean().optional(),
+  }),
+  /** Origin → executor, since version 12: takes back any `ws.gone` without `is_certain`. */
+  z.object({
+    t: z.literal('ws.back'),
+    projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
   }),
   /**
    * Origin → executor, since version 5: a command in this project may follow, so its tree is worth

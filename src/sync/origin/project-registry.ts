@@ -62,6 +62,16 @@ export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>
 export type RegisteredProject = z.infer<typeof factsSchema>;
 export type WorkTree = RegisteredProject & { readonly repository: string };
 type ProjectRef = Pick<Project, 'key' | 'root'>;
+/** What this daemon knows of a work tree's folder since its start. */
+interface Sighting {
+  /** When the folder was last seen; 0 if never. */
+  seenMs: number;
+  /**
+   * The nodes that were once told that it is missing, with what they were told last. They may have
+   * kept their trees, so they have to learn what becomes of it.
+   */
+  readonly told: Map<NodeId, 'missing' | 'back'>;
+}
 const fileSchema = z.array(factsSchema).max(PROJECTS_MAX);
 
 /** The nodes that have a tree of the project, in the order in which they were noted. */
@@ -73,6 +83,7 @@ export class ProjectRegistry {
   readonly #path: string;
   readonly #log: Logger;
   readonly #projects = new RecentMap<string, RegisteredProject>(PROJECTS_MAX);
+  readonly #sightings = new RecentMap<string, Sighting>(PROJECTS_MAX);
   #lastSavedKey: string | null = null;
 
   /** Never throws: without this file jobs take longer, but stay correct. */
@@ -116,6 +127,10 @@ export class ProjectRegistry {
   noteRepository(project: ProjectRef, repository: string | undefined): void {
     const facts = this.#factsOf(project);
     if (facts.repository !== repository) this.#save({ ...facts, repository });
+  }
+
+  sightingOf({ key }: ProjectRef): Sighting {
+    return this.#sightings.getOrCreate(key, () => ({ seenMs: 0, told: new Map() }));
   }
 
   noteTreeRemoved({ key }: ProjectRef, node: NodeId): void {

@@ -36,13 +36,12 @@ import type { Writer } from '../files/change-list.ts';
 import { isDiskFull } from '../files/file-content.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
-import type { Budget } from '../rules/round/carried-products.ts';
 import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
 import { type LegacyState, type Served, TreeServer } from '../trees/tree-server.ts';
-import type { Tree } from '../trees/tree.ts';
+import type { Removal, Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
 export const KEY_CHARS_SHOWN = 8;
@@ -438,14 +437,20 @@ export class ExecutorOperations {
   }
 
   /**
-   * Notes that these work trees were removed at their origin.
+   * Notes that these work trees are gone at their origin.
    * @returns those that have a tree which no proof has kept since that was first noted
    */
-  async noteGone(origin: NodeId, projects: readonly string[], budget: Budget): Promise<string[]> {
+  async noteGone(origin: NodeId, projects: readonly string[], removal: Removal): Promise<string[]> {
     const trees = projects.flatMap((project) => this.trees.of(origin, project));
-    for (const tree of trees) tree.noteRemoval(budget);
+    for (const tree of trees) tree.noteRemoval(removal);
     const unjudged = trees.filter(({ record }) => record.kept === undefined);
     return [...new Set(unjudged.map(({ project }) => project))];
+  }
+
+  /** Notes that these work trees are not missing, or not any more. */
+  async noteBack(origin: NodeId, projects: readonly string[]): Promise<void> {
+    for (const tree of projects.flatMap((project) => this.trees.of(origin, project)))
+      if (tree.removal?.isCertain === false) tree.forgetRemoval();
   }
 
   /**
@@ -460,11 +465,21 @@ export class ExecutorOperations {
     }
   }
 
+  /** A seed stays, and takes the place of the repository's earlier one. */
+  async #removeAbandoned(tree: Tree): Promise<void> {
+    await this.#judgeAbandoned(tree);
+    if (!(await this.room.seeds.includes(tree))) return;
+    for (const rival of this.room.seeds.rivalsOf(tree))
+      if (rival !== tree && rival.record.kept === undefined) await this.#judgeAbandoned(rival);
+  }
+
   /** This waits in the tree's queue, since the last calls of a round may still be under way. */
-  #removeAbandoned(tree: Tree): Promise<void> {
+  #judgeAbandoned(tree: Tree): Promise<void> {
     return this.queue.run(tree.id, async () => {
-      const isDue = tree.removal !== null && this.trees.find(tree.id) === tree;
-      if (isDue) await this.spare.removeIfProved(tree);
+      if (tree.removal === null || this.trees.find(tree.id) !== tree) return;
+      // The proof of a seed only finds the only copies that `workspaces` names.
+      if (await this.room.seeds.includes(tree)) await this.spare.prove(tree);
+      else await this.spare.removeIfProved(tree);
     });
   }
 

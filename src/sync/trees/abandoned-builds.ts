@@ -15,7 +15,7 @@ import type { Tree } from './tree.ts';
 const PLACEHOLDER = /\/\.(?:gitignore|gitkeep|keep)$/;
 
 /**
- * Scans the tree of a removed work tree by its origin's last rules.
+ * Scans the tree of a work tree that is gone by its origin's last rules.
  * @returns a test of whether a path, with all below it, belongs to such a build
  */
 export async function findAbandonedBuilds(tree: Tree): Promise<(path: string) => boolean> {

@@ -36,13 +36,18 @@ const PYTEST_CACHE_LABEL = /(?:^|\/)\.pytest_cache\/(?:\.gitignore|CACHEDIR\.TAG
  * Lists what would be lost with this tree. It needs no link to the origin, and changes nothing.
  * Paths are bytes, relative to the tree's root. A folder that holds no copy is summed up, and
  * `.git` stands for commits, stashes or staged changes that never came home.
+ * @param givesUpBuilds the large builds of a work tree that is gone don't count
  */
-export async function onlyCopiesIn(tree: Tree, sources: EvidenceSources): Promise<LeftThere[]> {
+export async function onlyCopiesIn(
+  tree: Tree,
+  sources: EvidenceSources,
+  givesUpBuilds: boolean,
+): Promise<LeftThere[]> {
   if (tree.record.isThrowaway === true) return [];
   // A job may have put a link in the place of this folder. Removing that link removes nothing else.
   if (lstatSync(tree.parentFolder, { throwIfNoEntry: false })?.isDirectory() !== true) return [];
   const proof = new Proof(await evidenceOf(tree, sources));
-  const isAbandonedBuild = await findAbandonedBuilds(tree);
+  const isAbandonedBuild = givesUpBuilds ? await findAbandonedBuilds(tree) : () => false;
   await walkAfresh(tree.root, 'tree', (found) =>
     isAbandonedBuild(found.path) ? 'skip' : proof.visit(found),
   );

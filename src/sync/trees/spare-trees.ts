@@ -19,6 +19,8 @@ const WHOLE_TREE: LeftThere = { path: '.', files: 0, bytes: 0 };
 export class SpareTrees {
   readonly #trees: TreeRegistry;
   readonly #sources: EvidenceSources;
+  /** The notes of only copies among which `removeForRoom` has found more than large builds. */
+  readonly #withMoreThanBuilds = new WeakSet<object>();
 
   constructor(trees: TreeRegistry, sources: EvidenceSources) {
     this.#trees = trees;
@@ -30,12 +32,7 @@ export class SpareTrees {
    * @returns whether it has none
    */
   async prove(tree: Tree): Promise<boolean> {
-    const found = await onlyCopiesIn(tree, this.#sources).catch((error: unknown) => {
-      if (systemCodeOf(error) === '') throw error;
-      // A tree that can't be read stays, and must not stop the cleanup of the others.
-      return [WHOLE_TREE];
-    });
-
+    const found = await this.#onlyCopiesIn(tree, tree.removal?.isCertain === true);
     const kept = found.length === 0 ? undefined : keptNoteOf(found);
     const hasNews = kept !== tree.record.kept;
     tree.update({ kept });
@@ -60,6 +57,22 @@ export class SpareTrees {
     return (await this.ifSpare(tree, () => this.giveUp(tree))) ?? false;
   }
 
+  /** Like `removeIfSpare`, but a work tree that is only missing loses its large builds, too. */
+  async removeForRoom(tree: Tree): Promise<void> {
+    if (await this.removeIfSpare(tree)) return;
+    const { kept } = tree.record;
+    const isMissing = tree.removal?.isCertain === false;
+    if (!isMissing || kept === undefined || this.#withMoreThanBuilds.has(kept)) return;
+
+    const hasOnlyBuilds = async (): Promise<boolean> => {
+      const givesUpBuilds = true;
+      const others = await this.#onlyCopiesIn(tree, givesUpBuilds);
+      if (others.length > 0) this.#withMoreThanBuilds.add(kept);
+      return others.length === 0;
+    };
+    await this.#ifProved(tree, () => this.giveUp(tree), hasOnlyBuilds);
+  }
+
   /**
    * Removes an unused tree without only copies, even if a round had yet to fetch something, such as
    * a deletion.
@@ -78,13 +91,26 @@ export class SpareTrees {
     return true;
   }
 
-  async #ifProved<T>(tree: Tree, use: () => T | Promise<T>): Promise<T | null> {
-    const { usedMs, removal } = tree.record;
-    if (tree.leases.size > 0 || !(await this.prove(tree))) return null;
+  #onlyCopiesIn(tree: Tree, givesUpBuilds: boolean): Promise<LeftThere[]> {
+    return onlyCopiesIn(tree, this.#sources, givesUpBuilds).catch((error: unknown) => {
+      if (systemCodeOf(error) === '') throw error;
+      // A tree that can't be read stays, and must not stop the cleanup of the others.
+      return [WHOLE_TREE];
+    });
+  }
+
+  async #ifProved<T>(
+    tree: Tree,
+    use: () => T | Promise<T>,
+    prove = () => this.prove(tree),
+  ): Promise<T | null> {
+    const { removal } = tree;
+    const { usedMs } = tree.record;
+    if (tree.leases.size > 0 || !(await prove())) return null;
     // A command may have come, and even gone, during the walk.
     const isUntouched =
       this.#exists(tree) && tree.leases.size === 0 && tree.record.usedMs === usedMs;
-    const isPathInUseAgain = removal !== undefined && tree.removal === null;
+    const isPathInUseAgain = removal !== null && tree.removal === null;
     return isUntouched && !isPathInUseAgain ? use() : null;
   }
 

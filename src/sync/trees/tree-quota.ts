@@ -3,6 +3,7 @@ import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
+import { Seeds } from './seeds.ts';
 import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -23,6 +24,7 @@ const UNCOUNTED_BYTES_MAX = 64 * MIB;
  * trees: those that are unused and hold nothing unique.
  */
 export class TreeQuota {
+  readonly seeds: Seeds;
   readonly #trees: TreeRegistry;
   readonly #spare: SpareTrees;
   readonly #quotaBytes: number;
@@ -32,6 +34,7 @@ export class TreeQuota {
   constructor(trees: TreeRegistry, spare: SpareTrees, quotaBytes: number) {
     this.#trees = trees;
     this.#spare = spare;
+    this.seeds = new Seeds(trees);
     this.#quotaBytes = quotaBytes;
   }
 
@@ -52,8 +55,9 @@ export class TreeQuota {
     }
 
     // On a full disk, all spare trees of the origin go.
-    if (!hasFreeSpace(tree, bytes)) await this.#shrink(origin, 0, tree);
-    if (!hasFreeSpace(tree, bytes)) return { code: 'no_space', message: 'the disk there is full' };
+    const isDiskFull = (): boolean => !hasFreeSpace(tree, bytes);
+    if (isDiskFull()) await this.#shrink(origin, 0, tree, isDiskFull);
+    if (isDiskFull()) return { code: 'no_space', message: 'the disk there is full' };
 
     this.#granted.set(origin, granted - bytes);
     tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
@@ -66,13 +70,13 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees of removed work trees and those that were not used for `keepDays`, then more
-   * until each origin fits into its quota.
+   * Removes spare trees that were not used for `keepDays`, and those of work trees that are gone
+   * except seeds. Then it removes more until each origin fits into its quota.
    */
   async sweep(keepDays: number): Promise<void> {
     for (const tree of this.#trees.all()) {
       const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
-      const isDue = isOld || tree.removal !== null;
+      const isDue = isOld || (tree.removal !== null && !(await this.seeds.includes(tree)));
       if (isDue && (await this.#spare.removeIfSpare(tree))) continue;
       // Measuring updates the recorded size, by which `#shrink` decides below.
       if (tree.leases.size === 0) await this.bytesOf(tree);
@@ -93,21 +97,39 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees except `exempt`: those of removed work trees, then the longest unused.
+   * Removes spare trees except `exempt`.
+   * @param isStillFull whether it is still worth the large builds of a missing work tree
    * @returns the bytes left of `bytesMax`, maybe negative
    */
-  async #shrink(origin: NodeId, bytesMax: number, exempt: Tree | null): Promise<number> {
+  async #shrink(
+    origin: NodeId,
+    bytesMax: number,
+    exempt: Tree | null,
+    isStillFull = (): boolean => true,
+  ): Promise<number> {
     const bytesLeft = (): number =>
       this.#trees.all([origin]).reduce((left, { record }) => left - record.bytes, bytesMax);
 
     // The recorded sizes may be too high, so the trees are measured before any of them goes.
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
+    if (bytesLeft() >= 0) return bytesLeft();
 
-    const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
-    const rankOf = ({ removal }: Tree): number => (removal === null ? 1 : 0);
-    for (const tree of oldestFirst.toSorted((a, b) => rankOf(a) - rankOf(b)))
-      if (bytesLeft() < 0 && tree !== exempt) await this.#spare.removeIfSpare(tree);
+    for (const tree of await this.#inOrderOfRemoval(origin)) {
+      if (bytesLeft() >= 0 || tree === exempt) continue;
+      if (isStillFull()) await this.#spare.removeForRoom(tree);
+      else await this.#spare.removeIfSpare(tree);
+    }
     return bytesLeft();
+  }
+
+  /** Seeds, then the trees of removed, of missing and of live work trees, each the oldest first. */
+  async #inOrderOfRemoval(origin: NodeId): Promise<Set<Tree>> {
+    const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
+    const removed = oldestFirst.filter(({ removal }) => removal?.isCertain === true);
+    const missing = oldestFirst.filter(({ removal }) => removal?.isCertain === false);
+    const seeds: Tree[] = [];
+    for (const tree of removed) if (await this.seeds.includes(tree)) seeds.push(tree);
+    return new Set([...seeds, ...removed, ...missing, ...oldestFirst]);
   }
 }
 

@@ -118,17 +118,21 @@ export class TreeRegistry {
     );
   }
 
-  /** Lists the shared trees of other work trees of the same repository, the last used first. */
-  siblings({ origin, project }: Tree): Tree[] {
+  /** Lists the shared trees of all work trees of the same repository, the last used first. */
+  ofRepository({ origin, project }: Tree): Tree[] {
     const repository = this.recordOf(origin, project)?.repository;
     if (repository === undefined) return [];
 
-    const others = this.projects(origin).filter((other) => other !== project);
-    return others
+    return this.projects(origin)
       .filter((other) => this.recordOf(origin, other)?.repository === repository)
       .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
-      .toSorted((a, b) => b.record.usedMs - a.record.usedMs)
-      .slice(0, SIBLINGS_MAX);
+      .toSorted((a, b) => b.record.usedMs - a.record.usedMs);
+  }
+
+  /** Lists the last used of those that belong to other work trees. */
+  siblings(tree: Tree): Tree[] {
+    const others = this.ofRepository(tree).filter(({ project }) => project !== tree.project);
+    return others.slice(0, SIBLINGS_MAX);
   }
 
   /**

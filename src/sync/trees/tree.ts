@@ -14,6 +14,19 @@ const LEASE = 'lease-';
 /** Also matches a temporary file that a crash has left. */
 const LEASE_FILE = /^lease-([^.]+\.\d+)(?:\.tmp)?$/;
 
+/** What the origin has reported of a work tree whose folder is gone. */
+export interface Removal {
+  /** The origin's budget for ignored files. */
+  readonly budget: Budget;
+  /** Git has dropped the work tree. Otherwise it is only missing: it may be away, or moved. */
+  readonly isCertain: boolean;
+}
+const removalSchema = z.object({
+  budget: z.object({ bytesMax: z.number(), filesMax: z.number() }),
+  isCertain: z.boolean().default(false),
+  usedMs: z.number(),
+});
+
 /**
  * Other fields are allowed: earlier releases wrote them, and
  * `compat/origins/thread/earlier-records.ts` reads them.
@@ -33,15 +46,12 @@ const recordSchema = z.looseObject({
   /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
   isThrowaway: z.boolean().optional(),
   /**
-   * The origin has said that the work tree is removed. Earlier releases would keep this field when
-   * a job uses the tree again, so it holds only while its `usedMs` is the record's.
+   * The origin has said that the work tree is gone. Earlier releases would keep this field when a
+   * job uses the tree again, so it holds only while its `usedMs` is the record's.
    */
-  removal: z
-    .object({
-      budget: z.object({ bytesMax: z.number(), filesMax: z.number() }),
-      usedMs: z.number(),
-    })
-    .optional(),
+  gone: removalSchema.optional(),
+  /** What 1.7.0 wrote instead. It takes each such removal for certain, so it must find none. */
+  removal: removalSchema.optional(),
   /** The only copies that the last proof found, and when. */
   kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
   /**
@@ -105,7 +115,8 @@ export class Tree {
     this.parentFolder = join(projectFolder, key.name);
     this.meta = `${this.parentFolder}.slot`;
     this.#record = record;
-    if (record.removal?.usedMs !== record.usedMs) this.update({ removal: undefined });
+    const gone = [record.gone, record.removal].find((note) => note?.usedMs === record.usedMs);
+    this.update({ gone, removal: undefined });
     this.#readLeases();
   }
 
@@ -148,21 +159,21 @@ export class Tree {
     return this.#record;
   }
 
-  /** Null unless the work tree was removed at its origin, and no job has used its path since. */
-  get removal(): { readonly budget: Budget } | null {
-    return this.#record.removal ?? null;
+  /** Null unless the work tree is gone at its origin, and no job has used its path since. */
+  get removal(): Removal | null {
+    return this.#record.gone ?? null;
   }
 
-  /** @param budget the origin's budget for ignored files */
-  noteRemoval(budget: Budget): void {
-    if (this.removal !== null) return;
-    this.update({ removal: { budget, usedMs: this.#record.usedMs }, kept: undefined });
+  noteRemoval(removal: Removal): void {
+    const isNews = this.removal === null || (removal.isCertain && !this.removal.isCertain);
+    if (!isNews) return;
+    this.update({ gone: { ...removal, usedMs: this.#record.usedMs }, kept: undefined });
     this.saveIfRoom();
   }
 
   forgetRemoval(): void {
     if (this.removal === null) return;
-    this.update({ removal: undefined });
+    this.update({ gone: undefined });
     this.save();
   }
 
@@ -176,7 +187,7 @@ export class Tree {
     const record = {
       ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}),
       ...Object.fromEntries(definedFields),
-      ...(this.removal && { removal: { ...this.removal, usedMs: this.#record.usedMs } }),
+      ...(this.removal && { gone: { ...this.removal, usedMs: this.#record.usedMs } }),
     };
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }

@@ -129,6 +129,7 @@ const LATER_REASONS = new Set<unknown>(['locked']);
 /** Later messages between nodes, which only links of a later version carry, and of the runner. */
 const LATER_MESSAGES = new Set<unknown>([
   'ws.gone',
+  'ws.back',
   'ws.expect',
   'ws.tree',
   'ws.taken',

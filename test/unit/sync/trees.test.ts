@@ -7,33 +7,40 @@ import {
   renameSync,
   rmSync,
   symlinkSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { encodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
+import { ScanRequestFile } from '../../../src/sync/trees/scan-request-file.ts';
 import { noteSentSecrets, inheritedSecretDecisions } from '../../../src/sync/trees/sent-secrets.ts';
 import { TreeRegistry } from '../../../src/sync/trees/tree-registry.ts';
+import { GIB, KIB } from '../../../src/util/units.ts';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import type { OpenedTree } from '../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
+import { until } from '../../fixtures/until.ts';
 
 const temporary = temporaryFolders();
 const origin = 'a'.repeat(52) as NodeId;
 const project = '0'.repeat(32);
 const BUDGET = { bytesMax: 1000, filesMax: 1000 };
+const REMOVED = { budget: BUDGET, isCertain: true };
+const MISSING = { budget: BUDGET, isCertain: false };
 
 let folder: string;
 let executor: ExecutorOperations;
 let jobs = 0;
 
-function restart(): void {
+function restart(quotaBytes = 1e10): void {
   executor = new ExecutorOperations({
     folder,
     home: '/nonexistent',
     env: {},
     user: null,
-    quotaBytes: 1e10,
+    quotaBytes,
   });
 }
 
@@ -42,13 +49,18 @@ beforeEach(() => {
   restart();
 });
 
-async function open(kind: 'shared' | 'private', key = project): Promise<OpenedTree> {
+async function open(
+  kind: 'shared' | 'private',
+  key = project,
+  repository?: string,
+): Promise<OpenedTree> {
   const job = String(++jobs).padStart(26, '0') as JobId;
   const opened = await executor.open({
     origin,
     project: key,
     label: 'app',
     root: '/app',
+    repository,
     job,
     attempt: 1,
     isPrivate: kind === 'private',
@@ -97,7 +109,7 @@ it('an executor leaves nothing of trees that two callers remove at once, even if
   const holder = dirname(trees[0]?.tree ?? '');
   rmSync(holder, { recursive: true });
   symlinkSync('nowhere', holder);
-  await executor.noteGone(origin, [project], BUDGET);
+  await executor.noteGone(origin, [project], REMOVED);
   await Promise.all([executor.removeGone(origin, [project]), executor.remove(null)]);
   expect(origins()).toEqual([]);
 });
@@ -135,7 +147,7 @@ describe('a tree whose changes no round has fetched', () => {
 
   it('the tree of a removed work tree goes with the end of its job, also after a restart', async () => {
     const { id, tree } = await withRunningJob();
-    await executor.noteGone(origin, [project], BUDGET);
+    await executor.noteGone(origin, [project], REMOVED);
     await executor.removeGone(origin, [project]);
     expect(existsSync(tree)).toBe(true);
     restart();
@@ -151,7 +163,7 @@ describe('a tree whose changes no round has fetched', () => {
     async ({ files, stays }) => {
       const { id, tree } = await withRunningJob();
       writeTree(tree, Object.fromEntries(files.map((file) => [`.pytest_cache/${file}`, '*'])));
-      await executor.noteGone(origin, [project], BUDGET);
+      await executor.noteGone(origin, [project], REMOVED);
       await executor.close(id);
       expect(existsSync(tree)).toBe(stays);
     },
@@ -159,7 +171,7 @@ describe('a tree whose changes no round has fetched', () => {
 
   it('a work tree no longer counts as removed once a job uses its path, in whichever tree', async () => {
     const { id, tree } = await withRunningJob();
-    await executor.noteGone(origin, [project], BUDGET);
+    await executor.noteGone(origin, [project], REMOVED);
     await open('private');
     restart();
     await executor.close(id);
@@ -168,7 +180,7 @@ describe('a tree whose changes no round has fetched', () => {
 
   it('a work tree no longer counts as removed once an earlier release has used its tree', async () => {
     const { id, tree } = await withRunningJob();
-    await executor.noteGone(origin, [project], BUDGET);
+    await executor.noteGone(origin, [project], REMOVED);
     const file = `${dirname(tree)}.slot/slot.json`;
     const record = JSON.parse(readFileSync(file, 'utf8')) as { usedMs: number };
     writeFileSync(file, JSON.stringify({ ...record, usedMs: record.usedMs + 1 }));
@@ -189,6 +201,158 @@ describe('a tree whose changes no round has fetched', () => {
     expect((await executor.remove(null)).busy).toMatchObject([{ why: 'in use' }]);
     await executor.close(id);
     expect((await executor.remove(null)).busy).toMatchObject([{ why: 'unsettled' }]);
+  });
+});
+
+describe('trees with a large build', () => {
+  const KEEP_DAYS = 7;
+  const BUILD_BYTES = 100 * KIB;
+  const RULES = {
+    parts: [{ folder: '', kind: 'git' as const }],
+    git: true,
+    include: [],
+    asIs: [],
+    exclude: [],
+    typedExclude: [],
+    repositories: [{ folder: '', excludes: 'target', foldsCase: false }],
+    tracked: [],
+    sent: [],
+  };
+
+  interface Built extends OpenedTree {
+    readonly key: string;
+  }
+
+  /** Each tree is used later than the one before. Its only copies are in its `target`. */
+  async function built({
+    bytes = BUILD_BYTES,
+    repository = 'a',
+    at = '.',
+    lock = 'Cargo.lock',
+  } = {}): Promise<Built> {
+    const key = String(jobs).padStart(32, 'f');
+    const opened = await open('shared', key, repository.repeat(32));
+    new ScanRequestFile(`${dirname(opened.tree)}.slot`).save({
+      rules: RULES,
+      outputs: [],
+      prepared: [],
+    });
+    writeTree(join(opened.tree, at), { 'target/CACHEDIR.TAG': '', 'target/baseline': '' });
+    truncateSync(join(opened.tree, at, 'target/baseline'), bytes);
+    // A link to a path of this machine is no only copy.
+    symlinkSync('/dev/null', join(opened.tree, at, lock));
+    await executor.close(opened.id);
+    const closedMs = Date.now();
+    await until('the clock has moved on', () => Date.now() > closedMs);
+    return { ...opened, key };
+  }
+
+  async function report(removal: typeof REMOVED, ...trees: readonly Built[]): Promise<void> {
+    for (const { key } of trees)
+      await executor.removeGone(origin, await executor.noteGone(origin, [key], removal));
+  }
+
+  const staying = (trees: Readonly<Record<string, Built>>): string[] =>
+    Object.entries(trees).flatMap(([name, { tree }]) => (existsSync(tree) ? [name] : []));
+
+  it('the build of a missing work tree outlives keep_days and workspaces rm', async () => {
+    const missing = await built({ lock: 'other' });
+    await report(MISSING, missing);
+    await sweepAsIfAllHadExpired();
+    await executor.remove(null);
+    expect(staying({ missing })).toEqual(['missing']);
+  });
+
+  it('the build of a missing work tree goes once git has dropped that', async () => {
+    const pruned = await built({ lock: 'other' });
+    await report(MISSING, pruned);
+    await report(REMOVED, pruned);
+    expect(staying({ pruned })).toEqual([]);
+  });
+
+  it('a removal that 1.7.0 has noted costs the build only if room is needed', async () => {
+    const noted = await built({ lock: 'other' });
+    const file = `${dirname(noted.tree)}.slot/slot.json`;
+    const record = JSON.parse(readFileSync(file, 'utf8')) as { usedMs: number };
+    const removal = { budget: BUDGET, usedMs: record.usedMs };
+    writeFileSync(file, JSON.stringify({ ...record, removal }));
+    restart();
+    await executor.sweep(KEEP_DAYS);
+    expect(staying({ noted })).toEqual(['noted']);
+    restart(0);
+    await executor.sweep(KEEP_DAYS);
+    expect(staying({ noted })).toEqual([]);
+  });
+
+  it('a missing work tree is not noted where 1.7.0 would take it for a removed one', async () => {
+    const missing = await built({ lock: 'other' });
+    await report(MISSING, missing);
+    const record = readFileSync(`${dirname(missing.tree)}.slot/slot.json`, 'utf8');
+    expect(JSON.parse(record)).not.toHaveProperty('removal');
+  });
+
+  it('a full quota does not take the tree of a missing work tree that has other only copies', async () => {
+    const missing = await built({ lock: 'other' });
+    writeTree(missing.tree, { result: '42' });
+    await report(MISSING, missing);
+    restart(0);
+    await executor.sweep(KEEP_DAYS);
+    expect(staying({ missing })).toEqual(['missing']);
+  });
+
+  it.each([
+    { roomFor: 3, left: ['missing', 'removed', 'seed'] },
+    { roomFor: 2, left: ['missing', 'removed'] },
+    { roomFor: 1, left: ['missing'] },
+    { roomFor: 0, left: [] },
+  ])('a quota with room for $roomFor builds leaves $left', async ({ roomFor, left }) => {
+    const trees = {
+      missing: await built({ lock: 'other' }),
+      removed: await built(),
+      seed: await built(),
+    };
+    await report(MISSING, trees.missing);
+    await executor.noteGone(origin, [trees.removed.key, trees.seed.key], REMOVED);
+    await executor.list();
+    restart((roomFor + 0.5) * BUILD_BYTES);
+    const { id } = await open('shared');
+    const call = { op: 'stage', name: 'a', offset: 0, parts: [1] };
+    const value = { project, tree: id.split('/')[2], call };
+    await executor.serve(
+      origin,
+      encodeCallFrame({ value, body: Buffer.from('a'), mayCompress: false }),
+    );
+    expect(staying(trees)).toEqual(left);
+  });
+
+  it('of the removed work trees of each repository, the newest with a Cargo target of at most 2 GiB stays', async () => {
+    const trees = {
+      ofOtherRepository: await built({ repository: 'b', at: 'src-tauri' }),
+      older: await built(),
+      seed: await built(),
+      tooLarge: await built({ bytes: 2 * GIB + 1 }),
+      notCargos: await built({ lock: 'other' }),
+    };
+    await report(REMOVED, ...Object.values(trees));
+    expect(staying(trees)).toEqual(['ofOtherRepository', 'seed']);
+  });
+
+  it('a seed outlives a restart and a sweep', async () => {
+    const seed = await built();
+    await report(REMOVED, seed);
+    restart();
+    await executor.sweep(KEEP_DAYS);
+    expect(staying({ seed })).toEqual(['seed']);
+  });
+
+  it.each([
+    { what: 'keep_days', end: sweepAsIfAllHadExpired },
+    { what: 'workspaces rm', end: () => executor.remove(null) },
+  ])('a seed goes with $what', async ({ end }) => {
+    const seed = await built();
+    await report(REMOVED, seed);
+    await end();
+    expect(staying({ seed })).toEqual([]);
   });
 });
 

@@ -2,14 +2,21 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, realpathSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { configSchema } from '../../../../src/settings/config-schema.ts';
-import { reportRemoved } from '../../../../src/sync/origin/removed-work-trees.ts';
+import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
+import {
+  reportRemoved,
+  reportRemovedAgain,
+  reportRemovedAhead,
+} from '../../../../src/sync/origin/removed-work-trees.ts';
+import type { NodeId } from '../../../../src/util/ids.ts';
 import { writeTree } from '../../../fixtures/temporary-folder.ts';
 
 const RECORD = 'app/.git/worktrees/work';
 const config = configSchema.parse({});
 const jobs = { all: [] };
+const sightingOf = () => ({ seenMs: 0, told: new Map() });
 
 interface Case {
   readonly isLocked?: true;
@@ -58,6 +65,7 @@ it.each<[string, Case]>([
     const registry = {
       workTrees: [{ ...tree, warm: [{ node: 'tower' }] }],
       noteTreeRemoved: vi.fn(),
+      sightingOf,
     };
     const link = { protocol: 4, send: vi.fn(() => true) };
 
@@ -80,6 +88,7 @@ it('a work tree whose check fails keeps no other from being reported as removed'
       { ...shared, key: 'removed', root: join(top, 'work') },
     ],
     noteTreeRemoved: vi.fn(),
+    sightingOf,
   };
   const link = { protocol: 4, send: vi.fn(() => true) };
   const log = { warn: vi.fn() };
@@ -119,6 +128,7 @@ it.each([
     const registry = {
       workTrees: [{ ...tree, warm: [{ node: 'tower' }] }],
       noteTreeRemoved: vi.fn(),
+      sightingOf,
     };
     const link = { protocol: 11, send: vi.fn(() => true) };
 
@@ -130,3 +140,75 @@ it.each([
     expect(link.send).toHaveBeenCalledTimes(isRemoved ? 1 : 0);
   },
 );
+
+describe('what a node is told', () => {
+  const TOWER = 'a'.repeat(52) as NodeId;
+  const AWAY = 'mv ../1/app ../1/away';
+  const BACK = 'mv ../1/away ../1/app';
+  const projects = ['0'.repeat(32)];
+  const budget = expect.anything() as unknown;
+  const ifIdle = { t: 'ws.gone', projects };
+  const missing = { ...ifIdle, budget };
+  const removed = { ...missing, is_certain: true };
+  const back = { t: 'ws.back', projects };
+
+  function withWorkTree(protocol: number) {
+    const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
+    onTestFinished(() => rmSync(top, { recursive: true }));
+    const shell = (line: string) => execFileSync('sh', ['-ec', line], { cwd: join(top, 'main') });
+    mkdirSync(join(top, 'main'));
+    shell(`git init -q; git -c user.name=a -c user.email=a@b commit -q --allow-empty -m a
+      git worktree add -qd ../1/app; git worktree add -qd ../1/other
+      touch -t 202001010000 .git/worktrees/*/*`);
+    const registry = new ProjectRegistry(join(top, 'projects.json'), { warn: vi.fn() } as never);
+    const project = { key: projects.join(), root: join(top, '1/app') };
+    registry.noteSent(project, TOWER, join(top, 'main/.git'));
+    const sent: unknown[] = [];
+    const link = { protocol, send: (message: unknown) => sent.push(message) > 0 };
+    return { shell, registry, sent, thisNode: { link: () => link, config, jobs } as never };
+  }
+
+  it.each([
+    { protocol: 12, lines: [REMOVE], told: [removed] },
+    { protocol: 12, lines: [AWAY, 'true'], told: [missing] },
+    { protocol: 12, lines: [MOVE], told: [missing] },
+    { protocol: 12, lines: [`${MOVE}; git worktree lock ../1/moved`], told: [] },
+    { protocol: 12, lines: [`git worktree lock ../1/app; ${AWAY}`], told: [] },
+    { protocol: 12, lines: [AWAY, 'git worktree lock ../1/app'], told: [missing, back] },
+    { protocol: 12, lines: [AWAY, BACK, 'true'], told: [missing, back] },
+    { protocol: 12, lines: [AWAY, BACK, AWAY], told: [missing, back, missing] },
+    { protocol: 12, lines: [AWAY, 'git worktree prune', 'true'], told: [missing, removed] },
+    {
+      protocol: 12,
+      lines: ['touch -t 202101010000 .git/worktrees/other/gitdir', REMOVE],
+      told: [removed],
+    },
+    { protocol: 12, lines: [AWAY, BACK, REMOVE], told: [missing, back, removed] },
+    { protocol: 11, lines: [AWAY, BACK], told: [ifIdle] },
+    { protocol: 11, lines: [MOVE], told: [ifIdle] },
+    { protocol: 11, lines: [AWAY, 'git worktree prune'], told: [ifIdle, removed] },
+  ])(
+    'a node of protocol $protocol is told only what is known of a work tree: case %#',
+    async ({ protocol, lines, told }) => {
+      const { shell, registry, sent, thisNode } = withWorkTree(protocol);
+      for (const line of lines) {
+        shell(line);
+        await reportRemoved(registry, thisNode);
+      }
+      expect(sent).toEqual(told);
+    },
+  );
+
+  it('a node of protocol 11 is not told ahead of a work tree that is away', async () => {
+    const { shell, registry, sent, thisNode } = withWorkTree(11);
+    shell(AWAY);
+    await reportRemovedAhead(TOWER, registry, thisNode);
+    expect(sent).toEqual([]);
+  });
+
+  it('a newly linked node is told that a work tree is there, which it may have noted as missing', async () => {
+    const { registry, sent, thisNode } = withWorkTree(12);
+    await reportRemovedAgain(TOWER, registry, thisNode);
+    expect(sent).toEqual([back]);
+  });
+});
