@@ -36,6 +36,7 @@ beforeAll(async () => {
     { manifest: { name: 'dep', version: '2.0.0' } },
     { manifest: { name: 'spare', version: '1.0.0' } },
     { manifest: { name: 'private-dep', version: '1.0.0' } },
+    { manifest: { name: 'private-dep', version: '2.0.0' } },
     { manifest: { name: 'for-aix', version: '1.0.0', os: ['aix'], dependencies: { spare: '1' } } },
     {
       manifest: { name: 'tool', version: '1.0.0', bin: 'cli.js', dependencies: { dep: '1' } },
@@ -275,6 +276,57 @@ describe('npm', () => {
     expect(await run(root, printing('private-dep'), ON_PEER, env)).toMatchObject(
       there('private-dep-1.0.0\n'),
     );
+  });
+
+  const withRefusedInstall = sharedRun(async () => {
+    const settings = `${registry.url.slice('http:'.length)}:_authToken=\${DEPLOY_KEY}\n`;
+    const env = { DEPLOY_KEY: REGISTRY_TOKEN };
+    // npm's cache on the node must not have the package yet.
+    const files = ofNode({ dependencies: { 'private-dep': '2' } }, settings);
+    const root = await project('refused', files, 'npm install', env);
+    const origin = mesh.node('origin');
+    await origin.must(['secrets', 'skip', 'DEPLOY_KEY'], { cwd: root, env });
+    const line = printing('private-dep');
+
+    const first = await run(root, line, ANYWHERE, env);
+    const explained = await origin.must(['explain', ...ANYWHERE, '--', line], { cwd: root, env });
+    const second = await run(root, line, ANYWHERE, env);
+    const named = await run(root, line, ON_PEER, env);
+    const onlyThere = await run(root, line, ['--arch', OTHER_ARCH, ...ANYWHERE], env);
+
+    await origin.must(['secrets', 'send', 'DEPLOY_KEY'], { cwd: root, env });
+    const onceSent = await run(root, line, ANYWHERE, env);
+    return { first, explained, second, named, onlyThere, onceSent };
+  });
+
+  it('a command that runs here since `npm ci` has failed there says so, with the secret that was not sent', async () => {
+    const { first } = await withRefusedInstall();
+    expect(first.executed_on).toBe('origin');
+    expect(told(first)).toMatch(/peer could not .*`npm ci` failed .*DEPLOY_KEY was not sent/);
+  });
+
+  it('the next command does not wait for an install that has just failed', async () => {
+    const { second } = await withRefusedInstall();
+    expect(second.executed_on).toBe('origin');
+    expect(told(second)).not.toContain('npm ci');
+  });
+
+  it('`explain` names an install that has just failed', async () => {
+    const { explained } = await withRefusedInstall();
+    expect(explained).toContain('`npm ci` failed');
+  });
+
+  it.each(['named', 'onlyThere'] as const)(
+    'a command that can use no other node tries a failed install again (%s)',
+    async (command) => {
+      const { error } = (await withRefusedInstall())[command];
+      expect(error?.message).toContain('E401');
+    },
+  );
+
+  it('commands go to a node again once the secret that its install lacked is sent', async () => {
+    const { onceSent } = await withRefusedInstall();
+    expect(onceSent).toMatchObject(there('private-dep-2.0.0\n'));
   });
 });
 

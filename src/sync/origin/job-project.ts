@@ -1,6 +1,14 @@
 // What the origin knows of one job's project, and what follows from that alone.
 import { join, relative, resolve } from 'node:path';
-import { bytesOfText, err, type NodeId, ok, type Result, textOfBytes } from '../../util/index.ts';
+import {
+  bytesOfText,
+  err,
+  type NodeId,
+  ok,
+  type Result,
+  textOfBytes,
+  type Variables,
+} from '../../util/index.ts';
 import { tasksOf } from '../../commands/rules/classes/tasks.ts';
 import type { Caller, CoverageTool } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
@@ -69,6 +77,8 @@ export interface JobProject extends Scanned {
   readonly mayInstall: boolean;
   /** The submitter's, which a build here would record. */
   readonly homes: Homes;
+  /** The variables that an install on another node gets. */
+  readonly sentVariables?: (() => Variables) | undefined;
   readonly containers: Classification['containers'];
   readonly view?: ViewNeeds | undefined;
   /** The tool by which the command uses data of coverage.py that has absolute paths. */

@@ -112,7 +112,7 @@ export class ProjectService {
 
   constructor(options: ProjectServiceOptions) {
     this.#options = options;
-    this.installs = new Installs(options.files);
+    this.installs = new Installs(options.files, options.secrets);
     this.#scans = new ScanQueue(options.files);
     this.#producingJobs = new ProducingJobs(options.registry);
   }
@@ -178,12 +178,13 @@ export class ProjectService {
     scanned: JobProject,
     { spec, classified }: Submission,
   ): Promise<PlacementScan> {
-    const { registry, receiverOf, home, config } = this.#options;
-    const installDifferences = await this.installs.differences(scanned);
+    const { registry, receiverOf, home, config, factsOfNode, self } = this.#options;
     // A skipped file or the paths of coverage only spoil a command's products. If it can't run here
     // at all, it is better off on another node, with a notice of that.
     const { mustLeave, toolsOfOthers = [], mayMakeBundle = true, env = {} } = classified;
     const canRunHere = mustLeave === undefined && toolsOfOthers.length === 0;
+    const hasSlots = factsOfNode(self())?.slots !== 0;
+    const installDifferences = await this.installs.differences(scanned, canRunHere && hasSlots);
     const facts = {
       scanned,
       purpose: classified.purpose,

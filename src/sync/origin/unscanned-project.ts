@@ -24,7 +24,10 @@ export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
 
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
-  Pick<JobProject, 'view' | 'coverage' | 'toolsOfOthers' | 'programUse' | 'needsBuildForCtest'> & {
+  Pick<
+    JobProject,
+    'view' | 'sentVariables' | 'coverage' | 'toolsOfOthers' | 'programUse' | 'needsBuildForCtest'
+  > & {
     /** The folders of these calls are absolute paths. */
     readonly calls?: readonly ProgramCall[];
     /** The submitter's environment. */
@@ -87,6 +90,7 @@ export async function describeUnscanned(
     homes: homesOf(classified.env ?? {}),
     containers: classified.containers,
     view: classified.view,
+    sentVariables: classified.sentVariables,
     coverage: classified.coverage,
     toolsOfOthers: classified.toolsOfOthers,
     toolVersions: new Map(),

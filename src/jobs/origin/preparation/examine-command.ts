@@ -78,7 +78,10 @@ export interface PreparationContext
   >;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;
-  readonly environments: Pick<EnvironmentFilter, 'mayStart' | 'whyStay' | 'forNode' | 'unnamedIn'>;
+  readonly environments: Pick<
+    EnvironmentFilter,
+    'mayStart' | 'whyStay' | 'forNode' | 'sentToAnyNode' | 'unnamedIn'
+  >;
 }
 
 /** Who chooses the job's node, as far as the command and its options tell. */

@@ -71,6 +71,7 @@ export async function examineProject(
     view: viewNeeds,
     calls: caller.calls,
     env: caller.env,
+    sentVariables: () => environments.sentToAnyNode(command),
   };
   const hasNodeToGoTo = !isTooShortToSend && projects.mayLeave(spec, needs);
 

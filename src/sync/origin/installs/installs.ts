@@ -1,21 +1,24 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get
 // other packages than those here. So the origin adds its own list of packages to each install step,
 // for the node to compare. A node whose install differed or failed is avoided for a while.
-import { MIB, type NodeId, RecentMap } from '../../../util/index.ts';
+import { escapeControls, MIB, type NodeId, quoteWord, RecentMap } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
+import { fingerprintOf } from '../../packages/package-source.ts';
 import type { InstallRequest, Project, ScannedInstall } from '../../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../../thread/executor-operations.ts';
-import type { JobProject } from '../job-project.ts';
+import { type JobProject, stepsBeforeCommand } from '../job-project.ts';
 import { PROJECTS_MAX } from '../project-registry.ts';
+import type { SecretDecisions } from '../secret-decisions.ts';
 
 /**
- * A node whose install differed is asked again after this time, since somebody may have mended it
- * there.
+ * A node whose install differed or failed is asked again after this time, since somebody may have
+ * mended it there.
  */
 export const RECHECK_MS = 10 * 60_000;
 /** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
+const FAILURES_MAX = 256;
 
 type InstallJob = Pick<JobProject, 'project' | 'settings' | 'acceptsOtherPackages' | 'item'>;
 
@@ -25,8 +28,10 @@ type Reading = Pick<InstallRequest, 'env' | 'protocol'>;
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
   readonly notices: readonly string[];
-  /** Records how the node's install differs, or how it has failed. */
+  /** Records how the node's install differs. */
   readonly noteDifference: (difference: string) => void;
+  /** Records how the node's install has failed. */
+  readonly noteFailure: (failure: string) => void;
   /** Records that the node runs the job with its install. */
   readonly noteAccepted: () => void;
 }
@@ -40,27 +45,41 @@ interface PastComparison {
   readonly changeStamp: string;
   readonly reading: Reading;
   readonly batch: string | undefined;
-  /** How the node's install differed or failed; null if it ran the job. */
-  readonly difference: string | null;
+  readonly answer: Answer;
   readonly atMs: number;
 }
+
+type Answer =
+  | { readonly kind: 'accepted' | 'failed' }
+  | { readonly kind: 'differed'; readonly difference: string };
 
 /** What is installed here for one step. */
 type InstallHere = ScannedInstall & { readonly step: PrepareStep };
 
-const NOTHING_TO_NOTE = { noteDifference: () => undefined, noteAccepted: () => undefined };
+const NOTHING_TO_NOTE = {
+  noteDifference: () => undefined,
+  noteFailure: () => undefined,
+  noteAccepted: () => undefined,
+};
 
 export class Installs {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
+  readonly #secrets: Pick<SecretDecisions, 'variablesOf'>;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
+  /** By `#failureKey`, so that two shells with different variables do not try in turns. */
+  readonly #failures = new RecentMap<string, { text: string; atMs: number }>(FAILURES_MAX);
 
-  constructor(files: Pick<ExecutorFiles, 'readInstall'>) {
+  constructor(
+    files: Pick<ExecutorFiles, 'readInstall'>,
+    secrets: Pick<SecretDecisions, 'variablesOf'>,
+  ) {
     this.#files = files;
+    this.#secrets = secrets;
   }
 
   /** Adds to each install step the packages that are installed here for it. */
   async compare(
-    job: InstallJob,
+    job: JobProject,
     planned: readonly PrepareStep[],
     node: NodeId,
     reading: Reading,
@@ -79,21 +98,30 @@ export class Installs {
       run: hasOwnCommand ? step.run : adaptedRun,
     }));
 
-    const noteAnswer = (difference: string | null): void => {
-      const changeStamp = changeStampOf(installs);
+    const changeStamp = changeStampOf(installs);
+    // The key is made now, since the user may decide on a secret while the install runs.
+    const failureKey = this.#failureKey(job, node, changeStamp);
+    const noteAnswer = (answer: Answer): void => {
       const comparison = {
         planned,
         steps,
         changeStamp,
         reading,
         batch: item?.batch,
-        difference,
+        answer,
         atMs: nowMs(),
       };
       byNode.set(node, comparison);
       this.#pastComparisons.set(project.key, byNode);
     };
-    const recorders = { noteDifference: noteAnswer, noteAccepted: () => noteAnswer(null) };
+    const recorders = {
+      noteDifference: (difference: string) => noteAnswer({ kind: 'differed', difference }),
+      noteFailure: (text: string) => {
+        noteAnswer({ kind: 'failed' });
+        this.#failures.set(failureKey, { text, atMs: nowMs() });
+      },
+      noteAccepted: () => noteAnswer({ kind: 'accepted' }),
+    };
 
     if (!fitIntoMessage(installs)) {
       const notice = 'too many packages are installed here to compare them with those there';
@@ -104,21 +132,37 @@ export class Installs {
   }
 
   /**
-   * How each node's install differs from the one here, if the node has reported that and nothing
-   * has changed since.
+   * How each node's install has failed or differs from the one here, if the node has reported that
+   * and nothing has changed since.
+   * @param canRunHere if not, the job tries a failed install again, since it might else be refused
    */
-  async differences(job: InstallJob): Promise<ReadonlyMap<NodeId, string>> {
+  async differences(job: JobProject, canRunHere: boolean): Promise<ReadonlyMap<NodeId, string>> {
     const { project } = job;
     const found = new Map<NodeId, string>();
-    if (!isRefusedOnDifference(job)) return found;
 
     const byNode = this.#pastComparisons.get(project.key) ?? [];
-    for (const [node, { planned, changeStamp, reading, difference, atMs }] of byNode) {
-      if (difference === null || nowMs() - atMs > RECHECK_MS) continue;
-      const installsNow = await this.#read(project, planned, reading);
-      if (changeStampOf(installsNow) === changeStamp) found.set(node, difference);
+    for (const [node, { planned, changeStamp, reading, answer, atMs }] of byNode) {
+      const counts = answer.kind === 'failed' ? canRunHere : isRefusedOnDifference(job);
+      if (answer.kind === 'accepted' || !counts || !isRecent(atMs)) continue;
+
+      const stampNow = changeStampOf(await this.#read(project, planned, reading));
+      if (answer.kind === 'differed') {
+        if (stampNow === changeStamp) found.set(node, answer.difference);
+      } else {
+        const failure = this.#failures.get(this.#failureKey(job, node, stampNow));
+        if (failure !== undefined && isRecent(failure.atMs)) found.set(node, failure.text);
+      }
     }
     return found;
+  }
+
+  /** A hash of what the job gives to an install on that node. With another, it may succeed. */
+  #failureKey(job: JobProject, node: NodeId, changeStamp: string): string {
+    const { project, installPlan, sync, scan } = job;
+    const steps = stepsBeforeCommand(job, installPlan.ok ? installPlan.value : []);
+    const variables = job.sentVariables?.();
+    const secrets = [scan.secrets, scan.typedInclude, this.#secrets.variablesOf(project.root)];
+    return fingerprintOf([project.key, node, changeStamp, steps, sync.clean, variables, secrets]);
   }
 
   #read(
@@ -131,6 +175,12 @@ export class Installs {
     return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
   }
 }
+
+/** If the command then runs elsewhere, no error tells of the failure. */
+export const failedInstallNotice = (node: string, failure: string): string =>
+  `${node} could not install the dependencies: ${escapeControls(failure)}. \`--on ${quoteWord(node)}\` tries again, and shows the output`;
+
+const isRecent = (atMs: number): boolean => nowMs() - atMs <= RECHECK_MS;
 
 const changeStampOf = (installs: readonly ScannedInstall[]): string =>
   installs.map(({ changed }) => changed).join();
@@ -148,7 +198,7 @@ function wasAcceptedInBatch(
   planned: readonly PrepareStep[],
 ): boolean {
   const isSameBatch = item !== undefined && last.batch === item.batch;
-  if (!isSameBatch || last.difference !== null) return false;
+  if (!isSameBatch || last.answer.kind !== 'accepted') return false;
   return JSON.stringify(last.planned) === JSON.stringify(planned);
 }
 

@@ -30,7 +30,7 @@ import {
 } from '../../thread/origin-interface.ts';
 import { fullQuotaNotice } from '../full-quotas.ts';
 import { reportRemoved, reportRemovedAhead } from '../removed-work-trees.ts';
-import type { Comparison } from '../installs/installs.ts';
+import { type Comparison, failedInstallNotice } from '../installs/installs.ts';
 import { withPnpmStore } from '../installs/pnpm-store.ts';
 import { withSecretsHint } from '../installs/secrets-hint.ts';
 import type { JobProject } from '../job-project.ts';
@@ -65,11 +65,6 @@ import {
 
 /** How long an install may go on without a new line: as long as executors let a step run. */
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
-/**
- * An install that takes this long to fail, as without a network, is remembered, so that not every
- * job retries it.
- */
-const COSTLY_FAILURE_MS = 20_000;
 
 /** What all starts of a daemon have in common. */
 export interface SharedByStarts {
@@ -462,12 +457,15 @@ export class JobStart {
   }
 
   async #onInstallFailed(scanned: JobProject, output: string): Promise<void> {
-    const { environment, spec, grantedAtMs } = this.job;
+    const { key, environment, spec, nodeName } = this.job;
     const variables = { own: environment, sent: spec.env };
     const message = await withSecretsHint(output, this.#installSteps, scanned, variables);
 
     const [firstLine = ''] = message.split('\n');
-    if (nowMs() - grantedAtMs > COSTLY_FAILURE_MS) this.#comparison?.noteDifference(firstLine);
+    this.#comparison?.noteFailure(firstLine);
+    // A job that names its node fails, and its error says why.
+    if (spec.target.kind !== 'node')
+      this.#options.announce(key.job, failedInstallNotice(nodeName, firstLine));
     this.#fail({ code: 'prepare_failed', message });
   }
 

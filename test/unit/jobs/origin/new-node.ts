@@ -41,6 +41,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     mayStart: async () => true,
     whyStay: async () => null,
     forNode: () => null,
+    sentToAnyNode: () => ({}),
     unnamedIn: async () => [],
   },
 };

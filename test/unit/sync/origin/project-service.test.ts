@@ -1,6 +1,6 @@
 import { mkdirSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, describe, expect, test, vi } from 'vitest';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { classify } from '../../../../src/commands/rules/classify.ts';
 import { readInstall } from '../../../../src/sync/packages/read-install.ts';
@@ -8,10 +8,12 @@ import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { err, ok, type Result } from '../../../../src/util/result.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
+import { RECHECK_MS } from '../../../../src/sync/origin/installs/installs.ts';
 import { type JobProject, namedPaths } from '../../../../src/sync/origin/job-project.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
-import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
+import { SecretDecisions, variableKey } from '../../../../src/sync/origin/secret-decisions.ts';
 import { whyBundleStays } from '../../../../src/sync/origin/skipped-files.ts';
+import type { CommandFacts } from '../../../../src/sync/origin/unscanned-project.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import type { Survey } from '../../../../src/sync/thread/origin-interface.ts';
 import type {
@@ -60,6 +62,9 @@ class Rig {
   scanMs = 0;
   isAlone = false;
   isAlike = true;
+  slots = 1;
+  /** What was found out about the command, beyond its class. */
+  command: Partial<CommandFacts> = {};
   /** What the other nodes have told of themselves. */
   link: { readonly homes: Homes } | null = null;
 
@@ -95,7 +100,7 @@ class Rig {
           trust: { members: new Map((this.isAlone ? [SELF] : [SELF, WARM]).map((id) => [id, {}])) },
         }),
         probe: { facts: () => FACTS },
-        factsOfNode: () => FACTS,
+        factsOfNode: () => ({ ...FACTS, slots: this.slots }),
         hasThisPlatform: () => this.isAlike,
       }),
       receiverOf: () => null,
@@ -120,6 +125,7 @@ class Rig {
         invocations: [],
         files: [],
         servesOrWatches: false,
+        ...this.command,
       },
     );
     return scan && { ...scan.terms, reasonToStay: scan.reasonToStay };
@@ -712,3 +718,92 @@ test.each([
     expect(typeof scan?.terms.needsOwnPath === 'string').toBe(needsOwnPath);
   },
 );
+
+describe('failed installs', () => {
+  const FAILURE = '`npm ci` failed';
+  const setPrepare = ({ root }: Rig, line: string): void =>
+    writeFileSync(join(root, '.meshwork.toml'), `[prepare]\nrun = "${line}"\n`);
+  const setVariable = (rig: Rig, value: string): void => {
+    rig.command = { sentVariables: () => ({ REGISTRY: value }) };
+  };
+  const whyAvoided = async (rig: Rig, node = WARM) => (await rig.terms())?.whyAvoided(node)?.text;
+
+  /** Begins a job's install on the warm node. */
+  async function install(rig: Rig, sync: Partial<SyncSpec> = {}) {
+    await rig.terms({}, 'heavy', sync);
+    const job = rig.service.scannedFor(JOB);
+    if (job?.installPlan.ok !== true) throw new Error('no install was planned');
+    return rig.service.installs.compare(job, job.installPlan.value, WARM, { env: {} });
+  }
+
+  function npmProject(): Rig {
+    vi.useFakeTimers({ toFake: ['performance'] });
+    const rig = new Rig();
+    rig.scan = ok({
+      ...SURVEY,
+      dependencies: ['node_modules'],
+      lockfiles: ['.npmrc', 'package-lock.json'],
+    });
+    return rig;
+  }
+
+  async function afterFailure(): Promise<Rig> {
+    const rig = npmProject();
+    (await install(rig)).noteFailure(FAILURE);
+    return rig;
+  }
+
+  test('a node whose install has failed is avoided for ten minutes', async () => {
+    const rig = await afterFailure();
+    vi.advanceTimersByTime(RECHECK_MS);
+    expect(await whyAvoided(rig)).toBe(FAILURE);
+  });
+
+  test('a failed install says nothing against another node', async () => {
+    expect(await whyAvoided(await afterFailure(), COLD)).toBeUndefined();
+  });
+
+  test('a node is avoided if the command of `[prepare] run` has failed there', async () => {
+    const rig = npmProject();
+    setPrepare(rig, 'make deps');
+    (await install(rig)).noteFailure(FAILURE);
+    expect(await whyAvoided(rig)).toBe(FAILURE);
+  });
+
+  test.each<[string, (rig: Rig) => unknown]>([
+    ['after ten minutes', () => vi.advanceTimersByTime(10 * 60_000 + 1)],
+    ['with a new lockfile', ({ root }) => writeFileSync(join(root, 'package-lock.json'), '{}')],
+    ['with other settings in .npmrc', ({ root }) => writeFileSync(join(root, '.npmrc'), '')],
+    ['with another install command', (rig) => setPrepare(rig, 'npm install')],
+    ['with other variables', (rig) => setVariable(rig, 'other')],
+    ['after a decision on a file', ({ secrets, root }) => secrets.decide(root, ['.npmrc'], 'send')],
+    [
+      'after a decision on a variable',
+      ({ secrets, root }) => secrets.decide(root, [variableKey('NPM_TOKEN')], 'send'),
+    ],
+    ['once another job has installed there', async (rig) => (await install(rig)).noteAccepted()],
+    ['for a job that needs its engine', (rig) => (rig.command = { mustLeave: 'containers' })],
+    ['for a job whose tool is not here', (rig) => (rig.command = { toolsOfOthers: ['go'] })],
+    ['if this machine has no slots', (rig) => (rig.slots = 0)],
+  ])('a node whose install has failed is tried again %s', async (_, change) => {
+    const rig = await afterFailure();
+    await change(rig);
+    expect(await whyAvoided(rig)).toBeUndefined();
+  });
+
+  test('two shells with different variables do not try a failed install in turns', async () => {
+    const rig = npmProject();
+    for (const value of ['first', 'second']) {
+      setVariable(rig, value);
+      (await install(rig)).noteFailure(FAILURE);
+    }
+    setVariable(rig, 'first');
+    expect(await whyAvoided(rig)).toBe(FAILURE);
+  });
+
+  test('a failed install under --clean keeps no job away that may be sent its dependencies', async () => {
+    const rig = npmProject();
+    (await install(rig, { clean: true })).noteFailure(FAILURE);
+    expect(await whyAvoided(rig)).toBeUndefined();
+  });
+});
