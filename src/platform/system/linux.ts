@@ -34,6 +34,7 @@ export class Linux implements System {
   readonly foldsNames = false;
   readonly watchesRecursively = false;
   readonly protectsOwnPrograms = false;
+  readonly asksInDialogs = false;
   readonly guestBridges = null;
   readonly socketPathBytesMax = 107;
   readonly serviceManager = 'systemd';

@@ -85,6 +85,7 @@ export class Macos implements System {
   readonly foldsNames = true;
   readonly watchesRecursively = true;
   readonly protectsOwnPrograms = true;
+  readonly asksInDialogs = true;
   /** macOS numbers these from 100 on. A lower number is a real network, as over Thunderbolt. */
   readonly guestBridges = /^bridge1\d\d$/;
   readonly socketPathBytesMax = 103;

@@ -84,6 +84,8 @@ export interface System {
    * environments.
    */
   readonly protectsOwnPrograms: boolean;
+  /** A write in a folder such as ~/Documents may block until somebody answers a dialog. */
+  readonly asksInDialogs: boolean;
   /** The names of the network bridges that the system itself makes for virtual machines. */
   readonly guestBridges: RegExp | null;
   /** Size of `sun_path` (unix(7)) without its closing NUL. */

@@ -12,11 +12,12 @@ import { replaceFile } from '../../platform/files/replace-file.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { waitUpTo } from '../../platform/pause.ts';
+import { system } from '../../platform/system/this-system.ts';
 
 /** With these errors, no link can be made at a path. */
 const NOT_LINKABLE = [...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'];
 /** In folders such as ~/Documents, macOS blocks a write until somebody answers its dialog. */
-const LINK_MS_MAX = 2000;
+const WRITE_MS_MAX = 2000;
 
 /** A `pending` link was not made in time, and may still appear. */
 export type LinkOutcome = 'linked' | 'impossible' | 'pending';
@@ -52,9 +53,10 @@ function parseLine(line: string): MadePath {
  */
 export class MadePaths {
   readonly #listFile: string;
+  readonly #asksInDialogs: boolean;
   /** Serializes the work on each path, since two commands may ask for the same symlink at once. */
   readonly #queue = new KeyedQueue();
-  /** The paths whose links have taken too long, and are still being made. */
+  /** The paths at which a write may be waiting for a dialog. */
   readonly #pending = new Set<string>();
   /** Set if a command has asked for a path since `tidy` began. */
   #isTidyingStopped = false;
@@ -63,8 +65,9 @@ export class MadePaths {
    * @param list a file beside the folder of the trees, with a line for each `MadePath` and tabs
    *   between its fields
    */
-  constructor(list: string) {
+  constructor(list: string, asksInDialogs = system.asksInDialogs) {
     this.#listFile = list;
+    this.#asksInDialogs = asksInDialogs;
   }
 
   record({ topmostMade, path, target }: MadePath & { readonly target: string }): void {
@@ -74,41 +77,44 @@ export class MadePaths {
   }
 
   /** Makes a link from `path` to a tree if nothing is there. Nobody waits twice for a pending one. */
-  async link(tree: string, path: string): Promise<LinkOutcome> {
+  link(tree: string, path: string): Promise<LinkOutcome> {
     this.#isTidyingStopped = true;
-    if (this.#pending.has(path)) return 'pending';
-
-    let outcome: LinkOutcome = 'pending';
-    const linking = this.#queue.run(path, async () => {
-      try {
-        outcome = (await this.#link(tree, path)) ? 'linked' : 'impossible';
-      } finally {
-        this.#pending.delete(path);
-      }
-    });
-    // If it fails after this wait, the next command tries again and gets the error.
-    await waitUpTo(linking, LINK_MS_MAX);
-    if (outcome === 'pending') this.#pending.add(path);
-    return outcome;
+    return this.#queue.run(path, () => this.#link(tree, path));
   }
 
-  async #link(tree: string, path: string): Promise<boolean> {
+  async #link(tree: string, path: string): Promise<LinkOutcome> {
+    if (this.#pending.has(path)) return 'pending';
     try {
       // A dangling symlink that this class made, to a tree that was removed since, is replaced.
       const isOwn = await this.#isOwnLink(path);
-      if (isOwn && (await whenThere(userFiles.realpath(path))) === null)
-        await userFiles.unlink(path);
-      if ((await whenThere(userFiles.lstat(path))) === null) {
-        const topmostMade = await userFiles.mkdir(dirname(path), { recursive: true });
-        // The record comes first, since the link may appear long after it was asked for.
-        this.record({ topmostMade: topmostMade ?? path, path, target: tree });
-        await userFiles.symlink(tree, path);
+      const isDangling = isOwn && (await whenThere(userFiles.realpath(path))) === null;
+      if (isDangling || (await whenThere(userFiles.lstat(path))) === null) {
+        const written = await this.#write(path, async () => {
+          if (isDangling) await userFiles.unlink(path);
+          const topmostMade = await userFiles.mkdir(dirname(path), { recursive: true });
+          // The record comes first, since the link may appear long after it was asked for.
+          this.record({ topmostMade: topmostMade ?? path, path, target: tree });
+          await userFiles.symlink(tree, path);
+        });
+        if (written === 'pending') return 'pending';
       }
-      return (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
+      const leadsToTree = (await userFiles.realpath(path)) === (await userFiles.realpath(tree));
+      return leadsToTree ? 'linked' : 'impossible';
     } catch (error) {
-      if (NOT_LINKABLE.includes(systemCodeOf(error))) return false;
+      if (NOT_LINKABLE.includes(systemCodeOf(error))) return 'impossible';
       throw error;
     }
+  }
+
+  /** Waits for a write at a path, unless that seems to wait for a dialog. Reads never do. */
+  async #write<T>(path: string, write: () => Promise<T>): Promise<T | 'pending'> {
+    if (!this.#asksInDialogs) return write();
+
+    this.#pending.add(path);
+    const writing = write().finally(() => this.#pending.delete(path));
+    // If it fails after this wait, the next command tries again and gets the error.
+    await waitUpTo(writing, WRITE_MS_MAX);
+    return this.#pending.has(path) ? 'pending' : writing;
   }
 
   /**
@@ -159,7 +165,9 @@ export class MadePaths {
         continue;
       }
       await this.#queue.run(path, async () => {
-        if (!(await tryRemove(path, await this.#isOwnLink(path)))) busy.push(path);
+        const isOwnLink = await this.#isOwnLink(path);
+        const isRemoved = await this.#write(path, () => tryRemove(path, isOwnLink));
+        if (isRemoved !== true) busy.push(path);
       });
     }
     if (this.#isTidyingStopped) return;

@@ -23,34 +23,76 @@ test.each(['plain', 'with\ta tab', 'with\na newline', '"in quotes"'])(
 
 const LONGER_THAN_A_LINK_MS = 2000;
 
-/** Asks for a link whose `write` waits for a dialog, and lets the time for it pass. */
-async function linkBehindDialog(write: 'mkdir' | 'symlink') {
+function newPaths(asksInDialogs: boolean) {
   const list = join(temporaryFolder(), 'list');
-  const tree = temporaryFolder();
   const outside = temporaryFolder();
-  const path = join(outside, 'work', 'app');
-  const made = new MadePaths(list);
+  const made = new MadePaths(list, asksInDialogs);
+  return { made, list, tree: temporaryFolder(), outside, path: join(outside, 'work', 'app') };
+}
 
-  const real = userFiles[write];
-  const writes = vi.spyOn(userFiles, write);
+/** Starts `work`, holds its next `call` until `answer`, and lets the time for a link pass. */
+async function whileHeld<T>(
+  call: 'mkdir' | 'symlink' | 'unlink' | 'readlink',
+  work: () => Promise<T>,
+) {
+  const real = userFiles[call];
+  const calls = vi.spyOn(userFiles, call);
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] });
   onTestFinished(() => {
     vi.useRealTimers();
-    writes.mockRestore();
+    calls.mockRestore();
   });
   const dialog = new Promise<(isAllowed: boolean) => void>((show) => {
-    writes.mockImplementationOnce(async (...args: unknown[]) => {
+    calls.mockImplementationOnce(async (...args: unknown[]) => {
       if (await new Promise<boolean>(show)) return Reflect.apply(real, userFiles, args);
       throw Object.assign(new Error('not permitted'), { code: 'EPERM' });
     });
   });
 
-  const first = made.link(tree, path);
+  const result = work();
   const answer = await dialog;
   await vi.advanceTimersByTimeAsync(LONGER_THAN_A_LINK_MS);
   vi.useRealTimers();
-  return { made, list, tree, outside, path, writes, answer, first: await first };
+  return { calls, answer, result };
 }
+
+/** Asks on a Mac for a link whose `write` waits for a dialog. */
+async function linkBehindDialog(write: 'mkdir' | 'symlink') {
+  const paths = newPaths(true);
+  const { made, tree, path } = paths;
+  const { calls, answer, result } = await whileHeld(write, () => made.link(tree, path));
+  return { ...paths, writes: calls, answer, first: await result };
+}
+
+test('two commands on a Mac use a link that exists, however slowly it is read', async () => {
+  const { made, tree, path } = newPaths(true);
+  await made.link(tree, path);
+  const linkTwice = () => Promise.all([made.link(tree, path), made.link(tree, path)]);
+  const { answer, result } = await whileHeld('readlink', linkTwice);
+  answer(true);
+  expect(await result).toEqual(['linked', 'linked']);
+});
+
+test('a system without dialogs waits for a link that is slow to make', async () => {
+  const { made, tree, path } = newPaths(false);
+  const { answer, result } = await whileHeld('symlink', () => made.link(tree, path));
+  answer(true);
+  expect(await result).toBe('linked');
+});
+
+test('a command that asks for a link just before it becomes pending does not wait for the dialog', async () => {
+  const { made, tree, path } = newPaths(true);
+  const linkTwice = () => Promise.all([made.link(tree, path), made.link(tree, path)]);
+  const { result } = await whileHeld('symlink', linkTwice);
+  expect(await result).toEqual(['pending', 'pending']);
+});
+
+test('a command does not wait for a dialog about the removal of its link', async () => {
+  const { made, tree, path } = newPaths(true);
+  await made.link(tree, path);
+  await whileHeld('unlink', () => made.tidy());
+  expect(await made.link(tree, path)).toBe('pending');
+});
 
 test('a link that waits for a dialog is pending, and is not begun again by a second command', async () => {
   const { made, tree, path, writes, first } = await linkBehindDialog('symlink');
