@@ -39,6 +39,7 @@ export interface ProtocolRange {
  *   An executor without views tells the real path of a tree. A Mac's load tells if the pressure on
  *   its memory is critical. Only the linked packages of `.pnpm` are compared.
  * - 12: a node tells a removed work tree from one that is only missing, and learns when that is back.
+ *   An executor tells if the link at a project's path waits for a dialog.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 12 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -208,6 +209,7 @@ export const LATER_FIELDS: LaterFields = {
   },
   12: {
     'ws.gone': ['is_certain'],
+    'ws.ready': ['is_link_pending'],
   },
 };
 

@@ -350,6 +350,40 @@ describe.skipIf(lacks('cc'))(
       ranOn('desk', await machines.bash(cwd, `make -C '${cwd}' check`));
     });
 
+    /** A project in Documents whose `make check` names its path, and leaves the desk. */
+    async function projectThatNamesItsPath(): Promise<string> {
+      const cwd = projectInDocuments();
+      writeFileSync(join(cwd, 'Makefile'), `check:\n\t@cat '${cwd}/in.txt'\n`);
+      await machines.overload('desk', 'builder');
+      onTestFinished(() => machines.overload());
+      return cwd;
+    }
+    const check = (cwd: string) => machines.bash(cwd, 'make check', { wait_s: 20 });
+
+    it('a first try that fails during a dialog names the dialog, and does not leave that Mac out', async () => {
+      const cwd = await projectThatNamesItsPath();
+      const answer = block(machines.macs.laptop);
+      const during = await check(cwd);
+      ranOn('desk', during);
+      expect(aboutDialog(during)).toEqual([expect.stringContaining('laptop')]);
+
+      answer();
+      await expect.poll(async () => (await pwdOnLaptop(cwd)).stdout).toBe(`${cwd}\n`);
+      ranOn('laptop', await check(cwd));
+    });
+
+    it('a command that has passed on the other Mac runs here again if it fails there during a dialog', async () => {
+      const cwd = await projectThatNamesItsPath();
+      ranOn('laptop', await check(cwd));
+      // A daemon removes its links when it goes down.
+      await machines.mesh.node('laptop').down();
+      await machines.mesh.node('laptop').up();
+      await machines.mesh.linked();
+
+      block(machines.macs.laptop);
+      expect(ranOn('desk', await check(cwd))).toBe('hello');
+    });
+
     it("a Mac's daemon goes down although a link waits for a dialog", async () => {
       const laptop = machines.mesh.node('laptop');
       const pid = laptop.pid ?? 0;

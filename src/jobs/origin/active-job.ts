@@ -138,6 +138,8 @@ export interface ActiveJob {
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */
   beganOnFullDisk?: boolean;
+  /** The link at the project's path waited for a dialog of macOS when its last tree was ready. */
+  wasLinkPending?: boolean;
   /** What a first try has left of the time limit for the second; absent without a limit. */
   leftMs?: number;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */

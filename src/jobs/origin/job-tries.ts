@@ -28,6 +28,7 @@ import {
   betweenTriesText,
   countedFailureText,
   cutShortText,
+  dialogFailureText,
   failsHereTooText,
   fullDiskFailureText,
   noVerdictText,
@@ -89,6 +90,10 @@ function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): 
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
   nodesWithFullDisk(origin.candidates()).includes(node);
 
+/** Whether the attempt may fail although its node has passed the command before. */
+const isHampered = ({ beganOnFullDisk, wasLinkPending }: ActiveJob): boolean =>
+  beganOnFullDisk === true || wasLinkPending === true;
+
 /**
  * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
  * streams are opened.
@@ -98,10 +103,8 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  // On a disk that is nearly full, a command may fail although it has passed there before.
   active.beganOnFullDisk = isDiskNearlyFull(shared, node);
-  if (!active.beganOnFullDisk && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles))
-    return;
+  if (!isHampered(active) && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles)) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -127,7 +130,7 @@ function reasonToTrust(
 ): TrustReason | null {
   const { spec, prepared, sentVariables = [] } = active;
   // An earlier daemon may have read a sign of lack in the output.
-  if (prepared === null || isFromEarlierDaemon(active) || active.beganOnFullDisk) return null;
+  if (prepared === null || isFromEarlierDaemon(active) || isHampered(active)) return null;
 
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
@@ -332,6 +335,7 @@ export async function takeBackFirstTry(
       ...outcomeOfTry(active, ended),
       ...(mishap !== undefined && { mishap }),
       ...(clock === true && { clock }),
+      ...(isFailedTry && active.wasLinkPending === true && { dialog: true }),
     },
     lockfiles: await track.hashOfLockfiles(spec),
     ...(isHeld && { held: 'own' }),
@@ -431,8 +435,12 @@ export function learnFromTries(
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
   if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 
+  const verdict = verdictOf(failed.outcome, outcome);
+  // A failure without the project's path says nothing about the node, nor about the command.
+  if (failed.outcome.dialog === true && verdict !== 'cut short') return [dialogFailureText(failed)];
+
   const wasAvoidable = prepared?.isRunToCheck === true && failed.outcome.mishap === undefined;
-  switch (verdictOf(failed.outcome, outcome)) {
+  switch (verdict) {
     case 'wrong failure':
       if (failed.outcome.mishap === 'disk') {
         track.noteFailureOnFullDisk(tracked, failed.node, failed.lockfiles);

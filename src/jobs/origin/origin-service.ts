@@ -473,11 +473,13 @@ export class OriginService {
     notices: readonly string[],
     sent: SentFiles,
     onPackages: readonly string[] = [],
+    isLinkPending = false,
   ): void {
     const active = this.#jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
     active.stage.attemptNotices = notices;
     active.stage.noticesOnPackages = onPackages;
+    active.wasLinkPending = isLinkPending;
     active.stepTimes?.addSent(sent);
   }
 

@@ -55,6 +55,8 @@ const mishapSchema = z.object({
   mishap: z.enum(['lost', 'disk']).optional(),
   /** Its products were lost to its node's clock. 1.6.0 would refuse a further `mishap`. */
   clock: z.literal(true).optional(),
+  /** It failed while the link at the project's path waited for a dialog of macOS. */
+  dialog: z.literal(true).optional(),
 });
 export type Mishap = z.infer<typeof mishapSchema>['mishap'];
 

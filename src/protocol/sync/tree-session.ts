@@ -374,6 +374,8 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     prepare_ms: z.number().nonnegative(),
     /** A step of the preparation has run, and may have changed sources. */
     has_run: z.boolean().optional(),
+    /** The link at the project's path waits for a dialog of macOS, so that path leads nowhere. */
+    is_link_pending: z.boolean().optional(),
   }),
   /**
    * Executor → origin: the session or a fetch failed. The session is over, and its lease is no

@@ -385,6 +385,7 @@ export class TreeSession {
       ...(noticesOnPackages.length > 0 && { package_notices: boundedNotices(noticesOnPackages) }),
       prepare_ms: ms,
       has_run: hasRun,
+      ...(place.isLinkPending === true && { is_link_pending: true }),
     });
     return null;
   }

@@ -26,6 +26,8 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 export function whySecondTryStays(failed: FailedTry): string {
   if (failed.held !== undefined) return whyHeldStays(failed.name);
   if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
+  if (failed.outcome.dialog === true)
+    return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
   if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
   if (failed.outcome.clock === true && hasOnlyLostProducts(failed))
     return `what it built can't come home while the clock of ${failed.name} is off`;
@@ -68,6 +70,9 @@ export const countedFailureTexts = (name: string): string[] =>
 
 export const fullDiskFailureText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, and passed here, so ${failed.name} is left out for this command until it has room${keptText(failed)}`;
+
+export const dialogFailureText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so only a run here counts. Allow it on that screen${keptText(failed)}`;
 
 export const ranAgainText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it was run here again, and only that run counts${keptText(failed)}`;

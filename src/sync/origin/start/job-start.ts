@@ -423,10 +423,15 @@ export class JobStart {
   }
 
   /** Tells the scheduler that the tree is ready, so that it may start the command. */
-  #finish(ready: Pick<TreeMessageOf<'ws.ready'>, 'cwd' | 'notices' | 'package_notices'>): void {
+  #finish(
+    ready: Pick<
+      TreeMessageOf<'ws.ready'>,
+      'cwd' | 'notices' | 'package_notices' | 'is_link_pending'
+    >,
+  ): void {
     if (this.#stage.name !== 'awaiting ready') return;
     const { scanned } = this.#stage;
-    const { cwd, notices, package_notices: packageNotices } = ready;
+    const { cwd, notices, package_notices: packageNotices, is_link_pending: isLinkPending } = ready;
     const { key, node, grantedAtMs } = this.job;
     const { log, notify, post, registry, projects } = this.#options;
 
@@ -437,7 +442,7 @@ export class JobStart {
       ...this.#noticesOfOtherTrees,
       ...this.#notices,
     ];
-    notify(key.job, [...ownNotices, ...notices], this.#sent, packageNotices);
+    notify(key.job, [...ownNotices, ...notices], this.#sent, packageNotices, isLinkPending);
     this.#comparison?.noteAccepted();
     projects.fullQuotas.noteSent(node, scanned.project.key, this.#sent.bytes);
     post({ kind: 'synced', ...key, cwd });

@@ -61,6 +61,7 @@ export interface JobStartsOptions extends ThisNode {
     notices: readonly string[],
     sent: SentFiles,
     noticesOnPackages?: readonly string[],
+    isLinkPending?: boolean,
   ) => void;
   /** Tells the job's client at once what is going to happen. */
   readonly announce: (job: JobId, notice: string) => void;
