@@ -12,6 +12,7 @@ import { CLI, PATIENT, type Ran, TestMesh, type TestNode } from '../fixtures/nod
 import {
   buildAt,
   EIGHTH_RELEASE,
+  ELEVENTH_RELEASE,
   hasCommit,
   NINTH_RELEASE,
   SEVENTH_RELEASE,
@@ -30,8 +31,9 @@ const EARLIER = [
   { version: '1.3.0', commit: SEVENTH_RELEASE },
   { version: '1.4.0', commit: EIGHTH_RELEASE },
   { version: '1.5.0', commit: NINTH_RELEASE },
+  { version: '1.6.0', commit: TENTH_RELEASE },
 ];
-const PREVIOUS = { version: '1.6.0', commit: TENTH_RELEASE };
+const PREVIOUS = { version: '1.7.0', commit: ELEVENTH_RELEASE };
 const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [

@@ -8,6 +8,7 @@ import { until } from '../fixtures/until.ts';
 import {
   buildAt,
   EIGHTH_RELEASE,
+  ELEVENTH_RELEASE,
   FIFTH_RELEASE,
   FOURTH_RELEASE,
   hasCommit,
@@ -32,8 +33,9 @@ const EARLIER = [
   SEVENTH_RELEASE,
   EIGHTH_RELEASE,
   NINTH_RELEASE,
+  TENTH_RELEASE,
 ];
-const RELEASES = [...someOf(EARLIER, 4), TENTH_RELEASE].filter(hasCommit);
+const RELEASES = [...someOf(EARLIER, 4), ELEVENTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:

@@ -12,6 +12,7 @@ import { CLI } from '../fixtures/nodes.ts';
 import {
   buildAt,
   EIGHTH_RELEASE,
+  ELEVENTH_RELEASE,
   hasCommit,
   NINTH_RELEASE,
   SEVENTH_RELEASE,
@@ -32,6 +33,7 @@ const RELEASES = [
   { version: '1.4.0', commit: EIGHTH_RELEASE, followsContainers: true },
   { version: '1.5.0', commit: NINTH_RELEASE, followsContainers: true },
   { version: '1.6.0', commit: TENTH_RELEASE, followsContainers: true },
+  { version: '1.7.0', commit: ELEVENTH_RELEASE, followsContainers: true },
 ].filter(({ commit }) => hasCommit(commit));
 type Release = (typeof RELEASES)[number];
 
