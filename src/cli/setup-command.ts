@@ -15,6 +15,7 @@ import type { CliCommand, CliContext } from './command-context.ts';
 import { colourWanted, printAnswer, printLine } from './output/print.ts';
 import { painter } from './output/text-table.ts';
 import { requireConsent } from './output/questions.ts';
+import { offerIfLacking } from './second-try-offer.ts';
 import type { AgentClient, Change } from '../agents/setup/agent-interface.ts';
 
 type Agent = 'claude' | 'codex' | AgentByHand;
@@ -49,6 +50,15 @@ export function addSetupCommand(program: CliCommand): void {
 }
 
 async function setupCommand(
+  context: CliContext,
+  agent: Agent,
+  options: SetupCommandOptions,
+): Promise<void> {
+  await setUpOrRemove(context, agent, options);
+  if (options.yes !== true && options.remove !== true) await offerIfLacking(context);
+}
+
+async function setUpOrRemove(
   context: CliContext,
   agent: Agent,
   { yes = false, remove = false, statusLine = false }: SetupCommandOptions,

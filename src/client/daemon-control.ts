@@ -75,6 +75,10 @@ export const saveName = async (file: string, name: string): Promise<void> =>
   (await import('../settings/save-settings.ts')).saveName(file, name);
 export const saveAnyOs = async (file: string): Promise<void> =>
   (await import('../settings/save-settings.ts')).saveAnyOs(file);
+export const saveIfLacking = async (file: string): Promise<void> =>
+  (await import('../settings/save-settings.ts')).saveIfLacking(file);
+export const maySetSecondTry = async (file: string): Promise<boolean> =>
+  (await import('../settings/load-config.ts')).maySetSecondTry(file);
 
 /**
  * The command line of a daemon, as `up` or a service manager starts it. The capture group is its

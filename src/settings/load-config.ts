@@ -67,18 +67,40 @@ function withKeptFree(given: Table): Table {
   return { ...given, overloaded: { keep_free: 'when_overloaded', ...overloaded } };
 }
 
-/**
- * `route.os` as it is set now. It is the one setting that needs no restart, since `add`, `join` and
- * the route of a job advise it in the middle of work.
- * @param atStart holds while the settings have a fault
- */
-export function currentRouteOs(file: string, atStart: Config): Config['route']['os'] {
+/** The settings as they are now, or `atStart` while they have a fault. */
+function currentConfig(file: string, atStart: Config): Config {
   try {
-    return loadConfig(file, process.env).config.route.os;
+    return loadConfig(file, process.env).config;
   } catch (error) {
     if (!hasCode(error, 'bad_config')) throw error;
-    return atStart.route.os;
+    return atStart;
   }
+}
+
+/**
+ * `route.os` as it is set now. It needs no restart, since `add`, `join` and the route of a job
+ * advise it in the middle of work.
+ */
+export function currentRouteOs(file: string, atStart: Config): Config['route']['os'] {
+  return currentConfig(file, atStart).route.os;
+}
+
+/**
+ * Whether `jobs.second_try` is "if_lacking". `setup` offers that in place of the default, so this
+ * one change needs no restart.
+ */
+export function isIfLacking(file: string, atStart: Config): boolean {
+  const config = atStart.jobs.second_try === true ? currentConfig(file, atStart) : atStart;
+  return config.jobs.second_try === 'if_lacking';
+}
+
+/** Whether the file or a variable sets `jobs.second_try`. A file with a fault may. */
+export function maySetSecondTry(file: string): boolean {
+  const read = readSettingsFile(file);
+  if (!read.ok) return true;
+
+  const sources = [read.value ?? {}, readVariables(process.env).values];
+  return sources.some((values) => valueAt(values, ['jobs', 'second_try']) !== undefined);
 }
 
 /**

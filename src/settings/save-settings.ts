@@ -4,14 +4,15 @@ import { isDeepStrictEqual } from 'node:util';
 import { MeshError, normalisedText } from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
-import { parseSettingsBytes, type Table } from './toml-file.ts';
+import { parseSettingsBytes, type Table, tableOf } from './toml-file.ts';
 
 const UTF8_BOM = '\xef\xbb\xbf';
 
 interface Change {
   /** The setting as a user would write it. */
   readonly shown: string;
-  readonly values: Table;
+  /** The top-level values that take the place of those in the file. */
+  readonly values: (before: Table) => Table;
   /** Texts that may have the change. `cr` is what the file has before each line feed. */
   readonly edits: (text: string, cr: string) => Iterable<string>;
 }
@@ -23,19 +24,37 @@ export function saveName(file: string, name: string): void {
     yield `${shown}${cr}\n${text}`;
     yield* withOneLineChanged(text, 'name', () => `${shown}${cr}`);
   }
-  save(file, { shown, values: { name }, edits });
+  save(file, { shown, values: () => ({ name }), edits });
 }
 
 /** Lets tests and checks go to other platforms. */
 export function saveAnyOs(file: string): void {
+  const change = addedTo('route', 'os', 'any');
   function* edits(text: string, cr: string): Generator<string> {
-    const setting = `os = "any"${cr}\n`;
     yield* withOneLineChanged(text, 'same', (line) => line.replace('same', 'any'));
-    yield* withOneLineChanged(text, 'route', (line) => `${line}\n${setting.slice(0, -1)}`);
-    const gap = text.endsWith('\n') ? `${cr}\n` : `${cr}\n${cr}\n`;
-    yield `${text}${text === '' ? '' : gap}[route]${cr}\n${setting}`;
+    yield* change.edits(text, cr);
   }
-  save(file, { shown: '[route] os = "any"', values: { route: { os: 'any' } }, edits });
+  save(file, { ...change, edits });
+}
+
+/** Lets a failing check count on the node where it ran. The file must not set `second_try` yet. */
+export function saveIfLacking(file: string): void {
+  save(file, addedTo('jobs', 'second_try', 'if_lacking'));
+}
+
+/** A new line for a setting: below the head of its section, or in a new section at the end. */
+function addedTo(section: string, key: string, value: string): Change {
+  const setting = `${key} = "${value}"`;
+  function* edits(text: string, cr: string): Generator<string> {
+    yield* withOneLineChanged(text, section, (line) => `${line}\n${setting}${cr}`);
+    const gap = text.endsWith('\n') ? `${cr}\n` : `${cr}\n${cr}\n`;
+    yield `${text}${text === '' ? '' : gap}[${section}]${cr}\n${setting}${cr}\n`;
+  }
+  return {
+    shown: `[${section}] ${setting}`,
+    values: (before) => ({ [section]: { ...tableOf(before[section]), [key]: value } }),
+    edits,
+  };
 }
 
 /**
@@ -51,7 +70,7 @@ function save(file: string, { shown, values, edits }: Change): void {
   if (!before.ok) throw notSaved(before.error);
 
   // The parser's tables have no prototype, and their clones have the usual one.
-  const wanted = structuredClone({ ...before.value, ...values });
+  const wanted = structuredClone({ ...before.value, ...values(before.value) });
   const text = normalisedText(bytes);
   // Only the parser can tell which line is the setting, so each edit is tried on it.
   for (const edited of edits(text, text.includes('\r\n') ? '\r' : '')) {

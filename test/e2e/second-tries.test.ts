@@ -12,6 +12,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
 import { MIB } from '../../src/util/index.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import {
@@ -917,7 +918,8 @@ it('`doctor` advises "if_lacking" once ten second tries have only confirmed a fa
 });
 
 describe('second_try = "if_lacking"', () => {
-  beforeAll(() => restartWith('[jobs]\nsecond_try = "if_lacking"\n'));
+  // The answer to the offer of `setup` holds without a restart.
+  beforeAll(() => atTerminal(desk, ['setup', 'gemini'], [['[y/N]', 'y\r']]));
   afterAll(() => restartWith(''));
 
   it('with "if_lacking", a check that is red twice and then green never runs here', async () => {

@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
+import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, type Ran, run, startProgram } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -177,6 +178,64 @@ it('the test of `setup claude` leaves no shims behind if its settings lie at a p
   env['CLAUDE_CONFIG_DIR'] = join(home, 'Claude Code');
   expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]*a test shows that it works/);
   expect(readdirSync(home).filter((name) => name.startsWith('.meshwork-path-'))).toEqual([]);
+});
+
+describe('the offer of second_try = "if_lacking"', () => {
+  const QUESTION = 'given on this machine? [y/N]';
+  const SETTING = '[jobs]\nsecond_try = "if_lacking"\n';
+  const settings = (): string => join(home, 'node/config.toml');
+  const setupAtTerminal = (words: string, ...dialogue: (readonly [string, string])[]) =>
+    atTerminal({ home: join(home, 'node') }, ['setup', ...words.split(' ')], dialogue, {
+      env,
+      cwd: home,
+    });
+
+  it('a yes to the offer of `setup claude` sets "if_lacking", and keeps the comments', async () => {
+    writeTree(home, { 'node/config.toml': '# mine\n' });
+    await setupAtTerminal('claude', ['Make these changes? [y/N]', 'y\r'], [QUESTION, 'y\r']);
+    expect(readFileSync(settings(), 'utf8')).toBe(`# mine\n\n${SETTING}`);
+  });
+
+  it('a yes to the offer of `setup` is saved before the node has a home', async () => {
+    await setupAtTerminal('gemini', [QUESTION, 'y\r']);
+    expect(readFileSync(settings(), 'utf8')).toBe(SETTING);
+  });
+
+  it('Enter at the offer of `setup` changes nothing, and is no failure', async () => {
+    const before = readTree(home);
+    const { code } = await setupAtTerminal('gemini', [QUESTION, '\r']);
+    expect({ code, files: readTree(home) }).toEqual({ code: 0, files: before });
+  });
+
+  it('`setup` says what to write if the offered setting cannot be saved, and succeeds', async () => {
+    writeTree(home, { 'node/config.toml': 'jobs = { keep_days = 3 }\n' });
+    expect(await setupAtTerminal('gemini', [QUESTION, 'y\r'])).toEqual({
+      code: 0,
+      shown: expect.stringContaining('not changed: write [jobs] second_try = "if_lacking" into it'),
+    });
+  });
+
+  it.each([
+    { when: 'with --yes', words: 'claude --yes' },
+    { when: 'with --remove', words: 'claude --remove' },
+    { when: 'with --json', words: 'gemini --json' },
+    { when: 'if the file has the default', text: '[jobs]\nsecond_try = true\n' },
+    { when: 'if the file has a fault', text: 'slots = = 2\n' },
+    { when: 'if a variable sets it', variables: { MESHWORK_JOBS_SECOND_TRY: 'exact' } },
+  ])('`setup` offers nothing $when', async ({ words = 'gemini', text = '', variables }) => {
+    writeTree(home, { 'node/config.toml': text });
+    env = { ...env, ...variables };
+    const ran = await setupAtTerminal(words);
+    expect({ ...ran, text: readFileSync(settings(), 'utf8') }).toEqual({
+      code: 0,
+      shown: expect.not.stringContaining('if_lacking'),
+      text,
+    });
+  });
+
+  it('`setup` offers nothing without a terminal', async () => {
+    expect(said(await setup('gemini'))).not.toContain('if_lacking');
+  });
 });
 
 describe('what doctor says of the shims', () => {

@@ -1,7 +1,7 @@
 import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { saveAnyOs, saveName } from '../../../src/settings/save-settings.ts';
+import { saveAnyOs, saveIfLacking, saveName } from '../../../src/settings/save-settings.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -67,6 +67,21 @@ it.each([
     expect(readFileSync(file, 'utf8')).toBe(after);
   },
 );
+
+it.each([
+  ['no file', null, '[jobs]\nsecond_try = "if_lacking"\n'],
+  [
+    'other settings of jobs',
+    '[jobs] # mine\nkeep_days = 3 # few\n# second_try = true\n',
+    '[jobs] # mine\nsecond_try = "if_lacking"\nkeep_days = 3 # few\n# second_try = true\n',
+  ],
+  ['line ends of Windows', '[jobs]\r\n', '[jobs]\r\nsecond_try = "if_lacking"\r\n'],
+])('"if_lacking" is written into settings with %s, and all else stays', (_what, before, after) => {
+  const file = join(folder(), 'config.toml');
+  if (before !== null) writeFileSync(file, before);
+  saveIfLacking(file);
+  expect(readFileSync(file, 'utf8')).toBe(after);
+});
 
 it('a setting is saved in the file that config.toml links to', () => {
   const file = join(folder(), 'config.toml');

@@ -13,6 +13,7 @@ import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
 import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
+import { isIfLacking } from '../../../settings/load-config.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
 import {
@@ -110,7 +111,12 @@ export class TrackStore {
 
   /** Undefined if there are none, or if the user has chosen another rule than the default. */
   get confirmingTries(): ConfirmingTries | undefined {
-    return this.#options.config.jobs.second_try === true ? this.#confirmingTries : undefined;
+    const isDefault = this.#options.config.jobs.second_try === true && !this.#isIfLacking();
+    return isDefault ? this.#confirmingTries : undefined;
+  }
+
+  #isIfLacking(): boolean {
+    return isIfLacking(this.#options.home.config, this.#options.config);
   }
 
   /** @param lockfiles their hash; absent for a job without a project */
@@ -143,7 +149,7 @@ export class TrackStore {
    * If it has with others, the new dependencies may well be why it fails.
    */
   trustsWithoutPass(spec: CommandInFolder, node: NodeId): boolean {
-    if (this.#options.config.jobs.second_try !== 'if_lacking') return false;
+    if (!this.#isIfLacking()) return false;
     return !this.#record.hasPassedWithAnyLockfiles(this.idOf(spec), node);
   }
 

@@ -28,7 +28,7 @@ type Setting = Config['jobs']['second_try'];
 function storeIn(jobs: string, secondTry: Setting = true): TrackStore {
   return new TrackStore({
     ...fakeNode({
-      home: { jobs },
+      home: { jobs, config: join(jobs, 'config.toml') },
       config: { jobs: { second_try: secondTry } },
       log: silentLogger,
       self: () => DESK,
@@ -165,6 +165,20 @@ it.each([
   'with second_try = $setting, and a pass of tower with other lockfiles, $node is trusted: $isTrusted',
   ({ setting, node, isTrusted }) => {
     expect(withPassedSuite(setting).trustsWithoutPass(SUITE, node)).toBe(isTrusted);
+  },
+);
+
+it.each([
+  { atStart: true, now: '"if_lacking"', isTrusted: true },
+  { atStart: true, now: '"if_lackin', isTrusted: false },
+  { atStart: 'exact', now: '"if_lacking"', isTrusted: false },
+] as const)(
+  'a daemon that began with second_try = $atStart, and now finds $now, trusts without a pass: $isTrusted',
+  ({ atStart, now, isTrusted }) => {
+    const home = folder();
+    const store = storeIn(home, atStart);
+    writeFileSync(join(home, 'config.toml'), `[jobs]\nsecond_try = ${now}\n`);
+    expect(store.trustsWithoutPass(SUITE, ATTIC)).toBe(isTrusted);
   },
 );
 
