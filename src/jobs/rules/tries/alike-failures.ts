@@ -3,7 +3,6 @@
  * any two runs is left out first. Counts stay, and so does whatever no pattern here knows: the tries
  * then differ, which only costs a second try.
  */
-import { stripVTControlCharacters } from 'node:util';
 
 export interface TryOutput {
   /** The end of the stream. */
@@ -16,6 +15,8 @@ export interface TryOutput {
 const COMPARED_LINES = 20;
 /** Behind `tail -3`, a missing library and a missing function print the same. */
 const MIN_FILTERED_LINES = 8;
+
+const COLOUR = new RegExp(String.raw`\x1B\[[\d;]*[mK]`, 'g');
 
 /** Lines of progress and of passed tests, without their indentation. */
 const DROPPED_LINES = [
@@ -84,7 +85,7 @@ interface Ending {
 }
 
 function readEnding(text: string, paths: readonly string[]): Ending {
-  const printed = withoutPaths(stripVTControlCharacters(text), paths).split('\n');
+  const printed = withoutPaths(text.replace(COLOUR, ''), paths).split('\n');
   const lines = printed
     .map((line) => line.trim())
     .filter((line) => !DROPPED_LINES.some((pattern) => pattern.test(line)))
