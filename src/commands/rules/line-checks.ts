@@ -155,6 +155,10 @@ export function codesIn(notes: string): number[] {
 const lineOf = (command: Command): string =>
   command.kind === 'line' ? command.line : command.argv.map(quoted).join(' ');
 
+/** Whether a pipe, a redirection or a substitution may hide output. In doubt the answer is yes. */
+export const mayFilterOutput = (command: Command): boolean =>
+  /[|>`]|\$\(/.test(lineOf(command).replaceAll(/2>&1|\|\|/g, ''));
+
 function checksIn(line: string): Check[] {
   const script = parseShellLine(line);
   return script === null || script.errors !== undefined ? [] : checksBelow(script, AT_TOP);

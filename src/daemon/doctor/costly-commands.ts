@@ -126,6 +126,6 @@ export function secondTriesFinding(
   return advice(
     'second tries',
     `the last ${tries.count} have only confirmed a failure, and took ${formatDuration(tries.total_ms)} here. A check's failure on another node can count at once, but then a library or browser that is missing there can look like a red test`,
-    `set [jobs] second_try = "if_lacking" in ${configFile}, and run \`${cliCommand('restart')}\``,
+    `set [jobs] second_try = "if_lacking" in ${configFile}`,
   );
 }

@@ -17,6 +17,7 @@ import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import type { PathInOutput } from './tree-path-notice.ts';
+import type { WatchedTry } from './watched-try.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
 export interface ConnectedAttempt {
@@ -134,6 +135,8 @@ export interface ActiveJob {
   prepared: PreparedJob | null;
   /** Null unless the present attempt is a first try. */
   firstTry: FirstTry | null;
+  /** The first try and then the second, if they are to be compared. The last is the present attempt. */
+  watchedTries?: readonly WatchedTry[];
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */

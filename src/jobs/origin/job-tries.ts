@@ -29,6 +29,7 @@ import {
   countedFailureText,
   cutShortText,
   dialogFailureText,
+  failsAlikeText,
   failsHereTooText,
   fullDiskFailureText,
   noVerdictText,
@@ -45,6 +46,7 @@ import {
   isTakenOver,
   newScheduledStage,
 } from './active-job.ts';
+import { firstTryIfAlike } from './compared-tries.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
@@ -134,10 +136,12 @@ function reasonToTrust(
 
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
-  if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
+  const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
+  if (isPart || track.hasFailedAlikeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
-    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, sentVariables);
-    return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
+    const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
+    if (!newVariables.every((name) => harmlessVariables.includes(name))) return null;
+    return isPart ? 'part' : 'alike';
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
 }
@@ -448,9 +452,16 @@ export function learnFromTries(
       }
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
-    case 'fails here too':
-      track.noteFailureHere(tracked, wasAvoidable ? record.duration_ms : undefined);
-      return [failsHereTooText(failed)];
+    case 'fails here too': {
+      if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
+      const alike = firstTryIfAlike(active, failed, outcome);
+      if (alike === null) {
+        track.noteFailureHere(tracked);
+        return [failsHereTooText(failed)];
+      }
+      track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables);
+      return [failsAlikeText(failed)];
+    }
     case 'cut short':
       return [
         active.streams?.sendEndings() === true ? cutShortText(failed) : noVerdictText(failed),

@@ -109,6 +109,11 @@ export class TrackStore {
     return this.#options.config.jobs.second_try !== false;
   }
 
+  /** If not, a node is trusted only with the very lines that it has passed. */
+  get trustsBeyondPasses(): boolean {
+    return this.#options.config.jobs.second_try !== 'exact';
+  }
+
   /** Undefined if there are none, or if the user has chosen another rule than the default. */
   get confirmingTries(): ConfirmingTries | undefined {
     const isDefault = this.#options.config.jobs.second_try === true && !this.#isIfLacking();
@@ -128,19 +133,28 @@ export class TrackStore {
 
   /** Whether the node has passed a line of which this one is a part. */
   hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    if (this.#options.config.jobs.second_try === 'exact') return false;
+    if (!this.trustsBeyondPasses) return false;
     return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
-  /** Those of the variables that none of these passes was sent: all, for the passes of 1.6.0. */
-  variablesNewToWholes(
+  /** Whether this very line has failed on the node, and then here in the same way. */
+  hasFailedAlikeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
+    const variables = this.#record.variablesOfAlikeFailure(this.idOf(spec), node, lockfiles);
+    return variables !== undefined && this.trustsBeyondPasses;
+  }
+
+  /** Those of the variables that none of these runs was sent: all, for the passes of 1.6.0. */
+  variablesNewToTrust(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
     names: readonly string[],
   ): string[] {
     const ids = this.#partsKeys(spec, spec.tests?.wholes);
-    const sent = new Set(ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)));
+    const sent = new Set([
+      ...ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)),
+      ...(this.#record.variablesOfAlikeFailure(this.idOf(spec), node, lockfiles) ?? []),
+    ]);
     return names.filter((name) => !sent.has(variableHashOf(name)));
   }
 
@@ -288,12 +302,26 @@ export class TrackStore {
     this.#write();
   }
 
-  /** @param avoidableMs how long the second try took, unless no setting would have spared it */
-  noteFailureHere(spec: CommandInFolder, avoidableMs?: number): void {
-    this.#record.noteFailureHere(this.idOf(spec));
+  /** A second try has only confirmed a failure, and a setting would have spared it. */
+  noteConfirmingTry(tookMs: number): void {
     const { count = 0, total_ms: totalMs = 0 } = this.#confirmingTries ?? {};
-    if (avoidableMs !== undefined)
-      this.#confirmingTries = { count: count + 1, total_ms: totalMs + avoidableMs };
+    this.#confirmingTries = { count: count + 1, total_ms: totalMs + tookMs };
+    this.#writeThrottled();
+  }
+
+  noteFailureHere(spec: CommandInFolder): void {
+    this.#record.noteFailureHere(this.idOf(spec));
+    this.#write();
+  }
+
+  /** @param variables the names of those that the node was sent */
+  noteAlikeFailure(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles: string,
+    variables: readonly string[],
+  ): void {
+    this.#record.noteAlikeFailure(this.idOf(spec), node, lockfiles, variables.map(variableHashOf));
     this.#write();
   }
 

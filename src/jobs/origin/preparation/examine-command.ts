@@ -73,8 +73,10 @@ export interface PreparationContext
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'
     | 'nodesUnfitForGroup'
+    | 'hasPassedOn'
     | 'hasPassedWholeOn'
-    | 'variablesNewToWholes'
+    | 'hasFailedAlikeOn'
+    | 'variablesNewToTrust'
   >;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;

@@ -64,7 +64,7 @@ export interface PreparedJob extends Submission {
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
-  /** For a part of a line: variables that the line's pass was not sent, but that no source names. */
+  /** Variables that the run which earned a node its trust was not sent, but that no source names. */
   readonly harmlessVariables?: readonly string[];
   readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
@@ -235,13 +235,15 @@ async function harmlessVariablesOf(
   { track, origin, environments }: PreparationContext,
 ): Promise<string[]> {
   const mayLeave = command.routing.isFreeToChoose && firstReason(reasonsToStay) === null;
-  if (!mayLeave || command.checks?.tests === undefined || roots === null) return [];
+  if (!mayLeave || command.checks === undefined || roots === null) return [];
 
   const part = trackedSpecOf(command.spec, command.checks);
   const names = origin.candidates().flatMap(({ id }) => {
-    if (!track.hasPassedWholeOn(part, id, lockfiles)) return [];
+    const hasFailedAlike =
+      track.hasFailedAlikeOn(part, id, lockfiles) && !track.hasPassedOn(part, id, lockfiles);
+    if (!hasFailedAlike && !track.hasPassedWholeOn(part, id, lockfiles)) return [];
     const sent = environments.forNode(id, command)?.names ?? [];
-    return track.variablesNewToWholes(part, id, lockfiles, sent);
+    return track.variablesNewToTrust(part, id, lockfiles, sent);
   });
   return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
 }

@@ -1,6 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
-// whether it fails here, and whether it is marked to stay here. A command is known by a key, which
-// may also stand for a unit of a suite, or for all parts of a line.
+// or just as this machine, whether it fails here, and whether it is marked to stay here. A command is
+// known by a key, which may also stand for a unit of a suite, or for all parts of a line.
 import { z } from 'zod';
 import { append, RecentMap } from '../../../util/index.ts';
 
@@ -8,6 +8,7 @@ import { append, RecentMap } from '../../../util/index.ts';
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
+const ALIKE_FAILURES_MAX = 1024;
 const MARKS_MAX = 1024;
 const PASSES_PER_KEY_MAX = 32;
 /** Work trees may have different lockfiles, so a node's passes are kept for several. */
@@ -25,6 +26,9 @@ function passOf(node: string, lockfiles: string): string {
   const hash = lockfiles.slice(0, HASH_CHARS);
   return hash === '' || hash === NO_LOCKFILES ? node : `${node} ${hash}`;
 }
+
+const alikeIdOf = (key: string, node: string, lockfiles: string): string =>
+  `${key} ${passOf(node, lockfiles)}`;
 
 /** What a wrong failure on a node may be due to, as far as the origin can see it. */
 const circumstancesSchema = z.object({
@@ -52,6 +56,8 @@ export const trackSnapshotSchema = z.object({
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
   /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
+  /** Each `alikeIdOf`, with the hashes of the variables' names. Releases up to 1.7.0 drop this list. */
+  failed_alike: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -69,6 +75,8 @@ export class TrackRecord {
   readonly #passed = new RecentMap<string, readonly Pass[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
+  /** By `alikeIdOf`, the variables that were sent to a node which then failed as this machine did. */
+  readonly #failedAlike = new RecentMap<string, string[]>(ALIKE_FAILURES_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
@@ -79,6 +87,7 @@ export class TrackRecord {
     failing,
     marks = [],
     sent = [],
+    failed_alike: failedAlike = [],
   }: TrackSnapshot = NO_TRACK) {
     const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
     for (const [key, ids] of passed) {
@@ -86,6 +95,7 @@ export class TrackRecord {
       this.#passed.set(key, passes);
     }
     for (const key of failing) this.#failing.set(key, true);
+    for (const [id, variables] of failedAlike) this.#failedAlike.set(id, variables);
     for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
@@ -101,6 +111,11 @@ export class TrackRecord {
   /** The hashes that `notePassThere` was last given. */
   variablesOfPass(key: string, node: string, lockfiles: string): string[] {
     return this.#passOn(key, node, lockfiles)?.sent.split(' ') ?? [];
+  }
+
+  /** The hashes that `noteAlikeFailure` was given; undefined if the node has no such failure. */
+  variablesOfAlikeFailure(key: string, node: string, lockfiles: string): string[] | undefined {
+    return this.#failedAlike.get(alikeIdOf(key, node, lockfiles));
   }
 
   /** Makes the key's passes the last to be pushed out. */
@@ -165,8 +180,9 @@ export class TrackRecord {
     return this.#failing.delete(key);
   }
 
-  /** The command has failed on the node, and then passed here. Its pass there is void. */
+  /** The command has failed on the node, and then passed here. All trust in that node ends. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
+    this.#failedAlike.delete(alikeIdOf(key, node, lockfiles));
     this.voidPass(key, node, lockfiles);
     this.#leaveOut({ key, node, tools, lockfiles });
   }
@@ -184,6 +200,11 @@ export class TrackRecord {
   /** The command has failed on another node, and then here too. */
   noteFailureHere(key: string): void {
     this.#failing.set(key, true);
+  }
+
+  /** The command has failed on the node, and then here in the same way. That is no pass. */
+  noteAlikeFailure(key: string, node: string, lockfiles: string, variables: string[]): void {
+    this.#failedAlike.set(alikeIdOf(key, node, lockfiles), variables);
   }
 
   mark(key: string, why: string): void {
@@ -214,6 +235,7 @@ export class TrackRecord {
       failing: [...this.#failing.keys()],
       marks: [...this.#marks],
       sent: [...passesBySent],
+      ...(this.#failedAlike.size > 0 && { failed_alike: [...this.#failedAlike] }),
     };
   }
 

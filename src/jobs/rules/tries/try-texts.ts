@@ -52,9 +52,13 @@ export const wrongFailureText = (failed: FailedTry): string =>
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
 
+export const failsAlikeText = (failed: FailedTry): string =>
+  `${failureText(failed)} and in the same way here, so its next failure on ${failed.name} counts without a run here${keptText(failed)}`;
+
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
   part: 'which has passed these tests as a whole',
+  alike: 'where it has failed in the same way as here before',
   setting: 'and that counts under second_try = "if_lacking"',
 };
 export type TrustReason = keyof typeof WHY_TRUSTED;

@@ -5,6 +5,7 @@ import { describe, expect, it } from 'vitest';
 import {
   codesIn,
   lineChecksOf,
+  mayFilterOutput,
   withCodesNoted,
 } from '../../../../src/commands/rules/line-checks.ts';
 import { lacks } from '../../../fixtures/needs.ts';
@@ -155,4 +156,14 @@ describe.each([
     const line = 'set -e; make 0; make 5; echo never';
     expect(run(shell, () => withCodesNoted(line, '/none/codes'))).toEqual(run(shell, () => line));
   });
+});
+
+it.each([
+  { line: 'pytest 2>&1', filters: false },
+  { line: 'pytest || true; echo $?', filters: false },
+  { line: 'pytest 2>&1 | tail -3', filters: true },
+  { line: 'pytest 2>/dev/null', filters: true },
+  { line: 'out=$(pytest); echo "${out: -80}"', filters: true },
+])('that $line may hide output is $filters', ({ line, filters }) => {
+  expect(mayFilterOutput({ kind: 'line', line })).toBe(filters);
 });

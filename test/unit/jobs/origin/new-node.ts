@@ -23,7 +23,9 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
   },
   track: {
     hasPassedWholeOn: () => false,
-    variablesNewToWholes: () => [],
+    hasPassedOn: () => false,
+    hasFailedAlikeOn: () => false,
+    variablesNewToTrust: () => [],
     statesElsewhere: () => [],
     whyHere: () => null,
     leftOutNodes: async () => new Map(),

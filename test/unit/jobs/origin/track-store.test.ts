@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { lineChecksOf } from '../../../../src/commands/rules/line-checks.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
 import { commandIdOf } from '../../../../src/jobs/rules/history/command-key.ts';
@@ -149,7 +149,7 @@ function afterSuiteWasSent(...runs: string[][]): string {
 
 it("the next daemon knows which variables a node's last pass of the suite was not sent", () => {
   const store = storeIn(afterSuiteWasSent([], ['EDITOR']));
-  expect(store.variablesNewToWholes(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
+  expect(store.variablesNewToTrust(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
 });
 
 it('the track record holds no name of a variable', () => {
@@ -216,10 +216,11 @@ it('a failure on a nearly full disk is forgotten once the node passes the comman
 it('the second tries that have confirmed a failure are summed up since the last wrong failure', () => {
   const jobs = folder();
   const store = storeIn(jobs);
-  store.noteFailureHere(CHECK, 1000);
+  store.noteConfirmingTry(1000);
   store.noteWrongFailure(CHECK, TOWER, '');
-  store.noteFailureHere(CHECK, 2000);
-  store.noteFailureHere(CHECK, 3000);
+  store.noteConfirmingTry(2000);
+  store.noteConfirmingTry(3000);
+  store.close();
   expect(storeIn(jobs).confirmingTries).toEqual({ count: 2, total_ms: 5000 });
 });
 
@@ -310,4 +311,52 @@ it('the node with the newest build is still known after a restart', () => {
   store.noteStates('/', buildOn('a'.repeat(52) as NodeId), testedIn('dev'));
   store.close();
   expect(storeIn(jobs).statesElsewhere('/')).toEqual([expect.objectContaining({ key: 'dev' })]);
+});
+
+describe('a line that has failed alike on a node and here', () => {
+  function withAlikeFailure(secondTry: Setting = true, jobs = folder()): TrackStore {
+    const store = storeIn(jobs, secondTry);
+    store.noteAlikeFailure(SUITE, TOWER, 'lockfiles', ['EDITOR']);
+    return store;
+  }
+
+  it('is trusted to that node, also by the next daemon', () => {
+    const jobs = folder();
+    withAlikeFailure(true, jobs);
+    expect(storeIn(jobs).hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(true);
+  });
+
+  it('does not stay here', () => {
+    expect(withAlikeFailure().whyHere(SUITE)).toBeNull();
+  });
+
+  it.each([
+    { what: 'another node', line: SUITE, node: ATTIC, lockfiles: 'lockfiles' },
+    { what: 'other lockfiles', line: SUITE, node: TOWER, lockfiles: 'other' },
+    { what: 'a part of it', line: PART, node: TOWER, lockfiles: 'lockfiles' },
+  ])('earns no trust for $what', ({ line, node, lockfiles }) => {
+    const store = withAlikeFailure();
+    expect(store.hasFailedAlikeOn(line, node, lockfiles)).toBe(false);
+    expect(store.hasPassedWholeOn(line, node, lockfiles)).toBe(false);
+  });
+
+  it('has not passed, so it joins no group', () => {
+    expect(withAlikeFailure().nodesUnfitForGroup([SUITE], 'lockfiles')).toBeNull();
+  });
+
+  it('earns no trust with second_try = "exact"', () => {
+    expect(withAlikeFailure('exact').hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(false);
+  });
+
+  it('loses its trust by a wrong failure there', () => {
+    const store = withAlikeFailure();
+    store.noteWrongFailure(SUITE, TOWER, 'lockfiles');
+    expect(store.hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(false);
+  });
+
+  it('tells the variables that it was not sent', () => {
+    const names = ['EDITOR', 'RUN_E2E'];
+    const news = withAlikeFailure().variablesNewToTrust(SUITE, TOWER, 'lockfiles', names);
+    expect(news).toEqual(['RUN_E2E']);
+  });
 });
