@@ -270,7 +270,7 @@ describe('what is learned', () => {
     return { firstRed, nodesWhileRed, firstGreen, secondGreen, redAgain: await made.run() };
   });
 
-  it('a check that fails here too stays here until it has passed', async () => {
+  it('a check that fails here too, with other output, stays here until it has passed', async () => {
     const { firstRed, nodesWhileRed, firstGreen, secondGreen } = await redThenGreenThenRed();
     expect(firstRed).toMatchObject({
       return_code: 2,
@@ -315,6 +315,54 @@ describe('what is learned', () => {
     writeTree(made.cwd, { [lockfile]: 'two' });
     await made.call('make check');
     expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
+  });
+});
+
+describe('a check that fails alike on both machines', () => {
+  /** These lines push the one that names the node out of the compared end. */
+  const FAILS = "{ fs.writeSync(1, 'a wrong sum\\n'.repeat(20)); fail(); }";
+
+  it('each failure of a check that fails alike says why it counts', async () => {
+    const { call } = project(FAILS);
+    expect([await call('make check'), await call('make check')]).toMatchObject([
+      { attempts: 2, notices: [expect.stringContaining('and in the same way here')] },
+      {
+        attempts: 1,
+        notices: [expect.stringMatching(/^it failed on tower, .*same way.* --local /)],
+      },
+    ]);
+  });
+
+  it('the trust from an alike failure ends with a pass here on the same files', async () => {
+    const made = project(`if (node === 'tower' || !fs.existsSync('fixed')) ${FAILS}`);
+    await made.call('make check');
+    writeTree(made.cwd, { fixed: '' });
+    expect(await made.call('make check')).toMatchObject({ return_code: 2, attempts: 1 });
+    await desk.must(['run', '--local', '--', 'make check'], made.options);
+    expect(await made.call('make check')).toMatchObject({ return_code: 0 });
+  });
+
+  it('the trust from an alike failure ends with a changed lockfile', async () => {
+    const made = project(FAILS, { 'Cargo.lock': 'one' });
+    await made.call('make check');
+    writeTree(made.cwd, { 'Cargo.lock': 'two' });
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'desk']);
+  });
+
+  it.each([
+    { what: 'a build', line: 'make build', program: FAILS, files: BUILDS },
+    { what: 'a check behind a short tail', line: 'make check 2>&1 | tail -3', program: FAILS },
+    {
+      what: 'a check with a sign of lack',
+      line: 'make check',
+      program: `console.log('Connection refused'); ${FAILS}`,
+    },
+  ])('$what stays here although it has failed alike', async ({ line, program, files }) => {
+    const made = project(program, files);
+    await made.call(line);
+    await made.call(line);
+    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
   });
 });
 
