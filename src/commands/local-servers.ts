@@ -19,6 +19,7 @@ import {
 } from '../util/index.ts';
 import {
   hostOfTests,
+  mayLoadRails,
   POSTGRES_PORT,
   type RailsDatabase,
   railsDatabasesIn,
@@ -44,7 +45,7 @@ import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
-import { programUseOf } from './tools/program-use.ts';
+import { programUseOf, reachedAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 interface Addresses {
@@ -70,6 +71,7 @@ interface OutgoingJob {
   /** The submitter's environment with the variables of `--env`. */
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
+  readonly cannotRunHere?: boolean;
   readonly classified: { readonly servesOrWatches: boolean };
   readonly projectLists: ClassLists;
   /**
@@ -178,17 +180,21 @@ const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Vari
 
 /**
  * The databases of Rails that a command may use. Nearly each application has one, so they count only
- * while Postgres runs here.
+ * while Postgres runs here, and never get a command refused.
  */
 async function databasesInUse(
   outgoing: OutgoingJob,
   inFiles: readonly Addresses[],
   access: ServerAccess,
 ): Promise<RailsDatabase[]> {
-  const used = inFiles
-    .flatMap(({ databases }) => databases)
-    .filter((database) => outgoing.calls.some((call) => usesApplication(call, database)));
-  if (used.length === 0 || onlyLints(outgoing)) return [];
+  const all = inFiles.flatMap(({ databases }) => databases);
+  if (all.length === 0 || outgoing.cannotRunHere) return [];
+
+  const calls = reachedAmong(outgoing.calls).filter((call) =>
+    mayLoadRails(call, outgoing.projectLists),
+  );
+  const used = all.filter((database) => calls.some((call) => usesApplication(call, database)));
+  if (used.length === 0) return [];
 
   const listening = await access.serversAmong([POSTGRES_PORT], outgoing);
   return listening.has(POSTGRES_PORT) ? used : [];

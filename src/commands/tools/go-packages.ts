@@ -86,9 +86,12 @@ const isNameOfPlainSource = (name: string): boolean =>
 export async function buildsGoByOs(
   calls: readonly ToolCall[],
   reader: SmallFileReader,
+  sent: Variables = {},
 ): Promise<boolean> {
-  for (const { program, operands, folder, invocation } of calls) {
+  for (const { program, operands, folder, invocation, variables } of calls) {
     if (program !== 'go' || operands[0] !== 'build' || !operands.includes('./...')) continue;
+    // With a fixed GOOS, each system compiles the same sources.
+    if (/^\w+$/.test(variables['GOOS'] ?? sent['GOOS'] ?? '')) continue;
     if (invocation.directory?.includes(UNKNOWN_DIRECTORY) === true) return true;
 
     // The packages of a folder may import any other of their module.

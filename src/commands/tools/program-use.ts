@@ -48,14 +48,17 @@ function compiles(call: ToolCall): boolean {
 }
 
 /** Leaves out what only other subcommands of a script run, such as the build for `./dev.sh test`. */
-export function reachedAmong(calls: readonly ToolCall[]): readonly ToolCall[] {
+export function reachedAmong(
+  calls: readonly ToolCall[],
+  takesDefault = false,
+): readonly ToolCall[] {
   const skipped = new Set<ToolCall>();
   for (const script of calls) {
     const { course, name } = script;
     if (course === undefined) continue;
     // A script's calls are listed once, however often it runs.
     const runs = calls.filter((one) => one.name === name);
-    const reached = new Set(runs.flatMap(({ words }) => callsWithin(course, words)));
+    const reached = new Set(runs.flatMap(({ words }) => callsWithin(course, words, takesDefault)));
     for (const one of calls)
       if (one.caller === script && !reached.has(one.invocation)) skipped.add(one);
   }

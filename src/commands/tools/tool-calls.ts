@@ -69,6 +69,8 @@ export interface Caller {
    * mere precaution must not keep it here.
    */
   readonly toolsOfOthers?: readonly string[] | undefined;
+  /** No node is named, and this machine lacks a tool or an engine that the command needs. */
+  readonly cannotRunHere?: boolean;
 }
 
 const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--project)$/;

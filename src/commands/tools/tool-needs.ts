@@ -18,6 +18,7 @@ import {
   type OutsideNeed,
   projectFoldersFrom,
 } from './outside-needs.ts';
+import { reachedAmong } from './program-use.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { STORES } from './tool-stores.ts';
 import { settingsIn, settingsPaths, wordsThatChoose } from './user-settings.ts';
@@ -32,10 +33,11 @@ const NEEDS_SHOWN_MAX = 3;
 export async function whatIsOutside(
   job: JobFolders,
   files: readonly NamedFile[],
-  { calls, reader, env, machine, toolsOfOthers = [] }: Caller,
+  caller: Caller,
 ): Promise<ReasonToStay | null> {
+  const { calls, reader, env, machine } = caller;
   const named = await filesOutside(job, files);
-  const needs = await needsOfTools(calls, toolsOfOthers, { job, reader, env, machine });
+  const needs = await needsOfTools(caller, { job, reader, env, machine });
 
   const ofPackages = named.length === 0 ? whyPackagesKeepHere(needs) : null;
   if (ofPackages !== null) return ofPackages;
@@ -75,17 +77,15 @@ function toolFoldersOutside(job: JobFolders, calls: readonly ToolCall[]): Promis
 type Check = Promise<OutsideNeed | null>;
 
 async function needsOfTools(
-  calls: readonly ToolCall[],
-  toolsOfOthers: readonly string[],
+  { calls, toolsOfOthers = [], cannotRunHere }: Caller,
   search: NeedSearch,
 ): Promise<OutsideNeed[]> {
   const manifests = new ManifestWalk(search);
   const checkedCalls = new Set<string>();
   const checks: Check[] = [];
   for (const call of calls) {
-    const isToolHere = !toolsOfOthers.includes(call.program);
-    const ofEarlierStep = isToolHere ? (skippedRestoreOf(call) ?? direnvApprovalOf(call)) : null;
-    checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofEarlierStep));
+    const ofRestore = toolsOfOthers.includes(call.program) ? null : skippedRestoreOf(call);
+    checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofRestore));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;
@@ -94,7 +94,8 @@ async function needsOfTools(
       checks.push(...checksOf(reads, call, manifests, search));
   }
 
-  const needs = (await Promise.all(checks)).filter((need) => need !== null);
+  const ofDirenv = cannotRunHere ? null : direnvApprovalOf(calls);
+  const needs = [ofDirenv, ...(await Promise.all(checks))].filter((need) => need !== null);
   return distinct(needs).slice(0, NEEDS_SHOWN_MAX);
 }
 
@@ -105,8 +106,11 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
 }
 
 /** direnv keeps its approval of an `.envrc` in the user's home, for one path and one text. */
-function direnvApprovalOf({ program, operands }: ToolCall): OutsideNeed | null {
-  if (program !== 'direnv' || operands[0] !== 'exec') return null;
+function direnvApprovalOf(calls: readonly ToolCall[]): OutsideNeed | null {
+  const isExec = ({ program, operands }: ToolCall): boolean =>
+    program === 'direnv' && operands[0] === 'exec';
+  const takesDefault = true;
+  if (!reachedAmong(calls, takesDefault).some(isExec)) return null;
   return { text: '`direnv exec` needs the approval that `direnv allow` gave on this machine' };
 }
 

@@ -110,6 +110,13 @@ describe("Rails's database.yml", () => {
     expect((await serversOf(files, {})).stays).toContain('by a socket');
   });
 
+  test.each(['bin/test', 'bin/ci', 'ruby a_test.rb', 'rake', 'parallel_rspec', 'make test'])(
+    'counts for `%s`, which may load Rails',
+    async (line) => {
+      expect(await serversOf(railsWith(), { line })).toMatchObject({ stays: SOCKET });
+    },
+  );
+
   test.each<Desk & { setting: string }>([
     { setting: 'host: localhost' },
     { setting: 'host: 127.0.0.1' },
@@ -123,6 +130,7 @@ describe("Rails's database.yml", () => {
 
   test.each<Desk & { setting?: string; dotenv?: string }>([
     { listening: [] },
+    { line: 'node scripts/build.js' },
     { setting: 'host: localhost', listening: [] },
     { setting: 'host: localhost', line: 'bundle exec rubocop' },
     { setting: 'host: db' },

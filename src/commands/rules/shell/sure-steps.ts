@@ -47,10 +47,18 @@ const branchOf = ({ word, items }: Case, line: Step, subcommand?: string): CaseI
 /**
  * The calls that a script may reach with these operands. That leaves out the other branches of its
  * `case $1` and the functions that they call, unless something names them, as by `"$0" clean`.
+ * @param takesDefault a plain operand that no branch names chooses `*)`, even if a glob would fit it
  */
-export function callsWithin(line: Step, operands: readonly string[]): Invocation[] {
+export function callsWithin(
+  line: Step,
+  operands: readonly string[],
+  takesDefault = false,
+): Invocation[] {
+  const [first] = operands;
+  const choices = takesDefault && /^[\w-]*$/.test(first ?? '') ? [first, '*'] : [first];
   const others = stepsIn(line).flatMap(({ node, steps }) => {
-    const branch = node?.type === 'Case' ? branchOf(node, line, operands[0]) : undefined;
+    const [branch] =
+      node?.type === 'Case' ? choices.flatMap((one) => branchOf(node, line, one) ?? []) : [];
     return branch
       ? steps.filter((one) => one.node?.type === 'CaseItem' && one.node !== branch)
       : [];

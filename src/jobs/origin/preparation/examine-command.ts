@@ -237,7 +237,10 @@ async function followCalls(
     return { ...caller, cwd: spec.cwd, calls: [] };
 
   const { cwd, calls } = await readCalls(command);
-  return { ...caller, cwd, calls, toolsOfOthers: await findToolsOfOthers(command, calls, context) };
+  const toolsOfOthers = await findToolsOfOthers(command, calls, context);
+  const lacksTool = routing.mustLeave === 'containers' || toolsOfOthers.length > 0;
+  const cannotRunHere = lacksTool && !routing.isPlacedByUser;
+  return { ...caller, cwd, calls, toolsOfOthers, cannotRunHere };
 }
 
 function findToolsOfOthers(

@@ -93,7 +93,8 @@ export async function examineProject(
 
   const sent = projects.placeOf(job);
   const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
-  const outgoing = { ...command, calls: caller.calls, sent, terms, isNamed: isPlacedByUser };
+  const { calls, cannotRunHere = false } = caller;
+  const outgoing = { ...command, calls, cannotRunHere, sent, terms, isNamed: isPlacedByUser };
   const servers = mayUseServersHere(command)
     ? await findLocalServers(outgoing, context.servers)
     : null;
@@ -126,18 +127,21 @@ export async function examineProject(
  */
 async function withPlatformOfGo(
   terms: WorkspaceTerms,
-  { spec: { requires }, caller }: ExaminedCommand,
-  { origin }: PreparationContext,
+  command: ExaminedCommand,
+  { origin, environments }: PreparationContext,
 ): Promise<WorkspaceTerms> {
+  const { spec, caller } = command;
   const { routeSetting, ...withoutAdvice } = terms;
   const heedsSetting = terms.runsAnywhere || routeSetting !== undefined;
   const canRunHere = (caller.toolsOfOthers ?? []).length === 0;
-  if (!heedsSetting || !canRunHere || relaxesPlatformRule(requires)) return terms;
+  if (!heedsSetting || !canRunHere || relaxesPlatformRule(spec.requires)) return terms;
 
   const nodes = origin.candidates();
   const here = nodes.find(({ isSelf }) => isSelf)?.facts;
   const unlike = nodes.filter(({ facts }) => !sharePlatform(facts, here)).map(({ id }) => id);
-  if (unlike.length === 0 || !(await buildsGoByOs(caller.calls, caller.reader))) return terms;
+  if (unlike.length === 0) return terms;
+  const sent = environments.sentToAnyNode(command);
+  if (!(await buildsGoByOs(caller.calls, caller.reader, sent))) return terms;
   if (!terms.runsAnywhere) return withoutAdvice;
 
   const text = "has another platform, on which `go build` may skip this one's sources";
