@@ -1,5 +1,6 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
+import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
@@ -9,6 +10,7 @@ import type { HeldFact, ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
+import { MIN_FILTERED_LINES } from '../rules/tries/alike-failures.ts';
 import {
   type EndedTry,
   ENDING_BYTES_MAX,
@@ -115,7 +117,8 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
   // Despite any trust its stdout waits, since a sign of lack in its output still brings a second try.
   const reason = reasonToTrust(shared, active, node);
-  const trust = reason === null ? null : { reason, signsOfLack: new SignsOfLack() };
+  const linesMin = reason === 'alike' && mayFilterOutput(spec.command) ? MIN_FILTERED_LINES : 0;
+  const trust = reason === null ? null : { reason, signsOfLack: new SignsOfLack(linesMin) };
   const firstTry = { holdsStdout: true, timer, trust };
   active.firstTry = firstTry;
 

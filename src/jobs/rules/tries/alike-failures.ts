@@ -1,8 +1,6 @@
-/**
- * Whether two failed tries of a check, on two nodes, end with the same words. What differs between
- * any two runs is left out first. Counts stay, and so does whatever no pattern here knows: the tries
- * then differ, which only costs a second try.
- */
+// Tells whether two failed tries of a check, on two nodes, end with the same words. What differs
+// between any two runs is left out first. Counts stay, and so does whatever no pattern here knows:
+// the tries then differ, and the check stays here.
 
 export interface TryOutput {
   /** The end of the stream. */
@@ -14,7 +12,7 @@ export interface TryOutput {
 
 const COMPARED_LINES = 20;
 /** Behind `tail -3`, a missing library and a missing function print the same. */
-const MIN_FILTERED_LINES = 8;
+export const MIN_FILTERED_LINES = 8;
 
 const COLOUR = new RegExp(String.raw`\x1B\[[\d;]*[mK]`, 'g');
 

@@ -24,6 +24,7 @@ const MISSING_NODE_PACKAGE =
   /(?:Cannot find (?:module|package) '|Failed to (?:load url |resolve import "))@?\w/;
 /** The words of ld.so, and those of Apple's dyld for a linked library and for `dlopen`. */
 const MISSING_LIBRARY = /cannot open shared object file|Library not loaded: |' \(no such file[,)]/;
+const MISSING_PYTEST_PLUGIN = /fixture '\w+' not found/;
 
 const SIGNS = [
   MISSING_PROGRAM,
@@ -31,11 +32,24 @@ const SIGNS = [
   MISSING_PYTHON_MODULE,
   MISSING_NODE_PACKAGE,
   MISSING_LIBRARY,
+  MISSING_PYTEST_PLUGIN,
 ];
+
+/** Pytest shortens the lines of its summary, and behind `tail` nothing else may name the module. */
+const SUMMARY_OF_MISSING_MODULE = / - ModuleN/;
+const NAMED_MODULE = /No module named '[\w.]+'/;
 
 export class SignsOfLack {
   #lastOutput = '';
   #hasSeenAny = false;
+  #hasSummaryOfModule = false;
+  #hasNamedModule = false;
+  #linesWanted: number;
+
+  /** @param linesMin an output with fewer lines may have lost its signs to a filter */
+  constructor(linesMin = 0) {
+    this.#linesWanted = linesMin;
+  }
 
   /** @param chunk the next piece of the attempt's output */
   read(chunk: string): void {
@@ -43,11 +57,16 @@ export class SignsOfLack {
     const text = this.#lastOutput + chunk;
     this.#lastOutput = text.slice(-OVERLAP_CHARS);
     this.#hasSeenAny = SIGNS.some((sign) => sign.test(text));
+    this.#hasSummaryOfModule ||= SUMMARY_OF_MISSING_MODULE.test(text);
+    this.#hasNamedModule ||= NAMED_MODULE.test(text);
+    if (this.#linesWanted > 0) this.#linesWanted -= chunk.split('\n').length - 1;
   }
 
   /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */
   isPlainFailure(outcome: Outcome): boolean {
-    if (outcome.kind !== 'exited' || this.#hasSeenAny) return false;
+    const mayHideSigns =
+      this.#linesWanted > 0 || (this.#hasSummaryOfModule && !this.#hasNamedModule);
+    if (outcome.kind !== 'exited' || this.#hasSeenAny || mayHideSigns) return false;
     return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
   }
 }

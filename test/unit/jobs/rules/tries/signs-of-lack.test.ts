@@ -10,6 +10,7 @@ function isPlainFailure(chunks: readonly string[]): boolean {
 const SIGNS = [
   { of: 'python', line: "ModuleNotFoundError: No module named 'numpy'" },
   { of: 'python -m', line: '/usr/bin/python3: No module named pytest' },
+  { of: 'pytest without a plugin', line: "E       fixture 'mocker' not found" },
   { of: 'pytest', line: "E   ModuleNotFoundError: No module named 'yaml'\u001B[0m" },
   { of: "node's require", line: "Error: Cannot find module 'left-pad'" },
   { of: "node's require", line: "Error: Cannot find module '@scope/pkg/sub'" },
@@ -73,4 +74,23 @@ it('a sign is seen wherever the output is cut into chunks', () => {
 
 it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s', (line) => {
   expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
+});
+
+const CUT_SUMMARY = 'FAILED tests/test_signer.py::test_signs_with_salt - ModuleNotFoundErr...\n';
+
+it("a failure does not count if only pytest's shortened summary tells of a missing module", () => {
+  expect(isPlainFailure([CUT_SUMMARY])).toBe(false);
+});
+
+it('such a summary is no sign if the output names the module, and that is one of a package', () => {
+  expect(isPlainFailure(["E   No module named 'shop.cart'\n", CUT_SUMMARY])).toBe(true);
+});
+
+it.each([
+  { lines: 7, counts: false },
+  { lines: 8, counts: true },
+])('that a failure with $lines of 8 required lines counts is $counts', ({ lines, counts }) => {
+  const signs = new SignsOfLack(8);
+  for (let line = 0; line < lines; line++) signs.read('1 failed\n');
+  expect(signs.isPlainFailure({ kind: 'exited', code: 1 })).toBe(counts);
 });
