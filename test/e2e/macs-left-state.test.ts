@@ -100,19 +100,42 @@ describe.skipIf(lacks('make', 'gcc', 'cmake'))('ctest after a build on the other
   );
 });
 
+describe.skipIf(lacks('make', 'gcc', 'cmake'))('a preset whose folder is not known', () => {
+  it('ctest stays with a build by hand here, and is told of the other one', async () => {
+    await machines.overload('desk');
+    const build = 'cmake --preset dev && cmake --build build/*-dev';
+    const root = machines.project({
+      ...CMAKE,
+      Makefile: `test:\n\t${build} && ${CTEST}\n`,
+      'CMakePresets.json': CMAKE['CMakePresets.json']
+        .replace('"version":2', '"version":3')
+        .replace('/build', '/build/${hostSystemName}-${presetName}'),
+    });
+    const options = { env: { CC: 'cc', CFLAGS: '-O0' } };
+    ranOn('laptop', await machines.bash(root, 'make test', options));
+    writeFileSync(join(root, 'main.c'), 'int main(void) { return 1; }\n');
+    execSync(build, { cwd: root });
+
+    const run = await machines.bash(root, CTEST, options);
+    expect(run).toMatchObject({ executed_on: 'desk', return_code: 8 });
+    expect(run.notices).toContainEqual(expect.stringContaining('laptop may have a newer build'));
+  });
+});
+
 const HALF_COVERED = {
-  '.gitignore': 'coverage/\n.nyc_output/\nnode_modules\n',
+  '.gitignore': 'coverage/\nreports/\n.nyc_output/\nnode_modules\n',
   'lib.js': 'exports.used = () => 1;\nexports.unused = () => {\n  let x = 1;\n  return x;\n};\n',
   'test.js': "require('./lib.js').used();\n",
 };
+
+const onData = ({ notices }: RunDocument): string[] =>
+  notices.filter((notice) => notice.includes('coverage was'));
 
 for (const tool of ['c8', 'nyc']) {
   const folder = toolFolder(tool);
 
   describe.skipIf(folder === null)(`${tool} on two Macs`, () => {
     const check = `npx ${tool} check-coverage --lines 90`;
-    const onData = ({ notices }: RunDocument): string[] =>
-      notices.filter((notice) => notice.includes('coverage was'));
 
     const day = sharedRun(async () => {
       await machines.overload('desk');
@@ -163,3 +186,61 @@ for (const tool of ['c8', 'nyc']) {
     });
   });
 }
+
+async function testedOnLaptop(tool: string, test: string, files: object): Promise<string> {
+  await machines.overload('desk');
+  const manifest = JSON.stringify({ scripts: { test } });
+  const root = machines.project({ ...HALF_COVERED, ...files, 'package.json': manifest });
+  installInto(root, toolFolder(tool) ?? '');
+  ranOn('laptop', await machines.bash(root, 'npm test'));
+  await machines.overload();
+  return root;
+}
+
+/** A test that measures in a way which its command line does not show. */
+const measuring = (code: string): object => ({ 'measure.js': code });
+const MEASURE = 'node --test measure.js';
+const byV8Into = (folder: string): object =>
+  measuring(`require('child_process').execSync('NODE_V8_COVERAGE=${folder} node test.js');`);
+
+describe.skipIf(toolFolder('c8') === null)('unusual data for c8', () => {
+  const check = 'npx c8 check-coverage --lines 90';
+  const settings = { '.c8rc.json': '{"reports-dir":"reports"}' };
+
+  it('a run by hand here counts, although a file names the folder', async () => {
+    const root = await testedOnLaptop('c8', 'c8 node test.js', settings);
+    expect(await machines.bash(root, check)).toMatchObject({ executed_on: 'laptop' });
+    execSync('npm test', { cwd: root });
+    expect(await machines.bash(root, check)).toMatchObject({ executed_on: 'desk', return_code: 1 });
+  });
+
+  it('the check follows what a script has measured', async () => {
+    const root = await testedOnLaptop('c8', MEASURE, byV8Into('coverage/tmp'));
+    const run = await machines.bash(root, check);
+    expect(run).toMatchObject({ executed_on: 'laptop', return_code: 1 });
+  });
+
+  it('the check gets only a notice if it is not seen to read that folder', async () => {
+    const root = await testedOnLaptop('c8', MEASURE, { ...settings, ...byV8Into('reports/tmp') });
+    const run = await machines.bash(root, check);
+    expect([run.executed_on, onData(run).length]).toEqual(['desk', 1]);
+  });
+});
+
+describe.skipIf(toolFolder('nyc') === null)('unusual data for nyc', () => {
+  it('the check follows a file like that of `jest --coverage`', async () => {
+    const line = 'npx nyc --temp-dir reports --reporter json node test.js';
+    const files = measuring(`require('child_process').execSync('${line}');`);
+    const root = await testedOnLaptop('nyc', MEASURE, files);
+    const run = await machines.bash(root, 'npx nyc check-coverage -t coverage --lines 90');
+    expect(run).toMatchObject({ executed_on: 'laptop', return_code: 1 });
+  });
+
+  it('data that is not seen here forces no node, and gets a notice', async () => {
+    const settings = { '.nycrc': '{"temp-dir":"reports"}' };
+    const root = await testedOnLaptop('nyc', 'nyc node test.js', settings);
+    execSync('npm test', { cwd: root });
+    const run = await machines.bash(root, 'npx nyc check-coverage --lines 90');
+    expect([run.executed_on, run.return_code, onData(run).length]).toEqual(['desk', 1, 1]);
+  });
+});

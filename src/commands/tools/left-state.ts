@@ -1,6 +1,7 @@
 // Some commands read what an earlier one has left: ctest a build, and `c8 report` the data of
 // coverage. Without it they find nothing, and pass. This tells what a command leaves and reads.
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
+import type { Changes } from '../../protocol/sync/changes.ts';
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import { treeOfTestPreset } from './cmake-presets.ts';
@@ -10,7 +11,7 @@ import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
 interface State {
   /** Tells the states of one kind in a project apart. */
   readonly key: string;
-  /** Absolute paths, of which one gets a new time whenever this state is made here. */
+  /** Absolute paths, of which one gets a new time when this state is made here. None if unknown. */
   readonly signs: readonly string[];
 }
 
@@ -26,8 +27,11 @@ export interface StateUse {
 const SIGNS_OF_BUILD = ['.ninja_log', 'CMakeFiles'];
 const COVERAGE_TOOLS = wordSet('c8 nyc');
 const COVERAGE_READERS = wordSet('report check-coverage merge');
-const COVERAGE_FOLDERS = ['coverage/tmp', '.nyc_output'];
-/** A report may join the data of all packages, so a project has only one state of coverage. */
+const COVERAGE_FOLDERS = { c8: 'coverage/tmp', nyc: '.nyc_output' };
+const V8_DATA = /(?:^|\/)coverage-\d+-\d+-\d+\.json$/;
+const ISTANBUL_DATA = /(?:^|\/)(?:coverage-final|\.nyc_output\/[^/]+)\.json$/;
+const USUAL_FOLDER = /(?:^|\/)(?:coverage|\.nyc_output)(?:\/|$)/;
+/** A report may join the data of all packages, so c8 and nyc leave only one state in a project. */
 const WHOLE_PROJECT = '';
 
 export async function stateUsesOf({
@@ -70,10 +74,10 @@ function coverageUseOf(calls: readonly ToolCall[]): StateUse {
   const makingData = [...measuring, ...calls.filter(({ words }) => words.includes('--coverage'))];
   const hasOwnData = (call: ToolCall): boolean =>
     makingData.some((one) => isFirst(one, call, calls));
-  const signs = measuring.flatMap(dataFoldersOf);
+  const signs = measuring.flatMap(signsOf);
   return {
     kind: 'coverage',
-    reads: reading.every(hasOwnData) ? [] : [WHOLE_PROJECT],
+    reads: reading.every(hasOwnData) ? [] : [WHOLE_PROJECT, ...reading.map(dataFolderOf)],
     leaves: measuring.length === 0 ? null : [{ key: WHOLE_PROJECT, signs }],
   };
 }
@@ -86,7 +90,38 @@ function readsCoverage({ words }: ToolCall): boolean {
   return at >= 0 && words.slice(0, at).every(mayBeOption);
 }
 
-function dataFoldersOf({ words, folder }: ToolCall): string[] {
-  const named = plainOptionValue(words, /^--temp-dir(?:ectory)?$/);
-  return (named === undefined ? COVERAGE_FOLDERS : [named]).map((path) => resolve(folder, path));
+function dataFolderOf({ program, words, folder }: ToolCall): string {
+  const isNyc = program === 'nyc';
+  const option = isNyc ? /^(?:-t|--temp-dir(?:ectory)?)$/ : /^--temp-directory$/;
+  const usual = COVERAGE_FOLDERS[isNyc ? 'nyc' : 'c8'];
+  return resolve(folder, plainOptionValue(words, option) ?? usual);
+}
+
+/** A run by hand of the other tool counts too. */
+function signsOf(call: ToolCall): string[] {
+  const usual = Object.values(COVERAGE_FOLDERS).map((path) => resolve(call.folder, path));
+  const own = dataFolderOf(call);
+  return usual.includes(own) ? usual : [own];
+}
+
+/**
+ * The data of coverage among what a job has changed, whichever program has measured it. The key of
+ * each state is its folder. V8 names its files anew in each run, so that their folder is the sign.
+ */
+export function coverageAmong(changes: Changes, root: string): State[] {
+  const states = new Map<string, State>();
+  for (const path of changes.returned) {
+    const file = join(root, path);
+    const key = dirname(file);
+    if (V8_DATA.test(path)) states.set(key, { key, signs: [key] });
+    else if (ISTANBUL_DATA.test(path)) states.set(key, { key, signs: [file] });
+  }
+  if (states.size > 0) return [...states.values()];
+
+  // The data may have stayed there, or have been cut from the list.
+  const isCut = (changes.more?.returned ?? 0) > 0;
+  const counted = isCut ? Object.keys(changes.summary?.ignored ?? {}) : [];
+  return [...changes.left_there.map(({ path }) => path), ...counted]
+    .filter((path) => USUAL_FOLDER.test(path))
+    .map((path) => ({ key: resolve(root, path), signs: [] }));
 }

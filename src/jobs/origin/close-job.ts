@@ -82,7 +82,7 @@ function completeRecord(
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
   const tryNotices = learnFromTries(shared, active, result, draft);
   const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
-  const stateNotices = hasRun ? learnStates(shared, active, result) : [];
+  const stateNotices = hasRun ? learnStates(shared, active, result, draft.changes) : [];
 
   const record = {
     ...withNotices(draft, [...stateNotices, ...tryNotices, ...markNotices, ...lateNotices]),

@@ -332,7 +332,7 @@ export class TrackStore {
   }
 
   /**
-   * Notes that a node has built or measured, which replaces what it had left before.
+   * Notes that a node has built or measured, which replaces the builds that it had left before.
    * @param left null if this machine has the result too, so that no node has a newer one
    */
   noteStates(
@@ -342,7 +342,9 @@ export class TrackStore {
   ): void {
     const { root } = this.#options.history.placeOf(cwd);
     const isReplaced = ({ node, key }: LeftState): boolean =>
-      left === null || node === maker.node || left.some((one) => one.key === key);
+      left === null ||
+      (maker.kind === 'build' && node === maker.node) ||
+      left.some((one) => one.key === key);
     const kept = this.#leftStates.filter(
       (state) => state.root !== root || state.kind !== maker.kind || !isReplaced(state),
     );

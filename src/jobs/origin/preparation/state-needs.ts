@@ -11,6 +11,8 @@ import type { LeftState } from '../history/track-store.ts';
 export interface StateNeed extends StateUse {
   /** What the command reads, as far as its newest version is on another node. */
   readonly elsewhere: readonly LeftState[];
+  /** It may not read these, or a run by hand may have replaced them. They only get a notice. */
+  readonly perhapsElsewhere: readonly LeftState[];
 }
 
 /** @param noted the states that the project has on other nodes */
@@ -20,17 +22,33 @@ export async function stateNeedsOf(
 ): Promise<StateNeed[]> {
   const needs: StateNeed[] = [];
   for (const use of await stateUsesOf(caller)) {
-    const read = noted.filter(({ kind, key }) => kind === use.kind && use.reads.includes(key));
-    const areOutdated = await Promise.all(read.map(wasMadeHereSince));
-    needs.push({ ...use, elsewhere: read.filter((_, at) => !areOutdated[at]) });
+    const elsewhere: LeftState[] = [];
+    const perhapsElsewhere: LeftState[] = [];
+    // A file of settings may lead a reader of coverage to any folder.
+    const mayReadAny = use.kind === 'coverage' && use.reads.length > 0;
+    for (const state of noted.filter(({ kind }) => kind === use.kind)) {
+      const isRead = use.reads.includes(state.key);
+      if (!isRead && !mayReadAny) continue;
+      const age = await ageOf(state);
+      if (age === 'newest' && isRead) elsewhere.push(state);
+      else if (age !== 'outdated') perhapsElsewhere.push(state);
+    }
+    needs.push({ ...use, elsewhere, perhapsElsewhere });
   }
   return needs;
 }
 
 /** Not every command here is a job, so the disk is asked. */
-async function wasMadeHereSince({ signs, since_ms: sinceMs }: LeftState): Promise<boolean> {
+async function ageOf({
+  kind,
+  signs,
+  since_ms: sinceMs,
+}: LeftState): Promise<'newest' | 'outdated' | 'unknown'> {
   const stats = await Promise.all(signs.map((path) => whenThere(userFiles.stat(path), UNREADABLE)));
-  return stats.some((stat) => stat !== null && stat.mtimeMs > sinceMs);
+  if (stats.some((stat) => stat !== null && stat.mtimeMs > sinceMs)) return 'outdated';
+  // A build stays on its node. Data of coverage comes home, so its right signs exist here.
+  const areSignsKnown = kind === 'build' ? signs.length > 0 : stats.some((stat) => stat !== null);
+  return areSignsKnown ? 'newest' : 'unknown';
 }
 
 /** If so, a run on another machine says nothing about the result on that node. */
@@ -58,7 +76,7 @@ export function termsWithStates(
   };
 
   const coverage = needs.find(({ kind, reads }) => kind === 'coverage' && reads.length > 0);
-  const data = coverage?.elsewhere[0];
+  const data = coverage?.elsewhere.at(-1);
   if (data !== undefined)
     return { ...withBuilds, productsAt: { node: data.node, what: `coverage on ${data.name}` } };
   if (coverage === undefined || !canRunHere) return withBuilds;
