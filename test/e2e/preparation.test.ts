@@ -1,5 +1,5 @@
 import { execFileSync, spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
@@ -266,48 +266,6 @@ describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : nu
       const { stdout } = await build(addWorkTree(root, 'next'));
       expect(stdout).toMatch(/Compiling app.*1 next/s);
       expect(stdout).not.toContain('Compiling word');
-    });
-
-    /** Builds in a work tree with a sent secret, lets `remove` take that away, and awaits the seed. */
-    async function seedWithSecret(name: string, remove: (root: string, task: string) => void) {
-      const root = rustProject(name);
-      const task = addWorkTree(root, 'task');
-      put(task, { '.env': 'TOKEN=1\n' });
-      await mesh.node('origin').must(['secrets', 'send', '.env'], { cwd: task });
-      await build(task);
-      const secretThere = `${treeAt(mesh.node('peer'), task)}/.env`;
-      expect(existsSync(secretThere)).toBe(true);
-      remove(root, task);
-      await onPeer(root, 'true');
-      await until('the secret has left the node', () => !existsSync(secretThere));
-      return { root, task };
-    }
-    const removeByGit = (root: string, task: string): string =>
-      git(root, 'worktree', 'remove', '--force', task);
-
-    it('a seed keeps no sent secret, and still gives its target to the next work tree', async () => {
-      const { root } = await seedWithSecret('secret', removeByGit);
-      const { stdout } = await build(addWorkTree(root, 'next'));
-      expect(stdout).toMatch(/Compiling app.*1 next/s);
-      expect(stdout).not.toContain('Compiling word');
-    });
-
-    it('a secret that a seed has lost is not deleted in a folder that comes back', async () => {
-      const { task } = await seedWithSecret('back', (root, task) => {
-        renameSync(task, `${task}-away`);
-        git(root, 'worktree', 'prune');
-      });
-      renameSync(`${task}-away`, task);
-      rmSync(join(task, '.git'));
-      const { stdout } = await onPeer(task, 'cat .env');
-      expect([stdout, existsSync(join(task, '.env'))]).toEqual(['TOKEN=1\n', true]);
-    });
-
-    it('a work tree at the path of a seed that has lost a secret builds its own sources', async () => {
-      const { root, task } = await seedWithSecret('again', removeByGit);
-      git(root, 'worktree', 'add', '-q', '-b', 'again', task);
-      const { stdout } = await build(task);
-      expect(stdout).toMatch(/Compiling app.*1 main/s);
     });
   },
 );

@@ -151,7 +151,6 @@ export class ExecutorOperations {
   async #lease(request: OpenRequest): Promise<Tree | null> {
     const trees = this.trees.of(request.origin, request.project);
     for (const tree of trees) tree.forgetRemoval();
-    for (const tree of trees) if (tree.record.lostSecrets === true) await this.spare.giveUp(tree);
 
     const lastUsedFirst = trees
       .filter(({ name }) => request.isPrivate && name !== SHARED_TREE)
@@ -478,7 +477,8 @@ export class ExecutorOperations {
   #judgeAbandoned(tree: Tree): Promise<void> {
     return this.queue.run(tree.id, async () => {
       if (tree.removal === null || this.trees.find(tree.id) !== tree) return;
-      if (await this.room.seeds.includes(tree)) await this.spare.keepAsSeed(tree);
+      // The proof of a seed only finds the only copies that `workspaces` names.
+      if (await this.room.seeds.includes(tree)) await this.spare.prove(tree);
       else await this.spare.removeIfProved(tree);
     });
   }

@@ -1,15 +1,12 @@
 // Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
-// may travel on. A seed loses them.
-import { existsSync, realpathSync, rmSync } from 'node:fs';
+// may travel on.
+import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { holdsPath, textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { closing } from '../../platform/files/descriptors.ts';
-import { TreeFolders } from '../files/tree-folders.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import { ProjectFolders } from './project-folders.ts';
-import { ScanRequestFile } from './scan-request-file.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
 
@@ -23,27 +20,6 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
 
   const all = [...new Set([...notedBytePaths(tree), ...secrets])];
   tree.writeNote(NOTE, all.slice(-SECRETS_MAX).join('\0'));
-}
-
-/**
- * Deletes the sent secrets of a tree that is proved to be spare.
- * @throws the system's error
- */
-export function deleteSentSecrets(tree: Tree): void {
-  const inLastRound = new ScanRequestFile(tree.meta).last?.rules.sent ?? [];
-  const paths = new Set([...notedBytePaths(tree), ...inLastRound]);
-  closing(new TreeFolders(tree.root, null), (folders) => {
-    for (const path of paths) {
-      // A whole folder may have been sent for a few secrets, which the note has.
-      const where = path.endsWith('/') ? null : folders.find(path);
-      if (where === null || !existsSync(where)) continue;
-      if (tree.record.lostSecrets !== true) {
-        tree.update({ lostSecrets: true });
-        tree.save();
-      }
-      rmSync(where);
-    }
-  });
 }
 
 /**

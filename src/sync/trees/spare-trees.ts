@@ -6,7 +6,6 @@ import { ONLY_COPY_PATHS_MAX } from '../../protocol/sync/only-copies.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import type { EvidenceSources } from './evidence.ts';
 import { onlyCopiesIn } from './only-copies.ts';
-import { deleteSentSecrets } from './sent-secrets.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
@@ -80,18 +79,6 @@ export class SpareTrees {
    */
   async removeIfProved(tree: Tree): Promise<void> {
     await this.#ifProved(tree, () => this.giveUp(tree));
-  }
-
-  /** Like `removeIfProved`, but only the sent secrets go. If they can't, the whole tree does. */
-  async keepAsSeed(tree: Tree): Promise<void> {
-    await this.#ifProved(tree, async () => {
-      try {
-        deleteSentSecrets(tree);
-      } catch (error) {
-        if (systemCodeOf(error) === '') throw error;
-        await this.giveUp(tree);
-      }
-    });
   }
 
   /**

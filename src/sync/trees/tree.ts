@@ -52,11 +52,6 @@ const recordSchema = z.looseObject({
   gone: removalSchema.optional(),
   /** What 1.7.0 wrote instead. It takes each such removal for certain, so it must find none. */
   removal: removalSchema.optional(),
-  /**
-   * The sent secrets were deleted from this seed. No job may use it again, since a round would
-   * bring these deletions home.
-   */
-  lostSecrets: z.boolean().optional(),
   /** The only copies that the last proof found, and when. */
   kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
   /**

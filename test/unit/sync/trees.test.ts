@@ -337,34 +337,6 @@ describe('trees with a large build', () => {
     expect(staying(trees)).toEqual(['ofOtherRepository', 'seed']);
   });
 
-  async function seedWithSecret(): Promise<Built> {
-    const seed = await built();
-    symlinkSync('/dev/null', join(seed.tree, '.env'));
-    for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['.env']);
-    await report(REMOVED, seed);
-    return seed;
-  }
-
-  it('a seed loses its sent secrets', async () => {
-    const { tree } = await seedWithSecret();
-    expect(['.env', 'target'].filter((name) => existsSync(join(tree, name)))).toEqual(['target']);
-  });
-
-  it('no job gets a seed that has lost a secret', async () => {
-    const { key } = await seedWithSecret();
-    restart();
-    const { tree } = await open('shared', key);
-    expect(existsSync(join(tree, 'target'))).toBe(false);
-  });
-
-  it('a seed keeps a sent secret of which it may have the only copy', async () => {
-    const seed = await built();
-    writeTree(seed.tree, { '.env': 'changed by a job' });
-    for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['.env']);
-    await report(REMOVED, seed);
-    expect(existsSync(join(seed.tree, '.env'))).toBe(true);
-  });
-
   it('a seed outlives a restart and a sweep', async () => {
     const seed = await built();
     await report(REMOVED, seed);
