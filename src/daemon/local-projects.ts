@@ -124,7 +124,8 @@ export class LocalProjects implements ProjectSync {
       conflictsFolder: home.conflicts,
       exec: options.config.exec,
       isOpen: (job: JobId) => options.originJobs().isOpen(job),
-      announce: (job: JobId, notice: string) => options.originJobs().announce(job, notice),
+      announce: (job: JobId, notice: string, when?: 'if placed again') =>
+        options.originJobs().announce(job, notice, when),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
     };
 

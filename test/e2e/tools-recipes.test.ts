@@ -324,6 +324,11 @@ describe('npm', () => {
     },
   );
 
+  it('a command that fails with its install gets no notice beside the error', async () => {
+    const { onlyThere } = await withRefusedInstall();
+    expect(told(onlyThere)).not.toContain('could not install');
+  });
+
   it('commands go to a node again once the secret that its install lacked is sent', async () => {
     const { onceSent } = await withRefusedInstall();
     expect(onceSent).toMatchObject(there('private-dep-2.0.0\n'));

@@ -130,6 +130,8 @@ export interface ActiveJob {
   resultNotices: readonly string[];
   /** The latest notices for those who follow the unfinished job. They are not in its result. */
   liveNotices: readonly string[];
+  /** Why the job has left its last node. If it gets no other, its error tells that instead. */
+  noticeIfPlacedAgain?: string | undefined;
   stage: JobStage;
   /** What was found out for placement; null until the job has been examined. */
   prepared: PreparedJob | null;

@@ -6,7 +6,7 @@ import { awayText, backText } from '../rules/node-away-text.ts';
 import type { JobStatus, OriginEffect, ReportedState } from '../rules/scheduling/origin-job.ts';
 import { addResultNotice, newScheduledStage } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
-import type { ClientState } from './client-answers.ts';
+import { announceNotice, type ClientState } from './client-answers.ts';
 import { endFirstTry } from './job-tries.ts';
 import { recordLateEnd } from './late-ends.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
@@ -37,12 +37,14 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
     case 'send':
       return sendMessage(shared, effect);
     case 'sync':
+      announceWhyPlacedAgain(shared, effect.job);
       return beginSendingFiles(shared, effect);
     case 'sync_abort':
       return shared.projects.sync.abort(effect);
     case 'send_ahead':
       return sendProjectAhead(shared, effect);
     case 'start':
+      announceWhyPlacedAgain(shared, effect.job);
       return startAttempt(shared, effect);
     case 'attach': {
       const waitingJob = effect.unresolved ? undefined : shared.jobs.get(effect.job);
@@ -79,6 +81,14 @@ function sendMessage(shared: SharedState, { to, message }: EffectOf<'send'>): vo
   const filesWillFollow = message.t === 'job.reserve' && message.workspace;
   if (filesWillFollow) shared.projects.sync.openChannelTo(to);
   sendToExecutor(shared, to, message);
+}
+
+function announceWhyPlacedAgain(shared: SharedState, job: JobId): void {
+  const active = shared.jobs.get(job);
+  if (active?.noticeIfPlacedAgain === undefined) return;
+
+  announceNotice(shared, active, active.noticeIfPlacedAgain);
+  active.noticeIfPlacedAgain = undefined;
 }
 
 function beginSendingFiles(shared: SharedState, { job, attempt, place }: EffectOf<'sync'>): void {

@@ -484,9 +484,11 @@ export class OriginService {
   }
 
   /** Like `showNotice`, but only once for each text, and the job's result has the notice, too. */
-  announce(job: JobId, notice: string): void {
+  announce(job: JobId, notice: string, when?: 'if placed again'): void {
     const active = this.#jobs.get(job);
-    if (active !== undefined) announceNotice(this.#shared, active, notice);
+    if (active === undefined) return;
+    if (when === undefined) announceNotice(this.#shared, active, notice);
+    else active.noticeIfPlacedAgain = notice;
   }
 
   /**

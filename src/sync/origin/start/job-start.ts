@@ -468,9 +468,8 @@ export class JobStart {
 
     const [firstLine = ''] = message.split('\n');
     this.#comparison?.noteFailure(firstLine);
-    // A job that names its node fails, and its error says why.
-    if (spec.target.kind !== 'node')
-      this.#options.announce(key.job, failedInstallNotice(nodeName, firstLine));
+    // A job that has no other node fails, and its error says why.
+    this.#options.announce(key.job, failedInstallNotice(nodeName, firstLine), 'if placed again');
     this.#fail({ code: 'prepare_failed', message });
   }
 

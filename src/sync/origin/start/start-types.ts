@@ -63,8 +63,8 @@ export interface JobStartsOptions extends ThisNode {
     noticesOnPackages?: readonly string[],
     isLinkPending?: boolean,
   ) => void;
-  /** Tells the job's client at once what is going to happen. */
-  readonly announce: (job: JobId, notice: string) => void;
+  /** Tells the job's client at once what is going to happen, or when the job gets its next node. */
+  readonly announce: (job: JobId, notice: string, when?: 'if placed again') => void;
   /** Called when a filled tree is handed over to its executor, so that periodic rounds begin. */
   readonly onStarted: () => void;
 }
