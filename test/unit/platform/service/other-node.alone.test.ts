@@ -125,7 +125,9 @@ function refuse(flag: string): void {
 /** A home, and a program that ends as a failed daemon does, with its flags as the message. */
 function reportingDaemon() {
   const root = folder();
-  const report = '{ code: "refused", message: process.execArgv.join(" "), pid: process.pid }';
+  // An imitated Mac has each process load its stand-ins.
+  const flags = 'process.execArgv.filter((flag) => !flag.startsWith("--require=")).join(" ")';
+  const report = `{ code: "refused", message: ${flags}, pid: process.pid }`;
   writeTree(root, { 'cli.js': `console.error(JSON.stringify(${report}))` });
   return { home: resolveHome(join(root, 'home'), {}), cliPath: join(root, 'cli.js') };
 }
