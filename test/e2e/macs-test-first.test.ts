@@ -136,7 +136,7 @@ async function startLinuxes(): Promise<Machines> {
   return { mesh, stop: () => mesh.stop() };
 }
 
-describe.concurrent.each([
+describe.each([
   { between: 'Macs', start: startMacs },
   { between: 'Linuxes', start: startLinuxes },
 ])('between $between', ({ between, start }) => {
@@ -163,8 +163,7 @@ describe.concurrent.each([
     return runs;
   }
 
-  // Checks that ran side by side would make `laptop` busy.
-  describe('one check after the other', { concurrent: false }, () => {
+  describe('with each tool', () => {
     for (const { line, folder, green, filesWith } of CHECKS) {
       it.skipIf(folder === null).each([line, `${line} 2>&1 | tail -20`])(
         `between ${between}, \`%s\` that is red twice and then green runs here once`,
