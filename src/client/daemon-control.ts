@@ -183,7 +183,6 @@ async function waitUntilReady(
   return null;
 }
 
-/** A daemon that is being started. */
 interface Starting {
   /** The error with which the daemon has exited; null while it may still become ready. */
   readonly failure: () => MeshError | null;

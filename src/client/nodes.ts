@@ -8,7 +8,6 @@ type Members = readonly (NodeReport & { readonly id: NodeId })[];
 export const resolveNode = (typed: string, { nodes }: StatusReport) =>
   lookupNode(typed, nodes as Members);
 
-/** See `nodeNamed`. */
 export const requireNode = (typed: string, { nodes }: StatusReport, state?: string): NodeReport =>
   nodeNamed(typed, nodes as Members, state);
 

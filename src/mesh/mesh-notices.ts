@@ -36,7 +36,6 @@ export function expiryNotice(
 export const expiryText = (endsWallMs: number): string =>
   `this node is a member until ${new Date(endsWallMs).toISOString().slice(0, 10)}; admins that it is linked with renew that by themselves`;
 
-/** Warns if the mesh has no admin; else null. */
 export function noAdminNotice(trust: TrustSet): string | null {
   if (adminsOf(trust).length > 0) return null;
   const remedy = `\`${cliCommand('leave')}\` makes this node a mesh of its own, which can`;

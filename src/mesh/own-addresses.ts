@@ -7,7 +7,6 @@ import type { Address } from './transport/link-interface.ts';
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
 
-/** The addresses of all interfaces of this machine, each with its interface's name and kind. */
 export const localAddresses = () =>
   Object.entries(networkInterfaces()).flatMap(([name, addresses = []]) =>
     addresses.map((one) => ({ ...one, name, kind: kindOfInterface(name, one.mac) })),

@@ -127,7 +127,7 @@ export function choice<const T extends readonly [string, ...string[]]>(
 ) {
   const accepts = `one of ${values.map((value) => `"${value}"`).join(', ')}`;
   const schema = z.enum(values);
-  return withNote(schema.default(schema.parse(fallback) as NoInfer<z.output<typeof schema>>), {
+  return withNote(schema.default(schema.parse(fallback)), {
     accepts,
     fromText: asText,
   });

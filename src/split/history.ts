@@ -26,7 +26,6 @@ const commandSchema = z.object({
 });
 export type CommandHistory = z.infer<typeof commandSchema>;
 
-/** One file of the history. */
 export class HistoryFile<T> {
   readonly #folder: string;
   readonly #path: string;

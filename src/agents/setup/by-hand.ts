@@ -88,7 +88,6 @@ export function stepsByHand(
   ];
 }
 
-/** The entry of the MCP server in the agent's settings. */
 function serverLines(agent: AgentByHand, serverArgs: readonly string[]): string[] {
   const toCopy = (settings: object): string => `  ${JSON.stringify(settings)}`;
   if (agent !== 'opencode')

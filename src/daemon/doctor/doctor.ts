@@ -235,7 +235,6 @@ async function checkDaemon(home: Home): Promise<DaemonReport> {
   }
 }
 
-/** Whether the daemon runs the same build as this program. */
 function sameBuildFinding({ daemon: { pid, version } }: ApiClient, report: DoctorReport): Finding {
   if (version === VERSION && report.program === programHash())
     return pass(DAEMON, `runs, version ${version}, pid ${pid}`);

@@ -21,10 +21,8 @@ export interface ItemOutput {
 /** What the audit log says of an item's start. */
 type ItemStart = Required<Pick<AuditEntry, 'command' | 'cwd' | 'user'>>;
 
-/** An item that has begun here. */
 interface BegunItem {
   readonly group: AttemptFacts;
-  /** The ends of the items before this one. */
   readonly earlier: readonly ItemEnd[];
   /** Undefined while it runs. */
   readonly end: ItemEnd | undefined;

@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 
 /** Error codes to tolerate for meshwork's own files: only that the file is missing. */
-export const ABSENT: readonly string[] = ['ENOENT'];
+const ABSENT: readonly string[] = ['ENOENT'];
 /** The file is missing, or a file stands in place of a folder above it. */
 export const MISSING: readonly string[] = ['ENOENT', 'ENOTDIR'];
 /**

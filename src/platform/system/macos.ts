@@ -385,7 +385,7 @@ function listeningFamily(host: string, socketType: string): 'ipv4' | 'ipv6' | 'b
  * In the output of lsof(8) for programs, `p` begins a process, `t` is the type of a file and `n`
  * its address.
  */
-export function listenersInLsof(text: string): Listener[] {
+function listenersInLsof(text: string): Listener[] {
   const found: Listener[] = [];
   let pid = 0;
   let type = '';

@@ -15,7 +15,7 @@ export const AHEAD_BYTES_MAX = 1024 * 1024;
  * The limit while the reader's link is lost and may return, and for terminals, which are better not
  * paused.
  */
-export const FAR_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
+const FAR_AHEAD_BYTES_MAX = 32 * 1024 * 1024;
 /**
  * How much already sent output is kept for resending: a lost link may drop what two sockets had in
  * flight.

@@ -175,7 +175,6 @@ const contextSchema = z
       .refine(
         (functions) => Object.entries(functions).flat().join('').length <= FUNCTIONS_CHARS_MAX,
       ),
-    /** The time zone. */
     zone: z.object({
       /** Null if the zone's file has no name. */
       name: z.string().regex(ZONE_NAME).nullable(),

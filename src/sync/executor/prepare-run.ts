@@ -8,7 +8,7 @@ import {
   MS_PER_SECOND,
 } from '../../util/index.ts';
 import type { Runner, RunRequest } from '../../processes/index.ts';
-import type { RunResult } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type RunResult } from '../../protocol/jobs/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 
 /** The time limit of one step allows for downloads and native builds of large projects. */
@@ -77,8 +77,7 @@ export async function runPreparation(
 
   try {
     const [result, output] = await Promise.all([ended, printed]);
-    const hasSucceeded = result.outcome.kind === 'exited' && result.outcome.code === 0;
-    if (hasSucceeded) return { result, failure: null };
+    if (hasPassed(result.outcome)) return { result, failure: null };
     return { result, failure: [failureText(result, timeoutMs), ...shownLines(output)].join('\n') };
   } finally {
     signal.removeEventListener('abort', cancel);

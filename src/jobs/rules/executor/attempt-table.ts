@@ -21,11 +21,11 @@ import type { LeaseKey } from '../../../sync/rules/sync-events.ts';
  * Ended attempts whose results are kept until they are acknowledged. Beyond that the oldest are
  * dropped.
  */
-export const ENDED_ATTEMPTS_MAX = 4096;
+const ENDED_ATTEMPTS_MAX = 4096;
 /**
  * Attempts that are remembered by their name alone, so that a duplicate `start` never runs twice.
  */
-export const REMEMBERED_ATTEMPTS_MAX = 16_384;
+const REMEMBERED_ATTEMPTS_MAX = 16_384;
 
 export type OriginLink =
   | { readonly kind: 'up' }

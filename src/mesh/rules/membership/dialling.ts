@@ -12,7 +12,7 @@ export const DIALS_UNDER_WAY_MAX = 32;
 const HANGING_MS = 0.9 * MS_PER_SECOND;
 /** Anybody can announce a member by mDNS, so announcements cause only so many dials of it. */
 export const HURRIES_BURST = 5;
-export const HURRIES_PER_SECOND = 0.1;
+const HURRIES_PER_SECOND = 0.1;
 
 interface Target {
   addresses: readonly DialAddress[];

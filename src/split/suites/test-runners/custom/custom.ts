@@ -34,7 +34,6 @@ export const listingNoticeOf = ({ list }: SplitSettings): string =>
 /** The shell that a job would get. */
 const shellIn = (env: Variables): string => (findInPath('bash', env) === null ? 'sh' : 'bash');
 
-/** The words that run a shell line. */
 export const wordsOfLine = (line: string, env: Variables): string[] =>
   plainWordsOf(line) ?? [shellIn(env), '-c', line];
 

@@ -3,6 +3,7 @@ import { basename, normalize } from 'node:path';
 import { NEWLINE } from '../../../../util/index.ts';
 import { type JunitCase, readJunit } from '../../junit.ts';
 import type { ResultFiles, TestCase } from '../../test-runner.ts';
+import { hasFailure } from '../../verdict.ts';
 
 /**
  * A shell ends with these if it can't find or start a program, which may be so on one node only.
@@ -53,8 +54,7 @@ export function junitFilesOf(files: ResultFiles): JunitFile[] {
     }));
 
     if (reports.length === 0) throw new Error('`run` of [split] wrote none where `junit` says');
-    const hasFailure = reports.some(({ cases }) => cases.some(({ status }) => status === 'failed'));
-    if (exitCode !== 0 && !hasFailure)
+    if (exitCode !== 0 && !reports.some(({ cases }) => hasFailure(cases)))
       throw new Error(`none has a failed test for exit ${exitCode}`);
     return reports;
   });
