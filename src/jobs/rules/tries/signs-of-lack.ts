@@ -16,6 +16,8 @@ const REFUSED_CONNECTION =
  * `python -m` prints the name without quotes.
  */
 const MISSING_PYTHON_MODULE = /No module named '?\w+['\s]/;
+/** Ends Python's "cannot import name" if the module is an installed one, which may be too old. */
+const OLDER_PYTHON_PACKAGE = /\/(?:site|dist)-packages\/[\w/]+\.py\)/;
 /**
  * The words of Node.js, jest and vitest. A path, or an alias that begins with `@/`, `~` or `#`, names
  * a file of the project, which may not be written yet.
@@ -30,6 +32,7 @@ const SIGNS = [
   MISSING_PROGRAM,
   REFUSED_CONNECTION,
   MISSING_PYTHON_MODULE,
+  OLDER_PYTHON_PACKAGE,
   MISSING_NODE_PACKAGE,
   MISSING_LIBRARY,
   MISSING_PYTEST_PLUGIN,

@@ -9,6 +9,10 @@ function isPlainFailure(chunks: readonly string[]): boolean {
 
 const SIGNS = [
   { of: 'python', line: "ModuleNotFoundError: No module named 'numpy'" },
+  {
+    of: 'an older Python library',
+    line: "ImportError: cannot import name 'Self' from 'attr' (/usr/lib/python3/dist-packages/attr/__init__.py)",
+  },
   { of: 'python -m', line: '/usr/bin/python3: No module named pytest' },
   { of: 'pytest without a plugin', line: "E       fixture 'mocker' not found" },
   { of: 'pytest', line: "E   ModuleNotFoundError: No module named 'yaml'\u001B[0m" },
@@ -51,6 +55,7 @@ const SIGNS = [
 const NO_SIGNS = [
   "E   ModuleNotFoundError: No module named 'shop.cart'",
   '/usr/bin/python3: No module named shop.cart',
+  "ImportError: cannot import name 'total' from 'shop' (/home/ada/app/shop/__init__.py)",
   "E   ImportError: cannot import name 'total' from 'shop' (/p/shop/__init__.py)",
   "Error: Cannot find module './sum'",
   "Error [ERR_MODULE_NOT_FOUND]: Cannot find module '/p/sum.js' imported from /p/a.mjs",
