@@ -220,11 +220,11 @@ it('a failure says what it says without meshwork, and one line of ours at most',
   expect(here?.text).toMatch(/^Exit code 2\nbroken on desk\nwhy\n/);
   // The session has ANTHROPIC_API_KEY, which the line must not blame.
   const line =
-    'meshwork: it failed on tower (exit 2) and then here too, so it stays here until it has passed once';
+    'meshwork: it failed on tower (exit 2) and then here too, so the failure is real. It runs locally until it passes';
   expect(tried?.text).toBe(`${here?.text}\n${line}`);
 });
 
-it('the model reads that a command stays here from now on, and why', async () => {
+it('the model reads that a command runs locally from now on, and why', async () => {
   const cwd = join(machine.home, 'needs-desk');
   const tell = 'echo on $${MESHWORK_HOME##*/}';
   const Makefile = `check:\n\t@${tell} | grep desk\ntest-mock:\n\t@${tell}; nohup sleep 5 >/dev/null 2>&1 &\n`;
@@ -232,9 +232,9 @@ it('the model reads that a command stays here from now on, and why', async () =>
   const lines = ['make check', 'make check', 'make test-mock', 'make test-mock'];
   const results = await call(lines, { permissions: { allow: ['Bash'] }, cwd });
   expect(results.map(({ text }) => text)).toEqual([
-    "on desk\nmeshwork: it failed on tower (exit 2) and passed here, so tower is left out for this command until its tools or the project's lockfiles change",
+    "on desk\nmeshwork: it failed on tower (exit 2) and passed here, which counts. tower does not get this command until its tools or the project's lockfiles change",
     'on desk',
-    'on tower\nmeshwork: ran on tower; 1 process that the command left running was ended; it leaves processes running, which end on tower, so it stays here from now on',
+    'on tower\nmeshwork: ran on tower; 1 process that the command left running was ended; it starts background processes, which end on tower, so it runs locally from now on',
     'on desk',
   ]);
 });

@@ -65,7 +65,7 @@ needsLinux('the model reads where a command failed, and that it has passed here'
     join(machine.project, 'desk'),
   ];
   expect(await call('make', options)).toMatch(
-    /\non desk\nmeshwork: it failed on tower \(exit 2\) and passed here, so tower is left out .*\n$/,
+    /\non desk\nmeshwork: it failed on tower \(exit 2\) and passed here, which counts. tower does not get .*\n$/,
   );
 });
 

@@ -90,7 +90,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     async (step) => {
       const run = (await buildsThere())[step];
       ranOn('laptop', run);
-      expect(onPrograms(run)).toEqual([expect.stringMatching(/^app here .*outdated.*--local/)]);
+      expect(onPrograms(run)).toEqual([expect.stringMatching(/^app here .*outdated.*auto_route/)]);
     },
   );
 
@@ -102,6 +102,37 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
       expect(onPrograms(run)).toEqual([]);
     },
   );
+
+  const buildsAgain = sharedRun(async () => {
+    const cwd = machines.project(FILES);
+    const build = 'mkdir -p build && cc -o build/one main.c';
+    const buildInShell = async (): Promise<string> => {
+      const env = { CLAUDE_CODE_SESSION_ID: 'another' };
+      const words = ['run', '--on', 'laptop', '--', build];
+      return (await machines.mesh.node('desk').run(words, { cwd, env })).stderr.toString();
+    };
+    await machines.on('laptop', cwd, build);
+    const again = await machines.on('laptop', cwd, build);
+    const withNewPath = await machines.on('laptop', cwd, `${build} && cc -o app main.c`);
+    return { again, withNewPath, ofOther: await buildInShell(), inShell: await buildInShell() };
+  });
+
+  it('an agent that was told of a build which stays finds it only in left_there', async () => {
+    const { again } = await buildsAgain();
+    expect(again).toMatchObject({ notices: [], changes: { left_there: [{ path: 'build' }] } });
+  });
+
+  it('an agent is told again if a further build stays', async () => {
+    expect((await buildsAgain()).withNewPath.notices.join()).toContain('build, app stay on laptop');
+  });
+
+  it('another agent is told of a build that stays, too', async () => {
+    expect((await buildsAgain()).ofOther).toContain('build stays on laptop');
+  });
+
+  it('a shell that was told of a build which stays gets only its name', async () => {
+    expect((await buildsAgain()).inShell).toBe('meshwork: left there: build\n');
+  });
 
   const testsThere = sharedRun(async () => {
     const root = machines.project(FILES);
@@ -126,7 +157,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
       const run = (await testsThere())[step];
       ranOn('laptop', run);
       expect(onPrograms(run)).toEqual([
-        expect.stringMatching(/^app is older on laptop .*--local.*\[classes\] bound/),
+        expect.stringMatching(/^app is older on laptop .*auto_route.*\[classes\] bound/),
       ]);
     },
   );

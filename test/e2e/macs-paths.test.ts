@@ -41,7 +41,7 @@ describe('bundles', () => {
     const root = machines.project(FILES);
     const first = await machines.on('laptop', root, 'npm run build');
     const second = await machines.on('laptop', root, 'npm run build');
-    expect(pathNotices(first)).toEqual([expect.stringMatching(/dist\/server\.js.*--local/)]);
+    expect(pathNotices(first)).toEqual([expect.stringMatching(/dist\/server\.js.*auto_route/)]);
     expect(pathNotices(second)).toEqual([]);
   });
 

@@ -416,7 +416,7 @@ describe("a project's files", () => {
 
     it('the notices of a result name what was held back before what has stayed there', () => {
       expect((ran.document['notices'] as string[]).join('\n')).toMatch(
-        /\.mcp\.json.*meshwork apply[^]*products stayed on peer/,
+        /\.mcp\.json.*meshwork apply[^]*files stayed on peer/,
       );
     });
   });

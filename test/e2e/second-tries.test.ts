@@ -34,7 +34,7 @@ const TOWER = { cpu_percent: 1 };
 /** These programs leave without having computed here first. */
 const LISTED = { MESHWORK_CLASSES_HEAVY: 'node check.cjs,own-linter' };
 const LEFT_OUT =
-  "it failed on tower (exit 2) and passed here, so tower is left out for this command until its tools or the project's lockfiles change";
+  "it failed on tower (exit 2) and passed here, which counts. tower does not get this command until its tools or the project's lockfiles change";
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -235,7 +235,7 @@ describe('what is learned', () => {
     await mesh.linked();
     expect(await made.run()).toMatchObject({ notices: [], executed_on: 'desk', attempts: 1 });
     const why = (await made.explain()).rejected[0]?.reasons[0]?.text ?? '';
-    expect(why).toMatch(/^has failed this command, which then passed here, and is left out until/);
+    expect(why).toMatch(/^has failed this command, which then passed here, and is skipped until/);
     expect(readFileSync(join(desk.home, 'jobs/track-record.json'), 'utf8')).not.toContain(
       'make check',
     );
@@ -275,7 +275,7 @@ describe('what is learned', () => {
     expect(firstRed).toMatchObject({
       return_code: 2,
       notices: [
-        'it failed on tower (exit 2) and then here too, so it stays here until it has passed once',
+        'it failed on tower (exit 2) and then here too, so the failure is real. It runs locally until it passes',
       ],
     });
     expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk', 'desk']);
@@ -328,7 +328,7 @@ describe('a check that fails alike on both machines', () => {
       { attempts: 2, notices: [expect.stringContaining('and in the same way here')] },
       {
         attempts: 1,
-        notices: [expect.stringMatching(/^it failed on tower, .*same way.* --local /)],
+        notices: [expect.stringMatching(/^it failed on tower, .*proved real.* auto_route=false/)],
       },
     ]);
   });
@@ -384,7 +384,7 @@ describe('a part of a line that a node has passed', () => {
     expect(await call(PART)).toMatchObject({
       return_code: 1,
       stdout: 'on tower\n',
-      notices: [expect.stringMatching(/^it failed on tower, .* --local .*auto_route false/)],
+      notices: [expect.stringMatching(/^it failed on tower, .* use auto_route=false/)],
     });
   });
 
@@ -555,7 +555,9 @@ console.log(fs.readdirSync('.').sort().join(' '), execSync('git log --all --onel
     await desk.must(['run', '--on', 'tower', '--', 'node other.cjs'], made.options);
     made.signal('go');
 
-    expect((await running).notices).toEqual([expect.stringMatching(/not taken back.*other\.txt$/)]);
+    expect((await running).notices).toEqual([
+      expect.stringMatching(/meanwhile remain.*other\.txt$/),
+    ]);
     expect(made.text('other.txt')).toBe('of another job');
   });
 
@@ -653,7 +655,7 @@ describe('a command whose changes are held', () => {
   const TEXTS = { 'CLAUDE.md': 'old', 'notes.txt': 'old' };
   const FORMATS = "for (const file of ['CLAUDE.md', 'notes.txt']) fs.appendFileSync(file, '!');";
 
-  const RUN_IT_AGAIN = /^some of what it changed on tower was held.* stays here.*: run it again/;
+  const RUN_IT_AGAIN = /^some of what it changed on tower was held.* runs locally.*: run it again/;
 
   function tracking(program: string, files: Readonly<Record<string, string>> = {}): Project {
     const made = project(program, { ...TEXTS, ...files });
@@ -688,7 +690,7 @@ describe('a command whose changes are held', () => {
     expect(await made.call('make lint > /dev/null')).toMatchObject({
       return_code: 0,
       executed_on: 'desk',
-      notices: [expect.stringMatching(/^some of what it changed on tower was held.* stays here/)],
+      notices: [expect.stringMatching(/^some of what it changed on tower was held.* runs locally/)],
     });
   });
 
@@ -698,7 +700,7 @@ describe('a command whose changes are held', () => {
     writeTree(made.cwd, { edited: '' });
     const { stdout, stderr } = await desk.run(['run', '--auto', '--', 'make lint'], made.options);
     expect(stdout.toString()).toBe('on tower\n');
-    expect(stderr.toString()).toContain('stays here from now on: run it again');
+    expect(stderr.toString()).toContain('runs locally from now on: run it again');
   });
 
   it('a build whose products were delivered counts once, and says to run it again', async () => {
@@ -831,7 +833,7 @@ describe('a check that is lost while a machine sleeps', () => {
         return_code: 0,
         executed_on: 'desk',
         stdout: 'on desk\nthe input\n',
-        notices: [expect.stringMatching(/^its run on tower was lost, so it was run here again/)],
+        notices: [expect.stringMatching(/^its run on tower was lost, so it ran again locally/)],
       });
     });
 
@@ -888,8 +890,8 @@ describe('who sees which try', () => {
     const terminal = spawn(process.execPath, words, { cwd, env: cleanEnv(env), cols: 200 });
     let shown = '';
     terminal.onData((text) => (shown += text));
-    await until('the notice is shown', () => shown.includes('is left out'));
-    expect(shown).toMatch(/on tower\r\n[^]*so it runs here again[^]*on desk\r\n/);
+    await until('the notice is shown', () => shown.includes('does not get'));
+    expect(shown).toMatch(/on tower\r\n[^]*so it runs again locally[^]*on desk\r\n/);
   });
 
   it('stdout that exceeds the bound flows before the verdict, and the second try follows it', async () => {
@@ -981,7 +983,7 @@ describe('second_try = "if_lacking"', () => {
 
   it('with "if_lacking", one line says where a red check ran', async () => {
     expect(await project('fail();').call('make check')).toMatchObject({
-      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*auto_route false/)],
+      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*use --local$/)],
     });
   });
 
@@ -1012,7 +1014,7 @@ describe('restarts and settings', () => {
       stdout: 'on desk\n',
       ran: ['tower', 'desk'],
     });
-    expect(stderr.toString()).toContain('tower is left out');
+    expect(stderr.toString()).toContain('tower does not get');
     await mesh.linked();
   });
 

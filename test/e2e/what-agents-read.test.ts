@@ -80,7 +80,7 @@ it('a failure on a node that has passed the command only says where it ran, if i
 it('a node is left out once a command that it has failed has passed here on the same files', async () => {
   const { withoutEdit, route } = await failedOnTowerOnly();
   const leftOut =
-    "it failed on tower and passed here on the same files, so tower is left out for this command until its tools or the project's lockfiles change";
+    "it failed on tower and passed here on the same files, so tower does not get this command until its tools or the project's lockfiles change";
   expect(withoutEdit).toBe(`${FAILED_THEN_PASSED}meshwork: ${leftOut}\non desk\n`);
   expect(route).toContain('tower has failed this command, which then passed here');
 });
@@ -278,7 +278,7 @@ it('a command whose server was ended on another node runs here the next time, wh
   );
   onTestFinished(() => writeFileSync(join(cwd, 'stop'), ''));
   expect(await typed(cwd, 'make check')).toMatch(
-    /^meshwork: ran on tower; \d process(?:es)? that the command left running (?:was|were) ended; it leaves processes running, which end on tower, so it stays here from now on\n$/,
+    /^meshwork: ran on tower; \d process(?:es)? that the command left running (?:was|were) ended; it starts background processes, which end on tower, so it runs locally from now on\n$/,
   );
   expect(await typed(cwd, 'make check')).toMatch(/^(?:serves\n)*$/);
   writeFileSync(join(cwd, 'ask'), '');

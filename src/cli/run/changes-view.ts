@@ -12,7 +12,7 @@ import {
 } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { changeCounts } from '../../client/run-reports.ts';
-import type { Changes, LeftThere } from '../../client/types.ts';
+import type { Changes, LeftThere, RunObject } from '../../client/types.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { printError, printErrorLines, stderrColourWanted } from '../output/print.ts';
 import { painter } from '../output/text-table.ts';
@@ -140,6 +140,17 @@ export function leftLines({ left, leftCount }: ChangeTotals, folder: string): st
   });
   const rest = leftCount - lines.length;
   return rest > 0 ? [...lines, `${rest} more stayed there`] : lines;
+}
+
+/**
+ * Only names the files whose notice this session has had before. Its reader may be another by now,
+ * since subagents share the session of their shell.
+ */
+export function leftAgainLines({ notices, notice_facts: facts }: RunObject): string[] {
+  const paths = facts?.explained_paths ?? [];
+  const hasNotice = paths.some((path) => notices.some((notice) => notice.includes(path)));
+  if (paths.length === 0 || hasNotice) return [];
+  return [`left there: ${namesOf(paths, paths.length, LEFT_SHOWN_MAX)}`];
 }
 
 /**

@@ -19,6 +19,12 @@ export const isTerse = (options: JobOptions): boolean =>
 export const inOneLine = (remarks: readonly string[]): string =>
   escapeControls(remarks.join('; ').replaceAll(/\s+/g, ' '));
 
+/** Who has typed `cargo test` would take a bare `--local` for a flag of cargo. */
+const withCommandBeforeFlags = (text: string): string =>
+  text.replaceAll(/(?<=\b(?:use|with) )--(?:local|out)(?![\w-])/g, (flag) =>
+    cliCommand(`run ${flag}`),
+  );
+
 /**
  * For a command that has failed on a node which the user did not choose: where it ran, and how to
  * run it here. Nobody knows yet whether the node is the cause.
@@ -51,9 +57,9 @@ function withLocks(command: JobSpec['command'], locks: readonly string[]) {
 /** The line for the end of a job; null if there is nothing to remark. */
 export function endLine({ job_id: job }: RunObject, remarks: readonly string[]): string | null {
   if (remarks.length === 0) return null;
-  if (remarks.length <= REMARKS_MAX) return inOneLine(remarks);
+  if (remarks.length <= REMARKS_MAX) return withCommandBeforeFlags(inOneLine(remarks));
   return inOneLine([
-    ...remarks.slice(0, REMARKS_MAX),
+    ...remarks.slice(0, REMARKS_MAX).map(withCommandBeforeFlags),
     `\`${cliCommand(`wait ${job}`)}\` says more`,
   ]);
 }

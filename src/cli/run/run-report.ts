@@ -8,6 +8,7 @@ import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
 import {
   addChanges,
   folderInProject,
+  leftAgainLines,
   leftLines,
   EMPTY_TOTALS,
   printRemarks,
@@ -123,6 +124,7 @@ async function reportInFull(
   const summary = ownName === null ? null : summaryOf(result, await ownName);
   if (summary !== null) printRemarks([summary]);
   printChanges(totalsOf(result), spec.cwd, spec.sync?.root ?? null);
+  printRemarks(leftAgainLines(result));
 
   if (hint !== null) printError(hint);
   if (options.trace === true) await printTrace(api, result);
@@ -135,7 +137,8 @@ async function reportInOneLine(
   { spec, wasEndedHere }: ReportContext,
 ): Promise<void> {
   const mishaps = mishapsOf(result, wasEndedHere);
-  const leftThere = leftLines(totalsOf(result), folderInProject(spec.cwd, spec.sync?.root ?? null));
+  const folder = folderInProject(spec.cwd, spec.sync?.root ?? null);
+  const leftThere = [...leftLines(totalsOf(result), folder), ...leftAgainLines(result)];
   const remarks = endLine(result, [...mishaps, ...otherNotices(result), ...leftThere]);
 
   // The hint and the text of a mishap name the node themselves.

@@ -114,9 +114,9 @@ function learnWhetherToStay(
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;
   if (wasTypedWithoutMeshwork && ended.left_running > 0) {
-    const why = `it leaves processes running, which end on ${place.name}`;
+    const why = `it starts background processes, which end on ${place.name}`;
     track.mark(spec, why);
-    return [`${why}, so it stays here from now on`];
+    return [`${why}, so it runs locally from now on`];
   }
 
   // If the job failed there, `triesByHand.onFailedThere` was called when its changes came back.

@@ -232,7 +232,7 @@ export function markIfChangesHeld(
 
   const why = whyHeldStays(place.name);
   track.mark(trackedSpecOf(spec, prepared.checks), why);
-  return [`${why}, so it stays here from now on: run it again to have that change made here`];
+  return [`${why}, so it runs locally from now on: run it again to have that change made here`];
 }
 
 /** @param returned is given once the attempt's changes have come back */

@@ -60,6 +60,8 @@ export class OriginEnds {
   readonly #shared: SharedState;
   readonly #recurringNotices = new RepeatedNotices();
   readonly #singleNotices = new RepeatedNotices(Infinity);
+  /** These are kept apart, since a build's many paths would push the other notices out. */
+  readonly #namedBuilds = new RepeatedNotices(Infinity);
 
   constructor(shared: SharedState) {
     this.#shared = shared;
@@ -135,7 +137,7 @@ export class OriginEnds {
     // If their changes did not come, these items wait for the round at the end of the group.
     if (isDaemonEnding() || returned.missing !== null) return;
 
-    const items = drafts.map((item) => withChanges(item, returned));
+    const items = drafts.map((item) => this.#withChanges(group, item, returned));
     closeItems(this.#shared, group, items, place);
   }
 
@@ -297,7 +299,7 @@ export class OriginEnds {
       await triesByHand.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
     if (isDaemonEnding()) return;
 
-    const items = drafts.items.map((item) => withChanges(item, returned));
+    const items = drafts.items.map((item) => this.#withChanges(active, item, returned));
     closeItems(this.#shared, active, items, result.place);
 
     // If the node went down, the record's error says only that, and not where the changes are.
@@ -305,7 +307,21 @@ export class OriginEnds {
     const advice = needsAdvice
       ? projects.returns.noticesOnUnknownOutcome(active.job, result.place.node)
       : [];
-    closeJob(this.#shared, active, withRemedies(withChanges(draft, returned), advice), result);
+    const record = withRemedies(this.#withChanges(active, draft, returned), advice);
+    closeJob(this.#shared, active, record, result);
+  }
+
+  /** Each session is told only once why a build stays on a node. `left_there` names it each time. */
+  #withChanges({ job, spec }: ActiveJob, draft: JobRecord, returned: ReturnResult): JobRecord {
+    const place = `${this.#shared.history.placeOf(spec.cwd).root} ${draft.executed_on_id}`;
+    const session = { submitter: spec.submitter };
+    const areKnown = (paths: readonly string[] = []): boolean =>
+      this.#namedBuilds.takeDue(job, session, place, paths, nowMs()).length === 0;
+
+    const repeats = (returned.noticeFacts ?? [])
+      .filter(({ isRoutine, explainedPaths }) => isRoutine && areKnown(explainedPaths))
+      .map(({ notice }) => notice);
+    return withoutNotices(withChanges(draft, returned), repeats);
   }
 
   /** Most tests start no program, so a session is told only once for each build here. */

@@ -67,7 +67,10 @@ export class WorkingDirectory {
     const path = resolve(cwd);
     const real = await realFolderAt(path);
     if (real === null)
-      throw nothingRun('cwd_missing', `cwd ${path} is not a directory of this machine`);
+      throw nothingRun(
+        'cwd_missing',
+        `cwd ${path} is not a directory of this machine: give a local one, such as ${project}`,
+      );
 
     const ownFolders = await realFolders([
       this.#serverDir,
@@ -133,7 +136,7 @@ function outsideProject(path: string, project: string, allowed: readonly string[
     allowed.length === 0
       ? `${project} is no project of its own`
       : `commands run in ${allowed.join(', ')}`;
-  const remedy = 'add a folder to `roots` under [mcp] in config.toml to allow it';
+  const remedy = 'ask your user to add a folder to `roots` under [mcp] in config.toml to allow it';
   return nothingRun(
     'cwd_not_allowed',
     `cwd ${path} lies outside the project (${where}): ${remedy}`,

@@ -196,7 +196,9 @@ function leftThereNotices({
   const named = unexplained.slice(0, LEFT_NAMED_MAX).map(leftThereText);
   const more = count > named.length ? ` and ${count - named.length} more` : '';
   const what = named.length === 0 ? countOf(count, 'path') : `${named.join(', ')}${more}`;
-  return [`git-ignored products stayed on ${node ?? 'that machine'}: ${what}; outputs brings them`];
+  return [
+    `git-ignored files stayed on ${node ?? 'that machine'}: ${what}. To fetch them, use the argument outputs`,
+  ];
 }
 
 const leftThereText = ({ path, files, bytes }: LeftThere): string =>

@@ -20,6 +20,7 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
   '--os any': 'requires_os="any"',
   '--out': 'the argument outputs',
   '--no-sync': 'sync=false',
+  '--local': 'auto_route=false in cluster_bash',
 };
 
 /**
@@ -28,7 +29,7 @@ const TOOL_WORDS: Readonly<Record<string, string>> = {
  */
 export const withToolArgs = (text: string): string =>
   text.replaceAll(
-    /`[^`]*`|--os any\b|--(?:out|no-sync)(?![\w-])/g,
+    /`[^`]*`|--os any\b|--(?:out|no-sync|local)(?![\w-])/g,
     (found) => TOOL_WORDS[found] ?? found,
   );
 

@@ -49,7 +49,7 @@ export function allowedCommand(
   // Such a job may run in this machine's home, which `[mcp] roots` does not allow.
   if (isInHome === true && target.kind !== 'node' && !onlyAsksAboutMachine(command))
     throw badArgument(
-      'here cwd "~" is only for questions about a machine, such as `uptime`: give an absolute path, or use offload_to',
+      'in this tool, cwd "~" is only for questions about a machine, such as `uptime`: give an absolute path, or use offload_to',
     );
   if (settings.allow_destructive === true) return command;
 
@@ -113,5 +113,7 @@ function syncOf({ cwd, sync, outputs = [] }: PlacementArguments): Partial<SyncSp
   if (outputs.length === 0) return null;
 
   const cause = sync === false ? '`sync` false' : 'cwd "~"';
-  throw badArgument(`\`outputs\` brings files back, and with ${cause} no files travel`);
+  throw badArgument(
+    `\`outputs\` brings files back, and with ${cause} no files are copied: omit one of them`,
+  );
 }

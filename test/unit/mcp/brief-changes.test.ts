@@ -104,14 +104,14 @@ describe('changes for a model', () => {
   it('changes for a model have a notice for what stayed there', () => {
     const changes = { ...NONE, left_there: [{ path: 'build/\n', files: 2, bytes: 2048 }] };
     expect(documentOf(outcomeOf({ changes }))['notices']).toEqual([
-      'git-ignored products stayed on desk: build/\n (2 files, 2.0 KiB); outputs brings them',
+      'git-ignored files stayed on desk: build/\n (2 files, 2.0 KiB). To fetch them, use the argument outputs',
     ]);
   });
 
   it('the notice for what stayed there gives a count if it can name nothing', () => {
     const more = { returned: 0, deleted: 0, conflicts: 0, held_back: 0, left_there: 2 };
     expect(documentOf(outcomeOf({ changes: { ...NONE, more } }))['notices']).toEqual([
-      'git-ignored products stayed on desk: 2 paths; outputs brings them',
+      'git-ignored files stayed on desk: 2 paths. To fetch them, use the argument outputs',
     ]);
   });
 

@@ -6,7 +6,7 @@ import { cliCommand } from '../../../util/index.ts';
 
 const UNTIL_CHANGE = "until its tools or the project's lockfiles change";
 
-const unmarkHint = (id: string): string => `(\`${cliCommand(`unmark ${id}`)}\` ends that)`;
+const unmarkHint = (id: string): string => `(\`${cliCommand(`unmark ${id}`)}\` resets this)`;
 
 function endText(outcome: Outcome): string {
   if (outcome.kind === 'exited') return `exit ${outcome.code}`;
@@ -22,7 +22,7 @@ const failureText = ({ name, outcome }: FailedTry): string =>
     ? `its check left no exit code on ${name}`
     : `it failed on ${name} (${endText(outcome)})`;
 
-/** Completes "stays here because". */
+/** Follows "Runs locally:". */
 export function whySecondTryStays(failed: FailedTry): string {
   if (failed.held !== undefined) return whyHeldStays(failed.name);
   if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
@@ -30,41 +30,42 @@ export function whySecondTryStays(failed: FailedTry): string {
     return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
   if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
   if (failed.outcome.clock === true && hasOnlyLostProducts(failed))
-    return `what it built can't come home while the clock of ${failed.name} is off`;
+    return `what it built can't be copied back while the clock of ${failed.name} is off`;
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
     : `${failureText(failed)}, where it has never passed`;
 }
 
-/** Completes "stays here because". */
-export const whyHeldStays = (name: string): string => `some of what it changed on ${name} was held`;
+/** Follows "Runs locally:". */
+export const whyHeldStays = (name: string): string =>
+  `some of what it changed on ${name} was held back for safety`;
 
 export const ranAgainAndStaysText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so only a run here counts, and it stays here from now on${keptText(failed)}`;
+  `${whySecondTryStays(failed)}, so it ran again locally, and runs locally from now on${keptText(failed)}`;
 
 /** The line between the outputs of both tries. */
 export const betweenTriesText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it runs here again; only what follows counts`;
+  `${whySecondTryStays(failed)}, so it runs again locally; only what follows counts`;
 
 export const wrongFailureText = (failed: FailedTry): string =>
-  `${failureText(failed)} and passed here, so ${leftOutText(failed.name)}${keptText(failed)}`;
+  `${failureText(failed)} and passed here, which counts. ${leftOutText(failed.name)}${keptText(failed)}`;
 
 export const failsHereTooText = (failed: FailedTry): string =>
-  `${failureText(failed)} and then here too, so it stays here until it has passed once${keptText(failed)}`;
+  `${failureText(failed)} and then here too, so the failure is real. It runs locally until it passes${keptText(failed)}`;
 
 export const failsAlikeText = (failed: FailedTry): string =>
-  `${failureText(failed)} and in the same way here, so its next failure on ${failed.name} counts without a run here${keptText(failed)}`;
+  `${failureText(failed)} and in the same way here, so the failure is real. Later failures on ${failed.name} are not rechecked here${keptText(failed)}`;
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
-  part: 'which has passed these tests as a whole',
-  alike: 'where it has failed in the same way as here before',
-  setting: 'and that counts under second_try = "if_lacking"',
+  part: 'where the whole suite has passed before',
+  alike: 'where an earlier failure proved real',
+  setting: 'and second_try is "if_lacking"',
 };
 export type TrustReason = keyof typeof WHY_TRUSTED;
 
 const failedThereText = (name: string, why: string): string =>
-  `it failed on ${name}, ${why}; --local (in MCP: auto_route false) runs it here`;
+  `it failed on ${name}, ${why}, so it was not rechecked here. To run it here, use --local`;
 
 export const countedFailureText = (name: string, reason: TrustReason): string =>
   failedThereText(name, WHY_TRUSTED[reason]);
@@ -73,41 +74,41 @@ export const countedFailureTexts = (name: string): string[] =>
   Object.values(WHY_TRUSTED).map((why) => failedThereText(name, why));
 
 export const fullDiskFailureText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, and passed here, so ${failed.name} is left out for this command until it has room${keptText(failed)}`;
+  `${whySecondTryStays(failed)}, and passed here. ${failed.name} does not get this command until it has room${keptText(failed)}`;
 
 export const dialogFailureText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so only a run here counts. Allow it on that screen${keptText(failed)}`;
+  `${whySecondTryStays(failed)}, so only the local rerun counts. Allow it on that screen${keptText(failed)}`;
 
 export const ranAgainText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it was run here again, and only that run counts${keptText(failed)}`;
+  `${whySecondTryStays(failed)}, so it ran again locally, and only that run counts${keptText(failed)}`;
 
 export const noVerdictText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so only a run here counts${keptText(failed)}`;
+  `${whySecondTryStays(failed)}, so only the local rerun counts${keptText(failed)}`;
 
 export const cutShortText = (failed: FailedTry): string =>
   `${failureText(failed)} and did not finish here, so the output ends with that of ${failed.name}${keptText(failed)}`;
 
 function keptText({ name, kept }: FailedTry): string {
   if (kept === null) return '';
-  return `. Some of what came home from ${name} meanwhile was not taken back, such as logs and the work of other commands: ${kept}`;
+  return `. Some files that were copied back from ${name} meanwhile remain, such as logs and the work of other commands: ${kept}`;
 }
 
 export const leftOutText = (name: string): string =>
-  `${name} is left out for this command ${UNTIL_CHANGE}`;
+  `${name} does not get this command ${UNTIL_CHANGE}`;
 
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
-  `has failed this command, which then passed here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+  `has failed this command, which then passed here, and is skipped ${UNTIL_CHANGE} ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
 export const whyLeftOutUntilRoom = (id: string): string =>
-  `has failed this command with a nearly full disk, and is left out until it has room ${unmarkHint(id)}`;
+  `has failed this command with a nearly full disk, and is skipped until it has room ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
 export const CODE_WOULD_BE_LOST =
   'could not tell the exit code of the check, which this line hides';
 
-/** Completes "stays here because". */
+/** Follows "Runs locally:". */
 export const whyFailingStays = (id: string): string =>
   `it has failed both on another node and here, and has not passed since ${unmarkHint(id)}`;
 
@@ -115,6 +116,6 @@ export const whyFailingStays = (id: string): string =>
 export function stdoutWaitsNotices({ state, executed_on: name, first_try }: JobRecord): string[] {
   if (state !== 'running' || first_try?.holds_stdout !== true) return [];
   return [
-    `it has never passed on ${name}, and may run here again if it fails there: so its stdout is held back for now`,
+    `it has never passed on ${name}, so its stdout is held back for now: if it fails there, it may run again locally`,
   ];
 }

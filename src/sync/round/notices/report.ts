@@ -74,9 +74,9 @@ export class Report {
   }
 
   /** Adds a notice that says why these paths stayed on the node, so that clients need not. */
-  notifyOfLeft(namedPaths: readonly string[], notice: string): void {
+  notifyOfLeft(namedPaths: readonly string[], notice: string, { isRoutine = false } = {}): void {
     this.notify(notice);
-    this.noticeFacts.push({ notice, explainedPaths: namedPaths.map(textOfBytes) });
+    this.noticeFacts.push({ notice, explainedPaths: namedPaths.map(textOfBytes), isRoutine });
   }
 
   /**

@@ -23,23 +23,26 @@ export function explainLeft(
   const pathsByReason = new Map<WhyLeft, string[]>();
   for (const { why, path } of left) append(pathsByReason, why, path);
 
-  if (outdatedHere.length > 0) {
-    report.notifyOfLeft(pathsByReason.get('unportable') ?? [], wordOutdated(request, outdatedHere));
-    pathsByReason.delete('unportable');
-  }
+  const builds = pathsByReason.get('unportable') ?? [];
+  if (outdatedHere.length > 0) report.notifyOfLeft(builds, wordOutdated(request, outdatedHere));
+  else if (builds.length > 0)
+    report.notifyOfLeft(builds, wordOwnBuilds(request, builds), { isRoutine: true });
 
   for (const [why, paths] of pathsByReason) {
     const reasonAndWay = wordReasonAndWay(request, why, paths);
     if (reasonAndWay === null) continue;
 
-    const namedMax = why === 'unportable' ? BUILDS_NAMED_MAX : NAMED_PATHS_MAX;
-    const names = namesOfPaths(paths, namedMax);
     report.notifyOfLeft(
-      paths.slice(0, namedMax),
-      `${names} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
+      paths.slice(0, NAMED_PATHS_MAX),
+      `${namesOfPaths(paths)} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
     );
   }
 }
+
+const wordOwnBuilds = (request: RoundRequest, builds: readonly string[]): string =>
+  `${namesOfPaths(builds, BUILDS_NAMED_MAX)} ${pluralize(builds, 'stays', 'stay')} on ` +
+  `${request.nodeName}, which ${otherPlaceText(request)}: each machine keeps its own build. ` +
+  'To fetch a file before that node cleans up, use --out';
 
 /** Only times are compared, and the last edit may not concern these programs. */
 const wordOutdated = (request: RoundRequest, programs: readonly string[]): string =>
@@ -47,7 +50,7 @@ const wordOutdated = (request: RoundRequest, programs: readonly string[]): strin
   `than the last edit, and may be outdated: the newer build stays on ${request.nodeName}, ` +
   `which ${otherPlaceText(request)}. Build with --local before you run ${pluralize(programs, 'it', 'one')}`;
 
-/** @returns the second half of the notice, or null if the reason gets no notice from this file */
+/** @returns the second half of the notice, or null if the reason is worded elsewhere */
 function wordReasonAndWay(
   request: RoundRequest,
   why: WhyLeft,
@@ -56,28 +59,25 @@ function wordReasonAndWay(
   const ways = waysFor(request, paths);
   const it = pluralize(paths, 'it', 'each');
   switch (why) {
-    case 'unportable': {
-      const fetches = '--out fetches files from it until the node removes the unused project';
-      return `which ${otherPlaceText(request)}: each machine keeps its own build, and ${fetches}`;
-    }
     case 'outward':
       return `since ${it} is a link here, and nothing is written through a link: ${ways.copy}`;
     case 'secret':
       return `since ${it} is a secret here that was not sent: ${ways.out}, and ${quotedCommand('undo')} takes that back`;
     case 'option':
-      return `since --exclude or \`[ship] exclude\` leaves ${it} out: without that, ${ways.next}`;
+      return `since --exclude or \`[ship] exclude\` matches ${it}: without that, ${ways.next}`;
     case 'work_tree':
       return `since ${it} is a git work tree here, and so a project of its own: ${ways.copy}`;
     case 'folded':
       return `since this disk takes ${it} for another name that is there, too: ${ways.copy}`;
     case 'too_many':
-      return `since ${it} has too many files to travel: ${ways.archive}`;
+      return `since ${it} has too many files to copy: ${ways.archive}`;
     case 'unreadable':
       return `since ${it} can't be read there or here: ${ways.archiveAsRoot}`;
     case 'special':
-      return `since FIFOs, sockets, devices and some names can't travel: only a command there can use or rename ${it}`;
+      return `since FIFOs, sockets, devices and some names can't be copied: only a command there can use or rename ${it}`;
     case 'unknown':
-      return `since rounds pass ${it} over: ${ways.out}`;
+      return `since ${it} is not copied back automatically: ${ways.out}`;
+    case 'unportable':
     case 'ignore_file':
     case 'dependency':
     case 'over budget':

@@ -28,3 +28,7 @@ it('the one line of a shim has the remedy of each remark, however long that is',
 it('the one line of a shim says where to read the remarks beyond the fifth', () => {
   expect(endLine(ENDED, [...'abcdef'])).toBe(`a; b; c; d; e; ${WHERE_ALL}`);
 });
+
+it('the one line of a shim says that a flag which it advises is one of meshwork run', () => {
+  expect(endLine(ENDED, ['Build with --local'])).toBe('Build with meshwork run --local');
+});
