@@ -1,6 +1,6 @@
 // `meshwork explain`: shows where a command would run and why, and runs nothing.
 import { escapeControls, formatDuration, formatSize, MS_PER_SECOND } from '../util/index.ts';
-import { NO_NODE, sentenceOf } from '../jobs/rules/scheduling/route-text.ts';
+import { NAMED, NO_NODE, sentenceOf } from '../jobs/rules/scheduling/route-text.ts';
 import type { ExplainReport, JobSpec } from '../client/types.ts';
 import { EXIT_MESHWORK } from './run/exit-code.ts';
 import type { JobOptions } from './job-options.ts';
@@ -51,11 +51,15 @@ async function explainWithOpenFiles(
 ): Promise<ExplainReport> {
   const localSpec: JobSpec = { ...spec, target: { kind: 'local' } };
   const report = await askDaemon(connect, 'explain', { spec: localSpec });
-  return { ...report, route: `here: ${openFilesText(openFds)}`, slotless: true };
+  return { ...report, route: `Runs locally: ${openFilesText(openFds)}`, slotless: true };
 }
 
 export function explainView(report: ExplainReport): string {
-  const lines = [escapeControls(placementLineOf(report)), '', ...commandFacts(report)];
+  const lines = [
+    `${escapeControls(headOf(report)).replace(/\.$/, '')}.`,
+    '',
+    ...commandFacts(report),
+  ];
 
   if (report.candidates.length > 0)
     lines.push('', 'candidates, best score first:', ...report.candidates.map(candidateLine));
@@ -65,19 +69,13 @@ export function explainView(report: ExplainReport): string {
   return lines.join('\n');
 }
 
-/** One sentence: where the command would run, and why. */
-function placementLineOf(report: ExplainReport): string {
-  const node = report.error === undefined ? report.would_run_on : 'no node';
-  return `This command runs on ${node}: ${whyPlacedSo(report).replace(/\.$/, '')}.`;
-}
+/** Where the command would run, and why. */
+function headOf({ error, route, rejected, would_run_on: node }: ExplainReport): string {
+  if (error === undefined) return sentenceOf(route) === NAMED ? `Runs on ${node}` : route;
 
-function whyPlacedSo({ error, route, rejected }: ExplainReport): string {
-  if (error === undefined) return sentenceOf(route);
   // The error would list the reasons against each node, which follow below.
-  if (rejected.length > 0) return NO_NODE;
-
   const [firstLine = ''] = error.message.split('\n');
-  return firstLine;
+  return `Can't run: ${rejected.length > 0 ? NO_NODE : firstLine}`;
 }
 
 function commandFacts(report: ExplainReport): string[] {

@@ -368,7 +368,9 @@ function chooseTunnels(
   const isSent = knownThere.some(({ port }) => port === leftOut.port);
   const isOfVariable = Object.hasOwn(variables, leftOut.by);
   const remedy =
-    isSent || !isOfVariable ? '' : `, and it may not go along (\`--env ${leftOut.by}\` sends it)`;
+    isSent || !isOfVariable
+      ? ''
+      : `, and that variable is not sent (\`--env ${leftOut.by}\` sends it)`;
   return { back, reasonToStay: stayForListener(leftOut, remedy) };
 }
 

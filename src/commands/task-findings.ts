@@ -31,6 +31,7 @@ import { TASK_TOOLS, UNREAD_VALUES } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import { purposeOfAll } from './rules/purpose.ts';
+import { mightChangeText } from './rules/leaving-unasked.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
@@ -137,14 +138,13 @@ function isScriptName(line: readonly Calls[], at: number): boolean {
 /** @param findings null if the user has chosen the node */
 export function whyTaskStays(
   findings: TaskFindings | null,
-  spec: Pick<JobSpec, 'target'>,
+  spec: Pick<JobSpec, 'target' | 'from_mcp'>,
 ): ReasonToStay | null {
   const { bound = null, unknown = null } = findings ?? {};
   if (bound !== null)
-    return { kind: 'bound recipe', text: `of what \`${bound.call}\` runs: ${bound.reason}` };
+    return { kind: 'bound recipe', text: `as part of \`${bound.call}\`, ${bound.reason}` };
   if (unknown === null || !leavesOnlyIfWorthIt(spec)) return null;
-  const text = `\`${unknown}\` is not known to be a check or a build ([classes] in config.toml can let it go)`;
-  return { kind: 'unknown task', text };
+  return { kind: 'unknown task', text: mightChangeText(unknown, spec) };
 }
 
 /** A call, and then what it is seen to run. */
@@ -280,7 +280,7 @@ function whyReachedTaskIsBound(calls: Calls, { boundByProject }: ClassLists): st
       return matchClass(boundByProject, program, words.map(literal)) ?? [];
     }),
   );
-  return match && `\`${match.pattern}\` is bound by .meshwork.toml`;
+  return match && `\`${match.pattern}\` is listed under [classes] bound in .meshwork.toml`;
 }
 
 async function seenToRun(

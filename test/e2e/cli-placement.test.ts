@@ -249,7 +249,7 @@ describe('a calm mesh', () => {
   it('`explain` says that a bound command would stay here', async () => {
     const report = await reportOn('git commit -m "fix build"');
     expect(report.would_run_on).toBe('origin');
-    expect(reasonsAgainst(report, 'calm')).toMatch(/bound commands stay here/);
+    expect(reasonsAgainst(report, 'calm')).toMatch(/gets such a command only if you name it/);
   });
 
   const BOUND = 'git push --dry-run nowhere 2>/dev/null; true';
@@ -258,7 +258,7 @@ describe('a calm mesh', () => {
     await setFacts({ origin: { cpu_percent: 99 } });
     const here = await runJson(['--', BOUND]);
     expect(here).toMatchObject({ executed_on: 'origin', auto_routed: true });
-    expect(here.route).toMatch(/bound, so it stays here/);
+    expect(here.route).toMatch(/^Runs locally: .*needs this machine/);
   });
 
   it('a bound command runs on a node that is named', async () => {

@@ -288,7 +288,7 @@ describe('a mesh that stays as it is', () => {
   it('`explain` names the path that keeps a command here only once', async () => {
     const { out } = await said(desk, 'explain', '--json', '--', 'gcc -o /opt/meshwork-none/a a.c');
     const { route } = JSON.parse(out) as { route: string };
-    expect(route).toContain('stays here because');
+    expect(route).toMatch(/^Runs locally: .*outside the project/);
     expect(route.match(/\/opt\/meshwork-none/g)).toHaveLength(1);
   });
 

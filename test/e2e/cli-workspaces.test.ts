@@ -464,7 +464,9 @@ describe('a command that names files outside of its project', () => {
     };
     const reason = 'it writes ../log, outside the project';
     expect(explained.would_run_on).toBe('origin');
-    expect(explained.route).toBe(`here: \`make\` is heavy, but stays here because ${reason}`);
+    expect(explained.route).toBe(
+      `Runs locally: ${reason}. Only changes inside the project come back from another node`,
+    );
     expect(explained.rejected).toMatchObject([
       { name: 'peer', reasons: [{ code: 'files', text: reason }] },
     ]);

@@ -46,7 +46,7 @@ it('`undo` takes back the mode of a folder', async () => {
 });
 
 const OWN_MODES_STAY = expect.stringContaining(
-  "the modes of the project's own folder and of .git do not travel",
+  "the modes of the project's own folder and of .git are not copied",
 );
 
 it("a named node says that it does not carry the mode of the project's own folder", async () => {

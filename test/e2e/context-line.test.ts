@@ -52,7 +52,7 @@ it.each([
   ['', 'cargo build --target-dir /var/target', '/var/target'],
   ['', 'make DESTDIR=/opt/stage', '/opt/stage'],
   ['', 'chgrp staff app', 'the owner or ACL of app'],
-  ['', 'pio run -t upload', 'is bound'],
+  ['', 'pio run -t upload', 'needs this machine'],
   [
     '--on tower',
     'rm -r /opt/named',

@@ -42,7 +42,7 @@ describe('a place of output outside the project', () => {
     const env = { GOBIN: '/opt/go-bin' };
     expect((await machines.run(root, 'make test', '', { env })).executed_on).toBe('tower');
     const ran = await machines.run(root, 'make tools', '--env GOBIN=/opt/go-bin');
-    expect(ran.route).toContain('`go install` is bound');
+    expect(ran.route).toContain('`go install` needs this machine');
     expect(await existenceOf('/opt/go-bin/app')).toEqual(HERE_AND_NOT_THERE);
   });
 
@@ -158,7 +158,7 @@ describe('a hook of git that calls meshwork', () => {
 
   it('`explain` in a hook of git names the variable that keeps a command here', async () => {
     expect((await commit(hooked('explain -- make'), 'git commit -am x')).said).toMatch(
-      /runs on desk: .*stays here because GIT_INDEX_FILE/,
+      /Runs locally: GIT_INDEX_FILE/,
     );
   });
 

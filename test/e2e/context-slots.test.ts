@@ -76,7 +76,7 @@ describe('open files of the calling shell', () => {
       '/dev/fd/3 /dev/fd/4 /dev/fd/5 /dev/fd/6 /dev/fd/7 /dev/fd/8 /dev/fd/9\n',
       /^$/,
     ],
-    ["explain -- cat <(echo one) | grep -c '^This command runs on .*/dev/fd/63'", '1\n', /^$/],
+    ["explain -- cat <(echo one) | grep -c '^Runs locally: .*/dev/fd/63'", '1\n', /^$/],
   ])('open files of the calling shell work: %s', async (words, stdout, stderr) => {
     const ran = await type(peer.project({}), `meshwork ${words}`);
     expect(ran).toEqual({ code: 0, stdout, stderr: expect.stringMatching(stderr) });

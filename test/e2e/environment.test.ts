@@ -322,7 +322,9 @@ describe('automatic routing', () => {
 
     it('a named node says that a lock there excludes no command here', async () => {
       const named = await after('', meshwork('run', '--on', 'peer', '--', 'make locked'));
-      expect(named.stderr.toString()).toContain('on peer it excludes no command that runs here');
+      expect(named.stderr.toString()).toContain(
+        'on peer it does not hold off commands that run here',
+      );
     });
   });
 

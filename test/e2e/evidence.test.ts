@@ -14,7 +14,8 @@ import { until } from '../fixtures/until.ts';
 /** With this load, the history of durations takes a run for much shorter than it was. */
 const OVERLOADED = { cpu_percent: 99, cores: 16, load_1m: 64 };
 const LONG_MS = (LONG_WORK_S + 1) * 1000;
-const NOT_YET = `has not yet passed here after ${LONG_WORK_S} s of computing`;
+const NOT_YET = 'do long work and pass yet';
+const MIGHT_CHANGE = 'might change something on this machine';
 
 const folder = temporaryFolders();
 let mesh: TestMesh;
@@ -82,9 +83,9 @@ async function nodesOf(command: string): Promise<string> {
 
 describe('before any run', () => {
   it.each([
-    { command: 'node scripts/check-db.js --new', rule: `only by its name, and ${NOT_YET}` },
-    { command: './python -m manage migrate', rule: 'stays here because' },
-    { command: 'node simulate.js --new', rule: `a check or a build, and ${NOT_YET}` },
+    { command: 'node scripts/check-db.js --new', rule: NOT_YET },
+    { command: './python -m manage migrate', rule: 'looks as if it changes something' },
+    { command: 'node simulate.js --new', rule: MIGHT_CHANGE },
   ])(
     '`$command` stays on an overloaded machine, and only its route says why',
     async ({ command, rule }) => {
@@ -112,7 +113,7 @@ describe('before any run', () => {
 
   it('`explain` says how to let a command go that lacks evidence', async () => {
     expect(await desk.must(['explain', '--auto', '--', 'node render.js --new'], { cwd })).toMatch(
-      /\(`meshwork run.*`, or \[classes\] heavy in config.toml, lets it go now\)/,
+      /`meshwork run --on NODE.*` can run it elsewhere/,
     );
   });
 });
@@ -146,7 +147,7 @@ describe('with `[classes]` in the project', () => {
   it('`run` keeps a command here that is listed as bound', async () => {
     setClasses('bound = ["node render.js"]');
     expect(await desk.must(['explain', '--', 'node render.js'], { cwd })).toContain(
-      '`node render.js` is bound by .meshwork.toml',
+      '`node render.js` is listed under [classes] bound in .meshwork.toml',
     );
   });
 
@@ -206,14 +207,14 @@ describe('after one run here', () => {
 
   it.each([
     { command: 'node scripts/check-db.js', what: 'has only waited' },
-    { command: 'node wait.js', what: 'has only waited' },
+    { command: 'node wait.js', what: 'has only waited', rule: MIGHT_CHANGE },
     { command: 'node scripts/check-red.js 2>&1 | tail -20', what: 'has failed behind a pipe' },
     { command: 'node scripts/check-typed.js', what: 'was typed into' },
-  ])('`$command`, which $what, still stays', async ({ command }) => {
+  ])('`$command`, which $what, still stays', async ({ command, rule = NOT_YET }) => {
     await afterOneRun();
     expect(await explain(command)).toMatchObject({
       would_run_on: 'desk',
-      route: expect.stringContaining(NOT_YET),
+      route: expect.stringContaining(rule),
     });
   });
 
@@ -221,7 +222,7 @@ describe('after one run here', () => {
     await afterOneRun();
     expect(await explain('node scripts/check-all.js && QUICK=1 node wait.js')).toMatchObject({
       would_run_on: 'desk',
-      route: expect.stringContaining('no run of this line can show'),
+      route: expect.stringContaining(MIGHT_CHANGE),
     });
   });
 

@@ -71,7 +71,7 @@ describe('a heavy command', () => {
   it('the route of a heavy command says that it stays here for being short', async () => {
     const { second } = await learned();
     expect(second.document['route']).toMatch(
-      /^here: `make` is heavy, but takes only about \d+ ms, so it stays here/,
+      /^Runs locally: it takes only about \d+ ms, so sending it would save no time/,
     );
   });
 

@@ -365,7 +365,7 @@ describe.skipIf(lacks('aarch64-linux-gnu-gcc', 'qemu-aarch64'))(
       const built = await machines.bash(root, 'make');
       ranOn('desk', built);
       expect(built.route).toContain(
-        'laptop has the project at another path, so what it builds could not come home',
+        'laptop has the project at another path, so what it builds could not be used here',
       );
       expect(ranOn('laptop', await machines.bash(root, 'make test'))).toContain('v1 for mac');
     });

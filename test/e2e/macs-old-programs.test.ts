@@ -54,7 +54,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     ranOn('desk', await machines.on('desk', root, 'cmake --preset dev'));
     const run = await machines.bash(root, 'ctest --preset dev');
     expect(run).toMatchObject({ executed_on: 'desk', return_code: 8 });
-    expect(run.route).toContain("laptop lacks this machine's build, which ctest needs");
+    expect(run.route).toContain("laptop would not get this machine's build, which ctest needs");
   });
 
   const buildsThere = sharedRun(async () => {
@@ -75,7 +75,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
 
   it('the route of a compiled build does not advise any platform', async () => {
     const { routedBuild } = await buildsThere();
-    expect(routedBuild.route).toContain('could not come home');
+    expect(routedBuild.route).toContain('could not be used here');
     expect(routedBuild.route).not.toContain('requires_os');
   });
 

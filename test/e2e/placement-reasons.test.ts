@@ -126,11 +126,10 @@ describe('the reason for a placement', () => {
 
   it('the reason for a placement names the program that the other node lacks, alike in run, explain and their JSON', async () => {
     const { explained, ran, printed } = await withoutPnpmOnTower();
-    const sentence =
-      '`pnpm test` runs `vitest run`, which is heavy, and only this node can take it, since tower has no pnpm';
-    expect(explained.route).toBe(`here: ${sentence}`);
-    expect(ran.route).toBe(`here: ${sentence}`);
-    expect(printed.split('\n')[0]).toBe(`This command runs on desk: ${sentence}.`);
+    const sentence = 'no other node can take it, since tower has no pnpm';
+    expect(explained.route).toBe(`Runs locally: ${sentence}`);
+    expect(ran.route).toBe(`Runs locally: ${sentence}`);
+    expect(printed.split('\n')[0]).toBe(`Runs locally: ${sentence}.`);
   });
 
   it('the reason for a placement tells an agent that a command leaves because this node is overloaded', async () => {
@@ -138,9 +137,7 @@ describe('the reason for a placement', () => {
     const { document } = await session
       .call('explain_route', { command: 'perl -e 1' })
       .finally(() => session.close());
-    expect(document['route']).toMatch(
-      /^tower: `perl` [^:;]+, and runs there since this node is overloaded$/,
-    );
+    expect(document['route']).toMatch(/^Runs on tower: this machine is overloaded$/);
   });
 
   describe('while the other node is drained', () => {
@@ -158,9 +155,7 @@ describe('the reason for a placement', () => {
 
     it('the reason for a placement says that the other node is drained', async () => {
       const { route } = await explain('perl -e 1');
-      expect(route).toMatch(
-        /^here: [^:;]+, and only this node can take it, since tower is drained$/,
-      );
+      expect(route).toMatch(/^Runs locally: no other node can take it, since tower is drained$/);
     });
 
     it('a suite that is not split gives the same reason about a drained node', async () => {
@@ -172,7 +167,7 @@ describe('the reason for a placement', () => {
         .node('desk')
         .json(words, { ...atDesk(), cwd: suite })) as RunObject;
       const sentence =
-        /^the suite ran whole on desk: [^:;]+ only this node can take it, since tower is drained$/;
+        /^the suite ran whole on desk: no other node can take it, since tower is drained$/;
       expect(notices).toEqual([expect.stringMatching(sentence)]);
     });
   });

@@ -61,7 +61,7 @@ it('a build that runs again because of a clock names it', async () => {
 });
 
 it('products that were lost because of a clock draw no command to their node', async () => {
-  expect(await (await built()).explain('make check')).not.toContain('newest products');
+  expect(await (await built()).explain('make check')).not.toContain("the project's newest");
 });
 
 const checked = sharedRun(async () => {

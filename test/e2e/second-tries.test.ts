@@ -195,7 +195,9 @@ describe('what only this machine has', () => {
 
     const undecided = await throughShim();
     expect(undecided.stdout.toString()).toBe('on desk\nhush\n');
-    expect(undecided.stderr.toString()).toContain('ran here: it may use a withheld variable');
+    expect(undecided.stderr.toString()).toContain(
+      'ran here: it may use a variable that is not sent',
+    );
 
     await desk.must(['secrets', 'send', 'MAPS_KEY'], options);
     expect((await throughShim()).stdout.toString()).toBe('on tower\nhush\n');
@@ -647,7 +649,7 @@ fs.writeFileSync('out/app', 'built from ' + text);`;
 
     expect(await desk.json(['run', ...line], made.options)).toMatchObject({ attempts: 2 });
     expect(made.text('out/addon')).toBe('\x7fELFdesk');
-    expect(await explain()).toContain('so what it builds could not come home');
+    expect(await explain()).toContain('so what it builds could not be used here');
   });
 });
 

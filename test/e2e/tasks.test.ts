@@ -70,9 +70,9 @@ it('a check that has left by a shim says where it ran, even to a pipe', async ()
 });
 
 it.each([
-  { command: 'make test-tool', node: 'tower', why: 'this node is overloaded' },
-  { command: 'make test-services', node: 'desk', why: '`docker` is bound' },
-  { command: 'make -k report', node: 'desk', why: 'is not known to be a check or a build' },
+  { command: 'make test-tool', node: 'tower', why: 'this machine is overloaded' },
+  { command: 'make test-services', node: 'desk', why: "`docker` uses this machine's engine" },
+  { command: 'make -k report', node: 'desk', why: '`make report` might change something' },
 ])('cluster_bash runs `$command` on $node, and says why', async ({ command, node, why }) => {
   const explained = (await session.call('explain_route', { command })).document;
   expect(explained).toMatchObject({ would_run_on: node, route: expect.stringContaining(why) });

@@ -197,12 +197,12 @@ it('a check leaves without a notice, although a skipped file sets a variable for
 });
 
 it.each([
-  { line: 'npx tsc -b', where: 'tower' },
-  { line: 'npm run ci', where: 'tower' },
-  { line: 'npx tsc -b && npx vite build', where: 'here' },
-  { line: 'make ci', where: 'tower' },
-  { line: 'make all', where: 'here' },
-])('`$line` is routed to $where if a skipped file sets a variable for a bundle', async (row) => {
+  { line: 'npx tsc -b', where: 'on tower' },
+  { line: 'npm run ci', where: 'on tower' },
+  { line: 'npx tsc -b && npx vite build', where: 'locally' },
+  { line: 'make ci', where: 'on tower' },
+  { line: 'make all', where: 'locally' },
+])('`$line` runs $where if a skipped file sets a variable for a bundle', async (row) => {
   const cwd = project(`types-${row.line.length}`, 'true', {
     '.env': `VITE_API=${VALUE}\n`,
     'package.json': '{"scripts":{"ci":"tsc && make check"}}',
@@ -212,7 +212,7 @@ it.each([
   });
   await typed(cwd, 'git init -q; chmod +x node_modules/.bin/*; meshwork secrets skip .env');
   expect(await mesh.node('desk').json(['explain', '--', row.line], { cwd })).toMatchObject({
-    route: expect.stringMatching(`^${row.where}:`),
+    route: expect.stringMatching(`^Runs ${row.where}:`),
   });
 });
 

@@ -106,7 +106,7 @@ export function classify(command: Command, context: ClassContext): Classificatio
   };
 }
 
-const TOO_MANY_COMMANDS = 'it runs more commands, or deeper ones, than are looked at';
+const TOO_MANY_COMMANDS = 'it runs too many commands for meshwork to check them all';
 
 function containersOfLine(walk: Walk, context: ClassContext): Containers | null {
   const { calls, lists, isContainerToolSure: isSure = false } = context;

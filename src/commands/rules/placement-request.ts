@@ -28,7 +28,7 @@ export const SHORT_COMMAND_S = 1;
 
 export interface PlacementRequest {
   readonly jobClass: JobClass;
-  /** One line for people that names the class, such as `make is heavy`. */
+  /** One line for people that says why it has that class. */
   readonly classReason: string;
   readonly target: Target;
   readonly requires: Requirements;

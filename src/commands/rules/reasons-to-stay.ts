@@ -13,6 +13,8 @@ interface Effects {
   readonly warning?: (node: string) => string;
   /** It has the code `files`, and yet the user can end it, which is worth a notice. */
   readonly hasRemedy?: true;
+  /** Follows the reason in a route, where the cause alone would not tell what to change. */
+  readonly hint?: string;
 }
 
 export const changesThere = (node: string): string =>
@@ -21,8 +23,12 @@ const mayChangeThere = (node: string): string =>
   `if that lies outside the project, then ${changesThere(node)}`;
 const namesOtherFiles = (node: string): string => `on ${node} these are the files of ${node}`;
 const excludesNothing = (node: string): string =>
-  `on ${node} it excludes no command that runs here`;
+  `on ${node} it does not hold off commands that run here`;
 const missesThere = (node: string): string => `on ${node} that is something else, or missing`;
+
+const ONLY_PROJECT_RETURNS = 'Only changes inside the project come back from another node';
+const ONLY_PROJECT_IS_SENT = "Another node gets only the project's files";
+const SPELL_OUT = 'To let it run elsewhere, spell the path out';
 
 /** Of several reasons, the first in this order counts. So those that bind a named node lead. */
 export const KINDS_OF_REASONS = {
@@ -32,12 +38,12 @@ export const KINDS_OF_REASONS = {
   'git hook': { code: 'files', bindsNamed: true },
 
   // These need no scan of the project, and spare it.
-  'outside change': { code: 'files', warning: changesThere },
+  'outside change': { code: 'files', warning: changesThere, hint: ONLY_PROJECT_RETURNS },
   'system path': { code: 'files', warning: namesOtherFiles },
-  'unknown path': { code: 'files', warning: mayChangeThere },
+  'unknown path': { code: 'files', warning: mayChangeThere, hint: SPELL_OUT },
   'unclear line': { code: 'files' },
   'file lock': { code: 'files', warning: excludesNothing },
-  'outside need': { code: 'files', warning: missesThere },
+  'outside need': { code: 'files', warning: missesThere, hint: ONLY_PROJECT_IS_SENT },
   'packages above': { code: 'files', warning: missesThere, hasRemedy: true },
   'bound recipe': { code: 'files' },
   'unknown task': { code: 'files' },
@@ -58,7 +64,7 @@ export const KINDS_OF_REASONS = {
 
 export interface ReasonToStay {
   readonly kind: keyof typeof KINDS_OF_REASONS;
-  /** Completes "stays here because". A remedy stands in parentheses, or in further sentences. */
+  /** Follows "Runs locally:". A remedy stands in parentheses, or in further sentences. */
   readonly text: string;
   /** What the user can do to end this reason, as `doctor` shows it. Absent if no one step does. */
   readonly step?: string;
@@ -74,6 +80,11 @@ export function firstReason(found: FoundReasons): ReasonToStay | null {
 }
 
 export const effectsOf = ({ kind }: ReasonToStay): Effects => KINDS_OF_REASONS[kind];
+
+export function withHint(reason: ReasonToStay): string {
+  const { hint } = effectsOf(reason);
+  return hint === undefined ? reason.text : `${reason.text}. ${hint}`;
+}
 
 export const asObjection = (reason: ReasonToStay): Reason =>
   reasonOf(effectsOf(reason).code, reason.text);

@@ -1,5 +1,6 @@
 // Shortens a result for a model, which pays for every word: fields that are empty, that say what
 // others say, or that have the expected value are left out, and ids are shortened.
+import { NAMED, sentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
 import { isTable, JOB_ID_CHARS } from '../../util/index.ts';
 import { saidOnce } from './said-once.ts';
 import type { JsonDocument } from './shown-text.ts';
@@ -45,7 +46,9 @@ const OMITTED_FOR_MODELS: Omissions = {
   memory_peak_bytes: hasPassed,
   cwd: hasPassed,
   // The route of a longer command may say how it could have reached an idle node.
-  route: (_, run) => run['success'] === true && isShortTime(run['duration_ms']),
+  route: (route, run) =>
+    sentenceOf(String(route)) === NAMED ||
+    (run['success'] === true && isShortTime(run['duration_ms'])),
   stream: (stream) => stream === 'merged',
 };
 

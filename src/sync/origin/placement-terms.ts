@@ -154,7 +154,7 @@ function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): 
   if (neededBuild !== undefined && otherPlace !== null) {
     // For a build, `whyBuildsInVain` names the difference.
     const since = facts.purpose === 'build' ? '' : `, since it ${otherPlace}`;
-    const text = `lacks ${neededBuild}${since}`;
+    const text = `would not get ${neededBuild}${since}`;
     return { text, grammar: 'predicate' };
   }
 
@@ -222,7 +222,7 @@ function oversizeText(
   });
   const [verb, pronoun] = names.length === 1 ? ['is', 'it'] : ['are', 'them'];
   const shown = namesOf(names, names.length, NAMES_SHOWN_MAX);
-  return `${shown} ${verb} ignored by git and too large to be sent unasked. Name a node to send ${pronoun}, or leave ${pronoun} out (.meshworkignore) where commands do without`;
+  return `${shown} ${verb} ignored by git and too large to be sent automatically. Name a node to send ${pronoun}, or list ${pronoun} in .meshworkignore if no command needs ${pronoun}`;
 }
 
 /** Why links that lead out of the project keep a job here. */

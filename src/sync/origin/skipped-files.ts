@@ -45,7 +45,7 @@ export async function whyBundleStays(
   if (files.length === 0) return null;
 
   const { names, verb, sending } = wordsFor(project, files);
-  const text = `${names} ${verb} skipped, and a bundle that is built elsewhere would lack variables from that (${sending})`;
+  const text = `${names} ${verb} skipped, and a bundle that is built elsewhere would miss the variables set there (${sending})`;
   return { kind: 'skipped file', text };
 }
 

@@ -38,7 +38,7 @@ export function whyUnsynced({
     rootsOf(project).some((root) => place === root || holdsPath(join(root, '.git'), place));
   const changed = files.find((file) => file.access === 'mode' && hasUnsyncedMode(placeOf(file)));
   if (changed === undefined) return null;
-  const rule = "the modes of the project's own folder and of .git do not travel";
+  const rule = "the modes of the project's own folder and of .git are not copied";
   return {
     kind: 'unsent mode',
     text: `the command changes the mode of \`${changed.word ?? changed.path}\`, and ${rule}`,

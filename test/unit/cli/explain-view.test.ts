@@ -15,7 +15,7 @@ describe('the text of explain', () => {
     tools: ['cargo'],
     would_run_on: 'desk',
     would_run_on_id: 'a'.repeat(52),
-    route: 'desk: the best of 2',
+    route: 'Runs on desk: the best of 2',
     expected: { seconds_here: 12.34, source: 'history' },
     candidates: [
       {
@@ -51,6 +51,11 @@ describe('the text of explain', () => {
     ],
   };
 
+  test('`explain` gives no reason for a node that the caller has named', () => {
+    const route = 'Runs on desk: you named that node';
+    expect(explainView({ ...report, route })).toMatch(/^Runs on desk\.\n/);
+  });
+
   test('the text of explain shows the speed of a link that adds to the score', () => {
     const speed = {
       terms: { run: 1, sync: 3.3, rtt: 0.24 },
@@ -79,7 +84,7 @@ describe('the text of explain', () => {
     }));
     const view = explainView({
       ...report,
-      route: `here: \`make\` is heavy, but stays here because ${text}`,
+      route: `Runs locally: ${text}`,
       kept_here_by: text,
       rejected,
     });
@@ -90,7 +95,7 @@ describe('the text of explain', () => {
 
   test('the text of explain begins with the place, the class and the tools', () => {
     expect(explainView(report)).toMatch(
-      /^This command runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/,
+      /^Runs on desk: the best of 2\.\n\nclass +heavy \(cargo build\)\ntools +cargo\n/,
     );
   });
 
@@ -126,12 +131,12 @@ describe('the text of explain', () => {
 
   test('the text of explain says why nothing can run it, in place of candidates', () => {
     const view = explainView({ ...nowhere('no node is called tower'), rejected: [] });
-    expect(view).toContain('runs on no node: no node is called tower.');
+    expect(view).toContain("Can't run: no node is called tower.");
     expect(view).not.toContain('candidates');
   });
 
   test("the text of explain keeps an error's list of reasons out of its first line", () => {
     const view = explainView(nowhere(noNodeText(['  desk: has no gpu'])));
-    expect(view).toMatch(/^This command runs on no node: no node can take this command\.\n\nclass/);
+    expect(view).toMatch(/^Can't run: no node can take this command\.\n\nclass/);
   });
 });

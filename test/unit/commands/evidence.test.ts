@@ -222,8 +222,8 @@ it.each([
 ])('the unknown program behind the name of `$line` is $unknown', async ({ line, unknown }) => {
   const { evidence } = await findingsOf(line);
   const here = { worksLong: false, isOverloaded: false, canRunHere: true };
-  const text = whyEvidenceIsLacking(evidence, here)?.text ?? '';
-  expect(/runs the unknown `(.*?)`/.exec(text)?.[1]).toBe(unknown);
+  const text = whyEvidenceIsLacking(evidence, here, {})?.text ?? '';
+  expect(/which runs `(.*?)`/.exec(text)?.[1]).toBe(unknown);
 });
 
 it.each(

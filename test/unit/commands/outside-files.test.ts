@@ -199,7 +199,7 @@ it.each<[string, string]>([
   ['rm -rf etc/', `it removes etc (${ETC}), outside the project`],
   ['date > dangling', 'it writes dangling (/usr/none/x), outside the project'],
   ['make -C etc', `it names etc (${ETC}), outside the project`],
-  ['chgrp staff sub', 'it changes the owner or ACL of sub, and these do not travel'],
+  ['chgrp staff sub', 'it changes the owner or ACL of sub, which meshwork does not copy'],
   ['frob /etc/new/x', 'it may change /etc/new/x, outside the project'],
   ['python x.py /etc/passwd', 'it may change /etc/passwd, outside the project'],
   ['cd /usr/share && make', 'it may change /usr/share, outside the project'],

@@ -156,7 +156,7 @@ describe('tasks', () => {
     { line: 'nx run test:report', task: 'nx report' },
   ])('`$line` has an unknown task, and leaves only by a plain `run`', async ({ line, task }) => {
     expect(await judged(line)).toEqual({
-      unasked: expect.stringContaining(`\`${task}\` is not known to be a check or a build`),
+      unasked: expect.stringContaining(`\`${task}\` might change something on this machine`),
       byRun: null,
       mayRepeat: false,
     });
@@ -182,7 +182,7 @@ describe('tasks', () => {
   ])(
     '`$line` runs $program, and stays here even under a plain `run`',
     async ({ line, program }) => {
-      const reason = expect.stringContaining(`\`${program}\` is bound`);
+      const reason = expect.stringMatching(`\`${program}\` (needs|uses) this machine`);
       expect(await judged(line)).toEqual({ unasked: reason, byRun: reason, mayRepeat: false });
     },
   );

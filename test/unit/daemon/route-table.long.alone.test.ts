@@ -3,10 +3,12 @@ import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
+import { withToolArgs } from '../../../src/mcp/results/shown-text.ts';
 import { findExecutable } from '../../../src/platform/machine/path-scan.ts';
 import type { ThreadSettings } from '../../../src/sync/thread/thread-messages.ts';
 import { DESK_PLANS, RouteDesk } from '../../fixtures/route-desk.ts';
 import { RouteProject } from '../../fixtures/route-projects.ts';
+import { routesOfSituations } from '../../fixtures/route-sentences.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
 
 // A thread would need a build, so its operations run in this process.
@@ -66,3 +68,50 @@ it.each(NAMES)(
     await expect(project.tableWith(rows)).toMatchFileSnapshot(table);
   },
 );
+
+/** A line for each kind of route, in the project of that name. */
+const EXAMPLES = [
+  { kind: 'overloaded here', name: 'vite-app', line: 'npm test' },
+  { kind: 'light', name: 'vite-app', line: 'git status' },
+  { kind: 'bound', name: 'vite-app', line: 'git commit -m x' },
+  { kind: 'server', name: 'vite-app', line: 'npm run dev' },
+  { kind: 'containers', name: 'vite-app', line: 'docker build .' },
+  { kind: 'system path', name: 'vite-app', line: 'node tool.js /etc/app.conf' },
+  { kind: 'unsent mode', name: 'vite-app', line: 'chmod 700 . && npm test' },
+  { kind: 'acting program', name: 'tauri-app', line: 'cargo tauri dev' },
+  { kind: 'bound recipe', name: 'c-make', line: 'make check-board' },
+  { kind: 'compiled build', name: 'taskfile-dotenv', line: 'task listed-app', onMacs: true },
+  { kind: 'file lock', name: 'c-make', line: 'flock /tmp/route.lock make test' },
+  { kind: 'local server', name: 'rails-socket', line: 'bundle exec rspec' },
+  { kind: 'needs own path', name: 'python-coverage', line: './check.sh report', onMacs: true },
+  { kind: 'only a name', name: 'node-server', line: 'npm run test:own' },
+  { kind: 'outside change', name: 'cmake-built', line: 'cmake -B ../build' },
+  { kind: 'outside need', name: 'c-make', line: 'make -C ../other' },
+  { kind: 'products', name: 'cmake-built', line: 'cd build && ctest', onMacs: true },
+  { kind: 'secret file', name: 'next-undecided', line: 'npx tsc --noEmit' },
+  { kind: 'secret variable', name: 'swift-and-node', line: 'swift build' },
+  { kind: 'skipped file', name: 'tauri-app', line: 'npx tauri build' },
+  { kind: 'unclear line', name: 'own-scripts', line: 'eval "$CHECK" && pytest' },
+  { kind: 'unknown path', name: 'c-make', line: 'make test > "$LOG"' },
+  { kind: 'unknown program', name: 'c-make', line: 'python3 backfill.py' },
+  { kind: 'unknown task', name: 'node-server', line: 'npm run backend' },
+];
+
+it('each kind of route has its recorded sentence: else run `npm run routes`', async () => {
+  const entries = routesOfSituations();
+  for (const [at, { kind, name, line, onMacs }] of EXAMPLES.entries()) {
+    const root = join(LOGIN.HOME, `example-${at}`, 'app');
+    const project = new RouteProject(join(TABLES, `${name}.txt`), root);
+    project.make(LOGIN.HOME);
+    const desk = new RouteDesk(DESK_PLANS[onMacs ? 1 : 0], project, LOGIN);
+    onTestFinished(() => desk.stop());
+    await desk.playPast();
+
+    const forPerson = await desk.routeOf(line);
+    const forModel = withToolArgs(await desk.routeOf(line, { from_mcp: true }));
+    const routes = [...new Set([forPerson, forModel])].join('\n');
+    entries.push(`# ${kind}: ${line}\n${routes.replaceAll(root, '~/app')}\n`);
+  }
+
+  await expect(entries.join('\n')).toMatchFileSnapshot(join(TABLES, 'SENTENCES'));
+});

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { RunReport } from '../../../src/client/run-reports.ts';
-import { staysText } from '../../../src/jobs/rules/scheduling/route-text.ts';
+import { NAMED, staysText } from '../../../src/jobs/rules/scheduling/route-text.ts';
 import { batchDocument } from '../../../src/mcp/results/batch-report.ts';
 import { entryForModels, formForModels, resultText } from '../../../src/mcp/results/short-forms.ts';
 import { outcomeOf, TERMS } from './fixtures.ts';
@@ -9,9 +9,8 @@ type Fields = Partial<RunReport>;
 
 const WARNING = '.env is not tracked and may be secret. If you are an agent, ask your user';
 const NOTICE = `ran here: ${WARNING}`;
-const stayingRoute = (although = ''): string =>
-  `here: ${staysText('make is a build tool', { text: WARNING }, although)}`;
-const SHORTENED_ROUTE = 'here: make is a build tool, but stays here because … (see notices)';
+const stayingRoute = (although = ''): string => `Runs locally: ${staysText(WARNING, although)}`;
+const SHORTENED_ROUTE = 'Runs locally: … (see notices)';
 
 const ON_DESK = { executed_on: 'desk', route: 'here: it should end soonest here' };
 const ON_TOWER = { executed_on: 'tower', route: 'tower: it should end soonest there' };
@@ -72,6 +71,10 @@ describe('the route in the short form of one command', () => {
 
   it('a route does not repeat the warning of a notice', () => {
     expect(routeOf({ route: stayingRoute(), notices: [NOTICE] })).toBe(SHORTENED_ROUTE);
+  });
+
+  it('a model that has named the node is not told so', () => {
+    expect(routeOf({ route: `Runs on tower: ${NAMED}` })).toBeUndefined();
   });
 
   it('a route keeps a warning that no notice gives', () => {

@@ -17,15 +17,23 @@ export interface ClassWithReason {
 
 export const boundBecause = (reason: string): ClassWithReason => ({ class: 'bound', reason });
 
+/** What a class means, in words that follow the name of a command. */
+export const CLASS_MEANINGS: Readonly<Record<CommandClass, string>> = {
+  heavy: 'can do long work',
+  light: 'does too little work to be worth sending',
+  bound: 'needs this machine or changes something on it',
+  other: 'is not known to do long work',
+};
+
 export const byName = (name: string, found: CommandClass): ClassWithReason => ({
   class: found,
-  reason: `\`${name}\` is ${found}, by its name`,
+  reason: `\`${name}\` ${CLASS_MEANINGS[found]}, to judge by its name`,
 });
 
 /** The class of a call such as `pnpm -r build:dev`, once its commands have been read. */
 export const KNOWN_BY_COMMANDS: ClassWithReason = {
   class: 'heavy',
-  reason: 'its task runs only known checks and builds, and so is heavy',
+  reason: 'its task runs only known checks and builds',
 };
 
 export function asksForHelpOrVersion(args: readonly CommandArg[]): boolean {
@@ -45,7 +53,7 @@ export function classByOperands(name: string, args: readonly CommandArg[]): Clas
 /** The script that activates a virtualenv only sets variables. Any other may do anything. */
 export function classOfSourced([file]: readonly CommandArg[]): ClassWithReason | null {
   if (file?.text.endsWith('/bin/activate') !== true) return null;
-  return { class: 'light', reason: 'activating a virtualenv is light' };
+  return { class: 'light', reason: 'activating a virtualenv takes no time' };
 }
 
 export const FETCHERS: ReadonlySet<string> = new Set([
@@ -86,7 +94,7 @@ const REMOTE_PATH = /^[^/\s-][^/\s]*:|^rsync:\/\//;
 
 function classOfRsync(args: readonly CommandArg[]): ClassWithReason | null {
   if (!args.some(({ text }) => REMOTE_PATH.test(text))) return null;
-  return boundBecause('`rsync` with another machine is bound');
+  return boundBecause("`rsync` reaches another machine with this one's logins");
 }
 
 /**
@@ -101,7 +109,7 @@ function classOfKill(args: readonly CommandArg[]): ClassWithReason | null {
   const targets = args.filter((arg, at) => !isSignal(arg, at));
 
   const areOwn = targets.length > 0 && targets.every(({ text }) => OWN_PROCESS.test(text));
-  return areOwn ? { class: 'light', reason: '`kill` of its own process is light' } : null;
+  return areOwn ? { class: 'light', reason: '`kill` of its own process takes no time' } : null;
 }
 
 /**
@@ -122,7 +130,7 @@ const MAY_USE_BROWSER = new Set(['vitest', 'pytest']);
  */
 function classOfBrowserTest(name: string, args: readonly CommandArg[]): ClassWithReason | null {
   if (!usesBrowser(name, args)) return null;
-  return boundBecause(`\`${name}\` needs a browser, which another node may lack`);
+  return boundBecause(`\`${name}\` needs a browser, which another node may not have`);
 }
 
 function usesBrowser(name: string, args: readonly CommandArg[]): boolean {

@@ -4,10 +4,11 @@ import {
   patternMatches,
   sortWords,
 } from '../../../settings/rules/command-pattern.ts';
+import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { literal } from '../shell/word-paths.ts';
-import { asksForHelpOrVersion, type ClassWithReason } from './class-by-operands.ts';
+import { asksForHelpOrVersion, CLASS_MEANINGS, type ClassWithReason } from './class-by-operands.ts';
 import {
   builtInPatterns,
   type ClassLists,
@@ -16,7 +17,7 @@ import {
   matchClass,
 } from './class-lists.ts';
 import { classOfScriptCall, classOfUnknownProgram, fileRunBy } from './named-work.ts';
-import { hasWatchOption, watchesAtTerminal } from './servers-and-watchers.ts';
+import { hasWatchOption, servesOrWatches, watchesAtTerminal } from './servers-and-watchers.ts';
 
 /**
  * The class of one command; null if it only runs other commands, which then decide, as with `env`.
@@ -32,7 +33,10 @@ export function classifyInvocation(
   const found = classWithoutProject(invocation, lists, isAttended);
   const pattern = found?.class === 'light' ? null : boundPatternOfProject(invocation, lists);
   if (pattern === null) return found;
-  return { class: 'bound', reason: `\`${pattern}\` is bound by .meshwork.toml` };
+  return {
+    class: 'bound',
+    reason: `\`${pattern}\` is listed under [classes] bound in .meshwork.toml`,
+  };
 }
 
 /** The project's pattern that fits a call, or the script or file that it runs; null if none does. */
@@ -77,7 +81,10 @@ function classWithoutProject(
     classByBuiltInLists(invocation, isAttended);
   const mayLeave = found?.class === 'heavy' || found?.class === 'other';
   if (!mayLeave || !hasWatchOption(invocation)) return found;
-  return { class: 'bound', reason: `\`${invocation.name} --watch\` is bound` };
+  return {
+    class: 'bound',
+    reason: `\`${invocation.name} --watch\` keeps watching this machine's files`,
+  };
 }
 
 /** A file of the project, such as `scripts/test`, is not the system's light program of its name. */
@@ -91,12 +98,15 @@ function builtInMatchOf(invocation: Invocation): ClassMatch | null {
 function classBySettings({ name, args }: Invocation, lists: ClassLists): ClassWithReason | null {
   const match = matchClass(lists.settings, name, args);
   if (match === null) return null;
-  return { class: match.class, reason: `\`${match.pattern}\` is ${match.class} by settings` };
+  return {
+    class: match.class,
+    reason: `\`${match.pattern}\` is listed under [classes] ${match.class} in config.toml`,
+  };
 }
 
 function classOfHelpOrVersion({ name, args }: Invocation): ClassWithReason | null {
   if (!asksForHelpOrVersion(args)) return null;
-  return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` is light` };
+  return { class: 'light', reason: `\`${name} ${args[0]?.text ?? ''}\` ${CLASS_MEANINGS.light}` };
 }
 
 function classByBuiltInLists(invocation: Invocation, isAttended: boolean): ClassWithReason | null {
@@ -111,14 +121,21 @@ function classByBuiltInLists(invocation: Invocation, isAttended: boolean): Class
     : null;
   if (byName !== null) return byName;
   if (match === null)
-    return { class: 'other', reason: reasonOf(invocation, invocation.name, 'is in no list') };
+    return { class: 'other', reason: reasonOf(invocation, invocation.name, CLASS_MEANINGS.other) };
 
   const { pattern } = match;
   if (isAttended && watchesAtTerminal(invocation)) {
     const reason = `\`${pattern}\` watches at a terminal, unless it is told \`run\``;
     return { class: 'bound', reason };
   }
-  return { class: match.class, reason: reasonOf(invocation, pattern, `is ${match.class}`) };
+  const meaning = match.class === 'bound' ? whyBound(invocation) : CLASS_MEANINGS[match.class];
+  return { class: match.class, reason: reasonOf(invocation, pattern, meaning) };
+}
+
+function whyBound(invocation: Invocation): string {
+  if (CONTAINER_CLIENTS.some((name) => name === invocation.name))
+    return "uses this machine's engine";
+  return servesOrWatches(invocation, {}) ? 'is a server or a watcher' : CLASS_MEANINGS.bound;
 }
 
 const reasonOf = ({ via }: Invocation, program: string, predicate: string): string =>

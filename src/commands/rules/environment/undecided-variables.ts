@@ -53,7 +53,9 @@ export function stayForVariables(
   const words = (secrets.length > 0 ? secrets : names).slice(0, NAMES_SHOWN_MAX).map(wordFor);
 
   const [what, pronoun] =
-    words.length === 1 ? ['a withheld variable', 'it'] : ['withheld variables', 'them'];
+    words.length === 1
+      ? ['a variable that is not sent', 'it']
+      : ['variables that are not sent', 'them'];
   const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
   const command = cliCommand(`secrets ${decision} ${words.join(' ')}`);
   const effect =

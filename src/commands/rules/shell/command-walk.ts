@@ -16,7 +16,7 @@ import {
   canonicalName,
   type CommandArg,
 } from '../../../settings/rules/command-pattern.ts';
-import { type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
+import { byName, type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
 import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
 import { isRunAtTopLevel, lineOfScript, type ScriptCall, scriptCallOf } from './package-scripts.ts';
@@ -534,11 +534,9 @@ class Walker implements Walk {
       return this.followScript(call, text, scope);
     }
 
-    const byName = classOfName(call.name);
-    if (byName !== 'other') {
-      const reason = `\`${call.label}\` is ${byName}, by the script's name`;
-      return this.addInvocation(argv, scope, { classByArguments: { class: byName, reason } });
-    }
+    const named = classOfName(call.name);
+    if (named !== 'other')
+      return this.addInvocation(argv, scope, { classByArguments: byName(call.label, named) });
 
     // No such script is known. A word like `jest` may then be an executable of node_modules.
     this.addInvocation(argv, scope, {

@@ -177,7 +177,11 @@ export class TrackStore {
     const mark = this.#record.markOf(id);
     const step = cliCommand(`unmark ${id}`);
     if (mark !== undefined)
-      return { kind: 'earlier run', text: `${mark} (\`${step}\` lets it go)`, step };
+      return {
+        kind: 'earlier run',
+        text: `${mark} (\`${step}\` lets it run elsewhere again)`,
+        step,
+      };
 
     if (!this.isRuleOn || !this.#record.failsHere(id)) return null;
     return { kind: 'earlier run', text: whyFailingStays(id), step };

@@ -305,11 +305,12 @@ async function lackOfEvidence(
       context.history.worksLong(command.spec.cwd, checks.command, workFormIn(command))
     : null;
 
-  return whyEvidenceIsLacking(evidence, {
+  const circumstances = {
     worksLong,
     isOverloaded: context.ownLoad().overloaded,
     canRunHere: !mayBeEarned(evidence) || (await canGatherEvidence(command, context)),
-  });
+  };
+  return whyEvidenceIsLacking(evidence, circumstances, command.spec);
 }
 
 const hasSeveralWorkers = ({ classified, projectLists }: CommandInProject): boolean =>

@@ -10,6 +10,7 @@ import {
   effectsOf,
   getsNotice,
   type ReasonToStay,
+  withHint,
 } from '../../../commands/rules/reasons-to-stay.ts';
 import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
@@ -57,9 +58,8 @@ export function chooseNodes(
   const mustLeave = hasToLeave(request, assessed) ? request.mustLeave : undefined;
   const when = whenClassLeaves({ ...request, mustLeave });
   if (when === 'never') {
-    const why = `${request.classReason}, so it stays here`;
     const nodes = isAllowed(here) ? [self] : [];
-    return chosenByRule(nodes, why, 'bound commands stay here unless a node is named');
+    return chosenByRule(nodes, request.classReason, 'gets such a command only if you name it');
   }
   if (request.mustLeave !== undefined && request.usesContainers)
     return chooseForContainers(assessed, self, request);
@@ -67,17 +67,16 @@ export function chooseNodes(
   const { choice, note = '' } = followProducts(assessed, request);
   if (choice !== undefined) return choice;
 
-  const why = `${request.classReason}, so it stays here${note}`;
   if (when === 'if it cannot run here' && isCapable(here))
-    return chosenByRule([self], why, 'light commands stay here');
+    return chosenByRule([self], request.classReason + note, 'sending it would save no time');
   if (when === 'if overloaded' && isCapable(here) && self.load?.overloaded !== true) {
-    const calm = chosenByRule([self], why, 'only heavy commands leave a calm node');
+    const noNeed = 'this machine is not overloaded';
+    const calm = chosenByRule([self], `${request.classReason}, and ${noNeed}${note}`, noNeed);
     // A reason that lies in the command itself says more, and tells how to let it go.
     if (request.reasonToStay === undefined || getsNotice(request.reasonToStay)) return calm;
     return { ...chooseCapable(assessed, self, request, note), othersStayOut: calm.othersStayOut };
   }
-  if (staysAsShort(request, here, self, expected))
-    return chooseHereAsShort(request, self, expected, note);
+  if (staysAsShort(request, here, self, expected)) return chooseHereAsShort(self, expected, note);
   return chooseCapable(assessed, self, request, note);
 }
 
@@ -112,15 +111,10 @@ function staysAsShort(
   return leavesOnlyIfWorthIt(request) && isKnownAsShort && hasCapacity(self) && isCapable(here);
 }
 
-function chooseHereAsShort(
-  request: PlacementRequest,
-  self: Candidate,
-  expected: Expectation,
-  note: string,
-): Choice {
+function chooseHereAsShort(self: Candidate, expected: Expectation, note: string): Choice {
   const usualTime = formatDuration(expected.hereS * MS_PER_SECOND);
   const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
-  const why = `${request.classReason}, but takes only about ${usualTime}, so it stays here${note}`;
+  const why = `it takes only about ${usualTime}, so sending it would save no time${note}`;
   return chosenByRule([self], why, `commands known to take less than ${limit} stay here`);
 }
 
@@ -141,8 +135,10 @@ function chooseForContainers(
   if (largest === undefined || choice.nodes.length === 1) return choice;
   const rule = `container commands of a project keep to one node, ${largest.name}`;
   const lack =
-    request.mustLeave === 'containers' ? 'lacks its tool' : 'does not meet what is required';
-  const why = `${request.classReason}, but this node ${lack}, and ${rule}`;
+    request.mustLeave === 'containers'
+      ? 'has no container engine for it'
+      : 'is not what you required';
+  const why = `this machine ${lack}, and ${rule}`;
   return chosenByRule([largest], why, rule);
 }
 
@@ -160,7 +156,7 @@ function chooseCapable(
   const keptHereBy = isUserPlaced(request) ? undefined : request.reasonToStay;
   const choose = (nodes: Choice['nodes'], explanation: Explanation, although = note): Choice => {
     if (keptHereBy === undefined) return { nodes, explanation, othersStayOut: null };
-    const why = staysText(request.classReason, keptHereBy, although);
+    const why = staysText(withHint(keptHereBy), although);
     return { nodes, explanation: byRule(why), othersStayOut: null, keptHereBy };
   };
   if (capable.length > 0) return choose(capable, { kind: 'capable', note });
@@ -172,7 +168,7 @@ function chooseCapable(
   if (here === undefined || here.exclusions.length > 0 || belongsToEngine)
     return choose([], { kind: 'capable', note });
 
-  const lack = objectionText('this node', here.missingTools);
+  const lack = objectionText('this machine', here.missingTools);
   return choose([self], { kind: 'last resort', lack, note }, `, although ${lack}`);
 }
 
@@ -182,11 +178,11 @@ function chooseCapable(
  */
 function followProducts(
   assessed: readonly Assessment[],
-  { jobClass, classReason, workspace, reasonToStay }: PlacementRequest,
+  { jobClass, workspace, reasonToStay }: PlacementRequest,
 ): { readonly choice?: Choice; readonly note?: string } {
   const products = workspace?.productsAt ?? null;
   if (products === null || jobClass === 'light') return {};
-  const productsText = `the project's newest products (${products.what})`;
+  const productsText = `the project's newest generated files (${products.what})`;
   const holder = assessed.find(({ node }) => node.id === products.node);
   if (holder === undefined)
     return { note: `, although ${productsText} are on a node that is not known here any more` };
@@ -202,7 +198,7 @@ function followProducts(
     return { note: `, although ${productsText} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${productsText} are on ${name}`);
-  const explanation = byRule(`${classReason}, and goes where ${productsText} are`);
+  const explanation = byRule(`${productsText} are there`);
   return { choice: { nodes: [holder.node], explanation, othersStayOut } };
 }
 

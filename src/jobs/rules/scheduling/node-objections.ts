@@ -117,7 +117,9 @@ function routingReasons(
   if (reasons.length > 0 || request.requires.os === 'any') return reasons;
 
   const why = request.workspace?.whyBuildsInVain(node.id) ?? null;
-  return why === null ? [] : [reasonOf('other', `${why}, so what it builds could not come home`)];
+  return why === null
+    ? []
+    : [reasonOf('other', `${why}, so what it builds could not be used here`)];
 }
 
 /** The reasons against sending the project's files to the node. This node has them already. */
@@ -172,7 +174,7 @@ function imagesReasons(
   return [
     predicateOf(
       'products',
-      `lacks the project's images, which are on ${holderName}: name it to build them there, too`,
+      `does not have the project's images, which are on ${holderName}: name it to build them there, too`,
     ),
   ];
 }

@@ -23,7 +23,7 @@ import {
 import { handicapOf, rank, type Scored } from './ranking.ts';
 import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
-import { noNodeText } from './route-text.ts';
+import { NAMED, noNodeText, routeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
 import { loadBeforeRun, type RunLoad } from './run-load.ts';
 import { findTimingRun } from './timing-runs.ts';
@@ -87,7 +87,7 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   const { target } = request;
   if (target.kind === 'node') return placeOnNamed(target.node, self, request, context);
   if (target.kind === 'local')
-    return placeOn(self, self, request, context, 'this node was asked for');
+    return placeOn(self, self, request, context, 'you asked for this machine');
   return placeAutomatically(self, request, context);
 }
 
@@ -111,7 +111,7 @@ function placeOnNamed(
     return { kind: 'impossible', code, message, rejected: [] };
   }
   const node = found.value;
-  if ('facts' in node) return placeOn(node, self, request, context, `${node.name} was named`);
+  if ('facts' in node) return placeOn(node, self, request, context, NAMED);
   const rejected = [unseenRejection(node)];
   const message = impossibleMessage(rejected, self.id);
   return { kind: 'impossible', code: codeOf(UNSEEN_REASONS, node), message, rejected };
@@ -132,7 +132,10 @@ function placeOn(
   const others = context.nodes
     .filter((other) => other.id !== node.id)
     .map((other) =>
-      whyNotChosen(assessNode(other, self, request, context), reasonOf('other', why)),
+      whyNotChosen(
+        assessNode(other, self, request, context),
+        reasonOf('other', `you chose ${node.name}`),
+      ),
     );
   if (reasons.length > 0) {
     const refused = rejection(node, reasons);
@@ -304,7 +307,7 @@ function toRankedCandidates(
   };
   return scored.map((item) => {
     const { node, score } = item;
-    const route = `${node.isSelf ? 'here' : node.name}: ${sentenceFor(item)}`;
+    const route = routeText(node, sentenceFor(item));
     const versions = node.isSelf ? { tools: {} } : versionsAt(node);
     const load = loadBeforeRun(node, expected.history.coreUse);
     const handicap = handicapOf(item, scored[0] ?? item, expected);

@@ -26,6 +26,7 @@ const NEARLY_OUT_OF_MEMORY_PERCENT = 90;
 const AMPLE_MEMORY_BYTES = 4 * GIB;
 /** Ties are resolved only for this many top ranks, since no job asks more nodes in one go. */
 const TIE_PLACES_MAX = 8;
+const KEPT_FREE = 'is spared by its setting keep_free';
 
 /**
  * Sorts nodes, the best first. Nodes without a free slot come last, because they would refuse. Just
@@ -88,12 +89,10 @@ export function handicapOf(item: Scored, chosen: Scored, expected: Expectation):
   if (tier === tierOf(chosen, expected)) {
     if (!isOverloaded(item)) return null;
     if (!isOverloaded(chosen)) return 'is overloaded';
-    return wantsToBeSpared(item.node) && !wantsToBeSpared(chosen.node) ? 'is kept free' : null;
+    return wantsToBeSpared(item.node) && !wantsToBeSpared(chosen.node) ? KEPT_FREE : null;
   }
   if (tier === 2 && item.score.usableMemoryBytes === null) return 'has no free slot';
-  return tier === 1 && item.node.load?.keep_free === 'always'
-    ? 'is kept free'
-    : 'is short of memory';
+  return tier === 1 && item.node.load?.keep_free === 'always' ? KEPT_FREE : 'is short of memory';
 }
 
 export const takenShare = ({ node }: Scored): number =>

@@ -1,9 +1,10 @@
-// Words a job's `route`: the one sentence that tells the user why it runs where it does. It names
+// Words a job's `route`: what tells the user why it runs where it does. It names
 // the cause against each node that is left out. `explain` lists all their other reasons.
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
-import type { Rejection } from './candidate.ts';
+import type { Candidate, Rejection } from './candidate.ts';
 
 const NODES_NAMED_MAX = 3;
+export const NAMED = 'you named that node';
 export const NO_NODE = 'no node can take this command';
 
 /**
@@ -52,29 +53,24 @@ const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
  * @param although is empty, or says what speaks against staying. It follows the cause, before any
  *   remedy
  */
-export function staysText(
-  classReason: string,
-  { text }: { readonly text: string },
-  although: string,
-): string {
+export function staysText(text: string, although: string): string {
   const cause = firstSentenceOf(text);
-  return `${classReason}, but stays here because ${cause}${although}${text.slice(cause.length)}`;
+  return `${cause}${although}${text.slice(cause.length)}`;
 }
 
-/** Takes the node's name off a route, which always has the form `PLACE: SENTENCE`. */
-export const sentenceOf = (route: string): string => route.replace(/^[\w.-]+: /, '');
+type Place = Pick<Candidate, 'isSelf' | 'name'>;
+
+export const routeText = ({ isSelf, name }: Place, why: string): string =>
+  `Runs ${isSelf ? 'locally' : `on ${name}`}: ${why}`;
+
+/** Takes the place off a route, which in every release has the form `PLACE: SENTENCE`. */
+export const sentenceOf = (route: string): string => route.replace(/^[\w. -]+: /, '');
 
 /** The error text that takes the place of a route if no node can take the job. */
 export const noNodeText = (linesOfNodes: readonly string[]): string =>
   `${NO_NODE}, so nothing ran:\n${linesOfNodes.join('\n')}`;
 
-export const calledInRoute = ({
-  isSelf,
-  name,
-}: {
-  readonly isSelf: boolean;
-  readonly name: string;
-}): string => (isSelf ? 'this node' : name);
+export const calledInRoute = ({ isSelf, name }: Place): string => (isSelf ? 'this machine' : name);
 
 /**
  * The one cause that a route gives against a node: its first reason, or all the programs that it

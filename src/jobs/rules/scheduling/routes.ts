@@ -30,25 +30,21 @@ const RIVALS_NAMED_MAX = 2;
  *   there
  */
 export function routeSentences(findings: Findings): (item: Scored) => string {
-  const { request, choice } = findings;
+  const { choice } = findings;
   const { explanation } = choice;
   if (explanation.kind === 'rule') return () => explanation.why;
 
-  const hasProductsNote = explanation.note !== '';
-  const leftOut = whyLeftOut(findings, hasProductsNote);
-  if (explanation.kind === 'last resort') {
-    const cause = leftOut === '' ? 'no other node can take it' : leftOut;
-    return () =>
-      `${request.classReason}, and runs here although ${explanation.lack}, since ${cause}${explanation.note}`;
-  }
-  const start = `${request.classReason}, ${request.jobClass === 'bound' ? 'but' : 'and'}`;
+  const { note } = explanation;
+  const leftOut = whyLeftOut(findings, note !== '');
   if (choice.nodes.length > 1) {
-    const end = (leftOut === '' ? '' : `, while ${leftOut}`) + explanation.note;
-    return (item) => `${start} ${whyPreferred(item, findings)}${end}`;
+    const others = leftOut === '' ? '' : `, while ${leftOut}`;
+    return (item) => `${whyPreferred(item, findings)}${others}${note}`;
   }
-  if (leftOut === '' && !hasProductsNote) return () => `${start} the mesh has no other node`;
-  const end = (leftOut === '' ? '' : `, since ${leftOut}`) + explanation.note;
-  return ({ node }) => `${start} only ${calledInRoute(node)} can take it${end}`;
+  const since = (leftOut === '' ? '' : `, since ${leftOut}`) + note;
+  if (explanation.kind === 'last resort')
+    return () => `${explanation.lack}, but no other node can take it${since}`;
+  if (since === '') return () => 'the mesh has no other node';
+  return ({ node }) => `${node.isSelf ? 'no other node' : `only ${node.name}`} can take it${since}`;
 }
 
 /**
@@ -84,12 +80,12 @@ function whyPreferred(item: Scored, findings: Findings): string {
   const place = item.node.isSelf ? 'here' : 'there';
   const [best] = ranked;
   if (best !== undefined && best !== item)
-    return `runs ${place} since ${calledInRoute(best.node)}, the first choice, could not start it at once`;
+    return `${calledInRoute(best.node)}, the first choice, could not start it at once`;
   if (timing !== null)
-    return `runs ${place} since it is short, and will show how fast ${timing.of.node.name} is by now`;
+    return `meshwork uses this short command to compare the speed of ${timing.of.node.name} with this machine's`;
   const [withoutCopy] = missingCopies;
   if (withoutCopy !== undefined)
-    return `runs here since ${withoutCopy.node.name}, which would be faster, has no copy of the project yet`;
+    return `${withoutCopy.node.name}, which would be faster, has no copy of the project yet`;
   // This node is named even if its estimate is worse, since some commands leave it only because it
   // is overloaded.
   const rivals = ranked.filter(
@@ -99,13 +95,12 @@ function whyPreferred(item: Scored, findings: Findings): string {
     const handicap = handicapOf(other, item, expected);
     return handicap === null ? [] : [`${calledInRoute(other.node)} ${handicap}`];
   });
-  if (handicaps.length > 0)
-    return `runs ${place} since ${listText(handicaps.slice(0, RIVALS_NAMED_MAX))}`;
+  if (handicaps.length > 0) return listText(handicaps.slice(0, RIVALS_NAMED_MAX));
 
   const ofAll = `of the ${choice.nodes.length} nodes that can take it`;
   const sooner = rivals.find((other) => other.score.finishS < item.score.finishS);
-  if (sooner === undefined) return `should end soonest ${place}, ${ofAll}`;
+  if (sooner === undefined) return `it should finish soonest ${place}, ${ofAll}`;
   const hasMoreSlots = takenShare(item) < takenShare(sooner);
   const tie = hasMoreSlots ? `, and more of the slots are free ${place}` : '';
-  return `should end about as soon ${place} as on any ${ofAll}${tie}`;
+  return `it should finish about as soon ${place} as on any ${ofAll}${tie}`;
 }

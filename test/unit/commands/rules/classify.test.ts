@@ -212,13 +212,13 @@ describe('package scripts', () => {
 });
 
 it.each([
-  { line: 'npm test', reason: '`npm test` runs `vitest run`, which is heavy' },
-  { line: 'cargo test', reason: '`cargo test` is heavy' },
+  { line: 'npm test', reason: '`npm test` runs `vitest run`, which can do long work' },
+  { line: 'cargo test', reason: '`cargo test` can do long work' },
   {
     line: 'npx playwright test',
-    reason: '`playwright` needs a browser, which another node may lack',
+    reason: '`playwright` needs a browser, which another node may not have',
   },
-  { line: 'frob x', reason: '`frob` is in no list' },
+  { line: 'frob x', reason: '`frob` is not known to do long work' },
 ])('the class of $line comes with its reason', ({ line, reason }) => {
   expect(ofLine(line).reason).toBe(reason);
 });
@@ -260,7 +260,7 @@ describe('settings', () => {
   it('the settings of classes decide about a package script without looking into it', () => {
     expect(ofLine('npm run dev', withSettings({ heavy: ['npm run dev'] }))).toMatchObject({
       class: 'heavy',
-      reason: '`npm run dev` is heavy by settings',
+      reason: '`npm run dev` is listed under [classes] heavy in config.toml',
     });
   });
 

@@ -83,7 +83,7 @@ test('a bound command is not said to lack its project elsewhere, as that would g
   );
   expect(rejected.find(({ name }) => name === 'beta')?.reasons).toEqual([
     denied,
-    expect.objectContaining({ text: 'bound commands stay here unless a node is named' }),
+    expect.objectContaining({ text: 'gets such a command only if you name it' }),
   ]);
 });
 

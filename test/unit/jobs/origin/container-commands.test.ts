@@ -273,13 +273,19 @@ describe('a command that calls docker', () => {
   );
 
   it.each([
-    { line: 'make tag', cause: '`git` is bound' },
-    { line: 'make show', cause: '`open` is bound' },
-    { line: 'make deploy', cause: '`make deploy*` is bound' },
+    { line: 'make tag', cause: '`git` needs this machine or changes something on it' },
+    { line: 'make show', cause: '`open` needs this machine or changes something on it' },
+    { line: 'make deploy', cause: '`make deploy*` needs this machine or changes something on it' },
     { line: 'make check-outside', cause: '~/report.txt' },
-    { line: 'docker build . && git push', cause: '`git` is bound' },
-    { line: 'docker compose up -d && psql app', cause: '`psql` is bound' },
-    { line: 'sudo docker ps', cause: '`sudo` is bound' },
+    {
+      line: 'docker build . && git push',
+      cause: '`git` needs this machine or changes something on it',
+    },
+    {
+      line: 'docker compose up -d && psql app',
+      cause: '`psql` needs this machine or changes something on it',
+    },
+    { line: 'sudo docker ps', cause: '`sudo` needs this machine or changes something on it' },
   ])('`$line` stays, and names $cause', async ({ line, cause }) => {
     const { mustLeave, classReason, reasonToStay } = await placementOf(line);
 

@@ -278,7 +278,9 @@ it.each([
 ])('`$line` stays for what it runs if its project binds "$bound"', async ({ bound, line }) => {
   setClasses({ bound: [bound] });
   const { classified, tasks } = await newNode().examine(line);
-  expect(tasks?.bound?.reason ?? classified.reason).toContain('is bound by .meshwork.toml');
+  expect(tasks?.bound?.reason ?? classified.reason).toContain(
+    'is listed under [classes] bound in .meshwork.toml',
+  );
 });
 
 it.each([

@@ -28,7 +28,7 @@ test.each([
   'chmod 700 ~/app/',
   'chmod +x .git/hooks/pre-commit',
 ])('`%s` changes a mode that does not travel', (line) =>
-  expect(whyHere(line)).toContain('do not travel'),
+  expect(whyHere(line)).toContain('are not copied'),
 );
 
 test.each([

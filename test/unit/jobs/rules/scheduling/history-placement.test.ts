@@ -31,7 +31,7 @@ const why = (placement: Placement, name: string): string | undefined =>
   placement.rejected.find((node) => node.name === name)?.reasons[0]?.text;
 
 const FULL = { load: { slots_free: 0, jobs_running: 4 } };
-const HEAVY = { jobClass: 'heavy', classReason: '`make` is heavy' } as const;
+const HEAVY = { jobClass: 'heavy', classReason: '`make` can do long work' } as const;
 
 describe('a command that is known to be short', () => {
   const nodes = [
@@ -43,7 +43,7 @@ describe('a command that is known to be short', () => {
     const placement = decide({ ...HEAVY, target: { kind: 'bash' } }, nodes, { durationS: 0.3 });
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toBe(
-      'here: `make` is heavy, but takes only about 300 ms, so it stays here',
+      'Runs locally: it takes only about 300 ms, so sending it would save no time',
     );
     expect(why(placement, 'beta')).toBe('commands known to take less than 1.0 s stay here');
     expect(placement).toMatchObject({ expected: { hereS: 0.3, source: 'history' } });
@@ -99,7 +99,7 @@ describe('the score', () => {
   test('the score counts with the known duration', () => {
     const placement = decide(any, nodes, { durationS: 125, slowness: { slow: 4, quick: 1 } });
     expect(route(placement)).toBe(
-      'quick: `make` is heavy, and should end soonest there, of the 3 nodes that can take it',
+      'Runs on quick: it should finish soonest there, of the 3 nodes that can take it',
     );
     const ordered = placement.kind === 'candidates' ? placement.ordered : [];
     const slow = ordered.find(({ name }) => name === 'slow')?.score;
@@ -131,7 +131,7 @@ test('the route says why a much sooner node has yielded, also to another overloa
   ];
   const known = { durationS: 100, slowness: { spared: 0.1, busy: 0.5 } };
   expect(route(decide(HEAVY, nodes, known))).toBe(
-    'busy: `make` is heavy, and runs there since spared is kept free',
+    'Runs on busy: spared is spared by its setting keep_free',
   );
 });
 

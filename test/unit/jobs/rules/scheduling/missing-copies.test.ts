@@ -40,7 +40,7 @@ function placed({ hereS = 8, slownessThere = 0.5, others, workspace, asked, term
 
 test('the route says that a command stays here because a node that is twice as fast has no copy', () => {
   expect(placed().route).toBe(
-    'here: `make` is heavy, and runs here since beta, which would be faster, has no copy of the project yet',
+    'Runs locally: beta, which would be faster, has no copy of the project yet',
   );
 });
 

@@ -94,7 +94,7 @@ export function request(
 ): PlacementRequest {
   return {
     jobClass: 'heavy',
-    classReason: '`make` is heavy',
+    classReason: '`make` can do long work',
     target: { kind: 'bash' },
     tools: ['make'],
     toolsHere: [],

@@ -27,7 +27,7 @@ describe('one job', () => {
       queueMs: 0,
       dispatchMs: 30,
       automatic: true,
-      route: expect.stringMatching(/^beta: `make` is heavy, and only beta can take it, since /),
+      route: expect.stringMatching(/^Runs on beta: only beta can take it, since /),
       place: { name: 'beta', cwd: '/there', instance: 'i', lease: LEASE },
       ended: { outcome: { kind: 'exited', code: 3 } },
     });

@@ -49,17 +49,20 @@ describe('classes and targets', () => {
     for (const jobClass of ['bound', 'light', 'other', 'heavy'] as const) {
       const placement = decide({ jobClass, target: { kind: 'node', node: 'beta' } }, nodes);
       expect(names(placement)).toEqual(['beta']);
-      expect(placement).toMatchObject({ route: 'beta: beta was named' });
+      expect(placement).toMatchObject({ route: 'Runs on beta: you named that node' });
       expect(reasons(placement, 'gamma')).toEqual(['other']);
     }
   });
 
   test('the placement of a bound command gives the reason for every node', () => {
-    const placement = decide({ jobClass: 'bound', classReason: '`git push` is bound' }, nodes);
-    expect(route(placement)).toBe('here: `git push` is bound, so it stays here');
+    const placement = decide(
+      { jobClass: 'bound', classReason: '`git push` needs this machine' },
+      nodes,
+    );
+    expect(route(placement)).toBe('Runs locally: `git push` needs this machine');
     expect(placement.rejected.map(({ reasons: why }) => why[0]?.text)).toEqual([
-      'bound commands stay here unless a node is named',
-      'bound commands stay here unless a node is named',
+      'gets such a command only if you name it',
+      'gets such a command only if you name it',
     ]);
   });
 
@@ -189,9 +192,7 @@ describe('the same platform', () => {
       self(),
       candidate('mac', { facts: { os: 'darwin', tools: {} } }),
     ]);
-    expect(route(placement)).toBe(
-      'here: `make` is heavy, and only this node can take it, since mac has no make',
-    );
+    expect(route(placement)).toBe('Runs locally: no other node can take it, since mac has no make');
     expect(reasons(placement, 'mac')).toEqual(['tool_missing', 'os']);
   });
 
@@ -270,7 +271,7 @@ describe('own tools', () => {
     const placement = decide({ tools: ['cargo'] }, nodes);
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toContain(
-      'runs here although this node has no cargo, since beta has no cargo',
+      'this machine has no cargo, but no other node can take it, since beta has no cargo',
     );
     expect(names(decide({ tools: ['cargo'], target: { kind: 'local' } }, nodes))).toEqual(['here']);
   });
@@ -413,14 +414,14 @@ describe('the route names what has decided', () => {
     [[self()], 'the mesh has no other node'],
     [
       [self(), candidate('beta', bare)],
-      'only this node can take it, since beta has no make and no git',
+      'no other node can take it, since beta has no make and no git',
     ],
     [
       [self(bare), candidate('beta')],
-      'only beta can take it, since this node has no make and no git',
+      'only beta can take it, since this machine has no make and no git',
     ],
-    [[self(), candidate('beta', gone)], 'only this node can take it, since beta is unreachable'],
-    [[self(full), candidate('beta')], 'runs there since this node has no free slot'],
+    [[self(), candidate('beta', gone)], 'no other node can take it, since beta is unreachable'],
+    [[self(full), candidate('beta')], 'this machine has no free slot'],
     [
       [
         self({ facts: { cores: 1 } }),
@@ -429,26 +430,26 @@ describe('the route names what has decided', () => {
           load: { overloaded: true, keep_free: 'when_overloaded' },
         }),
       ],
-      'runs here since beta is overloaded',
+      'beta is overloaded',
     ],
     [
       [self({ load: { keep_free: 'always' } }), candidate('beta')],
-      'runs there since this node is kept free',
+      'this machine is spared by its setting keep_free',
     ],
     [
       [
         self({ facts: { cores: 32 } }),
         candidate('beta', { facts: { cores: 40 }, load: { slots_free: 3 } }),
       ],
-      'should end about as soon here as on any of the 2 nodes that can take it, and more of the slots are free here',
+      'it should finish about as soon here as on any of the 2 nodes that can take it, and more of the slots are free here',
     ],
     [
       [self(), ...['a', 'b', 'c', 'd'].map((name) => candidate(name, gone))],
-      'only this node can take it, since a is unreachable, b is unreachable, c is unreachable, and 1 more is left out',
+      'no other node can take it, since a is unreachable, b is unreachable, c is unreachable, and 1 more is left out',
     ],
   ])('the route names what has decided in one sentence: %#', (nodes, end) => {
-    const sentence = route(decide({ tools: ['make', 'git'] }, nodes)).replace(/^\w+: /, '');
-    expect(sentence).toBe(`\`make\` is heavy, and ${end}`);
+    const sentence = route(decide({ tools: ['make', 'git'] }, nodes)).replace(/^[\w ]+: /, '');
+    expect(sentence).toBe(end);
   });
 
   test('the route does not call a node the best that is only the second choice', () => {
@@ -456,12 +457,10 @@ describe('the route names what has decided', () => {
     expect(placement).toMatchObject({
       ordered: [
         {
-          route:
-            'beta: `make` is heavy, and should end soonest there, of the 2 nodes that can take it',
+          route: 'Runs on beta: it should finish soonest there, of the 2 nodes that can take it',
         },
         {
-          route:
-            'here: `make` is heavy, and runs here since beta, the first choice, could not start it at once',
+          route: 'Runs locally: beta, the first choice, could not start it at once',
         },
       ],
     });
@@ -482,7 +481,7 @@ describe('nodes that have refused', () => {
     const placement = refusedBy('beta');
     expect(names(placement)).toEqual(['gamma', 'here']);
     expect(route(placement)).toContain(
-      'since this node is overloaded, while beta has other files in /work',
+      'this machine is overloaded, while beta has other files in /work',
     );
   });
 

@@ -172,7 +172,7 @@ describe('what can not bring its products home', () => {
     const { nodes, text } = decide({}, inVain);
     expect(nodes).toEqual(['here']);
     expect(text).toContain(
-      'laptop has the project at another path, so what it builds could not come home',
+      'laptop has the project at another path, so what it builds could not be used here',
     );
   });
 

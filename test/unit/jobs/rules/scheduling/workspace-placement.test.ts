@@ -141,9 +141,7 @@ describe('what keeps a command here', () => {
     (kind) => {
       const placement = decide({ reasonToStay }, nodes, { target: { kind } });
       expect(names(placement)).toEqual(['here']);
-      expect(route(placement)).toBe(
-        `here: \`make\` is heavy, but stays here because ${reasonToStay.text}`,
-      );
+      expect(route(placement)).toBe(`Runs locally: ${reasonToStay.text}`);
       expect(reasons(placement, 'beta')).toEqual(['secrets']);
       expect(reasons(placement, 'gamma')).toEqual(['secrets']);
     },
@@ -155,7 +153,7 @@ describe('what keeps a command here', () => {
       text: 'the project is too large. Leave out data',
     } as const;
     expect(route(decide({ reasonToStay: large }, nodes, { tools: ['cargo'] }))).toBe(
-      'here: `make` is heavy, but stays here because the project is too large, although this node has no cargo. Leave out data',
+      'Runs locally: the project is too large, although this machine has no cargo. Leave out data',
     );
   });
 
@@ -300,7 +298,7 @@ describe('the newest products', () => {
     const placement = decide({ productsAt }, nodes, { jobClass, target: { kind } });
     expect(names(placement)).toEqual(['beta']);
     expect(route(placement)).toBe(
-      "beta: `make` is heavy, and goes where the project's newest products (build/) are",
+      "Runs on beta: the project's newest generated files (build/) are there",
     );
     expect(reasons(placement, 'here')).toEqual(['products']);
     expect(reasons(placement, 'gamma')).toEqual(['products']);
@@ -327,7 +325,7 @@ describe('the newest products', () => {
       const placement = decide({ productsAt }, [self(), beta, candidate('gamma')]);
       expect(names(placement).sort()).toEqual(['gamma', 'here']);
       expect(route(placement)).toContain(
-        "the project's newest products (build/) are on beta, which ",
+        "the project's newest generated files (build/) are on beta, which ",
       );
       expect(route(placement)).toContain(why);
     },
@@ -337,7 +335,7 @@ describe('the newest products', () => {
     const placement = decide({ productsAt }, [self(), candidate('gamma')], { jobClass: 'other' });
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toContain(
-      'products (build/) are on a node that is not known here any more',
+      'generated files (build/) are on a node that is not known here any more',
     );
   });
 
