@@ -226,19 +226,19 @@ describe('after one run here', () => {
     });
   });
 
-  it.each(['node render.js', 'node render.js && node --test'])(
-    '`%s` stays on a calm machine, whatever it has earned',
-    async (command) => {
-      await afterOneRun();
-      onTestFinished(() => setLoad(OVERLOADED, 'overloaded'));
-      await setLoad({ cpu_percent: 1 }, 'healthy');
+  it.each([
+    ['node render.js', 'this machine is not overloaded'],
+    ['node render.js && node --test', MIGHT_CHANGE],
+  ])('`%s` stays on a calm machine, whatever it has earned', async (command, rule) => {
+    await afterOneRun();
+    onTestFinished(() => setLoad(OVERLOADED, 'overloaded'));
+    await setLoad({ cpu_percent: 1 }, 'healthy');
 
-      expect(await explain(command)).toMatchObject({
-        would_run_on: 'desk',
-        route: expect.stringContaining('is not known to be a check or a build'),
-      });
-    },
-  );
+    expect(await explain(command)).toMatchObject({
+      would_run_on: 'desk',
+      route: expect.stringContaining(rule),
+    });
+  });
 
   it('`doctor` names the rule that keeps a long command here, and the setting that lets it go', async () => {
     await afterOneRun();
