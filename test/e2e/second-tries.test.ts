@@ -344,6 +344,23 @@ describe('a check that fails alike on both machines', () => {
     expect(await made.call('make check')).toMatchObject({ return_code: 0 });
   });
 
+  it('a package script of one step earns the trust from an alike failure', async () => {
+    const made = project(FAILS, { 'package.json': '{"scripts": {"test": "node check.cjs"}}' });
+    await made.call('npm test');
+    await made.call('npm test');
+    expect(made.ran()).toEqual(['tower', 'desk', 'tower']);
+  });
+
+  it('after an alike failure, one that names an unsent secret gets its second try', async () => {
+    const needsKey = "if (!process.env.API_TOKEN) { console.log('no API_TOKEN'); fail(); }";
+    const { cwd } = project(`if (!fs.existsSync('fixed')) ${FAILS} ${needsKey}`);
+    const check = () =>
+      desk.run(['run', '--', 'make check'], { cwd, env: { ...env, API_TOKEN: 'x' } });
+    await check();
+    writeTree(cwd, { fixed: '' });
+    expect((await check()).code).toBe(0);
+  });
+
   it('the trust from an alike failure ends with a changed lockfile', async () => {
     const made = project(FAILS, { 'Cargo.lock': 'one' });
     await made.call('make check');
@@ -354,6 +371,12 @@ describe('a check that fails alike on both machines', () => {
 
   it.each([
     { what: 'a build', line: 'make build', program: FAILS, files: BUILDS },
+    {
+      what: 'a check whose later steps may not have run',
+      line: 'make check',
+      program: FAILS,
+      files: { Makefile: 'check:\n\t@node check.cjs\n\t@node --test\n' },
+    },
     { what: 'a check behind a short tail', line: 'make check 2>&1 | tail -3', program: FAILS },
     {
       what: 'a check with a sign of lack',
@@ -405,6 +428,17 @@ describe('a part of a line that a node has passed', () => {
     const made = await afterGreenSuite(`if (node === 'tower' && fs.existsSync('red')) ${fails}`);
     const { code, stdout } = await desk.run(['run', '--', PART], made.options);
     expect({ code, stdout: stdout.toString() }).toEqual({ code: 0, stdout: 'on desk\n' });
+  });
+
+  it('a part whose module is missing on both machines is offloaded again once that is written', async () => {
+    const missing = `{ console.log("No module named 'calc'"); fail(); }`;
+    const made = await afterGreenSuite(
+      `if (fs.existsSync('red') && !fs.existsSync('calc.py')) ${missing}`,
+    );
+    await made.call(PART);
+    writeTree(made.cwd, { 'calc.py': '' });
+    await made.call(PART);
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'tower']);
   });
 
   it('a part that goes on in the background gets its second try, since its output is not read', async () => {
@@ -985,7 +1019,7 @@ describe('second_try = "if_lacking"', () => {
 
   it('with "if_lacking", one line says where a red check ran', async () => {
     expect(await project('fail();').call('make check')).toMatchObject({
-      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*use --local$/)],
+      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*use auto_route=false/)],
     });
   });
 

@@ -139,6 +139,8 @@ export interface ActiveJob {
   firstTry: FirstTry | null;
   /** The first try and then the second, if they are to be compared. The last is the present attempt. */
   watchedTries?: readonly WatchedTry[];
+  /** Its first try would have counted but for a missing module, which may not be written yet. */
+  mayAwaitOwnModule?: boolean;
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */

@@ -39,7 +39,8 @@ export function watchTry(
 function mayEarnTrust({ track }: SharedState, active: ActiveJob, { node }: AttemptPlace): boolean {
   const { spec, prepared, firstTry } = active;
   if (firstTry?.trust !== null || spec.terminal !== null || !track.trustsBeyondPasses) return false;
-  if (prepared?.isRunToCheck !== true) return false;
+  // A linter that fails alike says nothing of the tests behind it.
+  if (prepared?.isRunToCheck !== true || prepared.hasSeveralSteps === true) return false;
   return !track.hasFailedAlikeOn(trackedSpecOf(spec, prepared.checks), node, prepared.lockfiles);
 }
 

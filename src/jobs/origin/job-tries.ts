@@ -47,6 +47,7 @@ import {
   isFromEarlierDaemon,
   isTakenOver,
   newScheduledStage,
+  scheduledStageOf,
 } from './active-job.ts';
 import { firstTryIfAlike } from './compared-tries.ts';
 import type { EndedResult } from './groups.ts';
@@ -155,6 +156,9 @@ function reasonToTrust(
  */
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
   const trust = active.streams === null ? null : active.firstTry?.trust;
+  // Only a pass shows that the check can do without a secret.
+  const namesSecret = scheduledStageOf(active)?.sentEnvironment?.namesSecret?.() === true;
+  if (trust?.reason === 'alike' && namesSecret) return null;
   return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
 }
 
@@ -361,6 +365,9 @@ function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
 export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
+  const trust = active.firstTry?.trust;
+  active.mayAwaitOwnModule =
+    trust != null && trust.reason !== 'alike' && trust.signsOfLack.areOnlyOfModules;
   endFirstTry(active);
   streams?.dropAttempt();
 
@@ -457,6 +464,7 @@ export function learnFromTries(
       return [wrongFailureText(failed)];
     case 'fails here too': {
       if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
+      if (active.mayAwaitOwnModule === true) return [noVerdictText(failed)];
       const alike = firstTryIfAlike(active, failed, outcome);
       if (alike === null) {
         track.noteFailureHere(tracked);

@@ -77,6 +77,8 @@ export interface SentEnvironment {
   readonly notices: (job: { readonly hasFailed: boolean }) => readonly string[];
   /** Searches a chunk of the command's output for the names of withheld variables. */
   readonly onOutput?: (bytes: Uint8Array) => void;
+  /** Whether the command or its output so far names a secret that was withheld. */
+  readonly namesSecret?: () => boolean;
   /** Searches the project's sources for those names. */
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The variables that name no path in the project, and so are the same on every node. */
@@ -220,7 +222,7 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     root: string,
     filtered: PassedOn,
-  ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
+  ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'namesSecret' | 'searchProject'> {
     const { job, spec } = submitted;
     const { command, batch } = spec;
     // The notices of a failed command name more variables, and this one may yet fail.
@@ -237,6 +239,7 @@ export class EnvironmentFilter {
         return notices.filter((notice) => notice === repeated || due.includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
+      namesSecret: () => filtered.secrets.some(mentions.has),
       searchProject: async (hasFailed) => {
         if (filtered.secrets.length > 0) {
           const inUse = await this.#undecidedInUse(submitted, [root]);

@@ -13,7 +13,7 @@ import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { isRunToBuild } from '../../../commands/rules/purpose.ts';
+import { hasSeveralSteps, isRunToBuild } from '../../../commands/rules/purpose.ts';
 import {
   effectsOf,
   firstReason,
@@ -61,6 +61,7 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
+  readonly hasSeveralSteps?: boolean;
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
@@ -127,7 +128,10 @@ export async function prepareJob(
     ...sentContext,
     ...(command.mayRunTwice && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
-    ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
+    ...(command.classified.purpose === 'check' && {
+      isRunToCheck: true,
+      hasSeveralSteps: hasSeveralSteps(command.caller.calls, command.projectLists),
+    }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(harmlessVariables.length > 0 && { harmlessVariables }),
     ...(command.states.length > 0 && { states: command.states }),

@@ -28,15 +28,15 @@ const MISSING_NODE_PACKAGE =
 const MISSING_LIBRARY = /cannot open shared object file|Library not loaded: |' \(no such file[,)]/;
 const MISSING_PYTEST_PLUGIN = /fixture '\w+' not found/;
 
-const SIGNS = [
+const OTHER_SIGNS = [
   MISSING_PROGRAM,
   REFUSED_CONNECTION,
-  MISSING_PYTHON_MODULE,
   OLDER_PYTHON_PACKAGE,
-  MISSING_NODE_PACKAGE,
   MISSING_LIBRARY,
   MISSING_PYTEST_PLUGIN,
 ];
+/** A test that is written before its module prints these, too. */
+const SIGNS_OF_MODULES = [MISSING_PYTHON_MODULE, MISSING_NODE_PACKAGE];
 
 /** Pytest shortens the lines of its summary, and behind `tail` nothing else may name the module. */
 const SUMMARY_OF_MISSING_MODULE = / - ModuleN/;
@@ -44,7 +44,8 @@ const NAMED_MODULE = /No module named '[\w.]+'/;
 
 export class SignsOfLack {
   #lastOutput = '';
-  #hasSeenAny = false;
+  #hasOtherSign = false;
+  #hasSignOfModule = false;
   #hasSummaryOfModule = false;
   #hasNamedModule = false;
   #linesWanted: number;
@@ -56,20 +57,25 @@ export class SignsOfLack {
 
   /** @param chunk the next piece of the attempt's output */
   read(chunk: string): void {
-    if (this.#hasSeenAny) return;
+    if (this.#hasOtherSign) return;
     const text = this.#lastOutput + chunk;
     this.#lastOutput = text.slice(-OVERLAP_CHARS);
-    this.#hasSeenAny = SIGNS.some((sign) => sign.test(text));
+    this.#hasOtherSign = OTHER_SIGNS.some((sign) => sign.test(text));
+    this.#hasSignOfModule ||= SIGNS_OF_MODULES.some((sign) => sign.test(text));
     this.#hasSummaryOfModule ||= SUMMARY_OF_MISSING_MODULE.test(text);
     this.#hasNamedModule ||= NAMED_MODULE.test(text);
     if (this.#linesWanted > 0) this.#linesWanted -= chunk.split('\n').length - 1;
   }
 
+  get areOnlyOfModules(): boolean {
+    const mayHideModule = this.#hasSummaryOfModule && !this.#hasNamedModule;
+    return !this.#hasOtherSign && (this.#hasSignOfModule || mayHideModule);
+  }
+
   /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */
   isPlainFailure(outcome: Outcome): boolean {
-    const mayHideSigns =
-      this.#linesWanted > 0 || (this.#hasSummaryOfModule && !this.#hasNamedModule);
-    if (outcome.kind !== 'exited' || this.#hasSeenAny || mayHideSigns) return false;
+    const mayHaveSigns = this.#hasOtherSign || this.areOnlyOfModules || this.#linesWanted > 0;
+    if (outcome.kind !== 'exited' || mayHaveSigns) return false;
     return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
   }
 }
