@@ -2,13 +2,16 @@
 // ssh with rsync.
 import { appendFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { loadSources } from '../load-sources.mjs';
 import { CHECKOUT } from '../loopback-mesh.mjs';
 import { byMeshwork } from './daily-work.mjs';
 import { check, inTurns } from './programs.mjs';
 import { git, GIT_ENVIRONMENT } from './projects.mjs';
 
+/** It lies in the top folder, since the imitated Macs of the bench report no edit elsewhere. */
 const EDITED = 'README.md';
 const COMMAND = `tail -n 1 ${EDITED}`;
+const COUNT_DEPENDENCIES = 'find node_modules -type f | wc -l';
 
 /** As after an install, the files of the dependencies have new times. */
 async function install({ here }, root) {
@@ -63,11 +66,27 @@ function onSettledDisk({ here }, rootOf, contenders) {
   }));
 }
 
+/**
+ * Checks that the project's tree has all files of node_modules. It looks at the node's disk, since a
+ * further command could bring what the timed one has left out.
+ */
+export async function checkDependenciesArrived(bed, root) {
+  const { treeAt } = await loadSources('test/fixtures/tree-places.ts');
+  const tree = treeAt({ home: bed.there.env.MESHWORK_HOME }, root);
+  const countIn = async (cwd) =>
+    Number(await bed.here.run(['sh', '-c', COUNT_DEPENDENCIES], { cwd }));
+  const here = await countIn(root);
+  const there = tree === null ? 0 : await countIn(tree);
+  check(here > 0 && there === here, `node_modules has ${here} files here, and ${there} there`);
+}
+
 /** Times the first command in each of these projects. */
-export function timeFirstIn(bed, roots, similarProject) {
+export async function timeFirstIn(bed, roots, similarProject) {
   const rootOf = (round) => roots[round];
   const contenders = editAndRun(bed, rootOf, similarProject);
-  return inTurns({ rounds: roots.length }, onSettledDisk(bed, rootOf, contenders));
+  const times = await inTurns({ rounds: roots.length }, onSettledDisk(bed, rootOf, contenders));
+  for (const root of roots) await checkDependenciesArrived(bed, root);
+  return times;
 }
 
 let edits = 0;

@@ -10,7 +10,7 @@ const ROUNDS = 3;
 const TARGETS = { project: 1.5, workTree: 1 };
 
 /** Each project is a repository of its own, so none gains from the ones before it. */
-export async function timeFirstCommands(bed, rounds) {
+async function timeFirstCommands(bed, rounds) {
   const roots = [];
   for (let round = 0; round < rounds; round++)
     roots.push(await copyCheckout(bed, `project-${round}`));
@@ -49,4 +49,14 @@ export const firstCommand = {
     columns: ['the first command', 'beside', 'meshwork', 'the other', 'ratio', 'target'],
   },
   measure,
+};
+
+export const firstOnMacs = {
+  needs: [...firstCommand.needs, 'perl'],
+  table: firstCommand.table,
+  measure: ({ scale }) =>
+    withTestbed({ ...LINKS.lan, isMac: true }, async (bed) => {
+      const times = await timeFirstCommands(bed, scaled(ROUNDS, scale));
+      return [['in a project, on imitated Macs', 'ssh and rsync', ...comparison(...times)]];
+    }),
 };

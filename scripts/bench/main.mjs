@@ -20,7 +20,7 @@ import { agents } from './agents.mjs';
 import { builds } from './builds.mjs';
 import { cluster } from './cluster.mjs';
 import { estimates } from './estimates.mjs';
-import { firstCommand } from './first-command.mjs';
+import { firstCommand, firstOnMacs } from './first-command.mjs';
 import { idleMesh } from './idle-mesh.mjs';
 import { firstSync, insert, unchanged } from './large-projects.mjs';
 import { liveJob } from './live-job.mjs';
@@ -63,6 +63,7 @@ const FILLING = {
   'first-sync': firstSync,
   insert,
   'first-command': firstCommand,
+  'first-on-macs': firstOnMacs,
   cluster,
   trips: roundTrips,
   streams,

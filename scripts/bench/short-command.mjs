@@ -1,9 +1,8 @@
 // How people and agents work: an edit and a short command in a project with node_modules, and
 // minutes of thought between two commands. The project is a copy of this checkout.
 import { setTimeout as delay } from 'node:timers/promises';
-import { copyCheckout, editAndRun } from './checkout.mjs';
+import { checkDependenciesArrived, copyCheckout, editAndRun } from './checkout.mjs';
 import { daemonPids, memoryMib, processorMs } from './daemon-costs.mjs';
-import { timeFirstCommands } from './first-command.mjs';
 import { LINKS } from './network.mjs';
 import { check, inTurns } from './programs.mjs';
 import { comparison, duration, median, milliseconds, scaled, verdict } from './report.mjs';
@@ -44,6 +43,7 @@ class Desk {
   static async open(bed) {
     const desk = new Desk(bed, await copyCheckout(bed, 'project'));
     await inTurns({ rounds: WARM_UPS }, desk.#editAndRun);
+    await checkDependenciesArrived(bed, desk.root);
     return desk;
   }
 
@@ -167,13 +167,9 @@ async function measure(options) {
       const linux = await Desk.open(linuxBed);
       const mac = await Desk.open(macBed);
       const costs = await workWithPauses(linux, mac, options);
-      const firstOnMac = await withTestbed({ ...LINKS.lan, isMac: true }, (bed) =>
-        timeFirstCommands(bed, scaled(ROUNDS, options.scale)),
-      );
       return [
         ...rowsOf('Linux', linux, TARGETS, costs),
         ...rowsOf('imitated Macs', mac, MAC_TARGETS, costs),
-        ['', 'the first command, on the LAN', ...comparison(...firstOnMac)],
         ...costRowsOf(linux, costs),
       ];
     }),

@@ -1,6 +1,6 @@
 // What each measurement starts from: two new nodes and an sshd, on two hosts with a link between
 // them.
-import { mkdirSync } from 'node:fs';
+import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import { loadSources } from '../load-sources.mjs';
@@ -59,6 +59,8 @@ export async function abandonTestbeds() {
 async function imitateMac(folder) {
   const { ImitatedMac } = await loadSources('test/fixtures/imitated-mac.ts');
   mkdirSync(folder);
+  // test/fixtures/mac/preload.cjs says why.
+  writeFileSync(join(folder, 'watches-top-folder-only'), '');
   return new ImitatedMac({}, folder).env;
 }
 

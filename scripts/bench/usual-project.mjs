@@ -1,6 +1,6 @@
 // A web application of the usual size, while builds write thousands of files into it and into the
 // project beside it.
-import { editAndRun, timeFirstIn } from './checkout.mjs';
+import { checkDependenciesArrived, editAndRun, timeFirstIn } from './checkout.mjs';
 import { daemonPids, memoryMib } from './daemon-costs.mjs';
 import { byMeshwork } from './daily-work.mjs';
 import { LINKS } from './network.mjs';
@@ -102,9 +102,12 @@ async function measureOnLinux(bed, scale) {
 
 async function measure({ scale }) {
   const linux = await withTestbed(LINKS.lan, (bed) => measureOnLinux(bed, scale));
-  const loopOnMacs = await withTestbed({ ...LINKS.lan, isMac: true }, async (bed) =>
-    timeLoop(bed, await makeApplication(bed, 'application', scale), scale),
-  );
+  const loopOnMacs = await withTestbed({ ...LINKS.lan, isMac: true }, async (bed) => {
+    const root = await makeApplication(bed, 'application', scale);
+    const times = await timeLoop(bed, root, scale);
+    await checkDependenciesArrived(bed, root);
+    return times;
+  });
 
   const built = `${scaled(BUILT_FILES, scale)} files`;
   const rowOf = (work, name) => [work, ...comparison(...linux[name], TARGETS[name])];
