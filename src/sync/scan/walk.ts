@@ -21,6 +21,7 @@ import { type Repository, type Scope, tracksBelow } from './scope.ts';
 import type { SecretFilter } from './secret-filter.ts';
 import { isShallowEqual } from './snapshot-map.ts';
 import { exclusionForBadName, isSpecialFile, listingOfSpecialFile } from './special-files.ts';
+import { Sweep } from './sweep.ts';
 import { excludedAs, type FolderTreatment, type Listing, type Treatment } from './treatment.ts';
 import {
   emptyFolder,
@@ -138,6 +139,8 @@ export class Walk {
   readonly #memory: WalkMemory;
   readonly #options: WalkOptions;
   #checkedSources = 0;
+  /** Null unless the root is on a local disk. */
+  #sweep: Sweep | null = null;
 
   constructor(memory: WalkMemory, options: WalkOptions) {
     this.#memory = memory;
@@ -155,7 +158,12 @@ export class Walk {
     stat: Stats,
     { trustsWatcher }: Pick<Parent, 'trustsWatcher'>,
   ): Promise<void> {
-    const scope = this.#options.classifier.outermost;
+    const { root, slice, trust, classifier } = this.#options;
+    const entersDependencies = trust === 'nowhere';
+    if (this.#traced(item, (native) => isOnLocalDisk(native, stat)))
+      this.#sweep = new Sweep({ root, device: stat.dev, slice, entersDependencies });
+
+    const scope = classifier.outermost;
     const parent = { scope, trustsWatcher, isReported: false, isWatchNew: false, tally: null };
     return this.#visitFolder(item, stat, parent);
   }
@@ -374,11 +382,15 @@ export class Walk {
     const { suspects, slice } = this.#options;
     const { scope, tally } = parent;
     const trustsWatcher = parent.trustsWatcher && !parent.isWatchNew;
+    // Folders that may need new watches get them only by a visit.
+    const sweep = parent.isReported || parent.isWatchNew ? null : this.#sweep;
     for (const item of folder.children) {
       const filesBefore = tally?.files ?? 0;
-      const mayHaveChanged =
-        !trustsWatcher || !isClassifiedIn(item, scope) || suspects.has(item.path);
-      if (mayHaveChanged) {
+      const mustVisit = !isClassifiedIn(item, scope) || suspects.has(item.path);
+      let mayHaveChanged = !trustsWatcher;
+      if (mayHaveChanged && !mustVisit && sweep !== null && item.folder !== null)
+        mayHaveChanged = !(await sweep.isUnchanged(item, item.folder));
+      if (mustVisit || mayHaveChanged) {
         if (slice.isOver()) await slice.pause();
         const folderStat = this.#visitUnlessFolder(item, parent);
         if (folderStat !== null) await this.#visitFolder(item, folderStat, parent);
