@@ -87,7 +87,7 @@ it('a node is left out once a command that it has failed has passed here on the 
 
 it('`unmark` lets a command go again to the node that was left out', async () => {
   expect((await failedOnTowerOnly()).unmarked).toMatch(
-    /^the command may run on other nodes again\n[^]*runs on +tower/,
+    /^the command may run on other nodes again\n[^]*Runs on tower/,
   );
 });
 
