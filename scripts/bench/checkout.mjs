@@ -11,7 +11,8 @@ import { git, GIT_ENVIRONMENT } from './projects.mjs';
 /** It lies in the top folder, since the imitated Macs of the bench report no edit elsewhere. */
 const EDITED = 'README.md';
 const COMMAND = `tail -n 1 ${EDITED}`;
-const COUNT_DEPENDENCIES = 'find node_modules -type f | wc -l';
+/** The `*` leaves out caches such as `.vite`, which are not sent. */
+const COUNT_DEPENDENCIES = 'find node_modules/* -type f | wc -l';
 
 /** As after an install, the files of the dependencies have new times. */
 async function install({ here }, root) {
@@ -67,7 +68,7 @@ function onSettledDisk({ here }, rootOf, contenders) {
 }
 
 /**
- * Checks that the project's tree has all files of node_modules. It looks at the node's disk, since a
+ * Checks that the project's tree has all files of its packages. It looks at the node's disk, since a
  * further command could bring what the timed one has left out.
  */
 export async function checkDependenciesArrived(bed, root) {
