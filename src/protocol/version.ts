@@ -210,6 +210,7 @@ export const LATER_FIELDS: LaterFields = {
   12: {
     'ws.gone': ['is_certain'],
     'ws.ready': ['is_link_pending'],
+    'query.answer': ['answer.records.notice_facts.explained_before'],
   },
 };
 

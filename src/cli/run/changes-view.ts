@@ -146,10 +146,9 @@ export function leftLines({ left, leftCount }: ChangeTotals, folder: string): st
  * Only names the files whose notice this session has had before. Its reader may be another by now,
  * since subagents share the session of their shell.
  */
-export function leftAgainLines({ notices, notice_facts: facts }: RunObject): string[] {
+export function leftAgainLines({ notice_facts: facts }: RunObject): string[] {
   const paths = facts?.explained_paths ?? [];
-  const hasNotice = paths.some((path) => notices.some((notice) => notice.includes(path)));
-  if (paths.length === 0 || hasNotice) return [];
+  if (paths.length === 0 || facts?.explained_before !== true) return [];
   return [`left there: ${namesOf(paths, paths.length, LEFT_SHOWN_MAX)}`];
 }
 

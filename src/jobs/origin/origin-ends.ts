@@ -39,7 +39,12 @@ import { readsStateOn } from './preparation/state-needs.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
-import { withNotices, withoutNotices, withRemedies } from './records/record-notices.ts';
+import {
+  withNotices,
+  withoutNotices,
+  withoutRepeats,
+  withRemedies,
+} from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import { treePathNotice } from './tree-path-notice.ts';
 
@@ -321,7 +326,7 @@ export class OriginEnds {
     const repeats = (returned.noticeFacts ?? [])
       .filter(({ isRoutine, explainedPaths }) => isRoutine && areKnown(explainedPaths))
       .map(({ notice }) => notice);
-    return withoutNotices(withChanges(draft, returned), repeats);
+    return withoutRepeats(withChanges(draft, returned), repeats);
   }
 
   /** Most tests start no program, so a session is told only once for each build here. */

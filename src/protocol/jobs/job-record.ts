@@ -113,6 +113,8 @@ const noticeFactsSchema = z.object({
   remedies: z.array(text).max(NOTICES_MAX).optional(),
   /** The paths of `changes.left_there` of which a notice says why they stayed, and how they come. */
   explained_paths: z.array(leftThereSchema.shape.path).max(LEFT_THERE_MAX).optional(),
+  /** Some of those paths have no notice here, since the session got it with an earlier job. */
+  explained_before: z.literal(true).optional(),
   /** How many notices had no room. The last line of the list then only says this number. */
   omitted: z.int().positive().optional(),
 });

@@ -59,5 +59,5 @@ export function staleProductsNotice(
     isInProduct(path, products.paths),
   );
   if (!mayPublish && !namesProduct) return null;
-  return `stays here, where the project's newest products (${products.what}) are not: what is here is older, or missing`;
+  return `it runs locally, without the project's newest generated files (${products.what}): those here are older, or missing`;
 }

@@ -177,6 +177,12 @@ export function withoutNotices(record: JobRecord, outdated: readonly string[]): 
   return { ...record, notices: record.notices.filter((notice) => !dropped.includes(notice)) };
 }
 
+/** Drops notices on files that stay, which the job's session has had before. */
+export function withoutRepeats(record: JobRecord, repeats: readonly string[]): JobRecord {
+  if (repeats.length === 0) return record;
+  return withFacts(withoutNotices(record, repeats), { explained_before: true });
+}
+
 /**
  * Removes the advice to run `meshwork apply`, because the changes were applied or newer advice
  * follows.

@@ -361,7 +361,7 @@ test.each<CommandRow>([
   { line: 'npm publish', target: { kind: 'bash' }, jobClass: 'bound', tools: ['npm'] },
 ])('$line, which stays here, is told that the newest products are elsewhere', (command) => {
   expect(staleNoticeFor(rigWithDistOnB(), command)).toMatch(
-    /^stays here.*newest products \(dist on b\) are not/,
+    /^it runs locally, without .*newest generated files \(dist on b\)/,
   );
 });
 
