@@ -148,11 +148,15 @@ export function mayMatchIndex(
   sizes: ReadonlyMap<string, number>,
 ): boolean {
   const possible = new Set([0, ...Array.from(sizes.values(), (size) => size % 2 ** 32)]);
-  return entries.some(({ size, pathAt, pathEnd }) => {
+  const emptyBlobs = [blobIdOf('', 'sha1'), blobIdOf('', 'sha256')];
+  return entries.some(({ size, at, flagsAt, pathAt, pathEnd }) => {
     const actual = possible.has(size)
       ? sizes.get(bytes.toString('latin1', pathAt, pathEnd))
       : undefined;
-    return actual !== undefined && (size === 0 || size === actual % 2 ** 32);
+    if (actual === undefined) return false;
+
+    const isSizeKnown = size > 0 || emptyBlobs.includes(bytes.toString('hex', at + AT.id, flagsAt));
+    return !isSizeKnown || size === actual % 2 ** 32;
   });
 }
 

@@ -208,6 +208,20 @@ describe('a repository that goes there', () => {
     },
   );
 
+  it.each([
+    { format: 'sha1', size: 0, worth: [''] },
+    { format: 'sha1', size: 2, worth: [] },
+    { format: 'sha256', size: 2, worth: [] },
+  ])(
+    'a refresh of a $format index is worth it in $worth if a file that was empty has $size bytes',
+    ({ format, size, worth }) => {
+      const two = new TwoFolders();
+      two.here(`git init -q --object-format=${format}; touch empty; git add empty`);
+      const entry = { kind: 'file', size, mode: 0o644, timeUs: 0, hash: null } as const;
+      expect(two.sides.here.worthRefreshing([''], [{ path: 'empty', entry }])).toEqual(worth);
+    },
+  );
+
   it('a refresh of the index makes git see a touched file as unchanged, even after one that met a lock', async () => {
     const two = await TwoFolders.after();
     two.here('touch -t 202001010000 a; ! git diff-index --quiet HEAD; touch .git/index.lock');
