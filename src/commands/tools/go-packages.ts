@@ -30,13 +30,16 @@ const PROCESSORS = `386 amd64 arm arm64 loong64 mips mipsle mips64 mips64le ppc 
 /** The end of a file's name is a constraint, too: `service_windows.go`. */
 const CONSTRAINING_ENDS = wordSet(`test ${SYSTEMS} ${PROCESSORS}`);
 const anyOf = (words: string): string => words.replaceAll(/\s+/g, '|');
+/** Nodes have only these systems, so a constraint such as `!windows` means the same on all. */
+const SYSTEM_OF_NODE = 'darwin|linux';
 const NAME_FOR_OS = new RegExp(
-  String.raw`_(?:${anyOf(SYSTEMS)})(?:_(?:${anyOf(PROCESSORS)}))?\.(?:go|[cmsS]|cc|cpp)$`,
+  String.raw`_(?:${SYSTEM_OF_NODE})(?:_(?:${anyOf(PROCESSORS)}))?\.(?:go|[cmsS]|cc|cpp)$`,
 );
-const LINE_FOR_OS = new RegExp(
-  String.raw`^(?://)?[ \t]*(?:go:build|\+build|#cgo)\b.*\b(?:unix|${anyOf(SYSTEMS)})\b`,
-  'm',
+const LINES_FOR_OS = new RegExp(
+  String.raw`^(?://)?[ \t]*(?:go:build|\+build|#cgo)\b.*\b(?:unix|${anyOf(SYSTEMS)})\b.*`,
+  'gm',
 );
+const DIFFERS_BY_NODE = new RegExp(String.raw`\b(?:${SYSTEM_OF_NODE}|cgo|${anyOf(PROCESSORS)})\b`);
 
 /** Whether a call is a `go build ./...` that surely writes nothing. */
 export async function buildsSeveralGoPackages(
@@ -129,5 +132,6 @@ async function foldersAmong(paths: readonly string[]): Promise<string[]> {
 
 async function hasLineForOs(source: string): Promise<boolean> {
   const head = await whenThere(userFiles.readStart(source, HEAD_BYTES_MAX), UNREADABLE);
-  return LINE_FOR_OS.test(head?.bytes.toString() ?? '');
+  const lines = head?.bytes.toString().match(LINES_FOR_OS) ?? [];
+  return lines.some((line) => DIFFERS_BY_NODE.test(line));
 }
