@@ -10,6 +10,7 @@ import type { ExecutorFiles } from '../../thread/executor-operations.ts';
 import { type JobProject, stepsBeforeCommand } from '../job-project.ts';
 import { PROJECTS_MAX } from '../project-registry.ts';
 import type { SecretDecisions } from '../secret-decisions.ts';
+import { scriptsOfInstall } from './install-scripts.ts';
 
 /**
  * A node whose install differed or failed is asked again after this time, since somebody may have
@@ -100,7 +101,7 @@ export class Installs {
 
     const changeStamp = changeStampOf(installs);
     // The key is made now, since the user may decide on a secret while the install runs.
-    const failureKey = this.#failureKey(job, node, changeStamp);
+    const failureKey = await this.#failureKey(job, node, changeStamp);
     const noteAnswer = (answer: Answer): void => {
       const comparison = {
         planned,
@@ -149,7 +150,7 @@ export class Installs {
       if (answer.kind === 'differed') {
         if (stampNow === changeStamp) found.set(node, answer.difference);
       } else {
-        const failure = this.#failures.get(this.#failureKey(job, node, stampNow));
+        const failure = this.#failures.get(await this.#failureKey(job, node, stampNow));
         if (failure !== undefined && isRecent(failure.atMs)) found.set(node, failure.text);
       }
     }
@@ -157,12 +158,13 @@ export class Installs {
   }
 
   /** A hash of what the job gives to an install on that node. With another, it may succeed. */
-  #failureKey(job: JobProject, node: NodeId, changeStamp: string): string {
+  async #failureKey(job: JobProject, node: NodeId, changeStamp: string): Promise<string> {
     const { project, installPlan, sync, scan } = job;
     const steps = stepsBeforeCommand(job, installPlan.ok ? installPlan.value : []);
     const variables = job.sentVariables?.();
     const secrets = [scan.secrets, scan.typedInclude, this.#secrets.variablesOf(project.root)];
-    return fingerprintOf([project.key, node, changeStamp, steps, sync.clean, variables, secrets]);
+    const files = [changeStamp, await scriptsOfInstall(project.root, steps)];
+    return fingerprintOf([project.key, node, files, steps, sync.clean, variables, secrets]);
   }
 
   #read(

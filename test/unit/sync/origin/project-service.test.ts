@@ -791,6 +791,27 @@ describe('failed installs', () => {
     expect(await whyAvoided(rig)).toBeUndefined();
   });
 
+  test.each([
+    { prepare: null, edited: 'setup.js', why: undefined },
+    { prepare: null, edited: 'index.js', why: FAILURE },
+    { prepare: 'sh ./deps.sh; true', edited: 'deps.sh', why: undefined },
+    { prepare: 'pip install .', edited: 'new.py', why: FAILURE },
+  ])(
+    'only a script of the install ends the avoidance: $edited',
+    async ({ prepare, edited, why }) => {
+      const rig = npmProject();
+      const scripts = { postinstall: 'node "setup.js"', start: 'node index.js' };
+      writeFileSync(join(rig.root, 'package.json'), JSON.stringify({ scripts }));
+      for (const name of ['setup.js', 'index.js', 'deps.sh'])
+        writeFileSync(join(rig.root, name), '');
+      if (prepare !== null) setPrepare(rig, prepare);
+      (await install(rig)).noteFailure(FAILURE);
+
+      writeFileSync(join(rig.root, edited), 'corrected');
+      expect(await whyAvoided(rig)).toBe(why);
+    },
+  );
+
   test('two shells with different variables do not try a failed install in turns', async () => {
     const rig = npmProject();
     for (const value of ['first', 'second']) {
