@@ -100,6 +100,62 @@ describe.skipIf(lacks('make', 'gcc', 'cmake'))('ctest after a build on the other
   );
 });
 
+describe.skipIf(lacks('make', 'cmake'))('a build there that may not serve ctest', () => {
+  /** The test `red` fails on any machine, so a ctest that passes has not run it. */
+  async function project(selection = ''): Promise<string> {
+    await machines.overload('desk');
+    return machines.project({
+      ...CMAKE,
+      Makefile: `test:\n\t${BUILD} && ${CTEST} ${selection}\nclean:\n\trm -rf build\n`,
+      'CMakeLists.txt': `cmake_minimum_required(VERSION 3.20)
+project(app NONE)
+if(DEFINED ENV{LACKS_HEADER})
+  message(FATAL_ERROR "a header is missing")
+endif()
+enable_testing()
+add_test(NAME green COMMAND true)
+add_test(NAME red COMMAND false)
+`,
+    });
+  }
+
+  async function builtHereAndThen(linesThere: string[], selection = ''): Promise<string> {
+    const root = await project(selection);
+    execSync(BUILD, { cwd: root });
+    for (const line of linesThere) await machines.on('laptop', root, line);
+    return root;
+  }
+
+  it.each([
+    { lines: ['LACKS_HEADER=1 make test'], machine: 'desk' },
+    { lines: ['LACKS_HEADER=1 make test 2>&1 | tail'], machine: 'desk' },
+    { lines: ['make test', 'rm -rf build'], machine: 'desk' },
+    { lines: ['make test', 'make clean'], machine: 'desk' },
+    { lines: ['make test', 'uname', CTEST], machine: 'laptop' },
+    { lines: ['make test 2>&1 | tail -3'], machine: 'laptop' },
+    { lines: ['make test', 'make test >/dev/null 2>&1'], machine: 'laptop' },
+  ])('ctest finds the red test on $machine after $lines there', async ({ lines, machine }) => {
+    const run = await machines.bash(await builtHereAndThen(lines), CTEST);
+    expect(run).toMatchObject({ executed_on: machine, return_code: 8 });
+  });
+
+  it.each([
+    { there: '-E red', now: '', machine: 'desk' },
+    { there: '-E red', now: '--output-on-failure -E red', machine: 'laptop' },
+    { there: '-E green', now: '', machine: 'laptop' },
+  ])('ctest with $now runs on $machine after one with $there', async ({ there, now, machine }) => {
+    const root = await builtHereAndThen(['make test'], there);
+    expect(await machines.bash(root, `${CTEST} ${now}`)).toMatchObject({ executed_on: machine });
+  });
+
+  it('ctest follows the only build, whichever tests have run in it', async () => {
+    const root = await project('-E red');
+    ranOn('laptop', await machines.on('laptop', root, 'make test'));
+    const run = await machines.bash(root, CTEST);
+    expect(run).toMatchObject({ executed_on: 'laptop', return_code: 8 });
+  });
+});
+
 describe.skipIf(lacks('make', 'gcc', 'cmake'))('a preset whose folder is not known', () => {
   it('ctest stays with a build by hand here, and is told of the other one', async () => {
     await machines.overload('desk');

@@ -21,10 +21,13 @@ export interface StateUse {
   readonly reads: readonly string[];
   /** Null if it neither builds nor measures. A build without ctest has an empty list. */
   readonly leaves: readonly State[] | null;
+  /** The options by which its calls of ctest choose among the tests; empty if they run all. */
+  readonly selection?: string;
 }
 
 /** Ninja adds to its log, and CMake's makefiles keep their progress in a folder of `CMakeFiles`. */
 const SIGNS_OF_BUILD = ['.ninja_log', 'CMakeFiles'];
+const SELECTING_OPTION = /^-[REIL]|^--(?:tests|exclude|label)-/;
 const COVERAGE_TOOLS = wordSet('c8 nyc');
 const COVERAGE_READERS = wordSet('report check-coverage merge');
 const COVERAGE_FOLDERS = { c8: 'coverage/tmp', nyc: '.nyc_output' };
@@ -43,10 +46,19 @@ export async function stateUsesOf({
     Promise.all(tests.map((test) => buildOf(test, reader)));
   const reads = (await buildsOf(withoutBuild)).map(({ key }) => key);
   const leaves = builds ? await buildsOf(withBuild) : null;
+  const selection = [...withBuild, ...withoutBuild].flatMap(selectionOf).join(' ');
 
-  const uses: StateUse[] = [{ kind: 'build', reads, leaves }, coverageUseOf(reachedAmong(calls))];
+  const uses: StateUse[] = [
+    { kind: 'build', reads, leaves, selection },
+    coverageUseOf(reachedAmong(calls)),
+  ];
   return uses.filter((use) => use.reads.length > 0 || use.leaves !== null);
 }
+
+const selectionOf = ({ words }: ToolCall): string[] =>
+  words.filter((word, at) =>
+    SELECTING_OPTION.test(word.startsWith('-') ? word : (words[at - 1] ?? '')),
+  );
 
 /** A build is known by its folder, or else by a preset whose folder can't be told. */
 async function buildOf({ words, folder }: ToolCall, reader: Caller['reader']): Promise<State> {

@@ -126,6 +126,8 @@ export interface ActiveJob {
   missingEngines?: MissingEngines | undefined;
   /** Set if the present attempt runs in a tree without a view. */
   treePathInOutput?: PathInOutput | null;
+  /** One of these is found once ctest has run tests in the present attempt. */
+  signsOfCtest?: readonly PathInOutput[];
   /** The notices that the job's result will have, whichever attempt ends it. */
   resultNotices: readonly string[];
   /** The latest notices for those who follow the unfinished job. They are not in its result. */

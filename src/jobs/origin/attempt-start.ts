@@ -38,6 +38,7 @@ import {
   type SentEnvironment,
   type SentVariables,
 } from './sent-environment.ts';
+import { signsOfCtestFor } from './left-states.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
 interface PlacedAttempt extends AttemptKey {
@@ -91,6 +92,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
     );
   const otherPath = shared.projects.returns.otherPathOf(linked);
   active.treePathInOutput = otherPath && new PathInOutput(otherPath.there);
+  active.signsOfCtest = signsOfCtestFor(active);
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(shared, linked);
@@ -162,6 +164,7 @@ function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null)
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
     active.treePathInOutput?.read(bytes);
+    for (const sign of active.signsOfCtest ?? []) sign.read(bytes);
     active.firstTry?.trust?.signsOfLack.read(Buffer.from(bytes).toString('latin1'));
     active.watchedTries?.at(-1)?.read(bytes, stream);
   };

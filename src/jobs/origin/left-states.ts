@@ -1,24 +1,61 @@
 // Notes the builds and the data of coverage that a job has left on its node, for `state-needs.ts`.
 import { coverageAmong } from '../../commands/index.ts';
+import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
+import { mayAdviseHome } from '../../commands/rules/machine-questions.ts';
+import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { ActiveJob } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
-import { usesSharedTree } from './preparation/state-needs.ts';
+import { outcomeOfTry } from './job-tries.ts';
+import {
+  limitedKey,
+  type StateNeed,
+  UNTESTED,
+  usesSharedTree,
+  withLimitApart,
+} from './preparation/state-needs.ts';
 import type { SharedState } from './shared-state.ts';
+import { PathInOutput } from './tree-path-notice.ts';
+
+/** ctest prints its total only if it has found tests. After a failure, `tail` may leave only its advice. */
+const SIGNS_OF_CTEST = ['% tests passed', 'to re-run the failed cases'];
+
+const buildOf = ({ prepared }: ActiveJob): StateNeed | undefined =>
+  prepared?.states?.find(({ kind, leaves }) => kind === 'build' && leaves !== null);
+
+export const signsOfCtestFor = (active: ActiveJob): PathInOutput[] =>
+  buildOf(active)?.leaves?.length ? SIGNS_OF_CTEST.map((text) => new PathInOutput(text)) : [];
 
 /** @returns the notices for a job that has read an older state, or one for another path */
 export function learnStates(
   { track, projects, self }: SharedState,
-  { spec, prepared }: ActiveJob,
+  active: ActiveJob,
   { place, ended }: EndedResult,
   changes: Changes | null,
 ): string[] {
+  const { spec, prepared } = active;
   const { node, name } = place;
   const isHere = node === self();
   const otherPath = projects.returns.otherPathOf(ended);
   const isOtherPath = otherPath !== null;
   const terms = prepared?.placement.workspace;
   const isLasting = isHere || (terms !== undefined && usesSharedTree(spec));
+
+  const earlier = track
+    .statesElsewhere(spec.cwd)
+    .filter((state) => state.kind === 'build' && state.node === node)
+    .map(withLimitApart);
+  const isNewTree = earlier.length > 0 && terms?.lacksCopy(node) === true;
+  if (isLasting && earlier.length > 0 && (isNewTree || mayRemoveBuilds(active))) {
+    const untested = earlier.map(({ key, signs, since_ms }) => ({
+      key: limitedKey(key, UNTESTED),
+      signs,
+      since_ms,
+    }));
+    track.noteStates(spec.cwd, { kind: 'build', node, name }, untested);
+  }
+  const hadTests = (key: string): boolean =>
+    !isNewTree && earlier.some((state) => state.key === key && state.limit !== UNTESTED);
 
   const needs = prepared?.states ?? [];
   const seen = isOtherPath && changes !== null ? coverageAmong(changes, otherPath.here) : [];
@@ -34,7 +71,7 @@ export function learnStates(
     const sinceMs = Date.now() - (kind === 'build' ? ended.duration_ms : 0);
     const moreSigns = kind === 'coverage' && !ofOthers ? seenFolders : [];
     const states = leaves.map(({ key, signs }) => ({
-      key,
+      key: kind === 'build' ? limitedKey(key, limitOfBuild(active, ended, hadTests(key))) : key,
       signs: [...signs, ...moreSigns],
       since_ms: sinceMs,
     }));
@@ -53,8 +90,29 @@ export function learnStates(
   });
 }
 
+/** Only checks, readers of a state and lines that change nothing are taken to leave a build alone. */
+const mayRemoveBuilds = ({ spec, prepared }: ActiveJob): boolean =>
+  prepared?.isRunToCheck !== true &&
+  prepared?.states?.some(({ reads }) => reads.length > 0) !== true &&
+  !mayAdviseHome(spec.command);
+
+/** A job may fail before its ctest, and then leave a folder in which ctest finds nothing and passes. */
+function limitOfBuild(active: ActiveJob, ended: EndedResult['ended'], hadTests: boolean): string {
+  const { spec, prepared, streams, signsOfCtest = [] } = active;
+  const { leaves, selection = '' } = buildOf(active) ?? {};
+  const isOutputHidden = streams === null || mayFilterOutput(spec.command);
+  const hasTests = signsOfCtest.some(({ isFound }) => isFound) || (isOutputHidden && hadTests);
+
+  // Unless the checks of a line are known, its exit code may be that of `tail`.
+  if (hasPassed(outcomeOfTry(active, ended)))
+    return hasTests || prepared?.checks !== undefined ? selection : UNTESTED;
+  // Of several builds, a failed job may have reached only the first.
+  const isOnlyBuild = new Set(leaves?.map(({ key }) => key)).size === 1;
+  return hasTests && (isOnlyBuild || hadTests) ? '' : UNTESTED;
+}
+
 const newerBuildText = (name: string, isSure: boolean): string =>
-  `${name} ${isSure ? 'has' : 'may have'} a newer build than this machine, so ctest may have found old tests or none: build here first, or run it on ${name}`;
+  `${name} ${isSure ? 'has' : 'may have'} a newer build than this machine, so ctest may have found old tests or none: build here first${isSure ? `, or run it on ${name}` : ''}`;
 
 const otherPathText = (measured: string, where: string): string =>
   `coverage was ${measured}, where the project has another path, so this result may be empty or wrong: run it ${where}`;

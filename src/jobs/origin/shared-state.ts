@@ -108,6 +108,7 @@ export interface OriginServiceOptions extends ThisNode {
     | 'noteFailureHere'
     | 'noteAlikeFailure'
     | 'noteStates'
+    | 'statesElsewhere'
     | 'mark'
     | 'close'
   >;

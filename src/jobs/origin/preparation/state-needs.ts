@@ -15,6 +15,20 @@ export interface StateNeed extends StateUse {
   readonly perhapsElsewhere: readonly LeftState[];
 }
 
+/**
+ * A build may not serve every ctest. Its noted key then has a second line with its limit: either
+ * this word, if it may have no tests at all, or the selection of tests that has passed in it.
+ */
+export const UNTESTED = 'untested';
+
+export const limitedKey = (key: string, limit: string): string =>
+  limit === '' ? key : `${key}\n${limit}`;
+
+export function withLimitApart(state: LeftState): LeftState & { readonly limit: string } {
+  const [key = '', limit = ''] = state.key.split('\n');
+  return { ...state, key, limit };
+}
+
 /** @param noted the states that the project has on other nodes */
 export async function stateNeedsOf(
   caller: Pick<Caller, 'calls' | 'reader'>,
@@ -26,11 +40,13 @@ export async function stateNeedsOf(
     const perhapsElsewhere: LeftState[] = [];
     // A file of settings may lead a reader of coverage to any folder.
     const mayReadAny = use.kind === 'coverage' && use.reads.length > 0;
-    for (const state of noted.filter(({ kind }) => kind === use.kind)) {
+    const states = noted.filter(({ kind }) => kind === use.kind).map(withLimitApart);
+    for (const state of states) {
+      if (states.some((one) => one.key === state.key && one.since_ms > state.since_ms)) continue;
       const isRead = use.reads.includes(state.key);
       if (!isRead && !mayReadAny) continue;
       const age = await ageOf(state);
-      if (age === 'newest' && isRead) elsewhere.push(state);
+      if (age === 'newest' && isRead && (await isWithinLimit(use, state))) elsewhere.push(state);
       else if (age !== 'outdated') perhapsElsewhere.push(state);
     }
     needs.push({ ...use, elsewhere, perhapsElsewhere });
@@ -38,13 +54,26 @@ export async function stateNeedsOf(
   return needs;
 }
 
+/** A test that was left out there may need this machine, so it runs in the build here, if any. */
+async function isWithinLimit(
+  { selection }: StateUse,
+  { limit, signs }: ReturnType<typeof withLimitApart>,
+): Promise<boolean> {
+  if (limit === UNTESTED) return false;
+  if (limit === '' || limit === selection) return true;
+  return (await statsOf(signs)).every((stat) => stat === null);
+}
+
+const statsOf = (paths: readonly string[]) =>
+  Promise.all(paths.map((path) => whenThere(userFiles.stat(path), UNREADABLE)));
+
 /** Not every command here is a job, so the disk is asked. */
 async function ageOf({
   kind,
   signs,
   since_ms: sinceMs,
 }: LeftState): Promise<'newest' | 'outdated' | 'unknown'> {
-  const stats = await Promise.all(signs.map((path) => whenThere(userFiles.stat(path), UNREADABLE)));
+  const stats = await statsOf(signs);
   if (stats.some((stat) => stat !== null && stat.mtimeMs > sinceMs)) return 'outdated';
   // A build stays on its node. Data of coverage comes home, so its right signs exist here.
   const areSignsKnown = kind === 'build' ? signs.length > 0 : stats.some((stat) => stat !== null);
