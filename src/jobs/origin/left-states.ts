@@ -7,13 +7,7 @@ import type { Changes } from '../../protocol/sync/changes.ts';
 import type { ActiveJob } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { outcomeOfTry } from './job-tries.ts';
-import {
-  limitedKey,
-  type StateNeed,
-  UNTESTED,
-  usesSharedTree,
-  withLimitApart,
-} from './preparation/state-needs.ts';
+import { type StateNeed, UNTESTED, usesSharedTree } from './preparation/state-needs.ts';
 import type { SharedState } from './shared-state.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
@@ -43,15 +37,10 @@ export function learnStates(
 
   const earlier = track
     .statesElsewhere(spec.cwd)
-    .filter((state) => state.kind === 'build' && state.node === node)
-    .map(withLimitApart);
+    .filter((state) => state.kind === 'build' && state.node === node);
   const isNewTree = earlier.length > 0 && terms?.lacksCopy(node) === true;
   if (isLasting && earlier.length > 0 && (isNewTree || mayRemoveBuilds(active))) {
-    const untested = earlier.map(({ key, signs, since_ms }) => ({
-      key: limitedKey(key, UNTESTED),
-      signs,
-      since_ms,
-    }));
+    const untested = earlier.map((state) => ({ ...state, limit: UNTESTED }));
     track.noteStates(spec.cwd, { kind: 'build', node, name }, untested);
   }
   const hadTests = (key: string): boolean =>
@@ -71,7 +60,8 @@ export function learnStates(
     const sinceMs = Date.now() - (kind === 'build' ? ended.duration_ms : 0);
     const moreSigns = kind === 'coverage' && !ofOthers ? seenFolders : [];
     const states = leaves.map(({ key, signs }) => ({
-      key: kind === 'build' ? limitedKey(key, limitOfBuild(active, ended, hadTests(key))) : key,
+      key,
+      limit: kind === 'build' ? limitOfBuild(active, ended, hadTests(key)) : '',
       signs: [...signs, ...moreSigns],
       since_ms: sinceMs,
     }));

@@ -58,6 +58,8 @@ const leftStateSchema = z.object({
   /** The state is outdated once one of the paths `signs` is newer than this, by the wall clock. */
   since_ms: z.number(),
   signs: z.array(z.string()),
+  /** If a build does not serve every ctest: `UNTESTED`, or the selection of tests that has passed in it. */
+  limit: z.string().optional(),
 });
 export type LeftState = z.infer<typeof leftStateSchema>;
 
@@ -342,7 +344,7 @@ export class TrackStore {
   noteStates(
     cwd: string,
     maker: Pick<LeftState, 'kind' | 'node' | 'name'>,
-    left: readonly Pick<LeftState, 'key' | 'signs' | 'since_ms'>[] | null,
+    left: readonly Pick<LeftState, 'key' | 'signs' | 'since_ms' | 'limit'>[] | null,
   ): void {
     const { root } = this.#options.history.placeOf(cwd);
     const isReplaced = ({ node, key }: LeftState): boolean =>

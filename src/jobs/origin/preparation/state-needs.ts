@@ -15,19 +15,8 @@ export interface StateNeed extends StateUse {
   readonly perhapsElsewhere: readonly LeftState[];
 }
 
-/**
- * A build may not serve every ctest. Its noted key then has a second line with its limit: either
- * this word, if it may have no tests at all, or the selection of tests that has passed in it.
- */
+/** The limit of a build that may have no tests at all. */
 export const UNTESTED = 'untested';
-
-export const limitedKey = (key: string, limit: string): string =>
-  limit === '' ? key : `${key}\n${limit}`;
-
-export function withLimitApart(state: LeftState): LeftState & { readonly limit: string } {
-  const [key = '', limit = ''] = state.key.split('\n');
-  return { ...state, key, limit };
-}
 
 /** @param noted the states that the project has on other nodes */
 export async function stateNeedsOf(
@@ -40,9 +29,7 @@ export async function stateNeedsOf(
     const perhapsElsewhere: LeftState[] = [];
     // A file of settings may lead a reader of coverage to any folder.
     const mayReadAny = use.kind === 'coverage' && use.reads.length > 0;
-    const states = noted.filter(({ kind }) => kind === use.kind).map(withLimitApart);
-    for (const state of states) {
-      if (states.some((one) => one.key === state.key && one.since_ms > state.since_ms)) continue;
+    for (const state of noted.filter(({ kind }) => kind === use.kind)) {
       const isRead = use.reads.includes(state.key);
       if (!isRead && !mayReadAny) continue;
       const age = await ageOf(state);
@@ -57,7 +44,7 @@ export async function stateNeedsOf(
 /** A test that was left out there may need this machine, so it runs in the build here, if any. */
 async function isWithinLimit(
   { selection }: StateUse,
-  { limit, signs }: ReturnType<typeof withLimitApart>,
+  { limit = '', signs }: LeftState,
 ): Promise<boolean> {
   if (limit === UNTESTED) return false;
   if (limit === '' || limit === selection) return true;
