@@ -31,7 +31,7 @@ import { TASK_TOOLS, UNREAD_VALUES } from './rules/classes/task-tools.ts';
 import { isInSettings, tasksOf, unknownTasksOf, withOnlyTask } from './rules/classes/tasks.ts';
 import { asShortLine, type Classification } from './rules/classify.ts';
 import { purposeOfAll } from './rules/purpose.ts';
-import { mightChangeText } from './rules/leaving-unasked.ts';
+import { unknownTaskText } from './rules/leaving-unasked.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import type { Invocation } from './rules/shell/command-walk.ts';
 import { scriptCallOf } from './rules/shell/package-scripts.ts';
@@ -144,7 +144,7 @@ export function whyTaskStays(
   if (bound !== null)
     return { kind: 'bound recipe', text: `as part of \`${bound.call}\`, ${bound.reason}` };
   if (unknown === null || !leavesOnlyIfWorthIt(spec)) return null;
-  return { kind: 'unknown task', text: mightChangeText(unknown, spec) };
+  return { kind: 'unknown task', text: unknownTaskText(unknown, spec) };
 }
 
 /** A call, and then what it is seen to run. */

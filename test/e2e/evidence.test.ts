@@ -113,7 +113,7 @@ describe('before any run', () => {
 
   it('`explain` says how to let a command go that lacks evidence', async () => {
     expect(await desk.must(['explain', '--auto', '--', 'node render.js --new'], { cwd })).toMatch(
-      /`meshwork run --on NODE.*` can run it elsewhere/,
+      /send it with plain `meshwork run/,
     );
   });
 });

@@ -131,7 +131,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
   });
 
   it('a shell that was told of a build which stays gets only its name', async () => {
-    expect((await buildsAgain()).inShell).toBe('meshwork: left there: build\n');
+    expect((await buildsAgain()).inShell).toBe('meshwork: left on laptop: build\n');
   });
 
   const testsThere = sharedRun(async () => {

@@ -137,7 +137,7 @@ describe('the reason for a placement', () => {
     const { document } = await session
       .call('explain_route', { command: 'perl -e 1' })
       .finally(() => session.close());
-    expect(document['route']).toMatch(/^Runs on tower: this machine is overloaded$/);
+    expect(document['route']).toMatch(/^Runs on tower: the local machine is overloaded$/);
   });
 
   describe('while the other node is drained', () => {

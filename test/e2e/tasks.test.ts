@@ -70,7 +70,7 @@ it('a check that has left by a shim says where it ran, even to a pipe', async ()
 });
 
 it.each([
-  { command: 'make test-tool', node: 'tower', why: 'this machine is overloaded' },
+  { command: 'make test-tool', node: 'tower', why: 'the local machine is overloaded' },
   { command: 'make test-services', node: 'desk', why: "`docker` uses this machine's engine" },
   { command: 'make -k report', node: 'desk', why: '`make report` might change something' },
 ])('cluster_bash runs `$command` on $node, and says why', async ({ command, node, why }) => {

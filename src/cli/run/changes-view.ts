@@ -146,10 +146,10 @@ export function leftLines({ left, leftCount }: ChangeTotals, folder: string): st
  * Only names the files whose notice this session has had before. Its reader may be another by now,
  * since subagents share the session of their shell.
  */
-export function leftAgainLines({ notice_facts: facts }: RunObject): string[] {
+export function leftAgainLines({ executed_on: node, notice_facts: facts }: RunObject): string[] {
   const paths = facts?.explained_paths ?? [];
   if (paths.length === 0 || facts?.explained_before !== true) return [];
-  return [`left there: ${namesOf(paths, paths.length, LEFT_SHOWN_MAX)}`];
+  return [`left on ${escapeControls(node ?? '')}: ${namesOf(paths, paths.length, LEFT_SHOWN_MAX)}`];
 }
 
 /**

@@ -21,9 +21,12 @@ export const inOneLine = (remarks: readonly string[]): string =>
 
 /** Who has typed `cargo test` would take a bare `--local` for a flag of cargo. */
 const withCommandBeforeFlags = (text: string): string =>
-  text.replaceAll(/(?<=\b(?:use|with) )--(?:local|out)(?![\w-])/g, (flag) =>
-    cliCommand(`run ${flag}`),
-  );
+  text
+    .replaceAll(
+      /(?<=\b(?:use|with) )--local\b/g,
+      () => `\`${cliCommand('run --local -- COMMAND')}\``,
+    )
+    .replaceAll(/(?<=\buse )--out\b/g, () => `\`${cliCommand('run --out PATH -- COMMAND')}\``);
 
 /**
  * For a command that has failed on a node which the user did not choose: where it ran, and how to

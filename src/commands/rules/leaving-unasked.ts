@@ -8,12 +8,26 @@ import type { ReasonToStay } from './reasons-to-stay.ts';
 
 type Asker = Pick<JobSpec, 'from_mcp'>;
 
-/** The whole command is named, since a caller behind a shim or a hook has no place for a flag. */
+/**
+ * A named node runs the command despite other reasons to stay, for which nobody has looked yet. So
+ * people are not told to name one, and models are told of the usual reason.
+ */
 const wayToSend = ({ from_mcp: isModel }: Asker): string =>
-  isModel ? 'offload_to' : `\`${cliCommand('run --on NODE')}\``;
+  isModel
+    ? 'offload_to (secrets such as .env may be missing there)'
+    : `plain \`${cliCommand('run')}\``;
 
-export const mightChangeText = (what: string, asker: Asker): string =>
-  `\`${what}\` might change something on this machine. If it does not, ${wayToSend(asker)} can run it elsewhere`;
+const IF_HARMLESS = 'If it changes only the project, send it with';
+
+const mightChangeText = (what: string, way: string): string =>
+  `\`${what}\` might change something on this machine. ${IF_HARMLESS} ${way}`;
+
+/** No run ever shows that a task is harmless, so a person is told of the lasting remedy. */
+export const unknownTaskText = (task: string, asker: Asker): string =>
+  mightChangeText(
+    task,
+    asker.from_mcp ? wayToSend(asker) : 'an entry under [classes] heavy in config.toml',
+  );
 
 interface Circumstances {
   /** Null if no run of the line can tell. */
@@ -39,7 +53,7 @@ export function whyEvidenceIsLacking(
     case 'acts':
       return {
         kind: 'acting program',
-        text: `${what} looks as if it changes something on this machine`,
+        text: `${what} looks as if it changes something on this machine. ${IF_HARMLESS} ${wayToSend(asker)}`,
       };
     case 'name': {
       if (worksLong === true) return null;
@@ -56,7 +70,7 @@ export function whyEvidenceIsLacking(
       const text =
         worksLong === true
           ? `${what} is not known to be a check or a build, and this machine is not overloaded. ${remedy}`
-          : mightChangeText(evidence.what, asker);
+          : mightChangeText(evidence.what, wayToSend(asker));
       return { kind: 'unknown program', text };
     }
   }

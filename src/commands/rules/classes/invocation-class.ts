@@ -129,8 +129,18 @@ function classByBuiltInLists(invocation: Invocation, isAttended: boolean): Class
     return { class: 'bound', reason };
   }
   const meaning = match.class === 'bound' ? whyBound(invocation) : CLASS_MEANINGS[match.class];
-  return { class: match.class, reason: reasonOf(invocation, pattern, meaning) };
+  return {
+    class: match.class,
+    reason: reasonOf(invocation, asTyped(pattern, invocation), meaning),
+  };
 }
+
+/** Shows the pattern `npm publ*` as `npm publish`. */
+const asTyped = (pattern: string, { args }: Invocation): string =>
+  pattern.replaceAll(
+    /(?<= )([\w-]+)\*(?!\S)/g,
+    (word, start: string) => args.find(({ text }) => text.startsWith(start))?.text ?? word,
+  );
 
 function whyBound(invocation: Invocation): string {
   if (CONTAINER_CLIENTS.some((name) => name === invocation.name))

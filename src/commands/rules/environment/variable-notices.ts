@@ -100,7 +100,7 @@ function remedyForSecrets(secrets: readonly string[], option: string): string | 
   if (names.length === 0) return null;
 
   const command = cliCommand(`secrets send ${names.join(' ')}`);
-  return `; \`${command}\` lets them go along with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
+  return `; \`${command}\` sends them with this project, ${option} with one command, and \`secrets skip\` ends this notice`;
 }
 
 const notSent = (why: string, names: readonly string[], remedy: string, shownMax?: number) =>

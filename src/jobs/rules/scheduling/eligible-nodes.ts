@@ -138,7 +138,7 @@ function chooseForContainers(
     request.mustLeave === 'containers'
       ? 'has no container engine for it'
       : 'is not what you required';
-  const why = `this machine ${lack}, and ${rule}`;
+  const why = `the local machine ${lack}, and ${rule}`;
   return chosenByRule([largest], why, rule);
 }
 

@@ -70,7 +70,9 @@ export const sentenceOf = (route: string): string => route.replace(/^[\w. -]+: /
 export const noNodeText = (linesOfNodes: readonly string[]): string =>
   `${NO_NODE}, so nothing ran:\n${linesOfNodes.join('\n')}`;
 
-export const calledInRoute = ({ isSelf, name }: Place): string => (isSelf ? 'this machine' : name);
+/** After "Runs on tower", "this machine" would be taken for tower. */
+export const calledInRoute = ({ isSelf, name }: Place): string =>
+  isSelf ? 'the local machine' : name;
 
 /**
  * The one cause that a route gives against a node: its first reason, or all the programs that it

@@ -42,7 +42,7 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   }
   const since = (leftOut === '' ? '' : `, since ${leftOut}`) + note;
   if (explanation.kind === 'last resort')
-    return () => `${explanation.lack}, but no other node can take it${since}`;
+    return () => `no other node can take it${since}. It may fail, since ${explanation.lack}`;
   if (since === '') return () => 'the mesh has no other node';
   return ({ node }) => `${node.isSelf ? 'no other node' : `only ${node.name}`} can take it${since}`;
 }

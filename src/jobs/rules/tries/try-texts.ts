@@ -33,7 +33,7 @@ export function whySecondTryStays(failed: FailedTry): string {
     return `what it built can't be copied back while the clock of ${failed.name} is off`;
   return hasOnlyLostProducts(failed)
     ? `what it built on ${failed.name} could not replace what is here`
-    : `${failureText(failed)}, where it has never passed`;
+    : `${failureText(failed)}, where this exact command has never passed`;
 }
 
 /** Follows "Runs locally:". */
@@ -51,7 +51,7 @@ export const wrongFailureText = (failed: FailedTry): string =>
   `${failureText(failed)} and passed here, which counts. ${leftOutText(failed.name)}${keptText(failed)}`;
 
 export const failsHereTooText = (failed: FailedTry): string =>
-  `${failureText(failed)} and then here too, so the failure is real. It runs locally until it passes${keptText(failed)}`;
+  `${failureText(failed)} and then here too, which counts. It runs locally until it passes${keptText(failed)}`;
 
 export const failsAlikeText = (failed: FailedTry): string =>
   `${failureText(failed)} and in the same way here, so the failure is real. Later failures on ${failed.name} are not rechecked here${keptText(failed)}`;

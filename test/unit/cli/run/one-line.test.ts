@@ -30,5 +30,7 @@ it('the one line of a shim says where to read the remarks beyond the fifth', () 
 });
 
 it('the one line of a shim says that a flag which it advises is one of meshwork run', () => {
-  expect(endLine(ENDED, ['Build with --local'])).toBe('Build with meshwork run --local');
+  expect(endLine(ENDED, ['Build with --local'])).toBe(
+    'Build with `meshwork run --local -- COMMAND`',
+  );
 });

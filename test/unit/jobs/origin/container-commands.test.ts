@@ -275,7 +275,7 @@ describe('a command that calls docker', () => {
   it.each([
     { line: 'make tag', cause: '`git` needs this machine or changes something on it' },
     { line: 'make show', cause: '`open` needs this machine or changes something on it' },
-    { line: 'make deploy', cause: '`make deploy*` needs this machine or changes something on it' },
+    { line: 'make deploy', cause: '`make deploy` needs this machine or changes something on it' },
     { line: 'make check-outside', cause: '~/report.txt' },
     {
       line: 'docker build . && git push',

@@ -271,7 +271,7 @@ describe('own tools', () => {
     const placement = decide({ tools: ['cargo'] }, nodes);
     expect(names(placement)).toEqual(['here']);
     expect(route(placement)).toContain(
-      'this machine has no cargo, but no other node can take it, since beta has no cargo',
+      'no other node can take it, since beta has no cargo. It may fail, since this machine has no cargo',
     );
     expect(names(decide({ tools: ['cargo'], target: { kind: 'local' } }, nodes))).toEqual(['here']);
   });
@@ -418,10 +418,10 @@ describe('the route names what has decided', () => {
     ],
     [
       [self(bare), candidate('beta')],
-      'only beta can take it, since this machine has no make and no git',
+      'only beta can take it, since the local machine has no make and no git',
     ],
     [[self(), candidate('beta', gone)], 'no other node can take it, since beta is unreachable'],
-    [[self(full), candidate('beta')], 'this machine has no free slot'],
+    [[self(full), candidate('beta')], 'the local machine has no free slot'],
     [
       [
         self({ facts: { cores: 1 } }),
@@ -434,7 +434,7 @@ describe('the route names what has decided', () => {
     ],
     [
       [self({ load: { keep_free: 'always' } }), candidate('beta')],
-      'this machine is spared by its setting keep_free',
+      'the local machine is spared by its setting keep_free',
     ],
     [
       [
@@ -481,7 +481,7 @@ describe('nodes that have refused', () => {
     const placement = refusedBy('beta');
     expect(names(placement)).toEqual(['gamma', 'here']);
     expect(route(placement)).toContain(
-      'this machine is overloaded, while beta has other files in /work',
+      'the local machine is overloaded, while beta has other files in /work',
     );
   });
 
