@@ -143,9 +143,16 @@ add_test(NAME red COMMAND false)
     { there: '-E red', now: '', machine: 'desk' },
     { there: '-E red', now: '--output-on-failure -E red', machine: 'laptop' },
     { there: '-E green', now: '', machine: 'laptop' },
+    { there: '-E red', now: '-E red -R green', machine: 'laptop' },
+    { there: '-E red', now: '-E red --output-junit r.xml', machine: 'desk' },
   ])('ctest with $now runs on $machine after one with $there', async ({ there, now, machine }) => {
     const root = await builtHereAndThen(['make test'], there);
     expect(await machines.bash(root, `${CTEST} ${now}`)).toMatchObject({ executed_on: machine });
+  });
+
+  it('ctest runs here without the preset that has passed there, which may filter tests', async () => {
+    const root = await builtHereAndThen(['make test'], '-E red');
+    ranOn('desk', await machines.bash(root, 'ctest --test-dir build -E red'));
   });
 
   it('ctest follows the only build, whichever tests have run in it', async () => {

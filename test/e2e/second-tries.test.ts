@@ -361,6 +361,15 @@ describe('a check that fails alike on both machines', () => {
     expect((await check()).code).toBe(0);
   });
 
+  it('an alike failure earns no trust while a secret file is skipped', async () => {
+    const program = `if (!fs.existsSync('fixed') || !fs.existsSync('.env')) ${FAILS}`;
+    const made = project(program, { '.gitignore': '.env\n', '.env': 'API_TOKEN=x\n' });
+    await desk.must(['secrets', 'skip', '.env'], made.options);
+    await made.call('make check');
+    writeTree(made.cwd, { fixed: '' });
+    expect(await made.call('make check')).toMatchObject({ return_code: 0 });
+  });
+
   it('the trust from an alike failure ends with a changed lockfile', async () => {
     const made = project(FAILS, { 'Cargo.lock': 'one' });
     await made.call('make check');

@@ -23,11 +23,14 @@ export interface StateUse {
   readonly leaves: readonly State[] | null;
   /** The options by which its calls of ctest choose among the tests; empty if they run all. */
   readonly selection?: string;
+  /** Its ctest writes a report, which would stay in another node's build. */
+  readonly writesReport?: boolean;
 }
 
 /** Ninja adds to its log, and CMake's makefiles keep their progress in a folder of `CMakeFiles`. */
 const SIGNS_OF_BUILD = ['.ninja_log', 'CMakeFiles'];
-const SELECTING_OPTION = /^-[REIL]|^--(?:tests|exclude|label)-/;
+const SELECTING_OPTION = /^-[REIL]|^--(?:preset|tests-|exclude-|label-)/;
+const REPORT_OPTION = /^(?:--output-junit|--test-action|-T)/;
 const COVERAGE_TOOLS = wordSet('c8 nyc');
 const COVERAGE_READERS = wordSet('report check-coverage merge');
 const COVERAGE_FOLDERS = { c8: 'coverage/tmp', nyc: '.nyc_output' };
@@ -47,9 +50,12 @@ export async function stateUsesOf({
   const reads = (await buildsOf(withoutBuild)).map(({ key }) => key);
   const leaves = builds ? await buildsOf(withBuild) : null;
   const selection = [...withBuild, ...withoutBuild].flatMap(selectionOf).join(' ');
+  const writesReport = withoutBuild.some(({ words }) =>
+    words.some((word) => REPORT_OPTION.test(word)),
+  );
 
   const uses: StateUse[] = [
-    { kind: 'build', reads, leaves, selection },
+    { kind: 'build', reads, leaves, selection, writesReport },
     coverageUseOf(reachedAmong(calls)),
   ];
   return uses.filter((use) => use.reads.length > 0 || use.leaves !== null);

@@ -81,7 +81,7 @@ export class LocalDirectories {
     if (found.ok)
       return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
 
-    const originNote = cwd === path ? '' : ` (for "${path}" at the origin)`;
+    const originNote = cwd === path ? '' : ` (for "${path}" here)`;
     const why = `the directory "${cwd}"${originNote} ${found.error} on that node`;
     return refuse('cwd_missing', `${why}. ${SYNC_HINT}`);
   }
@@ -99,7 +99,7 @@ export class LocalDirectories {
     if (evidence.clean_commit !== null) return this.#findCheckout(evidence, atSamePath);
 
     const state = atSamePath.ok ? 'is another directory' : atSamePath.error;
-    const why = `"${path}" ${state} on that node, and at the origin it is no clean git checkout`;
+    const why = `"${path}" ${state} on that node, and its files are not sent`;
     return refuse('files', `${why}. ${SYNC_HINT}`);
   }
 
@@ -140,7 +140,7 @@ export class LocalDirectories {
     if (checkout.commit !== evidence.clean_commit) {
       const ofOrigin = (evidence.clean_commit ?? '').slice(0, COMMIT_CHARS);
       const ofThisNode = checkout.commit.slice(0, COMMIT_CHARS);
-      return `"${candidate}" is at commit ${ofThisNode} on that node and at ${ofOrigin} at the origin`;
+      return `"${candidate}" is at commit ${ofThisNode} on that node and at ${ofOrigin} here`;
     }
     if (checkout.prefix !== evidence.git_prefix)
       return `"${candidate}" is another part of its work tree on that node`;

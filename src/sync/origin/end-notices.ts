@@ -75,6 +75,6 @@ function unsentBuildsNotices(job: EndedJob, outcome: Outcome): string[] {
   const mayHaveUsedOldBuild = commandNamesUnsentBuild && changes.left_there.length === 0;
   if (outcome.code === 0 && !mayHaveUsedOldBuild) return [];
 
-  const notice = `${namesOf(unsentBuilds, unsentBuilds.length, WITHHELD_NAMES_MAX)} could not be sent, since ${terms.nodeName} ${otherPlaceText(terms)}: if the command needs that build, build there first`;
+  const notice = `${namesOf(unsentBuilds, unsentBuilds.length, WITHHELD_NAMES_MAX)} could not be sent, since ${terms.nodeName} ${otherPlaceText(terms)}: that node needs a build of its own`;
   return [notice];
 }

@@ -73,6 +73,7 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node, hasNeededBuild = false) =>
       whyAvoided(facts, node, hasNeededBuild ? undefined : neededBuild),
+    withholdsSecret: facts.scanned.survey.withheld.length > 0,
     keepsOwnBuild: (node) => facts.placeDifference(node) !== null,
     productsAt,
     imagesAt,

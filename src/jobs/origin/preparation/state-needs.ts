@@ -43,11 +43,12 @@ export async function stateNeedsOf(
 
 /** A test that was left out there may need this machine, so it runs in the build here, if any. */
 async function isWithinLimit(
-  { selection }: StateUse,
+  { selection, writesReport = false }: StateUse,
   { limit = '', signs }: LeftState,
 ): Promise<boolean> {
   if (limit === UNTESTED) return false;
-  if (limit === '' || limit === selection) return true;
+  const isCovered = limit === '' || `${selection} `.startsWith(`${limit} `);
+  if (isCovered && !writesReport) return true;
   return (await statsOf(signs)).every((stat) => stat === null);
 }
 

@@ -2,7 +2,7 @@
 // package or a server that no earlier one did, and the output then mostly says so.
 import type { Outcome } from '../../../protocol/jobs/jobs.ts';
 
-/** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
+/** So much of a chunk's last line is searched again with the next chunk, since a message may lie across both. */
 const OVERLAP_CHARS = 64;
 /** A shell ends with these codes if it can't start a program. */
 const NOT_STARTED_CODES: readonly number[] = [126, 127];
@@ -13,9 +13,9 @@ const REFUSED_CONNECTION =
   /ECONNREFUSED|connection ?refused|(?:can ?not|can't|could not|couldn't|failed to) connect/i;
 /**
  * A name with a dot means that its package was found, as when a test was written before its code.
- * `python -m` prints the name without quotes.
+ * `python -m` prints the name without quotes. Pytest's `importorskip` fails no test.
  */
-const MISSING_PYTHON_MODULE = /No module named '?\w+['\s]/;
+const MISSING_PYTHON_MODULE = /(?<!could not import '[\w.]+': )No module named '?\w+['\s]/;
 /** Ends Python's "cannot import name" if the module is an installed one, which may be too old. */
 const OLDER_PYTHON_PACKAGE = /\/(?:site|dist)-packages\/[\w/]+\.py\)/;
 /**
@@ -59,7 +59,7 @@ export class SignsOfLack {
   read(chunk: string): void {
     if (this.#hasOtherSign) return;
     const text = this.#lastOutput + chunk;
-    this.#lastOutput = text.slice(-OVERLAP_CHARS);
+    this.#lastOutput = text.slice(text.lastIndexOf('\n') + 1).slice(-OVERLAP_CHARS);
     this.#hasOtherSign = OTHER_SIGNS.some((sign) => sign.test(text));
     this.#hasSignOfModule ||= SIGNS_OF_MODULES.some((sign) => sign.test(text));
     this.#hasSummaryOfModule ||= SUMMARY_OF_MISSING_MODULE.test(text);

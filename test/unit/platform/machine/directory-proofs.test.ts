@@ -376,9 +376,7 @@ describe('automatic routing', () => {
     writeFileSync(join(here, 'repo/README'), 'changed');
     expect(await why()).toContain('uncommitted or new files (README)');
     git(join(here, 'repo'), 'commit', '-q', '-a', '-m', 'second');
-    expect(await why()).toMatch(
-      /is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} at the origin/,
-    );
+    expect(await why()).toMatch(/is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} here/);
     const dirty = await other.resolve({ ...evidence, clean_commit: null }, AUTOMATIC);
     expect(dirty).toMatchObject({ message: expect.stringContaining('no clean git checkout') });
   });
@@ -433,7 +431,7 @@ describe('an explicit target', () => {
       ok: false,
       code: 'cwd_missing',
       message: expect.stringContaining(
-        `the directory "${there}/p" (for "${here}/p" at the origin) does not exist on that node.`,
+        `the directory "${there}/p" (for "${here}/p" here) does not exist on that node.`,
       ),
     });
   });

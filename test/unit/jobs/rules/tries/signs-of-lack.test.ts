@@ -57,6 +57,7 @@ const NO_SIGNS = [
   '/usr/bin/python3: No module named shop.cart',
   "ImportError: cannot import name 'total' from 'shop' (/home/ada/app/shop/__init__.py)",
   "E   ImportError: cannot import name 'total' from 'shop' (/p/shop/__init__.py)",
+  "SKIPPED [1] tests/test_a.py:4: could not import 'pandas': No module named 'pandas'\nFAILED tests/test_a.py::test_sum - assert 3 == 5",
   "Error: Cannot find module './sum'",
   "Error [ERR_MODULE_NOT_FOUND]: Cannot find module '/p/sum.js' imported from /p/a.mjs",
   "Error [ERR_MODULE_NOT_FOUND]: Cannot find package '@/sum' imported from /p/a.mjs",
