@@ -378,7 +378,7 @@ describe('automatic routing', () => {
     git(join(here, 'repo'), 'commit', '-q', '-a', '-m', 'second');
     expect(await why()).toMatch(/is at commit [0-9a-f]{12} on that node and at [0-9a-f]{12} here/);
     const dirty = await other.resolve({ ...evidence, clean_commit: null }, AUTOMATIC);
-    expect(dirty).toMatchObject({ message: expect.stringContaining('no clean git checkout') });
+    expect(dirty).toMatchObject({ message: expect.stringContaining('its files are not sent') });
   });
 });
 
