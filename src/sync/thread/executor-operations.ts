@@ -129,6 +129,7 @@ export class ExecutorOperations {
 
     let tree: Tree | null;
     try {
+      await this.room.makeRoomForBuilds(request.origin, request.project);
       tree = await this.#lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);

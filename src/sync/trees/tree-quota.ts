@@ -1,6 +1,7 @@
 import { statfsSync } from 'node:fs';
 import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
 import { Seeds } from './seeds.ts';
@@ -64,6 +65,24 @@ export class TreeQuota {
     return null;
   }
 
+  /**
+   * A command reserves no room for what it builds, and the next work tree's build is about as large as
+   * the last one's. So the tree of a work tree that is gone goes once the disk could not take its like.
+   * @param usedProject its work tree is back, whatever was reported
+   */
+  async makeRoomForBuilds(origin: NodeId, usedProject?: string): Promise<void> {
+    const others = this.#trees.projects(origin).filter((project) => project !== usedProject);
+    for (const project of others) {
+      for (const tree of this.#trees.of(origin, project)) {
+        const hasRoomFor = (bytes: number): boolean =>
+          ifThere(() => hasFreeSpace(tree, bytes)) ?? true;
+        if (hasRoomFor(this.#quotaBytes)) return;
+        if (tree.removal !== null && !hasRoomFor(await this.bytesOf(tree)))
+          await this.#spare.removeForRoom(tree);
+      }
+    }
+  }
+
   hasRoomForProject(origin: NodeId, project: string): boolean {
     const projects = this.#trees.projects(origin);
     return projects.includes(project) || projects.length < PROJECTS_MAX;
@@ -82,7 +101,10 @@ export class TreeQuota {
       if (tree.leases.size === 0) await this.bytesOf(tree);
     }
     await this.#trees.emptyTrash();
-    for (const origin of this.#trees.origins()) await this.#shrink(origin, this.#quotaBytes, null);
+    for (const origin of this.#trees.origins()) {
+      await this.#shrink(origin, this.#quotaBytes, null);
+      await this.makeRoomForBuilds(origin);
+    }
   }
 
   /** The size of a tree, measured anew if it may have changed. */

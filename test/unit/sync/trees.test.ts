@@ -6,6 +6,7 @@ import {
   realpathSync,
   renameSync,
   rmSync,
+  statfsSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
@@ -262,6 +263,24 @@ describe('trees with a large build', () => {
     await executor.remove(null);
     expect(staying({ missing })).toEqual(['missing']);
   });
+
+  it.each([
+    { when: 'before a command', act: () => open('shared') },
+    { when: 'in a cleanup', act: () => executor.sweep(KEEP_DAYS) },
+  ])(
+    'the build of a missing work tree goes $when if the disk has no room for its like',
+    async ({ act }) => {
+      restart(Number.MAX_SAFE_INTEGER);
+      const small = await built({ lock: 'other' });
+      const { bavail, bsize } = statfsSync(small.tree);
+      // These files are sparse.
+      const huge = { lock: 'other', bytes: bavail * bsize + 16 * GIB };
+      const trees = { small, missing: await built(huge), live: await built(huge) };
+      await report(MISSING, small, trees.missing);
+      await act();
+      expect(staying(trees)).toEqual(['small', 'live']);
+    },
+  );
 
   it('the build of a missing work tree goes once git has dropped that', async () => {
     const pruned = await built({ lock: 'other' });
