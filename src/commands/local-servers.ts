@@ -172,6 +172,15 @@ async function readAddresses(
 const onlyLints = ({ calls, projectLists }: OutgoingJob): boolean =>
   programUseOf('check', calls, projectLists) === undefined;
 
+/** A file below `api/src` is not read by a command that works only in a folder beside `api`. */
+function mayRead({ calls, sent }: OutgoingJob, file: string): boolean {
+  const [, owner = ''] = /^(.*?)\/src\//.exec(file) ?? [];
+  const top = resolve(sent?.root ?? '/', owner);
+  return calls.some(
+    ({ name, folder }) => name !== 'cd' && (holdsPath(top, folder) || holdsPath(folder, top)),
+  );
+}
+
 /** Adds the variables that the line sets. */
 const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Variables => ({
   ...inherited,
@@ -212,7 +221,10 @@ function portsThatVary(
   const fills = templates.length > 0 && !onlyLints(outgoing);
   return [
     ...templates.flatMap(({ name, text }) =>
-      localPortsInFile(name, fills ? fillPlaceholders(text, variables) : text),
+      localPortsInFile(
+        name,
+        fills && mayRead(outgoing, name) ? fillPlaceholders(text, variables) : text,
+      ),
     ),
     ...databases.flatMap((database) =>
       localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),

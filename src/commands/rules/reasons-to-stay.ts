@@ -28,6 +28,7 @@ const missesThere = (node: string): string => `on ${node} that is something else
 
 const ONLY_PROJECT_RETURNS = 'Only changes inside the project come back from another node';
 const ONLY_PROJECT_IS_SENT = "Another node gets only the project's files";
+const NAME_NODE = 'If another node has such a server, name that node';
 const SPELL_OUT = 'To let it run elsewhere, spell the path out';
 
 /** Of several reasons, the first in this order counts. So those that bind a named node lead. */
@@ -57,7 +58,7 @@ export const KINDS_OF_REASONS = {
   'unsent mode': { code: 'files' },
   'large ignored files': { code: 'products' },
   'secret variable': { code: 'secrets' },
-  'local server': { code: 'files', warning: missesThere },
+  'local server': { code: 'files', warning: missesThere, hint: NAME_NODE },
   'earlier run': { code: 'files' },
   'outside environment': { code: 'files', warning: missesThere },
 } as const satisfies Record<string, Effects>;

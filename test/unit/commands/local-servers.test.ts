@@ -67,6 +67,15 @@ describe('a placeholder with a default', () => {
     expect(servers).toMatchObject({ back, stays: undefined });
   });
 
+  test.each([
+    { line: 'mvn test', back: [5432] },
+    { line: 'cd api && mvn test', back: [5432] },
+    { line: 'cd web && vitest run', back: [] },
+  ])('in the sources of api leads $back back for `$line`', async ({ line, back }) => {
+    const files = { 'api/src/main/resources/app.properties': URL, 'web/package.json': '{}' };
+    expect(await serversOf(files, { line })).toMatchObject({ back });
+  });
+
   test('keeps the command here if the variable that gives its port is not sent', async () => {
     const desk = { line: 'mvn test', env: { DB_PORT: '5433' }, sent: {} };
     const { stays } = await serversOf({ 'app.properties': URL }, desk);

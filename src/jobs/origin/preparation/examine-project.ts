@@ -144,7 +144,8 @@ async function withPlatformOfGo(
   if (!(await buildsGoByOs(caller.calls, caller.reader, sent))) return terms;
   if (!terms.runsAnywhere) return withoutAdvice;
 
-  const text = "has another platform, on which `go build` may skip this one's sources";
+  const text =
+    "has another platform, on which `go build` may skip this one's sources (--os any would allow it)";
   return {
     ...terms,
     whyAvoided: (node) =>
