@@ -160,16 +160,18 @@ export function parseArguments<S extends z.ZodType>(
   const parsed = schema.safeParse(withoutNulls ?? {});
   if (parsed.success) return ok(parsed.data);
 
-  const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map(issueText);
+  const known = schema instanceof z.ZodObject ? Object.keys(schema.shape) : [];
+  const shown = parsed.error.issues.slice(0, ISSUES_SHOWN_MAX).map((one) => issueText(one, known));
   const more = parsed.error.issues.length - shown.length;
   const text = more > 0 ? `${shown.join('; ')}; and ${more} more` : shown.join('; ');
   return err(nothingRun('bad_argument', text));
 }
 
-function issueText(issue: z.core.$ZodIssue): string {
+function issueText(issue: z.core.$ZodIssue, known: readonly string[]): string {
   if (issue.code === 'unrecognized_keys') {
     const names = issue.keys.map((key) => `\`${key}\``).join(', ');
-    return `unknown ${issue.keys.length === 1 ? 'argument' : 'arguments'} ${names}`;
+    const choice = known.length === 0 ? '' : ` (this tool takes ${known.join(', ')})`;
+    return `unknown ${issue.keys.length === 1 ? 'argument' : 'arguments'} ${names}${choice}`;
   }
 
   const where = issue.path.length === 0 ? 'arguments' : `\`${issue.path.join('.')}\``;

@@ -277,7 +277,7 @@ describe('what is learned', () => {
     expect(firstRed).toMatchObject({
       return_code: 2,
       notices: [
-        'it failed on tower (exit 2) and then here too, which counts. It runs locally until it passes',
+        'it failed on tower (exit 2) and then here too, so this is the local result. It runs locally until it passes',
       ],
     });
     expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk', 'desk']);

@@ -17,11 +17,14 @@ const fault = (args: unknown): string => {
 };
 
 describe('the arguments of a call', () => {
-  it.each([
-    { args: { command: 'ls', comand: 'x' }, says: 'unknown argument `comand`' },
-    { args: {}, says: '`command` is missing' },
-  ])('the arguments $args are refused in the words $says', ({ args, says }) => {
-    expect(fault(args)).toBe(`bad_argument: ${says}; nothing was run`);
+  it('a missing argument is refused by its name', () => {
+    expect(fault({})).toBe('bad_argument: `command` is missing; nothing was run');
+  });
+
+  it('an unknown argument is refused with the names of those that the tool takes', () => {
+    expect(fault({ command: 'ls', timeout: 5 })).toMatch(
+      /^bad_argument: unknown argument `timeout` \(this tool takes command, .*timeout_s.*\); nothing was run$/,
+    );
   });
 
   it.each([

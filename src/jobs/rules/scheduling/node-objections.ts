@@ -171,12 +171,10 @@ function imagesReasons(
     ];
     if (againstHolder.length > 0) return [];
   }
-  return [
-    predicateOf(
-      'products',
-      `does not have the project's images, which are on ${holderName}: name it to build them there, too`,
-    ),
-  ];
+  const canBuild = missingToolReasons(request, toolCheck(node, request, context)).length === 0;
+  const remedy = canBuild ? ': name it to build them there, too' : '';
+  const text = `does not have the project's images, which are on ${holderName}${remedy}`;
+  return [predicateOf('products', text)];
 }
 
 /**
@@ -235,7 +233,8 @@ function stateReasons(node: Candidate): Reason[] {
   if (node.mismatch !== undefined) {
     reasons.push(reasonOf('other', node.mismatch));
   } else if ((node.stopped || node.restarting) && node.state !== 'left') {
-    reasons.push(reasonOf('state', node.stopped ? 'is stopped' : 'is restarting'), NO_LINK);
+    const text = node.stopped ? 'is stopped (start meshwork there)' : 'is restarting';
+    reasons.push(reasonOf('state', text), NO_LINK);
   } else if (!node.isSelf) {
     if (node.state !== 'alive')
       reasons.push(

@@ -75,7 +75,7 @@ function capabilityMissing(
       ? null
       : `has label ${key}=${value}, ${key}=${wanted} is required`;
   }
-  return `does not have ${capability}`;
+  return `does not have ${capability} (for a program, require tool:${capability})`;
 }
 
 export const versionOf = (facts: Facts, tool: string): string =>

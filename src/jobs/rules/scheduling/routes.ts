@@ -35,11 +35,16 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   if (explanation.kind === 'rule') return () => explanation.why;
 
   const { note } = explanation;
-  const leftOut = whyLeftOut(findings, note !== '');
+  const setting = findings.request.workspace?.routeSetting;
   if (choice.nodes.length > 1) {
-    const others = leftOut === '' ? '' : `, while ${leftOut}`;
-    return (item) => `${whyPreferred(item, findings)}${others}${note}`;
+    return (item) => {
+      // A job that has found an idle node needs no lasting remedy.
+      const isRelieved = !item.node.isSelf && item.node.load?.overloaded !== true;
+      const others = whyLeftOut(findings, note !== '', isRelieved ? undefined : setting);
+      return `${whyPreferred(item, findings)}${others === '' ? '' : `, while ${others}`}${note}`;
+    };
   }
+  const leftOut = whyLeftOut(findings, note !== '', setting);
   const since = (leftOut === '' ? '' : `, since ${leftOut}`) + note;
   if (explanation.kind === 'last resort')
     return () => `no other node can take it${since}. It may fail, since ${explanation.lack}`;
@@ -50,8 +55,13 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
 /**
  * @param hasProductsNote whether the sentence says elsewhere what speaks against the node with the
  *   newest products
+ * @param setting the one to advise for nodes of another platform
  */
-function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boolean): string {
+function whyLeftOut(
+  { request, nodes, rejected }: Findings,
+  hasProductsNote: boolean,
+  setting: string | undefined,
+): string {
   const nodeInNote = hasProductsNote ? request.workspace?.productsAt?.node : undefined;
   const gone = new Set(nodes.filter(({ state }) => state === 'left').map(({ id }) => id));
   const self = nodes.find(({ isSelf }) => isSelf)?.id;
@@ -66,7 +76,6 @@ function whyLeftOut({ request, nodes, rejected }: Findings, hasProductsNote: boo
     fitsWithAnyOs && (request.workspace?.whyBuildsInVain(id) ?? null) !== null;
   if (leftOut.some(wouldBuildInVain)) return leftOutText(leftOut, null);
 
-  const setting = request.workspace?.routeSetting;
   const settingHint = setting === undefined ? '' : `, and so would ${setting}`;
   return leftOutText(leftOut, `--os any would allow it${settingHint}`);
 }

@@ -51,7 +51,7 @@ export const wrongFailureText = (failed: FailedTry): string =>
   `${failureText(failed)} and passed here, which counts. ${leftOutText(failed.name)}${keptText(failed)}`;
 
 export const failsHereTooText = (failed: FailedTry): string =>
-  `${failureText(failed)} and then here too, which counts. It runs locally until it passes${keptText(failed)}`;
+  `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes${keptText(failed)}`;
 
 export const failsAlikeText = (failed: FailedTry): string =>
   `${failureText(failed)} and in the same way here, so the failure is real. Later failures on ${failed.name} are not rechecked here${keptText(failed)}`;

@@ -106,6 +106,11 @@ describe('a container command whose tool this machine lacks', () => {
     expect(decide(asked, { imagesAt: idOf('builder') }, two).nodes).toEqual(['builder']);
   });
 
+  test('a route advises building the images only on a node that has the tool', () => {
+    const { text } = decide(asked, { imagesAt: idOf('builder') });
+    expect(text).toMatch(/laptop does not have the project's images, which are on builder$/);
+  });
+
   /** Places a command whose images are on `builder`, while `tower` could take it too. */
   function withImagesOnBuilder(builder: Overrides) {
     const required = { ...DOCKER, mustLeave: 'requirement', requires: { os: 'linux' } } as const;
@@ -189,7 +194,21 @@ describe('what can not bring its products home', () => {
 
   test('a check stays on its platform, with a route that names the setting for others', () => {
     expect(decide({}).nodes).toEqual(['here', 'laptop']);
-    expect(decide({}, { routeSetting: 'a setting' }).text).toContain('and so would a setting');
+    const alone = [self({ facts: MAC }), linux('builder')];
+    expect(decide({}, { routeSetting: 'a setting' }, alone).text).toContain(
+      'and so would a setting',
+    );
+  });
+
+  test('the route of a check that has found an idle node names no setting', () => {
+    const busy = [self({ facts: MAC, load: { overloaded: true } }), ...MESH.slice(1)];
+    expect(decide({}, { routeSetting: 'a setting' }, busy).text).toMatch(
+      /^Runs on laptop: .* \(--os any would allow it\)$/,
+    );
+  });
+
+  test('a required name without a kind is answered with the form for a program', () => {
+    expect(decide({ requires: { capabilities: ['docker'] } }).text).toContain('tool:docker');
   });
 
   test('a check goes to other platforms if the project says so', () => {
