@@ -72,7 +72,6 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
   }
 }
 
-/** Which jobs a hook waits for, and how long. */
 interface Watch {
   readonly covers: (record: JobRecord) => boolean;
   readonly waitMsMax: number;

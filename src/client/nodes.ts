@@ -11,6 +11,5 @@ export const resolveNode = (typed: string, { nodes }: StatusReport) =>
 export const requireNode = (typed: string, { nodes }: StatusReport, state?: string): NodeReport =>
   nodeNamed(typed, nodes as Members, state);
 
-/** Whether the node that has made this report is an admin. */
 export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>
   nodes.some(({ id, roles }) => id === own && roles.includes('admin'));

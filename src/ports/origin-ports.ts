@@ -185,7 +185,6 @@ export class OriginPorts {
     return isPortOfJob || this.isForwardedTo(node, port) || this.#isThisMachine(node);
   }
 
-  /** The ports that are open here for jobs on other nodes. */
   heldHere(): HeldPort[] {
     return [...this.#jobs.values()].flatMap(({ job, name, opened }) =>
       [...opened.values()].flatMap((one) =>

@@ -14,7 +14,6 @@ export interface Check {
 
 /** An identity that is on two machines. */
 export interface DoubleFinding {
-  /** The name of the node. */
   readonly name: string;
   readonly found: string;
   readonly remedy: string;

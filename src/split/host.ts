@@ -56,7 +56,6 @@ interface HostProcess {
   readonly runAsChild: (spec: JobSpec) => Promise<number>;
 }
 
-/** What has been seen of a command that has ended. */
 interface CommandEnd {
   readonly exitCode: number;
   readonly tookMs: number;

@@ -38,7 +38,6 @@ export function addCount<K>(counts: Map<K, number>, key: K, count = 1): void {
   counts.set(key, (counts.get(key) ?? 0) + count);
 }
 
-/** Adds up the counts of equal names. */
 export function summedCounts(counts: Iterable<readonly [string, number]>): Record<string, number> {
   const sums = new Map<string, number>();
   for (const [name, count] of counts) addCount(sums, name, count);

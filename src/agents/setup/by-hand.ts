@@ -49,7 +49,6 @@ export function startLine(shell: string | undefined): {
 }
 
 interface StepsOptions {
-  /** The user's shell. */
   readonly shell: string | undefined;
   /** The arguments of `meshwork` that start the MCP server. */
   readonly serverArgs: readonly string[];

@@ -8,7 +8,6 @@ type CalledProgram = Pick<Invocation, 'name' | 'args'>;
 /** These package managers run the script `test` both as `npm test` and as `npm run test`. */
 const RUN_OF_SCRIPT = /^(npm|pnpm|yarn|bun) (?:run )?(?=\S)/;
 
-/** The names of the locks whose patterns match one of these commands. */
 export function locksFor(
   locks: Readonly<Record<string, readonly string[]>>,
   invocations: readonly CalledProgram[],

@@ -58,7 +58,6 @@ export function strandedJob({ jobs }: Mirrors, { scan, node }: TreeTerms): JobId
   return jobsThere.find(({ returns, stage }) => returns && stage !== 'returned')?.job ?? null;
 }
 
-/** The request for a round between a project and its mirror. */
 export function requestOf(
   mirrors: Mirrors,
   terms: TreeTerms,

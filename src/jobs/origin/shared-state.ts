@@ -139,7 +139,6 @@ export interface SharedState extends OriginServiceOptions {
    * daemon.
    */
   readonly isDaemonEnding: () => boolean;
-  /** Answers those who wait for the end of this job. */
   readonly answerWaits: (job: JobId) => void;
 }
 

@@ -52,7 +52,6 @@ export function jobNotices(record: JobRecord, own: readonly string[] = []): stri
   return briefNotices([...own, ...ofJob]);
 }
 
-/** A job as one entry of a list. */
 export function listedJob(record: JobRecord): JsonDocument {
   const isFinished = record.state === 'finished';
   return {

@@ -267,7 +267,6 @@ async function needNoVariables(
   return classes.every((classified) => classified?.class === 'light');
 }
 
-/** The job to submit for a single command. */
 interface SingleJob {
   readonly spec: JobSpec;
   /** Adds a split suite's report, or why it was not split, to the job's result. */

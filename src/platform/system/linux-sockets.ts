@@ -56,7 +56,6 @@ export async function findOwnConnections(): Promise<ReadonlySet<string>> {
   );
 }
 
-/** The inodes of the sockets that a process has open. */
 export function socketsOf(pid: number): string[] {
   const fds = namesIn(`/proc/${pid}/fd`, NO_ACCESS);
   return fds.flatMap((fd) => {

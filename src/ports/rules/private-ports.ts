@@ -3,7 +3,6 @@
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isTestRunner } from '../../commands/rules/test-runners.ts';
 
-/** A job that has a port of this machine. */
 export interface JobWithPort {
   readonly classified: Pick<Classification, 'invocations' | 'purpose' | 'servesOrWatches'>;
   /** It takes no slot, as a shell, a known server, a watcher and `ports open` do. */

@@ -26,7 +26,6 @@ export class CallRecord {
   unsplit: Unsplit | null = null;
   /** As in `CallResult`. */
   aloneMs: number | null = null;
-  /** As in `CallResult`. */
   explainedPaths: CallResult['explainedPaths'];
   readonly #notices = new Set<string>();
 

@@ -14,7 +14,6 @@ interface TwinOptions {
   readonly scanCache: Pick<Scanner<never, never>, 'entryIfUnchanged' | 'otherNamesOf'>;
   readonly replacedFiles: ReplacedFiles;
   readonly owner: TreeOwner;
-  /** Gives the path for a new staged file. */
   readonly stagedPath: () => string;
 }
 

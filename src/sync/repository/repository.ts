@@ -200,7 +200,6 @@ export class Repository {
     return id.trim();
   }
 
-  /** Returns the type of each given object that the repository has. */
   async typesOf(ids: readonly string[]): Promise<Map<string, string>> {
     if (ids.length === 0) return new Map();
     const all = [...new Set(ids)];

@@ -73,7 +73,6 @@ interface SortedWords {
   readonly assignments: CommandArg[];
 }
 
-/** What is needed to find the value of an option. */
 interface ValueSource {
   readonly takesValue: (option: string) => boolean;
   /** Removes the next word from those that are yet to be read. */

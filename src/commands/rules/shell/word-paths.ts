@@ -31,7 +31,6 @@ export const LOCAL_NAMES: Paths = [PLACEHOLDER.names];
 const PATHS_MAX = 32;
 const PATH_CHARS_MAX = 4096;
 
-/** The state that a shell uses to expand a word. */
 export interface ShellState {
   /** All that each variable which the line has set may hold. */
   readonly possibleValues: ReadonlyMap<string, Paths>;

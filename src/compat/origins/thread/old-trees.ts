@@ -244,7 +244,6 @@ export class AllExecutorOperations extends ExecutorOperations implements Executo
     return namesIn(this.#packFolderOf(tree));
   }
 
-  /** The folder with the change packs that wait for the tree's origin. */
   #packFolderOf({ origin }: Tree): string {
     return join(this.settings.folder, CHANGE_PACKS_FOLDER, origin);
   }

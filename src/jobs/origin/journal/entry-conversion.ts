@@ -105,7 +105,6 @@ export function restoredOf(entry: OpenEntry, prepared: Omit<Submission, 'terms'>
   };
 }
 
-/** The entry that moves a job to the background. */
 export function backgroundEntryOf(job: JobId, environment: ClientEnvironment | null): OriginEntry {
   return { e: 'detached', job, ...(environment !== null && { environment }) };
 }

@@ -42,7 +42,6 @@ import {
 } from './record-notices.ts';
 import { repeatInfoOf } from './repeat-info.ts';
 
-/** Makes the record of a job that has ended. */
 export function recordOf(result: JobResult, context: RecordContext): JobRecord {
   const place = 'place' in result ? result.place : null;
   const end = endOf(result, context);

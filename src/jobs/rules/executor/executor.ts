@@ -471,7 +471,6 @@ export class Executor {
     this.#endLease(attempt, nowMs);
   }
 
-  /** Ends an attempt in whichever state it is. */
   #end(attempt: Attempt, nowMs: number, signal: StopSignal = 'SIGTERM'): void {
     switch (attempt.kind) {
       case 'checking':

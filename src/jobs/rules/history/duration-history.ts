@@ -52,7 +52,6 @@ export interface HistorySnapshot {
 
 export const EMPTY_HISTORY: HistorySnapshot = { runs: [], coreUses: [], speeds: [] };
 
-/** A run that has passed. */
 export interface PassedRun {
   readonly node: NodeId;
   readonly seconds: number;

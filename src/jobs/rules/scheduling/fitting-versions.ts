@@ -24,7 +24,6 @@ export interface FittedVersions {
 /** A version gets points for fitting the project's pin, and fewer for fitting the version here. */
 const POINTS = { missing: -1, pin: 2, here: 1, both: 3 };
 
-/** What a job wants of one tool. */
 interface WantedTool {
   readonly tool: string;
   /** False if the project only pins it. */

@@ -43,7 +43,6 @@ export const whyHeldStays = (name: string): string =>
 export const ranAgainAndStaysText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it ran again locally, and runs locally from now on${keptText(failed)}`;
 
-/** The line between the outputs of both tries. */
 export const betweenTriesText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it runs again locally; only what follows counts`;
 

@@ -46,7 +46,6 @@ export class UnitTries {
     return isFailedTry;
   }
 
-  /** Notes a result of another node that counts. */
   noteThere({ unit, cases, isCutShort }: UnitResult, node: string): void {
     if (!hasFailure(cases) && !isCutShort)
       this.#record.notePassThere(unit.id, node, this.#lockfilesFor(node));

@@ -12,7 +12,6 @@ import { LastGrants } from './tree-grants.ts';
 const REMEMBERED_MAX = 1024;
 
 interface Slot extends Pick<LeasedJob, 'node' | 'reservedAtMs'> {
-  /** The node's name. */
   readonly name: string;
   readonly lease: LeaseId;
 }

@@ -10,7 +10,6 @@ export const SIGN_OF_LIFE = null;
 /** The progress of a round, a line of text, or a mere sign of life. */
 export type ProgressNews = RoundProgress | string | typeof SIGN_OF_LIFE;
 
-/** The line of progress that a starting job shows. */
 export class StartProgress {
   /** The first news of work done. The time before it went into scans, and tells nothing of the pace. */
   #first = { share: 0, atMs: 0 };

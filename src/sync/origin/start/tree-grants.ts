@@ -13,7 +13,6 @@ const REMEMBERED_MAX = 1024;
 /** A round begun on a guess blocks the project's other rounds, so it waits only so long. */
 const GUESS_MS_MAX = 2000;
 
-/** The answer to one job's request for a tree. */
 export class AwaitedGrant {
   /** Resolves with null if the start is aborted before the executor answers. */
   readonly answer: Promise<TreeGrant | null>;

@@ -40,7 +40,6 @@ export class Report {
   leftThere: readonly LeftThere[] = [];
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;
-  /** What was sent to the tree. */
   sent = { files: 0, bytes: 0 };
   /** The jobs that still ran when the tree was last scanned. */
   runningJobs: readonly JobId[] = [];

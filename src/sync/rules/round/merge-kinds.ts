@@ -111,7 +111,6 @@ export function vanishedTexts({ agreed, here, there, changed }: States): string[
   });
 }
 
-/** How often each line occurs in a text. */
 function countLines(text: Uint8Array): Map<string, number> {
   const counts = new Map<string, number>();
   let line = '';
