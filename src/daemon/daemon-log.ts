@@ -13,7 +13,7 @@ function loggerOf(write: (level: Level, message: string, fields?: LogFields) => 
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-export interface DaemonLogOptions {
+interface DaemonLogOptions {
   readonly path: string;
   readonly level: Level;
   /** Size at which daemon.log becomes daemon.log.1; at most twice as much is on the disk. */

@@ -48,7 +48,7 @@ import type { Config } from '../settings/config-schema.ts';
 import { withinWish } from './wished-network.ts';
 import { ownLimits } from '../platform/system/limits.ts';
 
-export interface DaemonFlags extends ConfigFlags {
+interface DaemonFlags extends ConfigFlags {
   /**
    * True if `up` started the daemon in the background. `up` then reads from stderr why a start
    * failed.
@@ -56,7 +56,7 @@ export interface DaemonFlags extends ConfigFlags {
   readonly detached: boolean;
 }
 
-export interface DaemonOptions extends Pick<
+interface DaemonOptions extends Pick<
   NodeSetup,
   'home' | 'runnerPath' | 'mdnsWorkerUrl' | 'workspaceWorkerUrl'
 > {

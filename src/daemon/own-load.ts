@@ -16,7 +16,7 @@ import { nowMs } from '../platform/machine-loop.ts';
 import { LoadHistory } from './load-history.ts';
 import type { ThisNode } from '../mesh/index.ts';
 
-export interface OwnLoadOptions extends ThisNode {
+interface OwnLoadOptions extends ThisNode {
   readonly origin: Origin;
   readonly executor: Executor;
   readonly isDrained: () => boolean;

@@ -15,7 +15,7 @@ import { type Project, type ProjectFiles, settingsOf, variableKey } from '../syn
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';
 
-export interface SecretRequestsOptions {
+interface SecretRequestsOptions {
   readonly files: ProjectFiles;
   readonly projects: LocalProjects;
 }

@@ -39,7 +39,7 @@ const PROOF_CLEANUP_MS_MAX = 30_000;
 const PROGRAM_HASH_AT_START = programHash();
 const PENDING: UpgradeResult = { outcome: 'pending', message: '' };
 
-export interface UpgradeControlOptions extends ThisNode {
+interface UpgradeControlOptions extends ThisNode {
   readonly ask: PeerQuestions['ask'];
   readonly runnerPath: string;
   readonly runnerHost: Pick<RunnerHost, 'notice'>;

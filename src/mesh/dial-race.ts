@@ -6,7 +6,7 @@ import type { Address, DialFailure, PeerLink } from './transport/link-interface.
 /** Delay between dialling one address of a peer and the next. */
 const STAGGER_MS = 250;
 
-export interface DialRace {
+interface DialRace {
   readonly addresses: readonly Address[];
   /** Calls off all dials. */
   readonly stopped: AbortSignal;

@@ -61,7 +61,7 @@ interface LeaveRequest {
   readonly givesUpOnlyCopies?: boolean;
 }
 
-export interface JoinAndLeaveOptions extends ThisNode {
+interface JoinAndLeaveOptions extends ThisNode {
   readonly identity: LoadedIdentity;
   readonly startMesh: (seed: MeshSeed) => Promise<Mesh>;
   /**

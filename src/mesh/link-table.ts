@@ -46,7 +46,7 @@ export interface Peer {
   send(message: object): boolean;
 }
 
-export interface LinkTableOptions {
+interface LinkTableOptions {
   readonly self: NodeId;
   readonly random: Random;
   readonly log: Logger;

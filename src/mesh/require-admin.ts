@@ -2,7 +2,7 @@ import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
 /** What the checks below need of a mesh. */
-export interface NamedMembers {
+interface NamedMembers {
   readonly trust: TrustSet;
   /** The name that a node has now. */
   nameOf(node: NodeId): string;

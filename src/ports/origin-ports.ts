@@ -34,7 +34,7 @@ const NOTICES_MAX = 8;
 const LAST_BYTES_MS = 5000;
 
 /** An attempt of this origin that runs on another node. */
-export interface RemoteJob extends AttemptKey {
+interface RemoteJob extends AttemptKey {
   readonly node: NodeId;
   /** The name of that node. */
   readonly name: string;

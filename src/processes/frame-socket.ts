@@ -15,7 +15,7 @@ import { StreamMux } from '../protocol/streams/stream-mux.ts';
 /** The byte that names a frame's channel counts towards FRAME_BYTES_MAX. */
 const CHANNEL_BYTES = 1;
 
-export interface FrameSocketHandlers {
+interface FrameSocketHandlers {
   /**
    * Gets one control message, not parsed yet. If it returns a text, that is an error, and the
    * socket is closed.

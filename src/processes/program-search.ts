@@ -101,7 +101,7 @@ async function cwdProblem(cwd: string): Promise<string | null> {
 const DEFAULT_PATH = '/usr/local/bin:/usr/bin:/bin';
 const ANY_EXECUTE_BIT = 0o111;
 
-export type Lookup =
+type Lookup =
   | { readonly kind: 'found'; readonly file: string }
   /** 127: the command does not exist; 126: it can't be executed. As in a shell. */
   | { readonly kind: 'missing'; readonly code: 126 | 127; readonly message: string };

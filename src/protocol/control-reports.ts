@@ -340,7 +340,7 @@ export interface SettingsReport {
   };
 }
 
-export interface WorkspaceReport {
+interface WorkspaceReport {
   readonly name: string;
   readonly origin: string;
   readonly origin_id: string;

@@ -19,7 +19,7 @@ const FAMILIES = {
   ws: treeMessageSchema,
 };
 type Family = keyof typeof FAMILIES;
-export type PeerMessage = {
+type PeerMessage = {
   [F in Family]: { family: F; message: z.infer<(typeof FAMILIES)[F]> };
 }[Family];
 

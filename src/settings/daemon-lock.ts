@@ -28,7 +28,7 @@ export interface Lock {
   release(): void;
 }
 
-export interface LockOptions {
+interface LockOptions {
   /**
    * Whether the holder answers on its socket. This is asked only if its pid belongs to another pid
    * namespace, as after a container was replaced, to another boot under another host name, or to

@@ -17,7 +17,7 @@ import type { Home } from './home-paths.ts';
 const requestSchema = z.object({ listen: z.string().optional(), mdns: z.boolean().optional() });
 
 /** What a command says about the network. A setting that it does not name has no key. */
-export type NetworkRequest = z.infer<typeof requestSchema>;
+type NetworkRequest = z.infer<typeof requestSchema>;
 
 const wishSchema = z.object({
   /**

@@ -1,7 +1,7 @@
 // pnpm and Volta keep installed packages in stores of their own, which only their own commands may
 // change.
 
-export interface PackageManager {
+interface PackageManager {
   readonly name: string;
   /**
    * The line that installs a version in place of an earlier one, from the package file in the

@@ -27,7 +27,7 @@ export type ItemHandle = Pick<JobHandle, 'cancel' | 'detach'> & {
   readonly result: Promise<RunReport>;
 };
 
-export interface DispatchPlan {
+interface DispatchPlan {
   /**
    * How many jobs may be under way at once. A group is one job, since it runs one item at a time.
    */

@@ -12,7 +12,7 @@ import type { Argv } from './shell/shell-scope.ts';
 import { type Paths, pathsOf, PLACEHOLDER, resolvePaths } from './shell/word-paths.ts';
 import { itemsBefore, wordSet } from './word-lists.ts';
 
-export type Destruction =
+type Destruction =
   | { readonly kind: 'removes root'; readonly program: string }
   /** The folder is a home folder, or has one below it. */
   | { readonly kind: 'removes home'; readonly program: string; readonly folder: string }

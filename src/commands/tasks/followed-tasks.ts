@@ -61,7 +61,7 @@ export interface TaskWalk {
   readonly changes: readonly NamedFile[];
 }
 
-export interface TaskContext {
+interface TaskContext {
   readonly folder: string;
   readonly reader: SmallFileReader;
   readonly env: Variables;

@@ -28,7 +28,7 @@ export interface Project extends Package {
   readonly configs: readonly Table[];
 }
 
-export interface NxRun {
+interface NxRun {
   readonly root: string;
   readonly nxJson: Table;
   readonly configuration: string | undefined;

@@ -22,7 +22,7 @@ const UNREAD = 'too large to be compared';
 const FURTHER = 'further settings';
 
 /** Whose settings are read, and for which words of a command. */
-export interface Subject {
+interface Subject {
   readonly env: Variables;
   readonly machine: Pick<Facts, 'os' | 'arch'>;
   readonly words: readonly string[];

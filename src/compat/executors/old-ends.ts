@@ -58,7 +58,7 @@ const SENT_KEPT_MS = 10 * 60_000;
 const KEEP_ALL_MS = 0;
 const ANY_SIZE = { bytesMax: Number.MAX_SAFE_INTEGER, filesMax: Number.MAX_SAFE_INTEGER };
 
-export interface OldEndsOptions extends Mirrors {
+interface OldEndsOptions extends Mirrors {
   readonly rounds: RoundQueue;
   readonly starts: OldStarts;
   readonly projects: Pick<ProjectService, 'scanRequest' | 'noteApplied'>;

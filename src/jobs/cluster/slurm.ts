@@ -37,7 +37,7 @@ const NO_NEEDS: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, fea
 
 type Reserve = JobMessageOf<'job.reserve'>;
 
-export interface SlurmOptions {
+interface SlurmOptions {
   readonly home: Pick<Home, 'path'>;
   readonly login: Variables;
   readonly options: readonly string[];

@@ -47,7 +47,7 @@ interface Tracked extends Followed {
   timer?: NodeJS.Timeout;
 }
 
-export interface FollowingNode extends Pick<ThisNode, 'home' | 'log' | 'link' | 'mesh'> {
+interface FollowingNode extends Pick<ThisNode, 'home' | 'log' | 'link' | 'mesh'> {
   readonly isNewCopy?: boolean;
   readonly isOpen: (job: JobId) => boolean;
   readonly submit: (spec: JobSpec) => JobId;

@@ -15,7 +15,7 @@ const RESTART_MAX_MS = 10_000;
 /** If a runner lived this long before it died, the backoff for restarts is reset. */
 const STABLE_MS = 60_000;
 
-export interface RunnerHostOptions extends ThisNode {
+interface RunnerHostOptions extends ThisNode {
   readonly runnerPath: string;
   readonly isUpgrading: () => boolean;
   /** Called when the runner has died by itself. The outcome of its commands is unknown. */

@@ -41,7 +41,7 @@ const TREE_ROOT_MS_MAX = 10_000;
 const TREE_ROOT_PROTOCOL = 5;
 const UPKEEP_MS_MAX = 20_000;
 
-export type MeshJobsOptions = Omit<
+type MeshJobsOptions = Omit<
   LocalJobsOptions & JobAnswersOptions,
   'own' | 'localSteering' | 'output' | 'only'
 > & { readonly runnerHost: Pick<RunnerHost, 'settledRunner'> };

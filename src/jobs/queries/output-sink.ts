@@ -17,7 +17,7 @@ type SourceEnd =
  * The transfer from one source stream into the sink. `done` says how it ended, and `stop` aborts
  * it.
  */
-export interface SourceTransfer {
+interface SourceTransfer {
   readonly done: Promise<SourceEnd>;
   stop(): void;
 }

@@ -16,7 +16,7 @@ const ANSWER_MS_MAX = 10_000;
 const TRY_AGAIN_MS = 200;
 const PLACES_MAX = 256;
 
-export type JobSteeringOptions = JobOutputOptions & { readonly localSteering: LocalSteering };
+type JobSteeringOptions = JobOutputOptions & { readonly localSteering: LocalSteering };
 
 /** Where a job's command runs. */
 interface Place {

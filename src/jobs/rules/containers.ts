@@ -66,7 +66,7 @@ function fitsWords(
 }
 
 /** Another command of the origin that still runs on the same node, and may start any container. */
-export interface OtherCommand {
+interface OtherCommand {
   readonly ageMs: number;
   readonly hasSameProject: boolean;
 }

@@ -59,14 +59,14 @@ export const gapEntry = (at: string, { entries, since }: Gap) => ({
   since,
 });
 
-export interface AuditFault {
+interface AuditFault {
   readonly segment: string;
   readonly line: number;
   readonly kind: Fault['kind'];
   readonly found: string;
 }
 
-export interface AuditGap extends Gap {
+interface AuditGap extends Gap {
   readonly segment: string;
   /** The number of the line that reports the gap. The missing entries would stand before it. */
   readonly line: number;
@@ -89,7 +89,7 @@ export interface AuditCheck {
   readonly last: string;
 }
 
-export interface CheckOptions {
+interface CheckOptions {
   readonly newestOnly?: boolean;
   /**
    * Hash of the line that the running daemon wrote last. If no line has this hash, lines are

@@ -21,7 +21,7 @@ const RESTART_BACKOFF = { factor: 4, msMax: 600 * MS_PER_SECOND };
  */
 const RESOURCE_LIMITS = { maxOldGenerationSizeMb: 64, maxYoungGenerationSizeMb: 8 };
 
-export interface DiscoveryOptions {
+interface DiscoveryOptions {
   readonly workerUrl: URL;
   readonly log: Logger;
   readonly timing?: Partial<typeof TIMING>;

@@ -29,7 +29,7 @@ const PEERS_MAX = 1024;
 
 type DialledLink = Result<PeerLink, DialFailure>;
 
-export interface DoubleGuardOptions extends OwnDaemonOptions {
+interface DoubleGuardOptions extends OwnDaemonOptions {
   readonly loop: MachineLoop;
   readonly trust: () => TrustSet;
   readonly nameOf: (node: NodeId) => string;

@@ -8,7 +8,7 @@ const ROUND_MS = 10 * MS_PER_SECOND;
 /** Anybody can announce this node's id, with any number of addresses. */
 const DIALS_MAX = 16;
 
-export interface DoubleSearchOptions {
+interface DoubleSearchOptions {
   /** Where a double is expected. */
   readonly suspected: () => readonly Address[];
   /** The addresses of this daemon, and of the doubles that it is linked with. */

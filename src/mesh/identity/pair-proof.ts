@@ -6,7 +6,7 @@ import { PAIR_EXPORTER_BYTES } from '../../protocol/mesh/hello.ts';
 import { INVITE_ID_BYTES, INVITE_SECRET_BYTES } from '../../protocol/mesh/pairing.ts';
 
 /** A proof is valid only for this TLS session, these two nodes and this invitation. */
-export interface PairProofInput {
+interface PairProofInput {
   /** Keying material exported from the TLS session on which the proof is sent. */
   readonly exporter: Uint8Array;
   readonly inviter: NodeId;

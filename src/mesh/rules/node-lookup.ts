@@ -17,7 +17,7 @@ interface Named {
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
 }
 
-export interface LookupRefusal {
+interface LookupRefusal {
   readonly code: Extract<ErrorCode, 'unknown_node' | 'ambiguous_node'>;
   readonly message: string;
 }

@@ -84,7 +84,7 @@ async function requestOnce(
   });
 }
 
-export interface PairServeOptions {
+interface PairServeOptions {
   readonly onPair: (request: unknown, context: PairContext) => unknown;
   readonly context: PairContext;
   /** Gets the details of a fault, for the log. The other side is told less. */

@@ -45,7 +45,7 @@ export interface LinkState {
   readonly links: Set<PeerSocketLink>;
 }
 
-export interface LinkFacts {
+interface LinkFacts {
   readonly key: PeerKey;
   readonly hello: Hello;
   readonly dialledByUs: boolean;

@@ -21,7 +21,7 @@ import type { LocalPeer } from './tls-peer.ts';
 import { deadline } from '../../platform/pause.ts';
 import { formatHostPort } from '../../settings/config-schema.ts';
 
-export interface PeerTransportOptions extends LocalPeer {
+interface PeerTransportOptions extends LocalPeer {
   readonly log: Logger;
   readonly keepalive?: KeepaliveTimes;
 }

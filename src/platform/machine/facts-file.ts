@@ -18,7 +18,7 @@ const overridesSchema = z
     core_speed: z.number().positive(),
   })
   .partial();
-export type FactsOverrides = z.infer<typeof overridesSchema>;
+type FactsOverrides = z.infer<typeof overridesSchema>;
 
 const FACTS_FILE_BYTES_MAX = 256 * 1024;
 const WARNING_INTERVAL_MS = 60_000;

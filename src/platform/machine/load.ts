@@ -6,7 +6,7 @@ import type { MeasuredLoad } from './machine-interface.ts';
 import { type CgroupLimits, findCgroupLimits, readText } from './cgroup.ts';
 import { KIB, sumOf, totalOf } from '../../util/index.ts';
 
-export interface LoadSamplerOptions {
+interface LoadSamplerOptions {
   readonly hasProc: boolean;
   readonly root: string;
   readonly nowMs: () => number;

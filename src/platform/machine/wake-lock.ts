@@ -14,7 +14,7 @@ const RETRY_MS = 600_000;
 const REASON_CHARS_MAX = 500;
 const TRIAL_MS_MAX = 10_000;
 
-export interface WakeLockOptions {
+interface WakeLockOptions {
   readonly log: Logger;
   /** The program, with its arguments, that prevents sleep. By default it is that of this system. */
   readonly words?: System['keepAwakeCommand'];

@@ -21,7 +21,7 @@ export function tryOpenJournal(path: string): OpenedJournal | string {
   }
 }
 
-export interface StateJournalOptions<E> {
+interface StateJournalOptions<E> {
   /** What the journal is about, for messages: `jobs`. */
   readonly of: string;
   readonly log: Logger;

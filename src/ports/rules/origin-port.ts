@@ -11,7 +11,7 @@ const ROOT_PORT_MAX = 1023;
 const ROOT_PORT_SHIFT = 8000;
 
 /** A port of a job on another node. */
-export interface WantedPort {
+interface WantedPort {
   readonly there: number;
   /** Set if the user has asked for it by `ports open`, maybe with the port to open here. */
   readonly forward: JobSpec['forward'];

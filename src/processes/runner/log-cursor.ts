@@ -12,7 +12,7 @@ import { offsetIn, type OutputLog, type Place } from './output-log.ts';
 
 const BLOCK_BYTES = 256 * 1024;
 
-export type CursorRead =
+type CursorRead =
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array }
   | { readonly kind: 'tail' }
   /** Bytes up to `to` were dropped; the cursor now stands after them. */

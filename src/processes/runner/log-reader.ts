@@ -28,7 +28,7 @@ export type ReadOrder = Omit<RunnerRead, 't' | 'job' | 'attempt'>;
  */
 export type CutBy = 'reader' | 'link' | null;
 
-export interface ReaderHandlers {
+interface ReaderHandlers {
   readonly onProgress?: () => void;
   /**
    * Called exactly once, and never from within `start`. The stream has ended or was aborted by

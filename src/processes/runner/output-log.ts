@@ -65,7 +65,7 @@ export interface LogFollower {
 }
 
 /** Whether nobody needs the bytes before these offsets any more. */
-export type MayDrop = (end: Offsets) => boolean;
+type MayDrop = (end: Offsets) => boolean;
 
 /** The offset in one stream; for `merged`, the sum of both. */
 export const offsetIn = (offsets: Offsets, stream: LogStream): number =>

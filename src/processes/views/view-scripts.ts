@@ -32,7 +32,7 @@ interface PlaceInView extends ShownPlace {
   readonly isInHome?: boolean | undefined;
 }
 
-export interface ViewLayout {
+interface ViewLayout {
   /** The folder on the disk that the tree's build servers may fill. */
   readonly serverFolder: string;
   readonly privateFolder: string;

@@ -41,7 +41,7 @@ export interface InviteToken {
   readonly addresses: readonly MemberAddress[];
 }
 
-export interface TokenError {
+interface TokenError {
   readonly code: 'bad_token' | 'protocol_mismatch';
   readonly message: string;
 }

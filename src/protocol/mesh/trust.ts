@@ -84,7 +84,7 @@ export const statementSchema = z.discriminatedUnion('kind', [grantSchema, revoke
 export type Statement = z.infer<typeof statementSchema>;
 export type UnsignedGrant = Omit<Grant, 'sig'>;
 export type UnsignedRevoke = Omit<Revoke, 'sig'>;
-export type UnsignedStatement = UnsignedGrant | UnsignedRevoke;
+type UnsignedStatement = UnsignedGrant | UnsignedRevoke;
 
 /**
  * First line of each signed text, so that a signature made for one purpose is not valid for

@@ -29,7 +29,7 @@ export type StreamFrameKind =
   | typeof FRAME_END
   | typeof FRAME_ABORT;
 
-export interface StreamFrame {
+interface StreamFrame {
   readonly kind: StreamFrameKind;
   readonly streamId: number;
   readonly payload: Uint8Array;

@@ -35,7 +35,7 @@ export const WIDENS_AFTER_BYTES = 4 * STREAM_WINDOW_BYTES;
 /** Writes one frame to the socket. It must not throw; a closed socket drops the frame. */
 export type SendFrame = (header: Uint8Array, payload: Uint8Array | null) => void;
 
-export interface OutgoingHandlers {
+interface OutgoingHandlers {
   /**
    * Called when this many bytes were handed to the socket, so the source may produce as many again.
    */
@@ -46,7 +46,7 @@ export interface OutgoingHandlers {
   readonly onAbort?: () => void;
 }
 
-export interface IncomingHandlers {
+interface IncomingHandlers {
   /**
    * Call the stream's `consumed` once the bytes are processed, or the sender runs out of credit.
    */
@@ -369,7 +369,7 @@ export type JoinSink = {
   readonly id: number;
   readonly creditBytes: number;
 };
-export type JoinOutcome = 'ended' | 'source_lost' | 'sink_lost';
+type JoinOutcome = 'ended' | 'source_lost' | 'sink_lost';
 
 /**
  * Joins an incoming stream to an outgoing one on another socket. The writer gets credit only as the

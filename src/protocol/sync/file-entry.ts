@@ -71,7 +71,7 @@ export type FileEntry = Readonly<z.infer<typeof fileEntrySchema>>;
 const BYTES_WITHOUT_NUL = /^[^\0\u0100-\uffff]+$/;
 const linkTarget = z.string().max(TREE_PATH_BYTES_MAX).regex(BYTES_WITHOUT_NUL);
 const linkEntrySchema = z.object({ kind: z.literal('link'), target: linkTarget, top });
-export type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
+type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
 
 const folderEntrySchema = z.object({
   kind: z.literal('folder'),

@@ -53,7 +53,7 @@ type Stage =
   | { readonly name: 'waiting for here'; readonly cause: KeptCause | null }
   | { readonly name: 'listing' | 'sent' | 'here' };
 
-export interface QueueOptions {
+interface QueueOptions {
   readonly api: ApiClient;
   /** The user's job, with its batch. */
   readonly run: JobSpec;

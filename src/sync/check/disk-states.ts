@@ -16,7 +16,7 @@ const FILE_MODE_BITS = 0o777;
 export type DiskQuestion = Omit<TreeCallOf<'audit'>, 'op'>;
 
 /** One side of a check. */
-export interface CheckedFolder {
+interface CheckedFolder {
   readonly root: string;
   readonly side: 'project' | 'tree';
   /** It is never asked what a file holds. It is only corrected. */

@@ -42,7 +42,7 @@ export type FoundPath = Extract<Found, { readonly stat: Stats }>;
 /** `skip` keeps the walk out of the folder that was found, and `stop` ends the walk. */
 export type NextStep = 'go on' | 'skip' | 'stop';
 
-export type Visit = (found: Found) => NextStep | Promise<NextStep>;
+type Visit = (found: Found) => NextStep | Promise<NextStep>;
 
 /**
  * Visits every path below `root`, `.git` included, each folder before its contents. It follows no

@@ -8,7 +8,7 @@ import { NO_BYTES } from './call-frame.ts';
 import type { Endpoint } from './folder-endpoint.ts';
 
 /** The reasons why a content may be destroyed without loss. */
-export type Expendable =
+type Expendable =
   /** Both endpoints had this content, and one of them has changed or deleted it since. */
   | 'agreed'
   /** The merged text that replaces it contains its changes. */

@@ -87,7 +87,7 @@ export type ScanCache = Pick<
   | 'stopWatching'
 >;
 
-export interface PlacerOptions extends AttributeOptions {
+interface PlacerOptions extends AttributeOptions {
   readonly folders: TreeFolders;
   readonly scanCache: ScanCache;
   readonly replacedFiles: ReplacedFiles;

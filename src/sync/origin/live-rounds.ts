@@ -29,7 +29,7 @@ const DURATIONS_KEPT = 3;
  */
 const FIRST_PAUSE_TRIPS = 6;
 
-export interface LiveRoundsOptions {
+interface LiveRoundsOptions {
   readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;
   /** Whether the job has not finished, as far as this node knows. */

@@ -43,7 +43,7 @@ const RETRIED_ROUND_TIMEOUT_MS = 2000;
  */
 const ROUND_REUSE_MS = 1000;
 
-export interface RoundQueueOptions extends ThisNode, RoundRecordsOptions, RequestSources {
+interface RoundQueueOptions extends ThisNode, RoundRecordsOptions, RequestSources {
   readonly files: Pick<ProjectFiles, 'round' | 'check'>;
 }
 

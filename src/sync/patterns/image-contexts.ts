@@ -14,7 +14,7 @@ const VARIABLE = /\$(?:\{[^}]*\}|\w+)/g;
 const ANY_NAME = /^[.*]*$/;
 
 /** `swept`: the file is only among all that `COPY . .` takes. */
-export type ContextUse = 'named' | 'swept' | null;
+type ContextUse = 'named' | 'swept' | null;
 
 /** @param texts the project's IMAGE_FILEs. Paths and texts have one character per byte */
 export function contextUseOf(texts: ReadonlyMap<string, string>): (path: string) => ContextUse {

@@ -28,7 +28,7 @@ const BACKOFF_MS = 60_000;
 /** A notice that stays true is repeated after this time. */
 const REPEAT_MS = 60 * 60_000;
 
-export interface GitRoundOptions extends Pick<
+interface GitRoundOptions extends Pick<
   ExchangeContext,
   'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'
 > {

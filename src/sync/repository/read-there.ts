@@ -10,7 +10,7 @@ import type { NodeReading, NodeSnapshot } from './node-repository.ts';
 import type { Snapshot } from './repository.ts';
 import { DAMAGED } from './state-reader.ts';
 
-export interface Finding {
+interface Finding {
   /**
    * How the repository there relates to the agreed one. `changed` says only that its fingerprint is
    * not the agreed one, and `new` that nothing was agreed.

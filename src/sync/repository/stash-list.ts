@@ -18,7 +18,7 @@ const RETRY_MS = 25;
  * Two values of the key `stash` of a GitState: the list that a round has read, and what it wants in
  * its place.
  */
-export interface StashChange {
+interface StashChange {
   readonly read: string | null;
   readonly wanted: string | null;
 }

@@ -8,7 +8,7 @@ const SHOWN_MAX = 3;
 type Packages = readonly InstalledPackage[];
 
 /** A package that one endpoint is missing, or has in another version or with other files. */
-export interface Difference {
+interface Difference {
   readonly name: string;
   readonly here: InstalledPackage | undefined;
   readonly there: InstalledPackage | undefined;

@@ -11,7 +11,7 @@ const UNSHARED_PATHS_MAX = 8192;
 type PathMap<Value> = ReadonlyMap<string, Value>;
 
 /** A null value deletes the path. */
-export type PathChange<Value> = readonly [path: string, value: Value | null];
+type PathChange<Value> = readonly [path: string, value: Value | null];
 
 type Family = object;
 

@@ -12,7 +12,7 @@ import type { ScannedPath } from './scan-types.ts';
 export type OtherNames = 'all listed' | 'store' | 'unknown';
 
 /** What a walk has found out about a path whose file has several names. */
-export interface LinkedName {
+interface LinkedName {
   readonly ino: number;
   /** Unlike `ino`, this is the same only for the names of one file. */
   readonly inode: string;

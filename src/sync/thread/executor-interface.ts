@@ -24,7 +24,7 @@ export interface Project {
   readonly parts?: readonly ProjectPart[];
 }
 
-export interface ProjectPart {
+interface ProjectPart {
   /** The path is relative to the root, as text. */
   readonly folder: string;
   readonly kind: Project['kind'];

@@ -34,7 +34,7 @@ const YOUNG_HEAP_MB_MAX = 12;
 /** A disk that does not answer must not keep the daemon from starting. */
 const LOCKS_WAIT_MS_MAX = 5000;
 
-export interface SyncThreadOptions extends ThreadSettings {
+interface SyncThreadOptions extends ThreadSettings {
   readonly workerUrl: URL;
   readonly log: Logger;
   readonly idleMs?: number;

@@ -23,7 +23,7 @@ import { DependencyRecord } from './dependency-record.ts';
 import type { Tree } from './tree.ts';
 import { Repositories } from '../repository/repositories.ts';
 
-export type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
+type FoundContent = Extract<Found, { readonly kind: 'file' | 'link' }>;
 
 export interface Evidence {
   /** Whether this path, with all below it, is the work of an install, a cache or a build. */

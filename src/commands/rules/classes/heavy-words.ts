@@ -12,7 +12,7 @@ import { taskToolsThat } from './task-tools.ts';
  * A line can be heavy by the built-in lists only if it has one of `programs`, or one of `tools` and
  * one of `goals`.
  */
-export interface HeavyWords {
+interface HeavyWords {
   readonly programs: ReadonlySet<string>;
   readonly tools: ReadonlySet<string>;
   readonly goals: ReadonlySet<string>;

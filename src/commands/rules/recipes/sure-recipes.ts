@@ -20,7 +20,7 @@ interface ExpandedRule {
 }
 
 /** The rules that a call of make may follow. */
-export interface Plan {
+interface Plan {
   readonly goals: Versions<readonly string[]>;
   readonly rules: ReadonlyMap<string, readonly ExpandedRule[]>;
   readonly errors: readonly Place[];

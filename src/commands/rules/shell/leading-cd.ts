@@ -2,7 +2,7 @@
 import type { ParsedScript } from 'unbash';
 import { readWord } from './shell-line.ts';
 
-export interface LeadingCd {
+interface LeadingCd {
   /** As typed, without its quotes. */
   readonly directory: string;
   /** Where the next command begins in the line. */

@@ -56,7 +56,7 @@ export function withToolOfPackage(
  * The inner command as an argv or as shell lines. Both are empty if the wrapper was given no
  * command.
  */
-export interface Unwrapped {
+interface Unwrapped {
   readonly argv: readonly CommandArg[];
   readonly lines: readonly string[];
   /** The names of the variables that the wrapper sets for it. */

@@ -25,7 +25,7 @@ const ENTRY_BYTES = KIB;
 
 type FillResult<T> = Result<T, TreeRefusal>;
 
-export interface FillContext extends Pick<ServerContext, 'trees' | 'room' | 'env'> {
+interface FillContext extends Pick<ServerContext, 'trees' | 'room' | 'env'> {
   readonly open: WsOpen;
   readonly report: ReportStep;
   /** Runs work in the tree's queue. Jobs in the tree may end between two calls. */

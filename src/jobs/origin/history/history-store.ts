@@ -26,7 +26,7 @@ const WRITE_DELAY_MS = 20_000;
 const ESTIMATES_PER_TICK = 100;
 
 /** The parts of a job that its history depends on. Every `Submission` has them. */
-export interface HistoryJob {
+interface HistoryJob {
   readonly command: Command;
   readonly cwd: { readonly path: string };
   readonly placement: Pick<PlacementRequest, 'jobClass' | 'coreUse'>;

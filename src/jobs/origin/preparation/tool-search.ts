@@ -24,7 +24,7 @@ const FACTS_POLL_MS = 10;
 const BATCH_SHARES_MS = 5000;
 const SEARCHES_KEPT_MAX = 256;
 
-export interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOfNode'> {
+interface ToolSearchOptions extends Pick<ThisNode, 'link' | 'factsOfNode'> {
   readonly origin: Pick<Origin, 'candidates'>;
   readonly jobs: { readonly questions: Pick<PeerQuestions, 'ask'> };
   readonly random: Random;

@@ -54,7 +54,7 @@ export interface RetentionLimits {
  */
 export type KeptAttempt = AttemptKey & RunState;
 
-export interface Restored extends EarlierAttempts {
+interface Restored extends EarlierAttempts {
   /** New entries for the journal: attempts that ended while no daemon ran. */
   readonly entries: readonly AttemptEntry[];
 }

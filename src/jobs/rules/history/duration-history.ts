@@ -52,7 +52,7 @@ export interface HistorySnapshot {
 
 export const EMPTY_HISTORY: HistorySnapshot = { runs: [], coreUses: [], speeds: [] };
 
-export interface PassedRun {
+interface PassedRun {
   readonly node: NodeId;
   readonly seconds: number;
   /** Absent if nobody has watched the node. */

@@ -19,7 +19,7 @@ export interface NodeSpeed {
   readonly allowanceS: number;
 }
 
-export interface Comparison {
+interface Comparison {
   readonly slowness: number;
   readonly variance: number;
 }

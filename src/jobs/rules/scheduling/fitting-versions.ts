@@ -13,7 +13,7 @@ import { versionHere, versionOf } from './requirements.ts';
  * What a command finds on a node, once the node's version managers have given it the versions that
  * fit best.
  */
-export interface FittedVersions {
+interface FittedVersions {
   readonly facts: Facts;
   /** The versions that the managers are to provide, named as in the node's facts: `node@22.1.0`. */
   readonly installed: readonly string[];

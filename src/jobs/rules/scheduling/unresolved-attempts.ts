@@ -3,7 +3,7 @@ import type { UnresolvedAttempt } from './origin-job.ts';
 
 const UNRESOLVED_MAX = 4096;
 
-export interface ResumedAttempt {
+interface ResumedAttempt {
   readonly unresolved: UnresolvedAttempt;
   /**
    * When the node became unreachable again, and when to check whether it is lost; null while it has

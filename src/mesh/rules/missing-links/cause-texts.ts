@@ -9,7 +9,7 @@ import {
 import type { LinkCause, NetworkFault, OwnNetwork } from '../../../protocol/mesh/link-causes.ts';
 import { isDenied, isIpv6, networkFaultOf } from './cause.ts';
 
-export interface Explanation {
+interface Explanation {
   /** Whole sentences, the last one without its full stop. Empty if there is nothing to say. */
   readonly text: string;
   /** The command that helps; null if no single one does. */
@@ -105,7 +105,7 @@ export function permissionAdvice(program: string | null): string {
 }
 
 /** What a node's notices say of a member: why it has no link, or that macOS denies it. */
-export interface MemberFinding {
+interface MemberFinding {
   readonly name: string;
   /** Null if it is linked. */
   readonly cause: LinkCause | null;

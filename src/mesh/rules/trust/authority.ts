@@ -19,7 +19,7 @@ export interface VerifiedStatement<S extends Statement = Statement> {
  * A node that is or was an admin. Where two of them revoke each other, the smaller depth wins, then
  * the smaller id.
  */
-export interface Authority {
+interface Authority {
   readonly node: NodeId;
   /** Number of grants that lead from the genesis to this node. */
   readonly depth: number;

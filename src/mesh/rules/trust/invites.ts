@@ -19,7 +19,7 @@ export const INVITE_TRIES_MAX = 5;
  */
 export const INVITES_CLOSED_MAX = 256;
 
-export interface NewInvite {
+interface NewInvite {
   readonly id: InviteId;
   readonly secret: Uint8Array;
   readonly roles: readonly Role[];
@@ -28,7 +28,7 @@ export interface NewInvite {
   readonly termMs?: number | undefined;
 }
 
-export interface InviteRefusal {
+interface InviteRefusal {
   readonly code:
     | 'bad_token'
     | 'token_expired'

@@ -32,7 +32,7 @@ interface Evaluation {
   readonly relevant: readonly VerifiedStatement[];
 }
 
-export interface OfferResult {
+interface OfferResult {
   readonly stored: readonly VerifiedStatement[];
   /**
    * How many statements were dropped as not signed by an authority, about unknown nodes, or void.

@@ -73,7 +73,7 @@ export type TrustEffect =
   /** A peer broke the protocol or a limit. The caller writes a rate-limited log line. */
   | { readonly kind: 'misbehaved'; readonly peer: NodeId; readonly what: string };
 
-export interface TrustClock {
+interface TrustClock {
   readonly nowMs: number;
   /**
    * Wall-clock time in milliseconds since 1970. It is used only to decide whether grants have

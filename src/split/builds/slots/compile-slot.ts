@@ -20,7 +20,7 @@ const UNRECORDED_PROTOCOL = 4;
 const LINE_CHARS_MAX = 300;
 const FOLDER_LINE = 'folder ';
 
-export interface SlotEvents {
+interface SlotEvents {
   /** The slot may take a file now, or has ceased to be one that files wait for. */
   readonly onChange: () => void;
   /** The job has ended or is out of reach, although it was not closed. */

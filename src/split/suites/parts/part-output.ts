@@ -16,7 +16,7 @@ const FILES_BYTES_MAX = 256 * MIB;
 /** The delimiter begins with this byte, which output seldom has. */
 const RECORD_SEPARATOR = 0x1e;
 
-export type Stream = 'stdout' | 'stderr';
+type Stream = 'stdout' | 'stderr';
 export type Write = (stream: Stream, bytes: Uint8Array) => void | Promise<void>;
 
 export class PartOutput implements JobOutput {

@@ -62,7 +62,7 @@ export const hereFirst = (one: SuiteNode, other: SuiteNode): number =>
   Number(other.isHere) - Number(one.isHere);
 
 /** What decides how a suite uses a cluster. */
-export interface SuiteTerms {
+interface SuiteTerms {
   readonly suite: Suite;
   readonly history: CallHistory;
   /** Whether several of its parts may run in one tree at once. */

@@ -51,14 +51,14 @@ export interface CopyLease {
 }
 
 /** A node that would have got the command if it had the project. */
-export interface CopyTarget {
+interface CopyTarget {
   readonly node: NodeId;
   readonly name: string;
   /** The error says why the node grants none. */
   readonly requestLease: (signal: AbortSignal) => Promise<Result<CopyLease, string>>;
 }
 
-export interface FirstCopiesOptions extends Pick<
+interface FirstCopiesOptions extends Pick<
   JobStartsOptions,
   | 'config'
   | 'log'

@@ -37,7 +37,7 @@ interface JobsStart {
   readonly scan: StartScan;
 }
 
-export interface LeftInTree {
+interface LeftInTree {
   readonly left: readonly LeftFiles[];
   /**
    * The left-out paths at which no write of the jobs was found, but which are unreadable or too

@@ -39,7 +39,7 @@ export interface Purpose extends Omit<Intention, 'intents'> {
 }
 
 /** One call that places files. `placeOn` takes its `id` and `intend`. */
-export interface IntendedCall {
+interface IntendedCall {
   readonly id: string;
   readonly intend: (placings: readonly Placing[]) => void;
   readonly conclude: (placings: readonly Placing[], results: readonly PlacingResult[]) => void;

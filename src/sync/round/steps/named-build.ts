@@ -23,7 +23,7 @@ import type { Situation } from '../situation.ts';
 
 const GOALS_KEPT_MAX = 32;
 
-export interface NamedBuild {
+interface NamedBuild {
   readonly toFetch: readonly string[];
   /** The files that need no notice: they are fetched, or nobody misses them here. */
   readonly settled: readonly string[];

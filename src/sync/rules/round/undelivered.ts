@@ -14,7 +14,7 @@ import {
   differencesBetween,
 } from './path-states.ts';
 
-export interface RoundEnd {
+interface RoundEnd {
   /** What the scans found. */
   readonly states: RoundScope;
   /** The agreed state after the round. */

@@ -28,7 +28,7 @@ const OPTIONS_WITH_VALUE = new Set([
 /** The name of a word that is no option, and so filters the names of tests. */
 export const FILTER = '';
 
-export interface Option {
+interface Option {
   /** Such as `--features`, or FILTER. */
   readonly name: string;
   readonly words: readonly string[];

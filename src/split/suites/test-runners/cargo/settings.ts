@@ -12,7 +12,7 @@ const configSchema = z.object({
 });
 type Config = z.infer<typeof configSchema>;
 
-export interface CargoSettings {
+interface CargoSettings {
   /** What `cargo -vV` prints. */
   readonly version: string;
   readonly isQuiet: boolean;

@@ -5,7 +5,7 @@ import { type GoEvent, type PackageRun, PROGRESS_LINE, RESULT_LINE } from './eve
 /** Go indents what `t.Log` and `t.Error` write, and a subtest's lines below those of its parent. */
 const INDENT = '    ';
 
-export interface TextOptions {
+interface TextOptions {
   readonly isVerbose: boolean;
   /**
    * Whether the call names packages, as `go test ./...` does. If not, go also prints the output of

@@ -30,7 +30,7 @@ const paramsSchema = z.looseObject({
 const eventSchema = z.object({ method: z.string(), params: paramsSchema.default({}) });
 type BlobEvent = z.infer<typeof eventSchema>;
 
-export interface BlobChanges {
+interface BlobChanges {
   readonly report: PlaywrightReport;
   /** The results of all other tests are left out. */
   readonly counted: readonly ReportedTest[];

@@ -21,7 +21,7 @@ import { blobForMerge } from './blob.ts';
 import { REPORTER, type Settings } from './call.ts';
 import { parseReport, type PlaywrightReport, type ReportedTest } from './report.ts';
 
-export interface MergeInputs {
+interface MergeInputs {
   readonly call: TestRunnerCall;
   readonly here: ThisMachine;
   readonly settings: Settings;

@@ -38,7 +38,7 @@ type Plugin = keyof typeof PLUGINS;
 type Orders = Readonly<Record<string, unknown>>;
 
 /** A start of pytest on this machine that has yet to happen. */
-export interface PreparedRun extends PlacedFiles {
+interface PreparedRun extends PlacedFiles {
   readonly argv: readonly string[];
   readonly env: Variables;
   /** What the plugins have noted so far. */
