@@ -107,7 +107,7 @@ export interface ScanRefusal {
    * With `too_large` the message names the largest folders, and with the other codes a file or
    * folder.
    */
-  readonly code: 'too_large' | 'unreadable_file' | 'unstable' | 'no_project' | 'not_portable';
+  readonly code: 'too_large' | 'unreadable_file' | 'unstable' | 'no_project';
   readonly message: string;
 }
 
