@@ -16,7 +16,10 @@ import { scriptsOfInstall } from './install-scripts.ts';
  * A node whose install differed or failed is asked again after this time, since somebody may have
  * mended it there.
  */
-export const RECHECK_MS = 10 * 60_000;
+const RECHECK_MS = 10 * 60_000;
+/** An install that has failed quickly costs little to try again, and its cause may be gone. */
+const QUICK_FAILURE_MS = 20_000;
+const QUICK_RECHECK_MS = 2 * 60_000;
 /** The package lists of all install steps of a project must fit into one message. */
 const LISTS_BYTES_MAX = 0.8 * MIB;
 const FAILURES_MAX = 256;
@@ -68,7 +71,7 @@ export class Installs {
   readonly #secrets: Pick<SecretDecisions, 'variablesOf'>;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
   /** By `#failureKey`, so that two shells with different variables do not try in turns. */
-  readonly #failures = new RecentMap<string, { text: string; atMs: number }>(FAILURES_MAX);
+  readonly #failures = new RecentMap<string, { text: string; untilMs: number }>(FAILURES_MAX);
 
   constructor(
     files: Pick<ExecutorFiles, 'readInstall'>,
@@ -102,6 +105,7 @@ export class Installs {
     const changeStamp = changeStampOf(installs);
     // The key is made now, since the user may decide on a secret while the install runs.
     const failureKey = await this.#failureKey(job, node, changeStamp);
+    const beganMs = nowMs();
     const noteAnswer = (answer: Answer): void => {
       const comparison = {
         planned,
@@ -119,7 +123,8 @@ export class Installs {
       noteDifference: (difference: string) => noteAnswer({ kind: 'differed', difference }),
       noteFailure: (text: string) => {
         noteAnswer({ kind: 'failed' });
-        this.#failures.set(failureKey, { text, atMs: nowMs() });
+        const holdsMs = nowMs() - beganMs < QUICK_FAILURE_MS ? QUICK_RECHECK_MS : RECHECK_MS;
+        this.#failures.set(failureKey, { text, untilMs: nowMs() + holdsMs });
       },
       noteAccepted: () => noteAnswer({ kind: 'accepted' }),
     };
@@ -144,14 +149,14 @@ export class Installs {
     const byNode = this.#pastComparisons.get(project.key) ?? [];
     for (const [node, { planned, changeStamp, reading, answer, atMs }] of byNode) {
       const counts = answer.kind === 'failed' ? canRunHere : isRefusedOnDifference(job);
-      if (answer.kind === 'accepted' || !counts || !isRecent(atMs)) continue;
+      if (answer.kind === 'accepted' || !counts || nowMs() - atMs > RECHECK_MS) continue;
 
       const stampNow = changeStampOf(await this.#read(project, planned, reading));
       if (answer.kind === 'differed') {
         if (stampNow === changeStamp) found.set(node, answer.difference);
       } else {
         const failure = this.#failures.get(await this.#failureKey(job, node, stampNow));
-        if (failure !== undefined && isRecent(failure.atMs)) found.set(node, failure.text);
+        if (failure !== undefined && nowMs() <= failure.untilMs) found.set(node, failure.text);
       }
     }
     return found;
@@ -181,8 +186,6 @@ export class Installs {
 /** If the command then runs elsewhere, no error tells of the failure. */
 export const failedInstallNotice = (node: string, failure: string): string =>
   `${node} could not install the dependencies: ${escapeControls(failure)}. \`--on ${quoteWord(node)}\` tries again, and shows the output`;
-
-const isRecent = (atMs: number): boolean => nowMs() - atMs <= RECHECK_MS;
 
 const changeStampOf = (installs: readonly ScannedInstall[]): string =>
   installs.map(({ changed }) => changed).join();

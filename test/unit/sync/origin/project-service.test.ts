@@ -8,7 +8,6 @@ import { base32, makeJobId, type NodeId } from '../../../../src/util/ids.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { err, ok, type Result } from '../../../../src/util/result.ts';
 import { ProjectRegistry } from '../../../../src/sync/origin/project-registry.ts';
-import { RECHECK_MS } from '../../../../src/sync/origin/installs/installs.ts';
 import { type JobProject, namedPaths } from '../../../../src/sync/origin/job-project.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { SecretDecisions, variableKey } from '../../../../src/sync/origin/secret-decisions.ts';
@@ -753,11 +752,22 @@ describe('failed installs', () => {
     return rig;
   }
 
-  test('a node whose install has failed is avoided for ten minutes', async () => {
-    const rig = await afterFailure();
-    vi.advanceTimersByTime(RECHECK_MS);
-    expect(await whyAvoided(rig)).toBe(FAILURE);
-  });
+  test.each([
+    { tookS: 1, minutes: 2 },
+    { tookS: 20, minutes: 10 },
+  ])(
+    'a node whose install has failed after $tookS s is avoided for $minutes minutes',
+    async ({ tookS, minutes }) => {
+      const rig = npmProject();
+      const { noteFailure } = await install(rig);
+      vi.advanceTimersByTime(tookS * 1000);
+      noteFailure(FAILURE);
+      vi.advanceTimersByTime(minutes * 60_000);
+      const atEnd = await whyAvoided(rig);
+      vi.advanceTimersByTime(1);
+      expect([atEnd, await whyAvoided(rig)]).toEqual([FAILURE, undefined]);
+    },
+  );
 
   test('a failed install says nothing against another node', async () => {
     expect(await whyAvoided(await afterFailure(), COLD)).toBeUndefined();
@@ -771,7 +781,6 @@ describe('failed installs', () => {
   });
 
   test.each<[string, (rig: Rig) => unknown]>([
-    ['after ten minutes', () => vi.advanceTimersByTime(10 * 60_000 + 1)],
     ['with a new lockfile', ({ root }) => writeFileSync(join(root, 'package-lock.json'), '{}')],
     ['with other settings in .npmrc', ({ root }) => writeFileSync(join(root, '.npmrc'), '')],
     ['with another install command', (rig) => setPrepare(rig, 'npm install')],
