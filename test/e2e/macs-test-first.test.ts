@@ -147,12 +147,19 @@ describe.each([
   });
   afterAll(() => machines.stop());
 
-  /** Runs the line in a new project, once after each edit. */
-  async function runAfterEach(edits: readonly Files[], line: string): Promise<RunObject[]> {
+  function newProject(): string {
     const cwd = machines.mesh.folder(`ada/app${++projects}`);
     writeTree(cwd, { '.gitignore': '__pycache__\nnode_modules\ntarget\n' });
     execFileSync('git', ['init', '-q'], { cwd });
+    return cwd;
+  }
 
+  /** Runs the line once after each edit. */
+  async function runAfterEach(
+    edits: readonly Files[],
+    line: string,
+    cwd = newProject(),
+  ): Promise<RunObject[]> {
     const runs: RunObject[] = [];
     for (const files of edits) {
       writeTree(cwd, files);
@@ -181,6 +188,46 @@ describe.each([
         },
       );
     }
+
+    describe.skipIf(PYTHON === null)('after an import that has kept all tests from running', () => {
+      const withCalc = (calc: string, oldTest = 'pass'): Files => ({
+        ...pytestWith(5, oldTest),
+        'calc.py': calc,
+        'test_add.py': 'from calc import add\ndef test_add():\n    assert add(2, 3) == 5\n',
+      });
+      const UNWRITTEN = 'import time; time.sleep(1)\n';
+
+      it(`between ${between}, a failure of the new test counts`, async () => {
+        const edits = [withCalc(UNWRITTEN), withCalc('def add(a, b): return 0\n')];
+        expect(await runAfterEach(edits, 'pytest')).toMatchObject([
+          { attempts: 2 },
+          { executed_on: 'laptop', attempts: 1, return_code: 1 },
+        ]);
+      });
+
+      it(`between ${between}, an older test that needs the desk ends green`, async () => {
+        const needsDesk = 'import os; assert "laptop" not in os.environ["HOME"]';
+        const edits = [UNWRITTEN, 'def add(a, b): return a + b\n'].map((calc) =>
+          withCalc(calc, needsDesk),
+        );
+        expect(await runAfterEach(edits, 'pytest')).toMatchObject([
+          { attempts: 2 },
+          { executed_on: 'desk', attempts: 2, return_code: 0 },
+        ]);
+      });
+    });
+
+    it.skipIf(PYTHON === null)(
+      `between ${between}, a check ends green if its fix is a secret file that is skipped`,
+      async () => {
+        const cwd = newProject();
+        const needsSecret = pytestWith(5, 'import os; assert os.path.exists(".env")');
+        await runAfterEach([needsSecret], 'pytest', cwd);
+        writeTree(cwd, { '.env': 'KEY=1\n' });
+        await machines.mesh.node('desk').must(['secrets', 'skip', '.env'], { cwd });
+        expect(await runAfterEach([{}], 'pytest', cwd)).toMatchObject([{ return_code: 0 }]);
+      },
+    );
 
     describe.skipIf(PYTHON === null)('with a library that only the desk has', () => {
       const IMPORT = 'import own_library';

@@ -71,7 +71,12 @@ interface FirstTry {
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
   /** Null unless a failure without signs of lack is to count. */
-  readonly trust: { readonly reason: TrustReason; readonly signsOfLack: SignsOfLack } | null;
+  readonly trust: {
+    readonly reason: TrustReason;
+    readonly signsOfLack: SignsOfLack;
+    /** If set, the failure has to blame such a file, too. */
+    readonly isKnownFile?: ((name: string) => boolean) | undefined;
+  } | null;
 }
 
 /** A client has cancelled the job, or this node ends it of its own accord. */

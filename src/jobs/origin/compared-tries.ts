@@ -6,9 +6,9 @@ import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import { haveSameEnding } from '../rules/tries/alike-failures.ts';
+import { blameOf, haveSameEnding } from '../rules/tries/alike-failures.ts';
 import { trackedSpecOf } from '../rules/tries/first-try.ts';
-import type { ActiveJob } from './active-job.ts';
+import { type ActiveJob, scheduledStageOf } from './active-job.ts';
 import type { SharedState } from './shared-state.ts';
 import { WatchedTry } from './watched-try.ts';
 
@@ -38,6 +38,7 @@ export function watchTry(
 /** A node that is trusted already gets a second try only for a reason to doubt it. */
 function mayEarnTrust({ track }: SharedState, active: ActiveJob, { node }: AttemptPlace): boolean {
   const { spec, prepared, firstTry } = active;
+  if (firstTry?.trust?.isKnownFile !== undefined) return true;
   if (firstTry?.trust !== null || spec.terminal !== null || !track.trustsBeyondPasses) return false;
   // A linter that fails alike says nothing of the tests behind it.
   if (prepared?.isRunToCheck !== true || prepared.hasSeveralSteps === true) return false;
@@ -63,4 +64,17 @@ export function firstTryIfAlike(
     second.signsOfLack.isPlainFailure(here) &&
     haveSameEnding(first.output, second.output, { isFiltered: mayFilterOutput(spec.command) });
   return isAlike ? first : null;
+}
+
+/**
+ * Whether a trusted node's failure may have a cause that the alike failure has not ruled out: a secret
+ * that was not sent, or a test that had not run then.
+ */
+export function goesBeyondAlikeFailure(active: ActiveJob): boolean {
+  if (scheduledStageOf(active)?.sentEnvironment?.namesSecret?.() === true) return true;
+
+  const isKnownFile = active.firstTry?.trust?.isKnownFile;
+  if (isKnownFile === undefined) return false;
+  const output = active.watchedTries?.[0]?.output;
+  return output === undefined || !blameOf(output).files.some(isKnownFile);
 }

@@ -10,7 +10,7 @@ import type { HeldFact, ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { MIN_FILTERED_LINES } from '../rules/tries/alike-failures.ts';
+import { blameOf, MIN_FILTERED_LINES } from '../rules/tries/alike-failures.ts';
 import {
   type EndedTry,
   ENDING_BYTES_MAX,
@@ -47,9 +47,8 @@ import {
   isFromEarlierDaemon,
   isTakenOver,
   newScheduledStage,
-  scheduledStageOf,
 } from './active-job.ts';
-import { firstTryIfAlike } from './compared-tries.ts';
+import { firstTryIfAlike, goesBeyondAlikeFailure } from './compared-tries.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
@@ -118,8 +117,12 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
   // Despite any trust its stdout waits, since a sign of lack in its output still brings a second try.
   const reason = reasonToTrust(shared, active, node);
-  const linesMin = reason === 'alike' && mayFilterOutput(spec.command) ? MIN_FILTERED_LINES : 0;
-  const trust = reason === null ? null : { reason, signsOfLack: new SignsOfLack(linesMin) };
+  const isAlike = reason === 'alike';
+  const linesMin = isAlike && mayFilterOutput(spec.command) ? MIN_FILTERED_LINES : 0;
+  const isKnownFile = isAlike
+    ? shared.track.filesOfAlikeFailure(tracked, node, prepared?.lockfiles)
+    : undefined;
+  const trust = reason && { reason, signsOfLack: new SignsOfLack(linesMin), isKnownFile };
   const firstTry = { holdsStdout: true, timer, trust };
   active.firstTry = firstTry;
 
@@ -141,7 +144,8 @@ function reasonToTrust(
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
   const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
-  if (isPart || track.hasFailedAlikeOn(tracked, node, lockfiles)) {
+  const withholdsSecret = prepared.placement.workspace?.withholdsSecret === true;
+  if (isPart || (!withholdsSecret && track.hasFailedAlikeOn(tracked, node, lockfiles))) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
     if (!newVariables.every((name) => harmlessVariables.includes(name))) return null;
@@ -156,9 +160,7 @@ function reasonToTrust(
  */
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
   const trust = active.streams === null ? null : active.firstTry?.trust;
-  // Only a pass shows that the check can do without a secret.
-  const namesSecret = scheduledStageOf(active)?.sentEnvironment?.namesSecret?.() === true;
-  if (trust?.reason === 'alike' && namesSecret) return null;
+  if (trust?.reason === 'alike' && goesBeyondAlikeFailure(active)) return null;
   return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
 }
 
@@ -470,7 +472,9 @@ export function learnFromTries(
         track.noteFailureHere(tracked);
         return [failsHereTooText(failed)];
       }
-      track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables);
+      const { files, ranNoTests } = blameOf(alike.output);
+      const onlyFiles = ranNoTests ? files : undefined;
+      track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables, onlyFiles);
       return [failsAlikeText(failed)];
     }
     case 'cut short':

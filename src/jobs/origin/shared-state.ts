@@ -97,6 +97,7 @@ export interface OriginServiceOptions extends ThisNode {
     | 'hasPassedOn'
     | 'hasPassedWholeOn'
     | 'hasFailedAlikeOn'
+    | 'filesOfAlikeFailure'
     | 'trustsBeyondPasses'
     | 'variablesNewToTrust'
     | 'trustsWithoutPass'

@@ -19,6 +19,7 @@ import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../.
 import {
   type CommandId,
   commandIdOf,
+  fileHashOf,
   type PartsKey,
   partsKeyOf,
   variableHashOf,
@@ -141,8 +142,18 @@ export class TrackStore {
 
   /** Whether this very line has failed on the node, and then here in the same way. */
   hasFailedAlikeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    const variables = this.#record.variablesOfAlikeFailure(this.idOf(spec), node, lockfiles);
-    return variables !== undefined && this.trustsBeyondPasses;
+    const failure = this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles);
+    return failure !== undefined && this.trustsBeyondPasses;
+  }
+
+  /** A test for the files of which that failure says anything; undefined if it holds for all. */
+  filesOfAlikeFailure(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles = '',
+  ): ((name: string) => boolean) | undefined {
+    const hashes = this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles)?.only_files;
+    return hashes && ((name) => hashes.includes(fileHashOf(name)));
   }
 
   /** Those of the variables that none of these runs was sent: all, for the passes of 1.6.0. */
@@ -155,7 +166,7 @@ export class TrackStore {
     const ids = this.#partsKeys(spec, spec.tests?.wholes);
     const sent = new Set([
       ...ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)),
-      ...(this.#record.variablesOfAlikeFailure(this.idOf(spec), node, lockfiles) ?? []),
+      ...(this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles)?.variables ?? []),
     ]);
     return names.filter((name) => !sent.has(variableHashOf(name)));
   }
@@ -320,14 +331,21 @@ export class TrackStore {
     this.#write();
   }
 
-  /** @param variables the names of those that the node was sent */
+  /**
+   * @param variables the names of those that the node was sent
+   * @param onlyFiles the files that the failure blames, if it has kept the tests from running
+   */
   noteAlikeFailure(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
     variables: readonly string[],
+    onlyFiles?: readonly string[],
   ): void {
-    this.#record.noteAlikeFailure(this.idOf(spec), node, lockfiles, variables.map(variableHashOf));
+    this.#record.noteAlikeFailure(this.idOf(spec), node, lockfiles, {
+      variables: variables.map(variableHashOf),
+      only_files: onlyFiles?.map(fileHashOf),
+    });
     this.#write();
   }
 

@@ -68,6 +68,22 @@ export function haveSameEnding(
   return sharedLines >= (isFiltered ? MIN_FILTERED_LINES : 1);
 }
 
+/** The words of pytest, Go and Cargo for a run that has ended before its tests began. */
+const RAN_NO_TESTS = /errors? during collection|\[(?:build|setup) failed\]|could not compile/;
+/** A file's name, as it stands before the number of a line or the name of a test. */
+const NAMED_FILE = /(?<![\w-])[\w-]+\.\w+(?=:[\d:])/g;
+const FILES_MAX = 16;
+
+/** The files that a failure's last lines blame, and whether it has kept the tests from running. */
+export function blameOf({ stdout, stderr, paths }: TryOutput): {
+  readonly files: readonly string[];
+  readonly ranNoTests: boolean;
+} {
+  const text = readEnding(`${stdout}\n${stderr}`, paths).lines.join('\n');
+  const files = [...new Set(text.match(NAMED_FILE))].slice(-FILES_MAX);
+  return { files, ranNoTests: RAN_NO_TESTS.test(text) };
+}
+
 /** Tests in threads report in any order, which is no difference if all the lines are the same. */
 function endAlike(one: readonly string[], other: readonly string[], count: number): boolean {
   return (

@@ -24,19 +24,20 @@ const OLDER_PYTHON_PACKAGE = /\/(?:site|dist)-packages\/[\w/]+\.py\)/;
  */
 const MISSING_NODE_PACKAGE =
   /(?:Cannot find (?:module|package) '|Failed to (?:load url |resolve import "))@?\w/;
-/** The words of ld.so, and those of Apple's dyld for a linked library and for `dlopen`. */
-const MISSING_LIBRARY = /cannot open shared object file|Library not loaded: |' \(no such file[,)]/;
-const MISSING_PYTEST_PLUGIN = /fixture '\w+' not found/;
+/** The words of ld.so and of Apple's dyld. Some packages always warn of a library that they can spare. */
+const MISSING_LIBRARY =
+  /(?:cannot open shared object file|Library not loaded: |' \(no such file[,)])(?<!Warning: .{0,512})/;
+const MISSING_PYTEST_PLUGIN = /: error: unrecognized arguments: --/;
+const MISSING_FIXTURE = /fixture '\w+' not found/;
 
-const OTHER_SIGNS = [
-  MISSING_PROGRAM,
-  REFUSED_CONNECTION,
+const OTHER_SIGNS = [MISSING_PROGRAM, REFUSED_CONNECTION, MISSING_LIBRARY, MISSING_PYTEST_PLUGIN];
+/** A test that is written before its module or fixture prints these, too. */
+const SIGNS_OF_MODULES = [
+  MISSING_PYTHON_MODULE,
   OLDER_PYTHON_PACKAGE,
-  MISSING_LIBRARY,
-  MISSING_PYTEST_PLUGIN,
+  MISSING_FIXTURE,
+  MISSING_NODE_PACKAGE,
 ];
-/** A test that is written before its module prints these, too. */
-const SIGNS_OF_MODULES = [MISSING_PYTHON_MODULE, MISSING_NODE_PACKAGE];
 
 /** Pytest shortens the lines of its summary, and behind `tail` nothing else may name the module. */
 const SUMMARY_OF_MISSING_MODULE = / - ModuleN/;

@@ -27,6 +27,15 @@ function passOf(node: string, lockfiles: string): string {
   return hash === '' || hash === NO_LOCKFILES ? node : `${node} ${hash}`;
 }
 
+/** It holds only hashes of names. */
+const alikeFailureSchema = z.object({
+  /** Those that the node was sent. */
+  variables: z.array(z.string()),
+  /** Set if the failure kept the tests from running. It then says nothing of tests in other files. */
+  only_files: z.array(z.string()).optional(),
+});
+export type AlikeFailure = z.infer<typeof alikeFailureSchema>;
+
 const alikeIdOf = (key: string, node: string, lockfiles: string): string =>
   `${key} ${passOf(node, lockfiles)}`;
 
@@ -56,8 +65,8 @@ export const trackSnapshotSchema = z.object({
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
   /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
-  /** Each `alikeIdOf`, with the hashes of the variables' names. Releases up to 1.7.0 drop this list. */
-  failed_alike: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
+  /** By `alikeIdOf`. Releases up to 1.7.0 drop this list. */
+  alike_failures: z.array(z.tuple([z.string(), alikeFailureSchema])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -75,8 +84,8 @@ export class TrackRecord {
   readonly #passed = new RecentMap<string, readonly Pass[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
-  /** By `alikeIdOf`, the variables that were sent to a node which then failed as this machine did. */
-  readonly #failedAlike = new RecentMap<string, string[]>(ALIKE_FAILURES_MAX);
+  /** By `alikeIdOf`, the failures of nodes that this machine has then repeated. */
+  readonly #failedAlike = new RecentMap<string, AlikeFailure>(ALIKE_FAILURES_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
@@ -87,7 +96,7 @@ export class TrackRecord {
     failing,
     marks = [],
     sent = [],
-    failed_alike: failedAlike = [],
+    alike_failures: failedAlike = [],
   }: TrackSnapshot = NO_TRACK) {
     const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
     for (const [key, ids] of passed) {
@@ -95,7 +104,7 @@ export class TrackRecord {
       this.#passed.set(key, passes);
     }
     for (const key of failing) this.#failing.set(key, true);
-    for (const [id, variables] of failedAlike) this.#failedAlike.set(id, variables);
+    for (const [id, failure] of failedAlike) this.#failedAlike.set(id, failure);
     for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
@@ -113,8 +122,7 @@ export class TrackRecord {
     return this.#passOn(key, node, lockfiles)?.sent.split(' ') ?? [];
   }
 
-  /** The hashes that `noteAlikeFailure` was given; undefined if the node has no such failure. */
-  variablesOfAlikeFailure(key: string, node: string, lockfiles: string): string[] | undefined {
+  alikeFailureOn(key: string, node: string, lockfiles: string): AlikeFailure | undefined {
     return this.#failedAlike.get(alikeIdOf(key, node, lockfiles));
   }
 
@@ -203,8 +211,8 @@ export class TrackRecord {
   }
 
   /** The command has failed on the node, and then here in the same way. That is no pass. */
-  noteAlikeFailure(key: string, node: string, lockfiles: string, variables: string[]): void {
-    this.#failedAlike.set(alikeIdOf(key, node, lockfiles), variables);
+  noteAlikeFailure(key: string, node: string, lockfiles: string, failure: AlikeFailure): void {
+    this.#failedAlike.set(alikeIdOf(key, node, lockfiles), failure);
   }
 
   mark(key: string, why: string): void {
@@ -235,7 +243,7 @@ export class TrackRecord {
       failing: [...this.#failing.keys()],
       marks: [...this.#marks],
       sent: [...passesBySent],
-      ...(this.#failedAlike.size > 0 && { failed_alike: [...this.#failedAlike] }),
+      ...(this.#failedAlike.size > 0 && { alike_failures: [...this.#failedAlike] }),
     };
   }
 

@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
 import {
+  blameOf,
   haveSameEnding,
   type TryOutput,
 } from '../../../../../src/jobs/rules/tries/alike-failures.ts';
@@ -153,3 +154,28 @@ it.each(['1', ' ', '1.', '1m', '[ ', '/tmp', 'test ', '-', '\u001B['])(
     expect(haveSameEnding(here(text), there(text), PLAIN)).toBe(true);
   },
 );
+
+it.each([
+  {
+    tool: 'pytest',
+    text: 'tests/test_add.py:1: in <module>\n!!! Interrupted: 1 error during collection !!!',
+    file: 'test_add.py',
+  },
+  {
+    tool: 'Go',
+    text: './add_test.go:5:6: undefined: Add\nFAIL\tapp [build failed]',
+    file: 'add_test.go',
+  },
+  {
+    tool: 'Cargo',
+    text: ' --> tests/add.rs:3:5\nerror: could not compile `app` (test "add")',
+    file: 'add.rs',
+  },
+])('a run of $tool that ends before its tests blames $file', ({ text, file }) => {
+  expect(blameOf(here(text))).toEqual({ files: [file], ranNoTests: true });
+});
+
+it('a failure does not blame the files of tests that have passed', () => {
+  const text = 'test_add.py::test_add PASSED [ 50%]\nFAILED test_old.py::test_branch - assert 0';
+  expect(blameOf(here(text))).toEqual({ files: ['test_old.py'], ranNoTests: false });
+});

@@ -15,6 +15,7 @@ const SIGNS = [
   },
   { of: 'python -m', line: '/usr/bin/python3: No module named pytest' },
   { of: 'pytest without a plugin', line: "E       fixture 'mocker' not found" },
+  { of: 'pytest without a plugin', line: 'pytest: error: unrecognized arguments: --timeout=30' },
   { of: 'pytest', line: "E   ModuleNotFoundError: No module named 'yaml'\u001B[0m" },
   { of: "node's require", line: "Error: Cannot find module 'left-pad'" },
   { of: "node's require", line: "Error: Cannot find module '@scope/pkg/sub'" },
@@ -80,6 +81,20 @@ it('a sign is seen wherever the output is cut into chunks', () => {
 
 it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s', (line) => {
   expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
+});
+
+it('a warning of a missing library is no sign', () => {
+  const warning = "io.py:13: UserWarning: 'libjpeg.so.8: cannot open shared object file'\n";
+  expect(isPlainFailure([warning])).toBe(true);
+});
+
+it.each([
+  "E       fixture 'client' not found",
+  "ImportError: cannot import name 'total' from 'shop' (/p/.tox/lib/site-packages/shop/__init__.py)",
+])('a test may be waiting for code of its own project if it prints: %s', (line) => {
+  const signs = new SignsOfLack();
+  signs.read(`${line}\n`);
+  expect(signs.areOnlyOfModules).toBe(true);
 });
 
 const CUT_SUMMARY = 'FAILED tests/test_signer.py::test_signs_with_salt - ModuleNotFoundErr...\n';
