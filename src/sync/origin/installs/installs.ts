@@ -16,7 +16,7 @@ import { scriptsOfInstall } from './install-scripts.ts';
  * A node whose install differed or failed is asked again after this time, since somebody may have
  * mended it there.
  */
-const RECHECK_MS = 10 * 60_000;
+export const RECHECK_MS = 10 * 60_000;
 /** An install that has failed quickly costs little to try again, and its cause may be gone. */
 const QUICK_FAILURE_MS = 20_000;
 const QUICK_RECHECK_MS = 2 * 60_000;
