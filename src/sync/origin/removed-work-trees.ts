@@ -148,7 +148,8 @@ function tell(
   if (message !== null && !link.send(message)) return false;
 
   const { told } = registry.sightingOf(report.workTree);
-  if (report.fate === 'missing') told.set(node, 'missing');
+  if (link.protocol < MISSING_PROTOCOL) told.delete(node);
+  else if (report.fate === 'missing') told.set(node, 'missing');
   else if (!isGone(report.fate) && told.has(node)) told.set(node, 'back');
   else if (report.onlyNotes !== true) told.delete(node);
   return true;
@@ -162,11 +163,10 @@ function messageAbout(
   const projects = [workTree.key];
   const knowsMissing = protocol >= MISSING_PROTOCOL;
   if (!isGone(fate)) return knowsMissing ? { t: 'ws.back', projects } : null;
-  // With a budget, an earlier node would give up the large builds at once.
-  if (fate === 'missing' && !knowsMissing) return onlyNotes ? null : { t: 'ws.gone', projects };
 
+  // An earlier node takes a missing work tree for a removed one. Told less, it would fill its quota.
   const budget = { bytes_max: sync.ignored_bytes_max, files_max: sync.ignored_files_max };
-  const isCertain = fate === 'removed' || undefined;
+  const isCertain = (knowsMissing && fate === 'removed') || undefined;
   return { t: 'ws.gone', projects, budget, only_notes: onlyNotes, is_certain: isCertain };
 }
 

@@ -147,8 +147,7 @@ describe('what a node is told', () => {
   const BACK = 'mv ../1/away ../1/app';
   const projects = ['0'.repeat(32)];
   const budget = expect.anything() as unknown;
-  const ifIdle = { t: 'ws.gone', projects };
-  const missing = { ...ifIdle, budget };
+  const missing = { t: 'ws.gone', projects, budget };
   const removed = { ...missing, is_certain: true };
   const back = { t: 'ws.back', projects };
 
@@ -184,9 +183,6 @@ describe('what a node is told', () => {
       told: [removed],
     },
     { protocol: 12, lines: [AWAY, BACK, REMOVE], told: [missing, back, removed] },
-    { protocol: 11, lines: [AWAY, BACK], told: [ifIdle] },
-    { protocol: 11, lines: [MOVE], told: [ifIdle] },
-    { protocol: 11, lines: [AWAY, 'git worktree prune'], told: [ifIdle, removed] },
   ])(
     'a node of protocol $protocol is told only what is known of a work tree: case %#',
     async ({ protocol, lines, told }) => {
@@ -199,11 +195,29 @@ describe('what a node is told', () => {
     },
   );
 
-  it('a node of protocol 11 is not told ahead of a work tree that is away', async () => {
+  it.each([
+    { protocol: 11, lines: [REMOVE] },
+    { protocol: 11, lines: [MOVE] },
+    { protocol: 11, lines: [AWAY, BACK] },
+    { protocol: 11, lines: ['rm -rf ../1/app', 'git worktree prune'] },
+    { protocol: 10, lines: ['rm -rf ../1/app', 'git worktree prune'] },
+  ])(
+    'a node of protocol $protocol gets one report with a budget, as from 1.7.0: $lines',
+    async ({ protocol, lines }) => {
+      const { shell, registry, sent, thisNode } = withWorkTree(protocol);
+      for (const line of lines) {
+        shell(line);
+        await reportRemoved(registry, thisNode);
+      }
+      expect(sent).toEqual([{ t: 'ws.gone', projects, budget }]);
+    },
+  );
+
+  it('a node of protocol 11 is told ahead of a work tree that is away', async () => {
     const { shell, registry, sent, thisNode } = withWorkTree(11);
     shell(AWAY);
     await reportRemovedAhead(TOWER, registry, thisNode);
-    expect(sent).toEqual([]);
+    expect(sent).toEqual([{ ...missing, only_notes: true }]);
   });
 
   it('a newly linked node is told that a work tree is there, which it may have noted as missing', async () => {
