@@ -5,6 +5,7 @@ import { bytesOfText, GIB, systemCodeOf, textOfBytes } from '../../util/index.ts
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
+import { mayHoldSentSecret } from './sent-secrets.ts';
 import type { Removal, Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
@@ -15,7 +16,7 @@ const HOLDS_NO_TARGET = new Set(['.git', 'node_modules', 'target']);
 export class Seeds {
   readonly #trees: TreeRegistry;
   /** A tree does not change while its removal holds and no command uses it, so one walk is enough. */
-  readonly #hasTarget = new WeakMap<Removal, boolean>();
+  readonly #verdicts = new WeakMap<Removal, boolean>();
 
   constructor(trees: TreeRegistry) {
     this.#trees = trees;
@@ -31,16 +32,22 @@ export class Seeds {
   async includes(tree: Tree): Promise<boolean> {
     if (tree.removal?.isCertain !== true) return false;
     for (const rival of this.rivalsOf(tree))
-      if (await this.#isWorthCopying(rival)) return rival === tree;
+      if (await this.#qualifies(rival)) return rival === tree;
     return false;
   }
 
-  async #isWorthCopying({ removal, root }: Tree): Promise<boolean> {
+  async #qualifies(tree: Tree): Promise<boolean> {
+    const { removal } = tree;
     if (removal === null) return false;
-    const hasTarget = this.#hasTarget.get(removal) ?? (await hasTargetIn(root).catch(asUnreadable));
-    this.#hasTarget.set(removal, hasTarget);
-    return hasTarget;
+    const verdict = this.#verdicts.get(removal) ?? (await canBeSeed(tree).catch(asUnreadable));
+    this.#verdicts.set(removal, verdict);
+    return verdict;
   }
+}
+
+/** A sent secret must not outlive its work tree. */
+async function canBeSeed(tree: Tree): Promise<boolean> {
+  return !mayHoldSentSecret(tree) && (await hasTargetIn(tree.root));
 }
 
 function asUnreadable(error: unknown): false {

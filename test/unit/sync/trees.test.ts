@@ -230,11 +230,12 @@ describe('trees with a large build', () => {
     repository = 'a',
     at = '.',
     lock = 'Cargo.lock',
+    sent = [] as string[],
   } = {}): Promise<Built> {
     const key = String(jobs).padStart(32, 'f');
     const opened = await open('shared', key, repository.repeat(32));
     new ScanRequestFile(`${dirname(opened.tree)}.slot`).save({
-      rules: RULES,
+      rules: { ...RULES, sent },
       outputs: [],
       prepared: [],
     });
@@ -355,6 +356,45 @@ describe('trees with a large build', () => {
     await report(REMOVED, ...Object.values(trees));
     expect(staying(trees)).toEqual(['ofOtherRepository', 'seed']);
   });
+
+  /** A link to a path of this machine is no only copy, so it does not keep the tree by itself. */
+  const putCopy = ({ tree }: Built, path: string): void =>
+    symlinkSync('/dev/null', join(tree, path));
+
+  it.each(['.env', 'any-name'])(
+    'a tree that holds the sent secret %s goes, and leaves the earlier seed in place',
+    async (path) => {
+      const trees = { earlier: await built(), withSecret: await built({ sent: [path] }) };
+      putCopy(trees.withSecret, path);
+      await report(REMOVED, trees.earlier, trees.withSecret);
+      expect(staying(trees)).toEqual(['earlier']);
+    },
+  );
+
+  it('a tree that holds a sent secret which its last rules do not name is no seed', async () => {
+    const withSecret = await built();
+    putCopy(withSecret, '.env');
+    for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['.env']);
+    await report(REMOVED, withSecret);
+    expect(staying({ withSecret })).toEqual([]);
+  });
+
+  it('a tree whose last rules are lost does not take the place of a seed', async () => {
+    const trees = { earlier: await built(), unknown: await built() };
+    rmSync(`${dirname(trees.unknown.tree)}.slot/scan-request.json`);
+    await report(REMOVED, trees.earlier, trees.unknown);
+    expect(staying(trees)).toContain('earlier');
+  });
+
+  it.each([{ sent: [] }, { sent: ['.env'] }])(
+    'a tree with only a .env.example is a seed if $sent may be sent',
+    async ({ sent }) => {
+      const seed = await built({ sent });
+      putCopy(seed, '.env.example');
+      await report(REMOVED, seed);
+      expect(staying({ seed })).toEqual(['seed']);
+    },
+  );
 
   it('a seed outlives a restart and a sweep', async () => {
     const seed = await built();
