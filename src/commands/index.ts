@@ -55,7 +55,7 @@ export {
 } from './tools/coverage-paths.ts';
 export { callsOf } from './tools/followed-calls.ts';
 export { buildsGoByOs, buildsSeveralGoPackages } from './tools/go-packages.ts';
-export { coverageAmong, type StateUse, stateUsesOf } from './tools/left-state.ts';
+export { coverageAmong, type StateUse, type StateUser, stateUsesOf } from './tools/left-state.ts';
 export { programUseOf, runsCtestWithoutBuilding } from './tools/program-use.ts';
 export { lookupIn } from './rules/shell/script-texts.ts';
 export { readPins, readScripts } from './tools/project-files.ts';

@@ -158,7 +158,10 @@ async function readAddresses(
       text: (await reader.text(path, FILE_BYTES_MAX)) ?? '',
     })),
   );
-  const templates = files.filter(({ text }) => hasPlaceholders(text));
+  const templates: SettingsText[] = [];
+  for (const file of files)
+    if (hasPlaceholders(file.text) && !(await isReplacedInTests(file.name, root, reader)))
+      templates.push(file);
   const plain = files.filter((file) => !templates.includes(file));
   const databases = await Promise.all(files.map((file) => railsDatabasesIn(file, files, root)));
   return {
@@ -167,6 +170,16 @@ async function readAddresses(
     templates,
     databases: databases.flat(),
   };
+}
+
+/** Of two resources with one name, tests find only their own. */
+async function isReplacedInTests(
+  name: string,
+  root: string,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  const ofTests = name.replace(/(?<=^|\/)src\/main\/resources\//, 'src/test/resources/');
+  return ofTests !== name && reader.exists(resolve(root, ofTests));
 }
 
 const onlyLints = ({ calls, projectLists }: OutgoingJob): boolean =>

@@ -145,6 +145,12 @@ add_test(NAME red COMMAND false)
     { there: '-E green', now: '', machine: 'laptop' },
     { there: '-E red', now: '-E red -R green', machine: 'laptop' },
     { there: '-E red', now: '-E red --output-junit r.xml', machine: 'desk' },
+    { there: '', now: '> build/ctest.log 2>&1', machine: 'desk' },
+    { there: '', now: '| tee build/ctest.log', machine: 'desk' },
+    { there: '', now: '--output-log build/ctest.log', machine: 'desk' },
+    { there: '', now: '-O build/ctest.log', machine: 'desk' },
+    { there: '', now: '> ctest.log', machine: 'laptop' },
+    { there: '', now: '2>&1 | tail', machine: 'laptop' },
   ])('ctest with $now runs on $machine after one with $there', async ({ there, now, machine }) => {
     const root = await builtHereAndThen(['make test'], there);
     expect(await machines.bash(root, `${CTEST} ${now}`)).toMatchObject({ executed_on: machine });

@@ -564,7 +564,8 @@ describe.skipIf(lacks('direnv'))('with direnv', () => {
   });
 
   it('a named node runs `direnv exec`, and says what it may lack there', async () => {
-    expect(await typed('meshwork run --on tower -- direnv exec . ./where it')).toMatchObject({
+    const line = `meshwork run --on tower -- bash -c 'direnv exec "$PWD" ./where it'`;
+    expect(await typed(line)).toMatchObject({
       out: 'it on tower\n',
       said: expect.stringContaining('`direnv allow` gave on this machine: on tower'),
     });

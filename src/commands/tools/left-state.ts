@@ -2,7 +2,9 @@
 // coverage. Without it they find nothing, and pass. This tells what a command leaves and reads.
 import { dirname, join, resolve } from 'node:path';
 import type { Changes } from '../../protocol/sync/changes.ts';
+import { holdsPath } from '../../util/index.ts';
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
+import type { NamedFile } from '../rules/line-needs.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import { treeOfTestPreset } from './cmake-presets.ts';
 import { ctestCallsOf, isFirst, reachedAmong } from './program-use.ts';
@@ -23,14 +25,16 @@ export interface StateUse {
   readonly leaves: readonly State[] | null;
   /** The options by which its calls of ctest choose among the tests; empty if they run all. */
   readonly selection?: string;
-  /** Its ctest writes a report, which would stay in another node's build. */
+  /** It writes a report or a log, which would stay in another node's build. */
   readonly writesReport?: boolean;
 }
 
 /** Ninja adds to its log, and CMake's makefiles keep their progress in a folder of `CMakeFiles`. */
 const SIGNS_OF_BUILD = ['.ninja_log', 'CMakeFiles'];
 const SELECTING_OPTION = /^-[REIL]|^--(?:preset|tests-|exclude-|label-)/;
-const REPORT_OPTION = /^(?:--output-junit|--test-action|-T)/;
+const REPORT_OPTION = /^(?:--output-(?:junit|log)|--test-action|-[OT])/;
+/** Matches the words of jest or vitest that turn coverage on. */
+const COVERAGE_OPTION = / --(?:coverage(?:\.enabled)?|collect-?[cC]overage)(?:=true)? (?!false )/;
 const COVERAGE_TOOLS = wordSet('c8 nyc');
 const COVERAGE_READERS = wordSet('report check-coverage merge');
 const COVERAGE_FOLDERS = { c8: 'coverage/tmp', nyc: '.nyc_output' };
@@ -40,25 +44,38 @@ const USUAL_FOLDER = /(?:^|\/)(?:coverage|\.nyc_output)(?:\/|$)/;
 /** A report may join the data of all packages, so c8 and nyc leave only one state in a project. */
 const WHOLE_PROJECT = '';
 
-export async function stateUsesOf({
-  calls,
-  reader,
-}: Pick<Caller, 'calls' | 'reader'>): Promise<StateUse[]> {
+export interface StateUser extends Pick<Caller, 'calls' | 'reader'> {
+  readonly cwd: string;
+  /** What the line itself names. Relative paths begin at `cwd`. */
+  readonly files: readonly NamedFile[];
+}
+
+export async function stateUsesOf(user: StateUser): Promise<StateUse[]> {
+  const { calls, reader } = user;
   const { builds, withBuild, withoutBuild } = ctestCallsOf(calls);
   const buildsOf = (tests: readonly ToolCall[]): Promise<State[]> =>
     Promise.all(tests.map((test) => buildOf(test, reader)));
   const reads = (await buildsOf(withoutBuild)).map(({ key }) => key);
   const leaves = builds ? await buildsOf(withBuild) : null;
   const selection = [...withBuild, ...withoutBuild].flatMap(selectionOf).join(' ');
-  const writesReport = withoutBuild.some(({ words }) =>
-    words.some((word) => REPORT_OPTION.test(word)),
-  );
+  const writesReport =
+    withoutBuild.some(({ words }) => words.some((word) => REPORT_OPTION.test(word))) ||
+    reads.some((build) => writesInto(build, user));
 
   const uses: StateUse[] = [
     { kind: 'build', reads, leaves, selection, writesReport },
     coverageUseOf(reachedAmong(calls)),
   ];
   return uses.filter((use) => use.reads.length > 0 || use.leaves !== null);
+}
+
+/** The folder itself does not count: `mkdir -p build` leaves nothing to read. */
+function writesInto(build: string, { calls, cwd, files }: StateUser): boolean {
+  return [{ folder: cwd, changes: files }, ...calls].some(({ folder, changes = [] }) =>
+    changes.some(
+      ({ path, access }) => access === 'write' && holdsPath(build, dirname(resolve(folder, path))),
+    ),
+  );
 }
 
 const selectionOf = ({ words }: ToolCall): string[] =>
@@ -88,10 +105,12 @@ function coverageUseOf(calls: readonly ToolCall[]): StateUse {
     ...calls.filter(({ variables }) => 'NODE_V8_COVERAGE' in variables),
   ];
 
-  // A test runner's own data may serve a report in the same command, but replaces none of c8.
-  const makingData = [...measuring, ...calls.filter(({ words }) => words.includes('--coverage'))];
+  // A test runner's own data may serve nyc in the same command. c8 can't read it.
+  const runners = calls.filter(({ words }) => COVERAGE_OPTION.test(` ${words.join(' ')} `));
   const hasOwnData = (call: ToolCall): boolean =>
-    makingData.some((one) => isFirst(one, call, calls));
+    [...measuring, ...(call.program === 'nyc' ? runners : [])].some((one) =>
+      isFirst(one, call, calls),
+    );
   const signs = measuring.flatMap(signsOf);
   return {
     kind: 'coverage',

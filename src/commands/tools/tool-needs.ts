@@ -1,11 +1,13 @@
 // Finds what a command needs from outside the project: the files that its words name, and what its
 // tools read besides, as TOOL_READS lists it.
-import { relative } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
+import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
+import { pathsOf } from '../rules/shell/word-paths.ts';
 import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
 import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
 import { skippedRestoreOf } from './dotnet-restore.ts';
@@ -94,7 +96,7 @@ async function needsOfTools(
       checks.push(...checksOf(reads, call, manifests, search));
   }
 
-  const ofDirenv = cannotRunHere ? null : direnvApprovalOf(calls);
+  const ofDirenv = cannotRunHere ? null : await direnvApprovalOf(calls, search);
   const needs = [ofDirenv, ...(await Promise.all(checks))].filter((need) => need !== null);
   return distinct(needs).slice(0, NEEDS_SHOWN_MAX);
 }
@@ -106,12 +108,32 @@ function sshAddressOf({ program, operands }: ToolCall, search: NeedSearch): Outs
 }
 
 /** direnv keeps its approval of an `.envrc` in the user's home, for one path and one text. */
-function direnvApprovalOf(calls: readonly ToolCall[]): OutsideNeed | null {
+async function direnvApprovalOf(calls: readonly ToolCall[], search: NeedSearch): Check {
   const isExec = ({ program, operands }: ToolCall): boolean =>
     program === 'direnv' && operands[0] === 'exec';
   const takesDefault = true;
-  if (!reachedAmong(calls, takesDefault).some(isExec)) return null;
+  const execs = reachedAmong(calls, takesDefault).filter(isExec);
+  const mayLoad = async (call: ToolCall): Promise<boolean> => {
+    const folder = folderOfDirenv(call, calls);
+    if (folder === null) return true;
+    const found = withParents(folder).map((one) => search.reader.exists(join(one, '.envrc')));
+    return (await Promise.all(found)).includes(true);
+  };
+  if (!(await Promise.all(execs.map(mayLoad))).includes(true)) return null;
   return { text: '`direnv exec` needs the approval that `direnv allow` gave on this machine' };
+}
+
+/** The folder from which `direnv exec` searches upward; null if it is not known. */
+function folderOfDirenv(call: ToolCall, calls: readonly ToolCall[]): string | null {
+  const { args, folders, directory } = call.invocation;
+  const [, named] = args;
+  if (named === undefined || named.dynamic || pathsOf(named).join() !== named.text) return null;
+
+  // A wrapper may change the folder, as `env -C` does.
+  const isWrapped = calls.some((one) => one !== call && one.invocation.argv.includes(named));
+  const hasSeveral = folders.length > 1 || (call.directories?.length ?? 0) > 1;
+  if (isWrapped || hasSeveral || directory?.includes(UNKNOWN_DIRECTORY)) return null;
+  return resolve(call.folder, named.text);
 }
 
 /** Begins all checks that one entry of TOOL_READS asks for. */

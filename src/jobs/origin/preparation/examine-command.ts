@@ -163,7 +163,8 @@ export async function examineCommand(
     ...command,
     job,
     viewNeeds: viewNeedsOf(command),
-    states: statesElsewhere ?? (await stateNeedsOf(caller, [])),
+    states:
+      statesElsewhere ?? (await stateNeedsOf({ ...caller, files: read.classified.files }, [])),
     tasks,
     mayRunTwice: (tasks ?? read.classified).isCheckOrBuild && !runsOnce,
     lackOfEvidence: evidence ? await lackOfEvidence(command, evidence, checks, context) : null,
@@ -182,8 +183,8 @@ async function statesIfAnyElsewhere(
 ): Promise<StateNeed[] | null> {
   const noted = track.statesElsewhere(command.spec.cwd);
   if (noted.length === 0) return null;
-  const { calls } = await readCalls(command);
-  return stateNeedsOf({ calls, reader: command.reader }, noted);
+  const { reader, classified } = command;
+  return stateNeedsOf({ ...(await readCalls(command)), reader, files: classified.files }, noted);
 }
 
 async function readCalls(

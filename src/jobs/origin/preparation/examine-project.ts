@@ -124,20 +124,23 @@ export async function examineProject(
 /**
  * On Linux, `go build ./...` passes although `x_darwin.go` does not compile. So `[route] os` lets it
  * go to no other platform, and is not advised. A command's own `--os` or `--arch` still counts.
+ * A job that this machine can't run is spared, since it might else be refused.
  */
 async function withPlatformOfGo(
   terms: WorkspaceTerms,
   command: ExaminedCommand,
   { origin, environments }: PreparationContext,
 ): Promise<WorkspaceTerms> {
-  const { spec, caller } = command;
+  const { spec, caller, routing } = command;
   const { routeSetting, ...withoutAdvice } = terms;
   const heedsSetting = terms.runsAnywhere || routeSetting !== undefined;
-  const canRunHere = (caller.toolsOfOthers ?? []).length === 0;
-  if (!heedsSetting || !canRunHere || relaxesPlatformRule(spec.requires)) return terms;
+  if (!heedsSetting || relaxesPlatformRule(spec.requires)) return terms;
 
   const nodes = origin.candidates();
   const here = nodes.find(({ isSelf }) => isSelf)?.facts;
+  const hasAllItNeeds = routing.mustLeave === undefined && !caller.toolsOfOthers?.length;
+  if (!hasAllItNeeds || here?.slots === 0) return terms;
+
   const unlike = nodes.filter(({ facts }) => !sharePlatform(facts, here)).map(({ id }) => id);
   if (unlike.length === 0) return terms;
   const sent = environments.sentToAnyNode(command);
@@ -148,8 +151,10 @@ async function withPlatformOfGo(
     "has another platform, on which `go build` may skip this one's sources (--os any would allow it)";
   return {
     ...terms,
-    whyAvoided: (node) =>
-      unlike.includes(node) ? { text, grammar: 'predicate' } : terms.whyAvoided(node),
+    whyAvoided: (node, hasNeededBuild) =>
+      unlike.includes(node)
+        ? { text, grammar: 'predicate' }
+        : terms.whyAvoided(node, hasNeededBuild),
   };
 }
 

@@ -1,6 +1,6 @@
 // Follows the builds and the data of coverage that commands have left on a node, and that are of no
 // use elsewhere. Whether a command leaves or reads them, `src/commands/tools/left-state.ts` tells.
-import { type Caller, type StateUse, stateUsesOf } from '../../../commands/index.ts';
+import { type StateUse, type StateUser, stateUsesOf } from '../../../commands/index.ts';
 import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
 import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
@@ -20,11 +20,11 @@ export const UNTESTED = 'untested';
 
 /** @param noted the states that the project has on other nodes */
 export async function stateNeedsOf(
-  caller: Pick<Caller, 'calls' | 'reader'>,
+  user: StateUser,
   noted: readonly LeftState[],
 ): Promise<StateNeed[]> {
   const needs: StateNeed[] = [];
-  for (const use of await stateUsesOf(caller)) {
+  for (const use of await stateUsesOf(user)) {
     const elsewhere: LeftState[] = [];
     const perhapsElsewhere: LeftState[] = [];
     // A file of settings may lead a reader of coverage to any folder.
