@@ -344,6 +344,13 @@ describe('a check that fails alike on both machines', () => {
     expect(await made.call('make check')).toMatchObject({ return_code: 0 });
   });
 
+  it('an alike failure that has ended early, and blames no file, keeps its check here', async () => {
+    const made = project(`console.error('error: could not compile'); ${FAILS}`);
+    await made.call('make check');
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
+  });
+
   it('a package script of one step earns the trust from an alike failure', async () => {
     const made = project(FAILS, { 'package.json': '{"scripts": {"test": "node check.cjs"}}' });
     await made.call('npm test');

@@ -468,12 +468,13 @@ export function learnFromTries(
       if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
       if (active.mayAwaitOwnModule === true) return [noVerdictText(failed)];
       const alike = firstTryIfAlike(active, failed, outcome);
-      if (alike === null) {
+      const blame = alike && blameOf(alike.output);
+      const onlyFiles = blame?.hasEndedEarly === true ? blame.files : undefined;
+      // Trust for no file at all would make each red run happen twice.
+      if (alike === null || onlyFiles?.length === 0) {
         track.noteFailureHere(tracked);
         return [failsHereTooText(failed)];
       }
-      const { files, ranNoTests } = blameOf(alike.output);
-      const onlyFiles = ranNoTests ? files : undefined;
       track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables, onlyFiles);
       return [failsAlikeText(failed)];
     }

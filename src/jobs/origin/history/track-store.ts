@@ -333,7 +333,7 @@ export class TrackStore {
 
   /**
    * @param variables the names of those that the node was sent
-   * @param onlyFiles the files that the failure blames, if it has kept the tests from running
+   * @param onlyFiles the files that the failure blames, if it has kept tests from running
    */
   noteAlikeFailure(
     spec: CommandInFolder,

@@ -68,20 +68,24 @@ export function haveSameEnding(
   return sharedLines >= (isFiltered ? MIN_FILTERED_LINES : 1);
 }
 
-/** The words of pytest, Go and Cargo for a run that has ended before its tests began. */
-const RAN_NO_TESTS = /errors? during collection|\[(?:build|setup) failed\]|could not compile/;
+/** The words of pytest, Go and Cargo for a run that has ended before all its tests began. */
+const EARLY_ENDS = [
+  /errors? during collection|while loading conftest|stopping after \d+ failures/,
+  /\[(?:build|setup) failed\]/,
+  /could not compile|failed, to rerun pass/,
+];
 /** A file's name, as it stands before the number of a line or the name of a test. */
 const NAMED_FILE = /(?<![\w-])[\w-]+\.\w+(?=:[\d:])/g;
 const FILES_MAX = 16;
 
-/** The files that a failure's last lines blame, and whether it has kept the tests from running. */
+/** The files that a failure's last lines blame, and whether it has kept tests from running. */
 export function blameOf({ stdout, stderr, paths }: TryOutput): {
   readonly files: readonly string[];
-  readonly ranNoTests: boolean;
+  readonly hasEndedEarly: boolean;
 } {
   const text = readEnding(`${stdout}\n${stderr}`, paths).lines.join('\n');
   const files = [...new Set(text.match(NAMED_FILE))].slice(-FILES_MAX);
-  return { files, ranNoTests: RAN_NO_TESTS.test(text) };
+  return { files, hasEndedEarly: EARLY_ENDS.some((words) => words.test(text)) };
 }
 
 /** Tests in threads report in any order, which is no difference if all the lines are the same. */

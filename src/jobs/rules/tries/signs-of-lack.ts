@@ -27,7 +27,8 @@ const MISSING_NODE_PACKAGE =
 /** The words of ld.so and of Apple's dyld. Some packages always warn of a library that they can spare. */
 const MISSING_LIBRARY =
   /(?:cannot open shared object file|Library not loaded: |' \(no such file[,)])(?<!Warning: .{0,512})/;
-const MISSING_PYTEST_PLUGIN = /: error: unrecognized arguments: --/;
+/** Only pytest's own complaint of an unknown option has this line, and not that of a tested parser. */
+const MISSING_PYTEST_PLUGIN = /^ {2}inifile: /m;
 const MISSING_FIXTURE = /fixture '\w+' not found/;
 
 const OTHER_SIGNS = [MISSING_PROGRAM, REFUSED_CONNECTION, MISSING_LIBRARY, MISSING_PYTEST_PLUGIN];

@@ -31,7 +31,7 @@ function passOf(node: string, lockfiles: string): string {
 const alikeFailureSchema = z.object({
   /** Those that the node was sent. */
   variables: z.array(z.string()),
-  /** Set if the failure kept the tests from running. It then says nothing of tests in other files. */
+  /** Set if the failure kept tests from running. It then says nothing of tests in other files. */
   only_files: z.array(z.string()).optional(),
 });
 export type AlikeFailure = z.infer<typeof alikeFailureSchema>;

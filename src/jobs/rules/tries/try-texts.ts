@@ -63,14 +63,14 @@ const WHY_TRUSTED = {
 };
 export type TrustReason = keyof typeof WHY_TRUSTED;
 
-const failedThereText = (name: string, why: string): string =>
-  `it failed on ${name}, ${why}, so it was not rechecked here. To run it here, use --local`;
-
-export const countedFailureText = (name: string, reason: TrustReason): string =>
-  failedThereText(name, WHY_TRUSTED[reason]);
+export function countedFailureText(name: string, reason: TrustReason): string {
+  // A remedy outside of the project, such as a download into the home, does not reach that node.
+  const when = reason === 'alike' ? 'If you fixed something outside the project' : 'To run it here';
+  return `it failed on ${name}, ${WHY_TRUSTED[reason]}, so it was not rechecked here. ${when}, use --local`;
+}
 
 export const countedFailureTexts = (name: string): string[] =>
-  Object.values(WHY_TRUSTED).map((why) => failedThereText(name, why));
+  (Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason));
 
 export const fullDiskFailureText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, and passed here. ${failed.name} does not get this command until it has room${keptText(failed)}`;

@@ -171,11 +171,26 @@ it.each([
     text: ' --> tests/add.rs:3:5\nerror: could not compile `app` (test "add")',
     file: 'add.rs',
   },
-])('a run of $tool that ends before its tests blames $file', ({ text, file }) => {
-  expect(blameOf(here(text))).toEqual({ files: [file], ranNoTests: true });
+  {
+    tool: "Cargo's unit tests",
+    text: "thread 'sum' panicked at src/lib.rs:3:5:\nerror: test failed, to rerun pass `--lib`",
+    file: 'lib.rs',
+  },
+  {
+    tool: 'pytest -x',
+    text: 'FAILED test_add.py::test_add - assert 0\n!!! stopping after 1 failures !!!',
+    file: 'test_add.py',
+  },
+  {
+    tool: "pytest's conftest",
+    text: "ImportError while loading conftest '/p/conftest.py'.\nconftest.py:1: in <module>",
+    file: 'conftest.py',
+  },
+])('a run of $tool that ends before its last test blames $file', ({ text, file }) => {
+  expect(blameOf(here(text))).toEqual({ files: [file], hasEndedEarly: true });
 });
 
 it('a failure does not blame the files of tests that have passed', () => {
   const text = 'test_add.py::test_add PASSED [ 50%]\nFAILED test_old.py::test_branch - assert 0';
-  expect(blameOf(here(text))).toEqual({ files: ['test_old.py'], ranNoTests: false });
+  expect(blameOf(here(text))).toEqual({ files: ['test_old.py'], hasEndedEarly: false });
 });
