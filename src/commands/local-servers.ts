@@ -43,6 +43,7 @@ import {
 import { fillPlaceholders, hasPlaceholders } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
+import { buildsJavaWithoutTests } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
 import { programUseOf, reachedAmong } from './tools/program-use.ts';
@@ -231,7 +232,8 @@ function portsThatVary(
 ): NamedPort[] {
   const variables = withVariablesOf(outgoing.calls, inherited);
   const templates = inFiles.flatMap((addresses) => addresses.templates);
-  const fills = templates.length > 0 && !onlyLints(outgoing);
+  // A guess must not get a command refused that has no other place to run.
+  const fills = templates.length > 0 && !outgoing.cannotRunHere && !onlyLints(outgoing);
   return [
     ...templates.flatMap(({ name, text }) =>
       localPortsInFile(
@@ -341,15 +343,33 @@ export async function findLocalServers(
   const { back, reasonToStay } = mayLeadBack(outgoing)
     ? chooseTunnels(needed, knownThere, outgoing.variables)
     : { back: [], reasonToStay: stayForListener(firstNeeded) };
+  const required = !isNamed && !canDoWithout(back, outgoing, inFiles, [...inherited, ...ofCommand]);
   return {
     reasonToStay: reasonToStay ?? ofSocket,
     silentPorts,
-    ports: back.length === 0 ? undefined : { back, required: !isNamed },
+    ports: back.length === 0 ? undefined : { back, required },
     workspace: terms && {
       ...terms,
       whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, firstNeeded, access),
     },
   };
+}
+
+/** A build that runs no tests hardly uses the ports that only filled placeholders name. */
+function canDoWithout(
+  back: readonly number[],
+  { calls, projectLists }: OutgoingJob,
+  inFiles: readonly Addresses[],
+  namedElsewhere: readonly NamedPort[],
+): boolean {
+  const unfilled = inFiles
+    .flatMap(({ templates }) => templates)
+    .flatMap(({ name, text }) => localPortsInFile(name, text));
+  if ([...namedElsewhere, ...unfilled].some(({ port }) => back.includes(port))) return false;
+  return buildsJavaWithoutTests(
+    calls.map(({ invocation }) => invocation),
+    projectLists,
+  );
 }
 
 /** The ports that the line's own variables, its words and the project's files name. */

@@ -128,6 +128,29 @@ function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boo
   return ['cargo build', 'cargo b', 'go build'].includes(`${tool} ${subcommand}`);
 }
 
+const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
+const GOALS_WITHOUT_TESTS = wordSet('clean compile test-compile classes assemble jar bootJar');
+const GOALS_AFTER_TESTS = wordSet('package install');
+const SKIPS_TESTS = /^-D(?:skipTests|maven\.test\.skip)(?:=true)?$/;
+
+/** Whether all the work is done by goals of Maven or Gradle that are known to run no tests. */
+export function buildsJavaWithoutTests(
+  invocations: readonly Invocation[],
+  lists: ClassLists,
+): boolean {
+  const work = workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
+  return work.length > 0 && work.every(({ invocation }) => hasNoTestGoal(invocation));
+}
+
+function hasNoTestGoal(invocation: Invocation): boolean {
+  const goals = tasksOf(invocation) ?? [];
+  if (!JAVA_BUILD_TOOLS.has(canonicalName(invocation.name)) || goals.length === 0) return false;
+  const skipsTests = invocation.argv.some(({ text }) => SKIPS_TESTS.test(text));
+  return goals.every(
+    (goal) => GOALS_WITHOUT_TESTS.has(goal) || (skipsTests && GOALS_AFTER_TESTS.has(goal)),
+  );
+}
+
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
 export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));
 

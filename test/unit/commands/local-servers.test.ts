@@ -2,6 +2,7 @@ import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
 import { callsOf, findLocalServers } from '../../../src/commands/index.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import type { WorkspaceTerms } from '../../../src/commands/rules/placement-request.ts';
 import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
 import { newJobId } from '../../../src/jobs/origin/origin-service.ts';
 import type { Variables } from '../../../src/util/index.ts';
@@ -16,10 +17,14 @@ interface Desk {
   /** Those of `env` that another node gets; all by default. */
   readonly sent?: Variables;
   readonly listening?: readonly number[];
+  readonly cannotRunHere?: boolean;
+  /** By default the user has chosen the node. */
+  readonly isNamed?: boolean;
 }
 
 async function serversOf(files: Record<string, string>, desk: Desk) {
   const { line = 'bundle exec rspec', env = {}, sent = env, listening = [5432, 5433] } = desk;
+  const { isNamed = true, cannotRunHere = false } = desk;
   const root = newFolder();
   writeTree(root, files);
   const spec = lineSpec(line, { cwd: root });
@@ -33,8 +38,9 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     classified,
     projectLists: defaultClassLists,
     sent: { root, settings: Object.keys(files).map((name) => join(root, name)) },
-    terms: null,
-    isNamed: true,
+    terms: isNamed ? null : ({} as WorkspaceTerms),
+    isNamed,
+    cannotRunHere,
   };
   const { ports, reasonToStay, silentPorts } = await findLocalServers(outgoing, {
     sentToAnyNode: () => sent,
@@ -42,7 +48,12 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     serversAmong: async (named) => new Set(named.filter((port) => listening.includes(port))),
     isOlder: () => false,
   });
-  return { back: ports?.back ?? [], stays: reasonToStay?.text, silentPorts };
+  return {
+    back: ports?.back ?? [],
+    required: ports?.required,
+    stays: reasonToStay?.text,
+    silentPorts,
+  };
 }
 
 describe('a placeholder with a default', () => {
@@ -55,6 +66,8 @@ describe('a placeholder with a default', () => {
     { line: 'DB_PORT=5433 mvn test', back: [5433] },
     { line: 'ktlint', back: [] },
     { listening: [], back: [] },
+    { line: 'mvn package -DskipTests && docker build .', cannotRunHere: true, back: [] },
+    { text: 'url=${URL:postgresql://localhost/app}', cannotRunHere: true, back: [5432] },
     { text: 'host: ${DB_HOST:localhost}\nport: ${DB_PORT:5433}', back: [5433] },
     { text: 'url=${URL:postgresql://${db.host:localhost}:${PORT:5433}/app}', back: [5433] },
     { text: 'url=postgresql://localhost:${db.port:5432}', env: { DB_PORT: '5433' }, back: [5433] },
@@ -74,6 +87,24 @@ describe('a placeholder with a default', () => {
   ])('in the sources of api leads $back back for `$line`', async ({ line, back }) => {
     const files = { 'api/src/main/resources/app.properties': URL, 'web/package.json': '{}' };
     expect(await serversOf(files, { line })).toMatchObject({ back });
+  });
+
+  test.each<{ line: string; text?: string; required: boolean }>([
+    { line: 'mvn compile', required: false },
+    { line: './mvnw -q clean package -DskipTests', required: false },
+    { line: './gradlew assemble', required: false },
+    { line: 'mvn test', required: true },
+    { line: 'mvn package', required: true },
+    { line: 'mvn package -DskipTests=false', required: true },
+    { line: 'mvn compile && mvn test', required: true },
+    { line: 'mvn flyway:migrate -DskipTests', required: true },
+    { line: 'mvn', required: true },
+    { line: 'gradle build', required: true },
+    { line: 'mvn compile', text: 'url=postgresql://localhost/app', required: true },
+    { line: 'mvn compile', text: 'url=${URL:postgresql://localhost/app}', required: true },
+  ])('needs its port free on the node as in %j', async ({ line, text = URL, required }) => {
+    const servers = await serversOf({ 'app.properties': text }, { line, isNamed: false });
+    expect(servers).toMatchObject({ back: [5432], required });
   });
 
   test('keeps the command here if the variable that gives its port is not sent', async () => {
