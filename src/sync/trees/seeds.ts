@@ -1,10 +1,10 @@
 // A new work tree starts with a copy of another one's Cargo `target`. If each task has a work tree
 // of its own, the last one is removed by then. So the tree of one removed work tree stays as a seed.
 import { join } from 'node:path';
-import { bytesOfText, GIB, systemCodeOf, textOfBytes } from '../../util/index.ts';
+import { bytesOfText, GIB, MIB, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
-import { lstatOrNull } from '../files/byte-files.ts';
+import { lstatOrNull, readBytes, readByteText } from '../files/byte-files.ts';
 import { mayHoldSentSecret } from './sent-secrets.ts';
 import type { Removal, Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -12,6 +12,12 @@ import type { TreeRegistry } from './tree-registry.ts';
 /** `copy_build` of `copy.sh` copies no larger folder. */
 const TARGET_BYTES_MAX = 2 * GIB;
 const HOLDS_NO_TARGET = new Set(['.git', 'node_modules', 'target']);
+/** What a build script has printed, and the sources that it has generated. */
+const SCRIPT_RESULT = /^(.*?\/build\/[^/]+)\/(?:output|out\/.*\.rs)$/;
+/** A tree with a larger result, or with more in one `target`, is not searched and is no seed. */
+const RESULT_BYTES_MAX = 16 * MIB;
+const ALL_RESULTS_BYTES_MAX = 256 * MIB;
+const SETS_VARIABLE = /^cargo::?rustc-env=.*/gm;
 
 export class Seeds {
   readonly #trees: TreeRegistry;
@@ -55,7 +61,7 @@ function asUnreadable(error: unknown): false {
   return false;
 }
 
-/** Whether the tree has a Cargo `target` that a new work tree could be given. */
+/** Whether the tree has a Cargo `target` that a new work tree could be given, and none that would break it. */
 async function hasTargetIn(root: string): Promise<boolean> {
   const has = (path: string): boolean => lstatOrNull(`${bytesOfText(root)}/${path}`) !== null;
   const targets: string[] = [];
@@ -65,9 +71,40 @@ async function hasTargetIn(root: string): Promise<boolean> {
     return HOLDS_NO_TARGET.has(nameOf(path)) ? 'skip' : 'go on';
   });
 
-  for (const target of targets)
-    if (await isSmallEnough(join(root, textOfBytes(target)))) return true;
-  return false;
+  const copied: string[] = [];
+  for (const folder of targets.map((target) => join(root, textOfBytes(target))))
+    if (await isSmallEnough(folder)) copied.push(folder);
+  for (const folder of copied) if (await mayHoldItsPath(folder)) return false;
+  return copied.length > 0;
+}
+
+/**
+ * A build script can put its `OUT_DIR` into a crate. Cargo does not compile that crate again in a
+ * copy of `target`, so it would look for its files in a work tree that is gone.
+ */
+async function mayHoldItsPath(target: string): Promise<boolean> {
+  const top = bytesOfText(target);
+  let bytes = 0;
+  let mayHold = false;
+  await walkAfresh(target, 'tree', (found) => {
+    const [, script] = SCRIPT_RESULT.exec(found.path) ?? [];
+    if (found.kind !== 'file' || script === undefined) return 'go on';
+    // Cargo notes the `OUT_DIR` once the script has passed. Until then no crate is compiled with it.
+    const outDir = readByteText(`${top}/${script}/root-output`);
+    if (outDir === null) return 'go on';
+    bytes += found.stat.size;
+    mayHold = bytes > ALL_RESULTS_BYTES_MAX || mayPassOn(`${top}/${found.path}`, outDir);
+    return mayHold ? 'stop' : 'go on';
+  });
+  return mayHold;
+}
+
+/** Other lines of `output`, such as `rustc-link-search`, do no harm: Cargo corrects their paths. */
+function mayPassOn(result: string, outDir: string): boolean {
+  const text = readBytes(result, RESULT_BYTES_MAX)?.toString('latin1');
+  if (text === undefined) return true;
+  const compiled = result.endsWith('.rs') ? [text] : (text.match(SETS_VARIABLE) ?? []);
+  return compiled.some((part) => part.includes(outDir));
 }
 
 /** Cargo gives many files a second name. Each counts once, as for `du`. */

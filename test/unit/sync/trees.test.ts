@@ -396,6 +396,30 @@ describe('trees with a large build', () => {
     },
   );
 
+  /** The script may have run in an earlier tree, of whose `target` this one has a copy. */
+  const OUT_DIR = '/trees/earlier/target/debug/build/tool-1/out';
+
+  it.each([
+    { file: 'output', text: `cargo:rustc-env=INSTALL_DIR=${OUT_DIR}`, stays: 'earlier' },
+    { file: 'output', text: `a\ncargo::rustc-env=TOOL=${OUT_DIR}/bin\n`, stays: 'earlier' },
+    { file: 'out/a/paths.rs', text: `const DIR: &str = "${OUT_DIR}";`, stays: 'earlier' },
+    { file: 'out/bindings.rs', text: 'pub fn tool();', stays: 'later' },
+    { file: 'out/tool.pc', text: `prefix=${OUT_DIR}`, stays: 'later' },
+    {
+      file: 'output',
+      text: `cargo:rustc-env=A=1\ncargo:rustc-link-search=native=${OUT_DIR}`,
+      stays: 'later',
+    },
+  ])('the $stays tree is the seed if the later has $text in $file', async (script) => {
+    const trees = { earlier: await built(), later: await built() };
+    writeTree(join(trees.later.tree, 'target/debug/build/tool-1'), {
+      'root-output': OUT_DIR,
+      [script.file]: script.text,
+    });
+    await report(REMOVED, trees.earlier, trees.later);
+    expect(staying(trees)).toEqual([script.stays]);
+  });
+
   it('a seed outlives a restart and a sweep', async () => {
     const seed = await built();
     await report(REMOVED, seed);
