@@ -296,6 +296,59 @@ describe.skipIf(toolFolder('c8') === null)('unusual data for c8', () => {
   });
 });
 
+describe.skipIf(toolFolder('c8') === null)('c8 after a job that has not replaced its data', () => {
+  const check = 'npx c8 check-coverage --lines 90';
+  const failsOn = (machine: string): object => ({ executed_on: machine, return_code: 1 });
+
+  const day = sharedRun(async () => {
+    await machines.overload();
+    const files = Object.entries({ ...HALF_COVERED, 'package.json': '{}' });
+    const inPackages = ['a', 'b'].flatMap((name) =>
+      files.map(([path, text]) => [`packages/${name}/${path}`, text]),
+    );
+    const root = machines.project(Object.fromEntries([...files, ...inPackages]));
+    installInto(root, toolFolder('c8') ?? '');
+    const measure = async (machine: 'desk' | 'laptop', name: string): Promise<string> =>
+      ranOn(
+        machine,
+        await machines.on(machine, join(root, 'packages', name), 'npx c8 node test.js'),
+      );
+    const checkIn = (name: string): Promise<RunDocument> =>
+      machines.bash(join(root, 'packages', name), check);
+
+    await measure('desk', 'b');
+    await measure('laptop', 'a');
+    const measuredHere = await checkIn('b');
+    await measure('desk', 'b');
+    const afterOtherHere = await checkIn('a');
+    await measure('laptop', 'b');
+    return { measuredHere, afterOtherHere, afterOtherThere: await checkIn('a') };
+  });
+
+  it.each([
+    { step: 'measuredHere', machine: 'desk' },
+    { step: 'afterOtherHere', machine: 'laptop' },
+    { step: 'afterOtherThere', machine: 'laptop' },
+  ] as const)('each package is checked where it was measured: $step', async ({ step, machine }) => {
+    const run = (await day())[step];
+    expect(run).toMatchObject(failsOn(machine));
+    expect(onData(run)).toEqual([]);
+  });
+
+  it.each(['', '2>&1 | tail'])('the check stays if the job failed before c8 %s', async (rest) => {
+    await machines.overload();
+    const manifest = JSON.stringify({
+      scripts: { test: 'node --check other.js && c8 node test.js' },
+    });
+    const root = machines.project({ ...HALF_COVERED, 'other.js': '', 'package.json': manifest });
+    installInto(root, toolFolder('c8') ?? '');
+    ranOn('desk', await machines.on('desk', root, 'npm test'));
+    writeFileSync(join(root, 'other.js'), '1 +* ;\n');
+    await machines.on('laptop', root, `npm test ${rest}`);
+    expect(await machines.bash(root, check)).toMatchObject(failsOn('desk'));
+  });
+});
+
 describe.skipIf(toolFolder('nyc') === null)('unusual data for nyc', () => {
   it('the check follows a file like that of `jest --coverage`', async () => {
     const line = 'npx nyc --temp-dir reports --reporter json node test.js';

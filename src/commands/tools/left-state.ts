@@ -21,6 +21,8 @@ export interface StateUse {
   readonly kind: 'build' | 'coverage';
   /** The keys of the states that the command reads without having made them. */
   readonly reads: readonly string[];
+  /** The folders in which its readers of coverage run. */
+  readonly folders?: readonly string[];
   /** Null if it neither builds nor measures. A build without ctest has an empty list. */
   readonly leaves: readonly State[] | null;
   /** The options by which its calls of ctest choose among the tests; empty if they run all. */
@@ -41,8 +43,6 @@ const COVERAGE_FOLDERS = { c8: 'coverage/tmp', nyc: '.nyc_output' };
 const V8_DATA = /(?:^|\/)coverage-\d+-\d+-\d+\.json$/;
 const ISTANBUL_DATA = /(?:^|\/)(?:coverage-final|\.nyc_output\/[^/]+)\.json$/;
 const USUAL_FOLDER = /(?:^|\/)(?:coverage|\.nyc_output)(?:\/|$)/;
-/** A report may join the data of all packages, so c8 and nyc leave only one state in a project. */
-const WHOLE_PROJECT = '';
 
 export interface StateUser extends Pick<Caller, 'calls' | 'reader'> {
   readonly cwd: string;
@@ -111,11 +111,13 @@ function coverageUseOf(calls: readonly ToolCall[]): StateUse {
     [...measuring, ...(call.program === 'nyc' ? runners : [])].some((one) =>
       isFirst(one, call, calls),
     );
-  const signs = measuring.flatMap(signsOf);
+  const readers = reading.every(hasOwnData) ? [] : reading;
+  const leaves = measuring.map((call) => ({ key: dataFolderOf(call), signs: signsOf(call) }));
   return {
     kind: 'coverage',
-    reads: reading.every(hasOwnData) ? [] : [WHOLE_PROJECT, ...reading.map(dataFolderOf)],
-    leaves: measuring.length === 0 ? null : [{ key: WHOLE_PROJECT, signs }],
+    reads: readers.map(dataFolderOf),
+    folders: readers.map(({ folder }) => folder),
+    leaves: leaves.length === 0 ? null : leaves,
   };
 }
 

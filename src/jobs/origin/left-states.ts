@@ -1,11 +1,14 @@
 // Notes the builds and the data of coverage that a job has left on its node, for `state-needs.ts`.
+import { join } from 'node:path';
 import { coverageAmong } from '../../commands/index.ts';
 import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import { mayAdviseHome } from '../../commands/rules/machine-questions.ts';
 import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
+import { holdsPath } from '../../util/index.ts';
 import type { ActiveJob } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
+import type { LeftState } from './history/track-store.ts';
 import { outcomeOfTry } from './job-tries.ts';
 import { type StateNeed, UNTESTED, usesSharedTree } from './preparation/state-needs.ts';
 import type { SharedState } from './shared-state.ts';
@@ -51,21 +54,30 @@ export function learnStates(
   // Other programs measure too, such as jest. What a report of c8 or nyc writes is no new data.
   const ofOthers = seen.length > 0 && needs.every(({ kind }) => kind !== 'coverage');
   const made = ofOthers ? [...needs, { kind: 'coverage' as const, leaves: seen }] : needs;
-  // A file of settings may name another folder than the command line lets expect.
-  const seenFolders = seen.filter(({ key, signs }) => signs.includes(key)).map(({ key }) => key);
+  const returned = isOtherPath
+    ? (changes?.returned ?? []).map((path) => join(otherPath.here, path))
+    : [];
   for (const { kind, leaves } of made) {
     if (leaves === null || !isLasting) continue;
     const isOnlyThere = isOtherPath || (kind === 'build' && terms?.keepsOwnBuild?.(node) === true);
     // The data of coverage has just come home, whereas a build here during the job is the newer one.
     const sinceMs = Date.now() - (kind === 'build' ? ended.duration_ms : 0);
-    const moreSigns = kind === 'coverage' && !ofOthers ? seenFolders : [];
-    const states = leaves.map(({ key, signs }) => ({
+    const isExpected = kind === 'coverage' && isOtherPath && !ofOthers;
+    const left = isExpected
+      ? coverageLeft(leaves, seen, returned, hasPassed(outcomeOfTry(active, ended)))
+      : leaves;
+    const states = left.map(({ key, signs }) => ({
       key,
       limit: kind === 'build' ? limitOfBuild(active, ended, hadTests(key)) : '',
-      signs: [...signs, ...moreSigns],
+      signs: [...signs],
       since_ms: sinceMs,
     }));
-    track.noteStates(spec.cwd, { kind, node, name }, !isHere && isOnlyThere ? states : null);
+    if (!isHere && isOnlyThere) track.noteStates(spec.cwd, { kind, node, name }, states);
+    else {
+      const kept = kind === 'coverage' ? coverageBeside(left, track.statesElsewhere(spec.cwd)) : [];
+      track.noteStates(spec.cwd, { kind, node, name }, null);
+      for (const state of kept) track.noteStates(spec.cwd, state, [state]);
+    }
   }
 
   return needs.flatMap(({ kind, reads, elsewhere, perhapsElsewhere }) => {
@@ -79,6 +91,37 @@ export function learnStates(
     return lacksData ? [otherPathText(`not measured on ${name}`, 'with --local')] : [];
   });
 }
+
+type States = NonNullable<StateNeed['leaves']>;
+
+/** A job may end before it measures, so what its line lets expect is compared with its files. */
+function coverageLeft(
+  expected: States,
+  seen: States,
+  returned: readonly string[],
+  isPassed: boolean,
+): States {
+  // A file of settings may name another folder than the command line lets expect.
+  const unexpected = seen.filter((state) => expected.every(({ key }) => key !== state.key));
+  const moreSigns = unexpected
+    .filter(({ key, signs }) => signs.includes(key))
+    .map(({ key }) => key);
+  return expected.flatMap(({ key, signs }) => {
+    const isSeen =
+      seen.some((state) => state.key === key) || returned.some((path) => holdsPath(key, path));
+    if (isSeen) return [{ key, signs }];
+    if (moreSigns.length > 0) return [{ key, signs: [...signs, ...moreSigns] }];
+    // The exit code may be that of `tail`. A state without signs only brings a notice.
+    return isPassed ? [{ key, signs: [] }] : [];
+  });
+}
+
+/** The data of other packages stays where it is. Without signs, nothing else would end a note. */
+const coverageBeside = (left: States, noted: readonly LeftState[]): LeftState[] =>
+  noted.filter(
+    ({ kind, key, signs }) =>
+      kind === 'coverage' && signs.length > 0 && left.every((state) => state.key !== key),
+  );
 
 /** Only checks, readers of a state and lines that change nothing are taken to leave a build alone. */
 const mayRemoveBuilds = ({ spec, prepared }: ActiveJob): boolean =>

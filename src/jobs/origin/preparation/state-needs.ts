@@ -5,7 +5,7 @@ import type { WorkspaceTerms } from '../../../commands/rules/placement-request.t
 import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
-import type { NodeId } from '../../../util/index.ts';
+import { holdsPath, type NodeId } from '../../../util/index.ts';
 import type { LeftState } from '../history/track-store.ts';
 
 export interface StateNeed extends StateUse {
@@ -27,11 +27,14 @@ export async function stateNeedsOf(
   for (const use of await stateUsesOf(user)) {
     const elsewhere: LeftState[] = [];
     const perhapsElsewhere: LeftState[] = [];
-    // A file of settings may lead a reader of coverage to any folder.
-    const mayReadAny = use.kind === 'coverage' && use.reads.length > 0;
     for (const state of noted.filter(({ kind }) => kind === use.kind)) {
-      const isRead = use.reads.includes(state.key);
-      if (!isRead && !mayReadAny) continue;
+      const paths = state.kind === 'coverage' ? [state.key, ...state.signs] : [state.key];
+      const isRead = paths.some((path) => use.reads.includes(path));
+      // Settings may lead a reader of coverage to any folder below it, and a report may join them.
+      const mayBeRead = use.folders?.some((folder) =>
+        paths.some((path) => holdsPath(folder, path)),
+      );
+      if (!isRead && mayBeRead !== true) continue;
       const age = await ageOf(state);
       if (age === 'newest' && isRead && (await isWithinLimit(use, state))) elsewhere.push(state);
       else if (age !== 'outdated') perhapsElsewhere.push(state);
