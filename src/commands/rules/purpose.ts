@@ -129,9 +129,11 @@ function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boo
 }
 
 const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
-const GOALS_WITHOUT_TESTS = wordSet('clean compile test-compile classes assemble jar bootJar');
-const GOALS_AFTER_TESTS = wordSet('package install');
-const SKIPS_TESTS = /^-D(?:skipTests|maven\.test\.skip)(?:=true)?$/;
+/** A task of Gradle may follow the path of its project, as in `:app:assemble`. */
+const GOAL_WITHOUT_TESTS =
+  /(?:^|:)(?:clean|(?:test-)?compile\w*|classes|testClasses|assemble|jar|bootJar)$/;
+const GOAL_AFTER_TESTS = /^(?:package|install)$|(?:^|:)build$/;
+const SKIPS_TESTS = / (?:-D(?:skipTests|maven\.test\.skip)(?:=true)?|-x test) /;
 
 /** Whether all the work is done by goals of Maven or Gradle that are known to run no tests. */
 export function buildsJavaWithoutTests(
@@ -145,9 +147,9 @@ export function buildsJavaWithoutTests(
 function hasNoTestGoal(invocation: Invocation): boolean {
   const goals = tasksOf(invocation) ?? [];
   if (!JAVA_BUILD_TOOLS.has(canonicalName(invocation.name)) || goals.length === 0) return false;
-  const skipsTests = invocation.argv.some(({ text }) => SKIPS_TESTS.test(text));
+  const skipsTests = SKIPS_TESTS.test(`${invocation.argv.map(({ text }) => text).join(' ')} `);
   return goals.every(
-    (goal) => GOALS_WITHOUT_TESTS.has(goal) || (skipsTests && GOALS_AFTER_TESTS.has(goal)),
+    (goal) => GOAL_WITHOUT_TESTS.test(goal) || (skipsTests && GOAL_AFTER_TESTS.test(goal)),
   );
 }
 

@@ -68,11 +68,13 @@ export function haveSameEnding(
   return sharedLines >= (isFiltered ? MIN_FILTERED_LINES : 1);
 }
 
-/** The words of pytest, Go and Cargo for a run that has ended before all its tests began. */
+/** The words of pytest, Go, Cargo, Mocha, Gradle and Maven for a run that has ended before all its tests began. */
 const EARLY_ENDS = [
   /errors? during collection|while loading conftest|stopping after \d+ failures/,
   /\[(?:build|setup) failed\]/,
   /could not compile|failed, to rerun pass/,
+  /Exception during run/,
+  /Compilation (?:failed|failure|error)/,
 ];
 /** A file's name, as it stands before the number of a line or the name of a test. */
 const NAMED_FILE = /(?<![\w-])[\w-]+\.\w+(?=:[\d:])/g;

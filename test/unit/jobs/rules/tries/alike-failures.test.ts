@@ -177,6 +177,16 @@ it.each([
     file: 'lib.rs',
   },
   {
+    tool: 'mocha',
+    text: 'Exception during run: /p/lib.js:3\nSyntaxError: Unexpected token',
+    file: 'lib.js',
+  },
+  {
+    tool: 'Gradle',
+    text: "/p/App.java:3: error: ';' expected\n> Compilation failed; see the compiler error output",
+    file: 'App.java',
+  },
+  {
     tool: 'pytest -x',
     text: 'FAILED test_add.py::test_add - assert 0\n!!! stopping after 1 failures !!!',
     file: 'test_add.py',
