@@ -62,11 +62,14 @@ async function upgradeBoth(rig: ContainerRig) {
   return upgrade;
 }
 
-/** The follower is replaced with the builder's runner, which may happen at any moment. */
+/**
+ * The follower is replaced with the builder's runner, which may happen at any moment. A `cancel` that
+ * meets it as it is lost fails, and yet stops the container, so that no further follower comes.
+ */
 async function cancelFollower(rig: ContainerRig): Promise<boolean> {
   const { jobs } = (await rig.desk.json(['jobs'])) as { jobs: Record<string, string>[] };
   const follower = jobs.find((job) => job['state'] === 'running' && job['command'] === FOLLOWER);
-  if (follower === undefined) return false;
+  if (follower === undefined) return (await rig.onBuilder('docker ps --quiet')) === '';
   return (await rig.meshwork('/', 'cancel', follower['job_id'] ?? '')).code === 0;
 }
 
