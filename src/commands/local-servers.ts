@@ -173,7 +173,7 @@ async function readAddresses(
   };
 }
 
-/** Of two resources with one name, tests find only their own. */
+/** In a Java project, a test resource hides the main resource of the same name from the tests. */
 async function isReplacedInTests(
   name: string,
   root: string,

@@ -21,7 +21,7 @@ export interface StateUse {
   readonly kind: 'build' | 'coverage';
   /** The keys of the states that the command reads without having made them. */
   readonly reads: readonly string[];
-  /** The folders in which its readers of coverage run. */
+  /** The folders in which the command runs c8 or nyc to read coverage data. */
   readonly folders?: readonly string[];
   /** Null if it neither builds nor measures. A build without ctest has an empty list. */
   readonly leaves: readonly State[] | null;

@@ -94,7 +94,7 @@ export function learnStates(
 
 type States = NonNullable<StateNeed['leaves']>;
 
-/** A job may end before it measures, so what its line lets expect is compared with its files. */
+/** A job may fail before it measures coverage, so the data that it has returned decides. */
 function coverageLeft(
   expected: States,
   seen: States,
@@ -116,7 +116,7 @@ function coverageLeft(
   });
 }
 
-/** The data of other packages stays where it is. Without signs, nothing else would end a note. */
+/** Keeps the notes on other packages' coverage. A note without signs goes, since it never ages. */
 const coverageBeside = (left: States, noted: readonly LeftState[]): LeftState[] =>
   noted.filter(
     ({ kind, key, signs }) =>

@@ -38,7 +38,7 @@ export function routeSentences(findings: Findings): (item: Scored) => string {
   const setting = findings.request.workspace?.routeSetting;
   if (choice.nodes.length > 1) {
     return (item) => {
-      // A job that has found an idle node needs no lasting remedy.
+      // The route advises `[route] os` only if the job stays here or goes to an overloaded node.
       const isRelieved = !item.node.isSelf && item.node.load?.overloaded !== true;
       const others = whyLeftOut(findings, note !== '', isRelieved ? undefined : setting);
       return `${whyPreferred(item, findings)}${others === '' ? '' : `, while ${others}`}${note}`;

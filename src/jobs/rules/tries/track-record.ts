@@ -29,7 +29,7 @@ function passOf(node: string, lockfiles: string): string {
 
 /** It holds only hashes of names. */
 const alikeFailureSchema = z.object({
-  /** Those that the node was sent. */
+  /** The variables that were sent to the node with the failed try. */
   variables: z.array(z.string()),
   /** Set if the failure kept tests from running. It then says nothing of tests in other files. */
   only_files: z.array(z.string()).optional(),
