@@ -129,11 +129,10 @@ function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boo
 }
 
 const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
-/** A task of Gradle may follow the path of its project, as in `:app:assemble`. */
 const GOAL_WITHOUT_TESTS =
-  /(?:^|:)(?:clean|(?:test-)?compile\w*|classes|testClasses|assemble|jar|bootJar)$/;
-const GOAL_AFTER_TESTS = /^(?:package|install)$|(?:^|:)build$/;
-const SKIPS_TESTS = / (?:-D(?:skipTests|maven\.test\.skip)(?:=true)?|-x test) /;
+  /^(?:clean|(?:test-)?compile\w*|classes|testClasses|assemble|jar|bootJar)$/;
+const GOALS_AFTER_TESTS = wordSet('package install build');
+const SKIPS_TESTS = / (?:-D(?:skipTests|maven\.test\.skip)(?:=true)?|-x test)(?: |$)/;
 
 /** Whether all the work is done by goals of Maven or Gradle that are known to run no tests. */
 export function buildsJavaWithoutTests(
@@ -145,11 +144,15 @@ export function buildsJavaWithoutTests(
 }
 
 function hasNoTestGoal(invocation: Invocation): boolean {
-  const goals = tasksOf(invocation) ?? [];
-  if (!JAVA_BUILD_TOOLS.has(canonicalName(invocation.name)) || goals.length === 0) return false;
-  const skipsTests = SKIPS_TESTS.test(`${invocation.argv.map(({ text }) => text).join(' ')} `);
+  const tool = canonicalName(invocation.name);
+  const tasks = tasksOf(invocation) ?? [];
+  if (!JAVA_BUILD_TOOLS.has(tool) || tasks.length === 0) return false;
+
+  // Gradle puts a project before the colon. Maven puts a plugin there, as in `flyway:clean`.
+  const goals = tool.startsWith('gradle') ? tasks.map((task) => task.replace(/.*:/, '')) : tasks;
+  const skipsTests = SKIPS_TESTS.test(invocation.argv.map(({ text }) => text).join(' '));
   return goals.every(
-    (goal) => GOAL_WITHOUT_TESTS.test(goal) || (skipsTests && GOAL_AFTER_TESTS.test(goal)),
+    (goal) => GOAL_WITHOUT_TESTS.test(goal) || (skipsTests && GOALS_AFTER_TESTS.has(goal)),
   );
 }
 

@@ -102,6 +102,8 @@ describe('a placeholder with a default', () => {
     { line: 'mvn package -DskipTests=false', required: true },
     { line: 'mvn compile && mvn test', required: true },
     { line: 'mvn flyway:migrate -DskipTests', required: true },
+    { line: 'mvn flyway:clean', required: true },
+    { line: 'mvn docker:build -DskipTests', required: true },
     { line: 'mvn', required: true },
     { line: 'gradle build', required: true },
     { line: 'mvn compile', text: 'url=postgresql://localhost/app', required: true },
