@@ -10,10 +10,10 @@ export const LAST_RELEASE = 'ef58f0955';
 const FILES_AT_ONCE = 4;
 /**
  * What the tests of the built product may take there, in seconds. Installing, the static checks,
- * the tests in one process and those with the code for macOS add about 17 minutes. The rest of the 45
+ * the tests in one process and those with the code for macOS add up to 22 minutes. The rest of the 45
  * is for days on which it is a tenth slower.
  */
-export const BUDGET_S = 23 * 60;
+export const BUDGET_S = 20 * 60;
 
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];
