@@ -46,7 +46,8 @@ import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
 import { buildsJavaWithoutTests } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
-import { programUseOf, reachedAmong } from './tools/program-use.ts';
+import { wordSet } from './rules/word-lists.ts';
+import { mayRunLanguage, programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 interface Addresses {
@@ -64,6 +65,8 @@ const FILE_BYTES_MAX = 64 * KIB;
 const NAMED_FILES_MAX = 16;
 const FILE_EXTENSION = /\.\w+$/;
 const OPTION_PREFIX = /^-[\w-]+=/;
+const JAVA_RESOURCE = /(?:^|\/)src\/\w+\/resources\//;
+const JAVA_PROGRAMS = wordSet('java mvn mvnw mvnd gradle gradlew sbt ant bazel');
 
 interface OutgoingJob {
   readonly job: JobId;
@@ -186,14 +189,25 @@ async function isReplacedInTests(
 const onlyLints = ({ calls, projectLists }: OutgoingJob): boolean =>
   programUseOf('check', calls, projectLists) === undefined;
 
-/** A file below `api/src` is not read by a command that works only in a folder beside `api`. */
-function mayRead({ calls, sent }: OutgoingJob, file: string): boolean {
+/**
+ * A file below `api/src` is not read by a command that works only in a folder beside `api`, and a
+ * resource of Java is not read by the tools of a front end.
+ */
+function mayRead({ calls, sent, projectLists }: OutgoingJob, file: string): boolean {
   const [, owner = ''] = /^(.*?)\/src\//.exec(file) ?? [];
   const top = resolve(sent?.root ?? '/', owner);
-  return calls.some(
+  const readers = JAVA_RESOURCE.test(file)
+    ? calls.filter((call) => mayRunLanguage(call, JAVA_PROGRAMS, projectLists))
+    : calls;
+  return readers.some(
     ({ name, folder }) => name !== 'cd' && (holdsPath(top, folder) || holdsPath(folder, top)),
   );
 }
+
+/** Any work but known builds and tests may start a server, whose port a tunnel would have taken. */
+const mayStartServer = ({ calls, classified, projectLists }: OutgoingJob): boolean =>
+  classified.servesOrWatches ||
+  workAmong(reachedAmong(calls), projectLists).some((work) => work.class !== 'heavy');
 
 /** Adds the variables that the line sets. */
 const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Variables => ({
@@ -232,19 +246,21 @@ function portsThatVary(
 ): NamedPort[] {
   const variables = withVariablesOf(outgoing.calls, inherited);
   const templates = inFiles.flatMap((addresses) => addresses.templates);
-  // A guess must not get a command refused that has no other place to run.
-  const fills = templates.length > 0 && !outgoing.cannotRunHere && !onlyLints(outgoing);
-  return [
-    ...templates.flatMap(({ name, text }) =>
-      localPortsInFile(
-        name,
-        fills && mayRead(outgoing, name) ? fillPlaceholders(text, variables) : text,
-      ),
+  if (templates.length === 0 && databases.length === 0) return [];
+
+  // A guess must not break a command that has no other place to run.
+  const guesses = !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
+  const fills = guesses && !onlyLints(outgoing);
+  const ofTemplates = templates.flatMap(({ name, text }) =>
+    localPortsInFile(
+      name,
+      fills && mayRead(outgoing, name) ? fillPlaceholders(text, variables) : text,
     ),
-    ...databases.flatMap((database) =>
-      localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),
-    ),
-  ];
+  );
+  const ofRails = databases.flatMap((database) =>
+    localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),
+  );
+  return guesses ? [...ofTemplates, ...ofRails] : ofTemplates;
 }
 
 /**

@@ -2,13 +2,12 @@
 // neither host nor port, so a search for addresses finds nothing in it.
 import { join, resolve } from 'node:path';
 import { holdsPath, type Variables } from '../util/index.ts';
-import { builtInPatterns, type ClassLists } from './rules/classes/class-lists.ts';
-import { workingCommandsOf } from './rules/classes/invocation-class.ts';
+import type { ClassLists } from './rules/classes/class-lists.ts';
 import { settingIn, settingLinesOf } from './rules/environment/local-ports.ts';
 import { hasPostgresHost } from './rules/environment/local-sockets.ts';
-import { isOwnFile } from './rules/shell/command-walk.ts';
 import { wordSet } from './rules/word-lists.ts';
 import { tableOf, yamlOf } from './tasks/task-call.ts';
+import { mayRunLanguage } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 export const POSTGRES_PORT = 5432;
@@ -20,9 +19,7 @@ const DOTENV_FILES = ['.env', '.env.test', '.env.test.local'];
 const POSTGRES_ADAPTER = /^postg(?:resql|is)$/;
 const OTHER_ADDRESSES = ['url', 'service', 'hostaddr'];
 
-/** Ruby's own programs, and those that may start one from a text that was not read. */
-const MAY_RUN_RUBY = wordSet(`ruby bundle rails rake rspec minitest cucumber
-  make just task mise sh bash zsh`);
+const RUBY_PROGRAMS = wordSet('ruby bundle rails rake rspec minitest cucumber');
 
 const ERB_TAG = /<%(=?)((?:(?!<%)[^]){0,2048}?)%>/g;
 /** Stands for an expression while the file is parsed, since Ruby is no valid YAML. */
@@ -92,17 +89,11 @@ function dotenvOf(application: string, files: readonly SettingsText[]): Variable
   return Object.fromEntries(texts.flatMap(settingLinesOf).map(settingIn));
 }
 
-/** A known tool of another language does not, and neither does a linter. An unknown program may. */
-export function mayLoadRails(call: ToolCall, lists: ClassLists): boolean {
-  const { program, invocation } = call;
-  // The calls of a makefile or script speak for themselves.
-  if (invocation.onlyRunsOthers || (call.isRead && call.isReadWhole !== false)) return false;
+const onlyBuildsAssets = ({ operands }: ToolCall): boolean =>
+  operands.length > 0 && operands.every((task) => task.startsWith('assets:'));
 
-  const [work] = workingCommandsOf({ invocations: [invocation] }, lists);
-  if (work === undefined || work.class === 'light') return false;
-  const isListed = !isOwnFile(invocation) && builtInPatterns.get(program) !== undefined;
-  return MAY_RUN_RUBY.has(program) || (work.pattern === null && !isListed);
-}
+export const mayLoadRails = (call: ToolCall, lists: ClassLists): boolean =>
+  mayRunLanguage(call, RUBY_PROGRAMS, lists) && !onlyBuildsAssets(call);
 
 /** Whether a call works in the application's folder, or names a file in it. */
 export const usesApplication = (

@@ -1,8 +1,8 @@
-// Tells whether a command compiles programs, or only tests those that it finds. That matters on a
-// node that keeps a build of its own.
+// Tells what a command does with the project's programs: whether it may run them, and whether it
+// compiles them or only tests those that it finds, which matters on a node with a build of its own.
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
-import type { ClassLists } from '../rules/classes/class-lists.ts';
-import { workingCommandsOf } from '../rules/classes/invocation-class.ts';
+import { builtInPatterns, type ClassLists } from '../rules/classes/class-lists.ts';
+import { type WorkingCommand, workingCommandsOf } from '../rules/classes/invocation-class.ts';
 import { TASK_TOOLS } from '../rules/classes/task-tools.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
 import {
@@ -12,6 +12,7 @@ import {
   type ProgramUse,
   type Purpose,
 } from '../rules/purpose.ts';
+import { isOwnFile } from '../rules/shell/command-walk.ts';
 import { callsWithin } from '../rules/shell/sure-steps.ts';
 import { wordSet } from '../rules/word-lists.ts';
 import type { ToolCall } from './tool-calls.ts';
@@ -81,11 +82,40 @@ export function programUseOf(
   if (calls.some(compiles)) return 'compiles';
   if (purpose !== 'check') return undefined;
 
+  const work = workAmong(calls, lists);
+  return work.length > 0 && work.every(isLinter) ? undefined : 'tests';
+}
+
+/** The calls that do work of their own, and not only through the calls that were read from them. */
+export function workAmong(calls: readonly ToolCall[], lists: ClassLists): WorkingCommand[] {
   const invocations = calls
     .filter(({ isRead, isGuess, invocation }) => !isRead && !isGuess && !invocation.onlyRunsOthers)
     .map(({ invocation }) => invocation);
-  const work = workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
-  return work.length > 0 && work.every(isLinter) ? undefined : 'tests';
+  return workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
+}
+
+/** These may start any program from a text that was not read. */
+const RUNS_ANYTHING = wordSet('make just task mise sh bash zsh');
+
+/**
+ * A known tool of another language does not, and neither does a linter. An unknown program may.
+ * @param programs the language's own
+ */
+export function mayRunLanguage(
+  call: ToolCall,
+  programs: ReadonlySet<string>,
+  lists: ClassLists,
+): boolean {
+  const { program, invocation } = call;
+  // The calls of a makefile or script speak for themselves.
+  if (invocation.onlyRunsOthers || (call.isRead && call.isReadWhole !== false)) return false;
+
+  const [work] = workingCommandsOf({ invocations: [invocation] }, lists);
+  if (work === undefined || work.class === 'light') return false;
+  if (programs.has(program) || RUNS_ANYTHING.has(program)) return true;
+
+  const isListed = !isOwnFile(invocation) && builtInPatterns.get(program) !== undefined;
+  return work.pattern === null && !isListed;
 }
 
 interface CtestCalls {

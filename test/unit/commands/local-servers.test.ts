@@ -89,6 +89,35 @@ describe('a placeholder with a default', () => {
     expect(await serversOf(files, { line })).toMatchObject({ back });
   });
 
+  test.each([
+    { line: 'vitest run', back: [] },
+    { line: 'npm test', back: [] },
+    { line: 'npm run backend', back: [5432] },
+    { line: './mvnw test', back: [5432] },
+    { line: 'gradle test', back: [5432] },
+    { line: 'sbt test', back: [5432] },
+    { line: 'java -jar app.jar', back: [5432] },
+    { line: 'run-all', back: [5432] },
+  ])("in Java's resources beside a front end leads $back back for `$line`", async (one) => {
+    const files = {
+      'src/main/resources/app.properties': URL,
+      'package.json': JSON.stringify({ scripts: { test: 'jest', backend: './mvnw verify' } }),
+      mvnw: '#!/bin/sh\nexec "$JAVACMD" "$@"\n',
+    };
+    const { back } = await serversOf(files, { line: one.line, isNamed: false });
+    expect(back).toEqual(one.back);
+  });
+
+  test.each([
+    'docker compose up -d db && mvn test',
+    'pg_ctl start && mvn test',
+    'start-db; mvn test',
+    'mvn spring-boot:run',
+    'gradle bootRun',
+  ])('leaves its port free on a named node for `%s`, which may start a server', async (line) => {
+    expect(await serversOf({ 'app.properties': URL }, { line })).toMatchObject({ back: [] });
+  });
+
   test.each<{ line: string; text?: string; required: boolean }>([
     { line: 'mvn compile', required: false },
     { line: './mvnw -q clean package -DskipTests', required: false },
@@ -166,6 +195,8 @@ describe("Rails's database.yml", () => {
   test.each<Desk & { setting: string }>([
     { setting: 'host: localhost' },
     { setting: 'host: 127.0.0.1' },
+    { setting: 'host: localhost', line: 'bin/rails test' },
+    { setting: 'host: localhost', line: 'cd . && bundle exec rake spec 2>&1 | tail -20' },
     { setting: "host: <%= ENV['DB_HOST'] || 'localhost' %>" },
     { setting: 'host: <%= ENV.fetch("DB_HOST") { "localhost" } %>' },
     { setting: "host: <%= ENV.fetch('DB_HOST', 'db') %>", env: { DB_HOST: 'localhost' } },
@@ -179,6 +210,8 @@ describe("Rails's database.yml", () => {
     { line: 'node scripts/build.js' },
     { setting: 'host: localhost', listening: [] },
     { setting: 'host: localhost', line: 'bundle exec rubocop' },
+    { setting: 'host: localhost', line: 'pg_ctl start && bundle exec rspec' },
+    { line: 'bin/rails assets:precompile' },
     { setting: 'host: db' },
     { setting: 'host: <%= Settings.host %>' },
     { setting: 'port: 5433' },
