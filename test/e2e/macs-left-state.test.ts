@@ -166,6 +166,31 @@ add_test(NAME red COMMAND false)
     ranOn('laptop', await machines.on('laptop', root, 'make test'));
     const run = await machines.bash(root, CTEST);
     expect(run).toMatchObject({ executed_on: 'laptop', return_code: 8 });
+    expect(run.notices.join()).not.toContain('other options and tests');
+  });
+
+  it('ctest there is told that the build here may have other tests', async () => {
+    const run = await machines.bash(await builtHereAndThen(['make test']), CTEST);
+    expect(run.notices).toContainEqual(expect.stringContaining('other options and tests'));
+  });
+
+  it('ctest in a subfolder of the build stays after a build by hand here', async () => {
+    const inSubfolder = 'ctest --test-dir build/tests';
+    await machines.overload('desk');
+    const root = machines.project({
+      ...CMAKE,
+      Makefile: `test:\n\t${BUILD} && ${inSubfolder}\n`,
+      'CMakeLists.txt': `cmake_minimum_required(VERSION 3.20)
+project(app NONE)
+add_custom_target(app ALL COMMAND true COMMENT Building)
+add_subdirectory(tests)
+`,
+      'tests/CMakeLists.txt': 'enable_testing()\nadd_test(NAME green COMMAND true)\n',
+    });
+    execSync(BUILD, { cwd: root });
+    ranOn('laptop', await machines.on('laptop', root, 'make test'));
+    execSync('cmake --build build', { cwd: root });
+    ranOn('desk', await machines.bash(root, inSubfolder));
   });
 });
 

@@ -51,10 +51,10 @@ export interface StateUser extends Pick<Caller, 'calls' | 'reader'> {
 }
 
 export async function stateUsesOf(user: StateUser): Promise<StateUse[]> {
-  const { calls, reader } = user;
+  const { calls } = user;
   const { builds, withBuild, withoutBuild } = ctestCallsOf(calls);
   const buildsOf = (tests: readonly ToolCall[]): Promise<State[]> =>
-    Promise.all(tests.map((test) => buildOf(test, reader)));
+    Promise.all(tests.map((test) => buildOf(test, user)));
   const reads = (await buildsOf(withoutBuild)).map(({ key }) => key);
   const leaves = builds ? await buildsOf(withBuild) : null;
   const selection = [...withBuild, ...withoutBuild].flatMap(selectionOf).join(' ');
@@ -84,14 +84,20 @@ const selectionOf = ({ words }: ToolCall): string[] =>
   );
 
 /** A build is known by its folder, or else by a preset whose folder can't be told. */
-async function buildOf({ words, folder }: ToolCall, reader: Caller['reader']): Promise<State> {
+async function buildOf({ words, folder }: ToolCall, { reader, cwd }: StateUser): Promise<State> {
   const preset = plainOptionValue(words, /^--preset$/);
   const tree =
     preset === undefined
       ? resolve(folder, plainOptionValue(words, /^--(?:test-dir|build)$/) ?? '.')
       : await treeOfTestPreset(preset, folder, reader);
   if (tree === null) return { key: `${folder} ${preset}`, signs: [] };
-  return { key: tree, signs: SIGNS_OF_BUILD.map((name) => join(tree, name)) };
+  return { key: tree, signs: signsOfBuild(tree, cwd) };
+}
+
+/** ctest may run in a subfolder of a build, whereas the signs change only at its top. */
+function signsOfBuild(tree: string, cwd: string): string[] {
+  const above = tree !== cwd && holdsPath(cwd, tree) ? signsOfBuild(dirname(tree), cwd) : [];
+  return [...SIGNS_OF_BUILD.map((name) => join(tree, name)), ...above];
 }
 
 function coverageUseOf(calls: readonly ToolCall[]): StateUse {

@@ -80,11 +80,12 @@ export function learnStates(
     }
   }
 
-  return needs.flatMap(({ kind, reads, elsewhere, perhapsElsewhere }) => {
+  return needs.flatMap(({ kind, reads, elsewhere, perhapsElsewhere, isAlsoHere }) => {
     const isSure = elsewhere.length > 0;
     const states = isSure ? elsewhere : perhapsElsewhere;
     const missed = states.find((state) => state.node !== node || !usesSharedTree(spec));
-    if (kind === 'build') return isHere && missed ? [newerBuildText(missed.name, isSure)] : [];
+    if (kind === 'build' && isHere) return missed ? [newerBuildText(missed.name, isSure)] : [];
+    if (kind === 'build') return isAlsoHere && missed === undefined ? [otherBuildText(name)] : [];
     const measured = isSure ? 'last measured' : 'perhaps last measured';
     if (missed !== undefined) return [otherPathText(`${measured} on ${missed.name}`, 'there')];
     const lacksData = reads.length > 0 && states.length === 0 && isOtherPath;
@@ -146,6 +147,9 @@ function limitOfBuild(active: ActiveJob, ended: EndedResult['ended'], hadTests: 
 
 const newerBuildText = (name: string, isSure: boolean): string =>
   `${name} ${isSure ? 'has' : 'may have'} a newer build than this machine, so ctest may have found old tests or none: build here first${isSure ? `, or run it on ${name}` : ''}`;
+
+const otherBuildText = (name: string): string =>
+  `ctest used the build on ${name}, which may have other options and tests than yours. To test yours, build here first`;
 
 const otherPathText = (measured: string, where: string): string =>
   `coverage was ${measured}, where the project has another path, so this result may be empty or wrong: run it ${where}`;

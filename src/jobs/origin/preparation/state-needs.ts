@@ -13,6 +13,8 @@ export interface StateNeed extends StateUse {
   readonly elsewhere: readonly LeftState[];
   /** It may not read these, or a run by hand may have replaced them. They only get a notice. */
   readonly perhapsElsewhere: readonly LeftState[];
+  /** This machine has its own version of one of `elsewhere`. */
+  readonly isAlsoHere: boolean;
 }
 
 /** The limit of a build that may have no tests at all. */
@@ -39,7 +41,8 @@ export async function stateNeedsOf(
       if (age === 'newest' && isRead && (await isWithinLimit(use, state))) elsewhere.push(state);
       else if (age !== 'outdated') perhapsElsewhere.push(state);
     }
-    needs.push({ ...use, elsewhere, perhapsElsewhere });
+    const isAlsoHere = await hasAny(elsewhere.flatMap(({ signs }) => signs));
+    needs.push({ ...use, elsewhere, perhapsElsewhere, isAlsoHere });
   }
   return needs;
 }
@@ -52,11 +55,14 @@ async function isWithinLimit(
   if (limit === UNTESTED) return false;
   const isCovered = limit === '' || `${selection} `.startsWith(`${limit} `);
   if (isCovered && !writesReport) return true;
-  return (await statsOf(signs)).every((stat) => stat === null);
+  return !(await hasAny(signs));
 }
 
 const statsOf = (paths: readonly string[]) =>
   Promise.all(paths.map((path) => whenThere(userFiles.stat(path), UNREADABLE)));
+
+const hasAny = async (paths: readonly string[]): Promise<boolean> =>
+  (await statsOf(paths)).some((stat) => stat !== null);
 
 /** Not every command here is a job, so the disk is asked. */
 async function ageOf({
