@@ -205,6 +205,21 @@ describe.each([
         ]);
       });
 
+      it(`between ${between}, such errors in one file after another run twice only twice`, async () => {
+        const brokenIn = (broken: string): Files => ({
+          ...withCalc('def add(a, b): return a + b\n'),
+          'test_one.py': '',
+          'test_two.py': '',
+          [broken]: 'import time; time.sleep(1)\nraise ValueError\n',
+        });
+        const edits = ['test_one.py', 'test_two.py', 'test_one.py'].map((file) => brokenIn(file));
+        expect(await runAfterEach(edits, 'pytest')).toMatchObject([
+          { attempts: 2 },
+          { attempts: 2 },
+          { executed_on: 'desk', attempts: 1 },
+        ]);
+      });
+
       it(`between ${between}, an older test that needs the desk ends green`, async () => {
         const needsDesk = 'import os; assert "laptop" not in os.environ["HOME"]';
         const edits = [UNWRITTEN, 'def add(a, b): return a + b\n'].map((calc) =>

@@ -148,6 +148,8 @@ export interface ActiveJob {
   watchedTries?: readonly WatchedTry[];
   /** Its first try would have counted but for a missing module, which may not be written yet. */
   mayAwaitOwnModule?: boolean;
+  /** The node of its first try was trusted, but only with failures of certain files. */
+  hadTrustForFiles?: boolean;
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */

@@ -368,6 +368,7 @@ function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap
 export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
   const trust = active.firstTry?.trust;
+  active.hadTrustForFiles = trust?.isKnownFile !== undefined;
   active.mayAwaitOwnModule =
     trust != null && trust.reason !== 'alike' && trust.signsOfLack.areOnlyOfModules;
   endFirstTry(active);
@@ -470,13 +471,14 @@ export function learnFromTries(
       const alike = firstTryIfAlike(active, failed, outcome);
       const blame = alike && blameOf(alike.output);
       const onlyFiles = blame?.hasEndedEarly === true ? blame.files : undefined;
-      // Trust for no file at all would make each red run happen twice.
-      if (alike === null || onlyFiles?.length === 0) {
+      // Trust for no file, or for one file after another, would make each red run happen twice.
+      const hasMoved = onlyFiles !== undefined && active.hadTrustForFiles === true;
+      if (alike === null || onlyFiles?.length === 0 || hasMoved) {
         track.noteFailureHere(tracked);
         return [failsHereTooText(failed)];
       }
       track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables, onlyFiles);
-      return [failsAlikeText(failed)];
+      return [failsAlikeText(failed, onlyFiles !== undefined)];
     }
     case 'cut short':
       return [

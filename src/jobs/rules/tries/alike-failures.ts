@@ -63,10 +63,18 @@ export function haveSameEnding(
     const isCutSooner = isFiltered && shorter.printedLines >= longer.printedLines;
     const count = isCutSooner ? Math.min(shorter.lines.length, COMPARED_LINES) : COMPARED_LINES;
     if (!endAlike(shorter.lines, longer.lines, count)) return false;
+    if (!isFiltered && failuresIn(one) !== failuresIn(other)) return false;
     sharedLines += shorter.lines.length;
   }
   return sharedLines >= (isFiltered ? MIN_FILTERED_LINES : 1);
 }
+
+/** Go prints no count at its end, so only these lines show that a further test has failed. */
+const failuresIn = ({ lines }: Ending): string =>
+  lines
+    .filter((line) => line.startsWith('FAIL'))
+    .toSorted()
+    .join('\n');
 
 /** The words of pytest, Go, Cargo, Mocha, Gradle and Maven for a run that has ended before all its tests began. */
 const EARLY_ENDS = [
@@ -78,6 +86,8 @@ const EARLY_ENDS = [
 ];
 /** A file's name, as it stands before the number of a line or the name of a test. */
 const NAMED_FILE = /(?<![\w-])[\w-]+\.\w+(?=:[\d:])/g;
+/** All errors of one kind share the frames of the tool that reports them. */
+const FRAME_OF_TOOL = /\/(?:site-packages|lib\/python[\d.]*|node_modules)\//;
 const FILES_MAX = 16;
 
 /** The files that a failure's last lines blame, and whether it has kept tests from running. */
@@ -85,7 +95,8 @@ export function blameOf({ stdout, stderr, paths }: TryOutput): {
   readonly files: readonly string[];
   readonly hasEndedEarly: boolean;
 } {
-  const text = readEnding(`${stdout}\n${stderr}`, paths).lines.join('\n');
+  const { lines } = readEnding(`${stdout}\n${stderr}`, paths);
+  const text = lines.filter((line) => !FRAME_OF_TOOL.test(line)).join('\n');
   const files = [...new Set(text.match(NAMED_FILE))].slice(-FILES_MAX);
   return { files, hasEndedEarly: EARLY_ENDS.some((words) => words.test(text)) };
 }

@@ -52,8 +52,10 @@ export const wrongFailureText = (failed: FailedTry): string =>
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes${keptText(failed)}`;
 
-export const failsAlikeText = (failed: FailedTry): string =>
-  `${failureText(failed)} and in the same way here, so the failure is real. Later failures on ${failed.name} are not rechecked here${keptText(failed)}`;
+export function failsAlikeText(failed: FailedTry, isOnlyOfFiles: boolean): string {
+  const later = isOnlyOfFiles ? 'Later failures of the same files' : 'Later failures';
+  return `${failureText(failed)} and in the same way here, so the failure is real. ${later} on ${failed.name} are not rechecked here${keptText(failed)}`;
+}
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {

@@ -98,6 +98,7 @@ it.each([
   ['a folder named home', 'src/home/a.ts', 'src/home/b.ts'],
   ['the twentieth line from the end', `one\n${errors(19)}`, `other\n${errors(19)}`],
   ['a further line', errors(9), errors(10)],
+  ['a failed test above the last 20 lines', errors(20), `--- FAIL: TestA (0.00s)\n${errors(20)}`],
 ])('two tries that differ in %s do not end alike', (_, first, second) => {
   expect(haveSameEnding(here(first), there(second), PLAIN)).toBe(false);
 });
@@ -203,4 +204,12 @@ it.each([
 it('a failure does not blame the files of tests that have passed', () => {
   const text = 'test_add.py::test_add PASSED [ 50%]\nFAILED test_old.py::test_branch - assert 0';
   expect(blameOf(here(text))).toEqual({ files: ['test_old.py'], hasEndedEarly: false });
+});
+
+it.each([
+  '../.venv/lib/python3.13/site-packages/_pytest/python.py:507: in importtestmodule',
+  '/usr/lib/python3.13/importlib/__init__.py:88: in import_module',
+  'at load (/p/node_modules/mocha/lib/mocha.js:414:36)',
+])("a failure does not blame the tool's own frame %j", (frame) => {
+  expect(blameOf(here(`${frame}\ntest_b.py:1: in <module>`)).files).toEqual(['test_b.py']);
 });
