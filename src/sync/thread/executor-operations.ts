@@ -130,6 +130,7 @@ export class ExecutorOperations {
     let tree: Tree | null;
     try {
       await this.room.makeRoomForBuilds(request.origin, request.project);
+      await this.#removeSeedAt(request);
       tree = await this.#lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
@@ -144,6 +145,13 @@ export class ExecutorOperations {
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
     const message = `the user that jobs run as there cannot pass through ${blockingFolder}: ${remedy}`;
     return err({ code: 'refused', message });
+  }
+
+  /** A new work tree at the path of a seed would inherit all that was built there, not only `target`. */
+  async #removeSeedAt({ origin, project }: OpenRequest): Promise<void> {
+    const tree = this.trees.find(`${origin}/${project}/${SHARED_TREE}`);
+    if (tree !== null && (await this.room.seeds.includes(tree)))
+      await this.spare.removeIfProved(tree);
   }
 
   /**

@@ -3,8 +3,8 @@
 import { join } from 'node:path';
 import { bytesOfText, GIB, MIB, systemCodeOf, textOfBytes } from '../../util/index.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { walkAfresh } from '../check/fresh-walk.ts';
-import { lstatOrNull, readBytes, readByteText } from '../files/byte-files.ts';
+import { type Found, walkAfresh } from '../check/fresh-walk.ts';
+import { lstatOrNull, readBytes } from '../files/byte-files.ts';
 import { mayHoldSentSecret } from './sent-secrets.ts';
 import type { Removal, Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -12,12 +12,15 @@ import type { TreeRegistry } from './tree-registry.ts';
 /** `copy_build` of `copy.sh` copies no larger folder. */
 const TARGET_BYTES_MAX = 2 * GIB;
 const HOLDS_NO_TARGET = new Set(['.git', 'node_modules', 'target']);
-/** What a build script has printed, and the sources that it has generated. */
-const SCRIPT_RESULT = /^(.*?\/build\/[^/]+)\/(?:output|out\/.*\.rs)$/;
+/** What a build script has printed or made, and the lists of what rustc has read for a crate. */
+const RESULT = /\/build\/[^/]+\/(?:output$|out\/)|\/deps\/[^/]+\.d$/;
 /** A tree with a larger result, or with more in one `target`, is not searched and is no seed. */
 const RESULT_BYTES_MAX = 16 * MIB;
 const ALL_RESULTS_BYTES_MAX = 256 * MIB;
+/** The end of any `OUT_DIR`, since the script may have run in an earlier tree. */
+const OUT_DIR = /\/build\/[\w-]+-[\da-f]+\/out\b/;
 const SETS_VARIABLE = /^cargo::?rustc-env=.*/gm;
+const TAKEN_OUT_DIR = /^# env-dep:OUT_DIR=(.+)/m;
 
 export class Seeds {
   readonly #trees: TreeRegistry;
@@ -79,32 +82,38 @@ async function hasTargetIn(root: string): Promise<boolean> {
 }
 
 /**
- * A build script can put its `OUT_DIR` into a crate. Cargo does not compile that crate again in a
- * copy of `target`, so it would look for its files in a work tree that is gone.
+ * An `OUT_DIR` can get into a crate, or into the state of a tool such as CMake. Cargo makes neither
+ * anew in a copy of `target`, so they would look for their files in a work tree that is gone.
  */
 async function mayHoldItsPath(target: string): Promise<boolean> {
   const top = bytesOfText(target);
   let bytes = 0;
   let mayHold = false;
   await walkAfresh(target, 'tree', (found) => {
-    const [, script] = SCRIPT_RESULT.exec(found.path) ?? [];
-    if (found.kind !== 'file' || script === undefined) return 'go on';
-    // Cargo notes the `OUT_DIR` once the script has passed. Until then no crate is compiled with it.
-    const outDir = readByteText(`${top}/${script}/root-output`);
-    if (outDir === null) return 'go on';
-    bytes += found.stat.size;
-    mayHold = bytes > ALL_RESULTS_BYTES_MAX || mayPassOn(`${top}/${found.path}`, outDir);
+    if (found.kind === 'folder' || !RESULT.test(found.path)) return 'go on';
+    if (found.kind === 'file') bytes += found.stat.size;
+    mayHold = bytes > ALL_RESULTS_BYTES_MAX || mayReferToOutDir(top, found);
     return mayHold ? 'stop' : 'go on';
   });
   return mayHold;
 }
 
-/** Other lines of `output`, such as `rustc-link-search`, do no harm: Cargo corrects their paths. */
-function mayPassOn(result: string, outDir: string): boolean {
-  const text = readBytes(result, RESULT_BYTES_MAX)?.toString('latin1');
+function mayReferToOutDir(top: string, found: Found): boolean {
+  if (found.kind === 'link') return OUT_DIR.test(found.target);
+  const text = readBytes(`${top}/${found.path}`, RESULT_BYTES_MAX)?.toString('latin1');
   if (text === undefined) return true;
-  const compiled = result.endsWith('.rs') ? [text] : (text.match(SETS_VARIABLE) ?? []);
-  return compiled.some((part) => part.includes(outDir));
+  if (found.path.endsWith('.d')) return takesOutDirForLater(text);
+
+  // Other lines of `output`, such as `rustc-link-search`, do no harm: Cargo corrects their paths.
+  const isPrinted = !found.path.includes('/out/');
+  const parts = isPrinted ? (text.match(SETS_VARIABLE) ?? []) : [text];
+  return parts.some((part) => OUT_DIR.test(part));
+}
+
+/** Most crates take their `OUT_DIR` only to include a file from it, which is then listed as an input. */
+function takesOutDirForLater(depInfo: string): boolean {
+  const [, outDir] = TAKEN_OUT_DIR.exec(depInfo) ?? [];
+  return outDir !== undefined && !depInfo.includes(`\n${outDir.replaceAll(' ', '\\ ')}/`);
 }
 
 /** Cargo gives many files a second name. Each counts once, as for `du`. */

@@ -215,7 +215,7 @@ describe('trees with a large build', () => {
     asIs: [],
     exclude: [],
     typedExclude: [],
-    repositories: [{ folder: '', excludes: 'target', foldsCase: false }],
+    repositories: [{ folder: '', excludes: 'target\nbuild', foldsCase: false }],
     tracked: [],
     sent: [],
   };
@@ -404,7 +404,9 @@ describe('trees with a large build', () => {
     { file: 'output', text: `a\ncargo::rustc-env=TOOL=${OUT_DIR}/bin\n`, stays: 'earlier' },
     { file: 'out/a/paths.rs', text: `const DIR: &str = "${OUT_DIR}";`, stays: 'earlier' },
     { file: 'out/bindings.rs', text: 'pub fn tool();', stays: 'later' },
-    { file: 'out/tool.pc', text: `prefix=${OUT_DIR}`, stays: 'later' },
+    { file: 'out/CMakeCache.txt', text: `CMAKE_CACHEFILE_DIR=${OUT_DIR}`, stays: 'earlier' },
+    // Some releases of proc-macro2 and anyhow leave this behind when they try out the compiler.
+    { file: 'out/probe.d', text: `${OUT_DIR}/probe.d: build/probe.rs`, stays: 'later' },
     {
       file: 'output',
       text: `cargo:rustc-env=A=1\ncargo:rustc-link-search=native=${OUT_DIR}`,
@@ -418,6 +420,49 @@ describe('trees with a large build', () => {
     });
     await report(REMOVED, trees.earlier, trees.later);
     expect(staying(trees)).toEqual([script.stays]);
+  });
+
+  it('a tree in which a failed build script has left its OUT_DIR is no seed', async () => {
+    const failed = await built();
+    writeTree(failed.tree, { 'target/debug/build/tool-1/out/config.status': OUT_DIR });
+    await report(REMOVED, failed);
+    expect(staying({ failed })).toEqual([]);
+  });
+
+  it('a tree in which a build script has made a link into its OUT_DIR is no seed', async () => {
+    const linked = await built();
+    const out = join(linked.tree, 'target/debug/build/tool-1/out');
+    writeTree(out, { 'tool.1': '' });
+    symlinkSync(`${OUT_DIR}/tool.1`, join(out, 'tool'));
+    await report(REMOVED, linked);
+    expect(staying({ linked })).toEqual([]);
+  });
+
+  it.each([
+    { input: 'src/data.rs', left: [] },
+    { input: `/my\\ disk${OUT_DIR}/private.rs`, left: ['tree'] },
+  ])('a crate that took its OUT_DIR and read $input leaves $left', async ({ input, left }) => {
+    const tree = await built();
+    const depInfo = `tool.d: ${input}\n\n${input}:\n\n# env-dep:OUT_DIR=/my disk${OUT_DIR}\n`;
+    writeTree(tree.tree, { 'target/debug/deps/tool-2.d': depInfo });
+    await report(REMOVED, tree);
+    expect(staying({ tree })).toEqual(left);
+  });
+
+  it('a new work tree at the path of a seed does not inherit its builds', async () => {
+    const seed = await built();
+    writeTree(seed.tree, { 'build/CMakeCache.txt': 'a'.repeat(BUILD_BYTES) });
+    await report(REMOVED, seed);
+    const { tree } = await open('shared', seed.key);
+    expect(readdirSync(tree)).toEqual([]);
+  });
+
+  it('a new work tree at the path of a seed does not cost it an only copy', async () => {
+    const seed = await built();
+    writeTree(seed.tree, { result: '42' });
+    await report(REMOVED, seed);
+    const { tree } = await open('shared', seed.key);
+    expect(readdirSync(tree)).toContain('result');
   });
 
   it('a seed outlives a restart and a sweep', async () => {
