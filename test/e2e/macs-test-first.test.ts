@@ -244,6 +244,22 @@ describe.each([
       },
     );
 
+    it.skipIf(PYTHON === null)(
+      `between ${between}, a check ends green if its fix is a build by hand`,
+      async () => {
+        const cwd = newProject();
+        const needsBuild = pytestWith(5, 'import os; assert os.path.exists("build/app")');
+        await runAfterEach(
+          [{ ...needsBuild, '.gitignore': '__pycache__\nbuild\n' }],
+          'pytest',
+          cwd,
+        );
+        writeTree(cwd, { 'main.c': 'int main(void) { return 0; }\n' });
+        execFileSync('sh', ['-c', 'mkdir build && cc -o build/app main.c'], { cwd });
+        expect(await runAfterEach([{}], 'pytest', cwd)).toMatchObject([{ return_code: 0 }]);
+      },
+    );
+
     describe.skipIf(PYTHON === null)('with a library that only the desk has', () => {
       const IMPORT = 'import own_library';
       const GREEN_HERE = { executed_on: 'desk', stdout: expect.stringContaining('2 passed') };

@@ -42,7 +42,7 @@ function mayEarnTrust({ track }: SharedState, active: ActiveJob, { node }: Attem
   if (firstTry?.trust !== null || spec.terminal !== null || !track.trustsBeyondPasses) return false;
   // A linter that fails alike says nothing of the tests behind it.
   if (prepared?.isRunToCheck !== true || prepared.hasSeveralSteps === true) return false;
-  if (prepared.placement.workspace?.withholdsSecret === true) return false;
+  if (prepared.placement.workspace?.withholdsFiles?.(node) === true) return false;
   return !track.hasFailedAlikeOn(trackedSpecOf(spec, prepared.checks), node, prepared.lockfiles);
 }
 

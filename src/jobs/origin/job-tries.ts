@@ -144,8 +144,8 @@ function reasonToTrust(
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
   const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
-  const withholdsSecret = prepared.placement.workspace?.withholdsSecret === true;
-  if (isPart || (!withholdsSecret && track.hasFailedAlikeOn(tracked, node, lockfiles))) {
+  const lacksFiles = prepared.placement.workspace?.withholdsFiles?.(node) === true;
+  if (isPart || (!lacksFiles && track.hasFailedAlikeOn(tracked, node, lockfiles))) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
     if (!newVariables.every((name) => harmlessVariables.includes(name))) return null;

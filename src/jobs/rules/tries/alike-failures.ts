@@ -63,7 +63,7 @@ export function haveSameEnding(
     const isCutSooner = isFiltered && shorter.printedLines >= longer.printedLines;
     const count = isCutSooner ? Math.min(shorter.lines.length, COMPARED_LINES) : COMPARED_LINES;
     if (!endAlike(shorter.lines, longer.lines, count)) return false;
-    if (!isFiltered && failuresIn(one) !== failuresIn(other)) return false;
+    if (failuresIn(one) !== failuresIn(other)) return false;
     sharedLines += shorter.lines.length;
   }
   return sharedLines >= (isFiltered ? MIN_FILTERED_LINES : 1);

@@ -13,9 +13,10 @@ const REFUSED_CONNECTION =
   /ECONNREFUSED|connection ?refused|(?:can ?not|can't|could not|couldn't|failed to) connect/i;
 /**
  * A name with a dot means that its package was found, as when a test was written before its code.
- * `python -m` prints the name without quotes. Pytest's `importorskip` fails no test.
+ * `python -m` prints the name without quotes. Neither a warning nor `importorskip` fails a test.
  */
-const MISSING_PYTHON_MODULE = /(?<!could not import '[\w.]+': )No module named '?\w+['\s]/;
+const MISSING_PYTHON_MODULE =
+  /(?<!could not import '[\w.]+': )No module named(?<!Warning: .{0,512}) '?\w+['\s]/;
 /** Ends Python's "cannot import name" if the module is an installed one, which may be too old. */
 const OLDER_PYTHON_PACKAGE = /\/(?:site|dist)-packages\/[\w/]+\.py\)/;
 /**

@@ -138,6 +138,12 @@ it.each([
     isAlike: false,
   },
   {
+    have: 'a further failed test above the last 20 lines',
+    first: here(errors(20)),
+    second: there(`--- FAIL: TestA (0.00s)\n${errors(20)}`),
+    isAlike: false,
+  },
+  {
     have: 'a stream that only one has filled',
     first: here(errors(9), '✓ a\n'),
     second: there(errors(9), 'no library\n'),

@@ -87,6 +87,10 @@ it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s
   expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
 });
 
+it('a warning of a missing module is no sign', () => {
+  expect(isPlainFailure(["a.py:5: UserWarning: slow: No module named 'ujson'\n"])).toBe(true);
+});
+
 it('a warning of a missing library is no sign', () => {
   const warning = "io.py:13: UserWarning: 'libjpeg.so.8: cannot open shared object file'\n";
   expect(isPlainFailure([warning])).toBe(true);
