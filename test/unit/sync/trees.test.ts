@@ -465,6 +465,15 @@ describe('trees with a large build', () => {
     expect(readdirSync(tree)).toContain('result');
   });
 
+  it('the next work tree gets the build of a seed, but not that of a missing one', async () => {
+    const seed = await built();
+    const missing = await built({ lock: 'other' });
+    await report(REMOVED, seed);
+    await report(MISSING, missing);
+    const { id } = await open('shared', 'e'.repeat(32), 'a'.repeat(32));
+    expect(await executor.siblings(id)).toMatchObject([{ tree: seed.tree }]);
+  });
+
   it('a seed outlives a restart and a sweep', async () => {
     const seed = await built();
     await report(REMOVED, seed);
