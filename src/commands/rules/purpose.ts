@@ -131,6 +131,7 @@ function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boo
 const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
 const GOAL_WITHOUT_TESTS =
   /^(?:clean|(?:test-)?compile\w*|classes|testClasses|assemble|jar|bootJar)$/;
+const GOAL_OF_LINTER = /^(?:spotless|checkstyle|ktlint|detekt)/;
 const GOALS_AFTER_TESTS = wordSet('package install build');
 const SKIPS_TESTS = / (?:-D(?:skipTests|maven\.test\.skip)(?:=true)?|-x test)(?: |$)/;
 
@@ -151,9 +152,9 @@ function hasNoTestGoal(invocation: Invocation): boolean {
   // Gradle puts a project before the colon. Maven puts a plugin there, as in `flyway:clean`.
   const goals = tool.startsWith('gradle') ? tasks.map((task) => task.replace(/.*:/, '')) : tasks;
   const skipsTests = SKIPS_TESTS.test(invocation.argv.map(({ text }) => text).join(' '));
-  return goals.every(
-    (goal) => GOAL_WITHOUT_TESTS.test(goal) || (skipsTests && GOALS_AFTER_TESTS.has(goal)),
-  );
+  return goals
+    .filter((goal) => !GOAL_OF_LINTER.test(goal))
+    .every((goal) => GOAL_WITHOUT_TESTS.test(goal) || (skipsTests && GOALS_AFTER_TESTS.has(goal)));
 }
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */

@@ -10,7 +10,9 @@ export const hasPlaceholders = (text: string): boolean => text.search(PLACEHOLDE
 
 /** A variable that is set wins over the default. Spring also takes `DB_HOST` for `db.host`. */
 export function fillPlaceholders(text: string, variables: Variables): string {
-  return text.replaceAll(PLACEHOLDER, (_, name: string, fallback: string) => {
+  return text.replaceAll(PLACEHOLDER, (whole, name: string, fallback: string) => {
+    // The application listens on this port itself, so a tunnel must not take it.
+    if (name === 'server.port') return whole;
     const spellings = [name, name.toUpperCase().replaceAll(/[.-]/g, '_')];
     const set = spellings.find((one) => Object.hasOwn(variables, one));
     const value = set === undefined ? undefined : variables[set];
