@@ -295,14 +295,9 @@ export class ExecutorOperations {
     this.treeOf(id).writeNote(NOTE, text);
   }
 
-  /**
-   * Finds the trees of the repository's other work trees, the last used first. That of a missing one
-   * is left out, since its build has not passed the checks of a seed.
-   */
+  /** Finds the trees of the repository's other work trees, the last used first. */
   async siblings(id: string): Promise<readonly SiblingTree[]> {
-    const others = this.trees
-      .siblings(this.treeOf(id))
-      .filter(({ removal }) => removal?.isCertain !== false);
+    const others = this.trees.siblings(this.treeOf(id));
     return others.map((other) => ({
       tree: other.root,
       note: other.readNote(NOTE),

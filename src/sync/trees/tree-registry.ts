@@ -129,10 +129,15 @@ export class TreeRegistry {
       .toSorted((a, b) => b.record.usedMs - a.record.usedMs);
   }
 
-  /** Lists the last used of those that belong to other work trees. */
+  /**
+   * Lists the last used of those that belong to other work trees. A tree that only waits for its
+   * missing work tree is left out, since its build has not passed the checks of a seed.
+   */
   siblings(tree: Tree): Tree[] {
     const others = this.ofRepository(tree).filter(({ project }) => project !== tree.project);
-    return others.slice(0, SIBLINGS_MAX);
+    const isKeptForItsOwner = ({ removal, record }: Tree): boolean =>
+      removal?.isCertain === false && record.kept !== undefined;
+    return others.filter((other) => !isKeptForItsOwner(other)).slice(0, SIBLINGS_MAX);
   }
 
   /**

@@ -465,13 +465,20 @@ describe('trees with a large build', () => {
     expect(readdirSync(tree)).toContain('result');
   });
 
-  it('the next work tree gets the build of a seed, but not that of a missing one', async () => {
+  it('the next work tree gets the build of a seed, but not one that is kept for its owner', async () => {
     const seed = await built();
     const missing = await built({ lock: 'other' });
     await report(REMOVED, seed);
     await report(MISSING, missing);
     const { id } = await open('shared', 'e'.repeat(32), 'a'.repeat(32));
     expect(await executor.siblings(id)).toMatchObject([{ tree: seed.tree }]);
+  });
+
+  it('the work tree that follows a missing one at once gets its build', async () => {
+    const missing = await built({ lock: 'other' });
+    await executor.noteGone(origin, [missing.key], MISSING);
+    const { id } = await open('shared', 'e'.repeat(32), 'a'.repeat(32));
+    expect(await executor.siblings(id)).toMatchObject([{ tree: missing.tree }]);
   });
 
   it('a seed outlives a restart and a sweep', async () => {
