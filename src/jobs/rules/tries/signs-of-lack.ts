@@ -16,7 +16,7 @@ const REFUSED_CONNECTION =
  * `python -m` prints the name without quotes. Neither a warning nor `importorskip` fails a test.
  */
 const MISSING_PYTHON_MODULE =
-  /(?<!could not import '[\w.]+': )No module named(?<!Warning: .{0,512}) '?\w+['\s]/;
+  /(?<!could not import '[\w.]+': )No module named(?<!(?:Warning: |WARNING|INFO|DEBUG).{0,512}) '?\w+['\s]/;
 /** Ends Python's "cannot import name" if the module is an installed one, which may be too old. */
 const OLDER_PYTHON_PACKAGE = /\/(?:site|dist)-packages\/[\w/]+\.py\)/;
 /**

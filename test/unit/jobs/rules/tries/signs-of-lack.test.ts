@@ -87,9 +87,12 @@ it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s
   expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
 });
 
-it('a warning of a missing module is no sign', () => {
-  expect(isPlainFailure(["a.py:5: UserWarning: slow: No module named 'ujson'\n"])).toBe(true);
-});
+it.each(['a.py:5: UserWarning:', 'WARNING  root:a.py:6', 'DEBUG:shop:'])(
+  'a missing module behind %j is no sign',
+  (start) => {
+    expect(isPlainFailure([`${start} slow: No module named 'ujson'\n`])).toBe(true);
+  },
+);
 
 it('a warning of a missing library is no sign', () => {
   const warning = "io.py:13: UserWarning: 'libjpeg.so.8: cannot open shared object file'\n";
