@@ -66,6 +66,8 @@ describe('a placeholder with a default', () => {
     { line: 'DB_PORT=5433 mvn test', back: [5433] },
     { line: 'ktlint', back: [] },
     { text: 'self=http://localhost:${server.port:5433}', back: [] },
+    { text: 'self=http://localhost:${SERVER_PORT:5433}', back: [] },
+    { text: 'self=http://localhost:${PORT:5433}', back: [] },
     { listening: [], back: [] },
     { line: 'mvn package -DskipTests && docker build .', cannotRunHere: true, back: [] },
     { text: 'url=${URL:postgresql://localhost/app}', cannotRunHere: true, back: [5432] },

@@ -8,11 +8,14 @@ const VALUE_CHARS_MAX = 256;
 
 export const hasPlaceholders = (text: string): boolean => text.search(PLACEHOLDER) !== -1;
 
+/** The application listens on this port itself, so a tunnel must not take it. */
+const namesOwnPort = (name: string, text: string): boolean =>
+  /^server[._]port$/i.test(name) || (name === 'PORT' && text.includes('http://localhost:${PORT:'));
+
 /** A variable that is set wins over the default. Spring also takes `DB_HOST` for `db.host`. */
 export function fillPlaceholders(text: string, variables: Variables): string {
   return text.replaceAll(PLACEHOLDER, (whole, name: string, fallback: string) => {
-    // The application listens on this port itself, so a tunnel must not take it.
-    if (name === 'server.port') return whole;
+    if (namesOwnPort(name, text)) return whole;
     const spellings = [name, name.toUpperCase().replaceAll(/[.-]/g, '_')];
     const set = spellings.find((one) => Object.hasOwn(variables, one));
     const value = set === undefined ? undefined : variables[set];
