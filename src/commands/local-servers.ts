@@ -40,7 +40,7 @@ import {
   socketsInWords,
   socketsNamedBy,
 } from './rules/environment/local-sockets.ts';
-import { fillPlaceholders, hasPlaceholders } from './rules/environment/placeholders.ts';
+import { fillPlaceholders, hasPlaceholders, ownPortIn } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
 import { buildsJavaWithoutTests } from './rules/purpose.ts';
@@ -237,6 +237,14 @@ async function databasesInUse(
   return listening.has(POSTGRES_PORT) ? used : [];
 }
 
+/** The application may listen on its own port there, too, so no guess leads that one back. */
+function portsOnceFilled({ name, text }: SettingsText, variables: Variables): NamedPort[] {
+  const filled = fillPlaceholders(text, variables);
+  const ownPort = ownPortIn(filled);
+  const isWrittenOut = localPortsInFile(name, text).some(({ port }) => port === ownPort);
+  return localPortsInFile(name, filled).filter(({ port }) => port !== ownPort || isWrittenOut);
+}
+
 /** The ports that files name by way of variables, if the command inherits these. */
 function portsThatVary(
   outgoing: OutgoingJob,
@@ -251,11 +259,10 @@ function portsThatVary(
   // A guess must not break a command that has no other place to run.
   const guesses = !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
   const fills = guesses && !onlyLints(outgoing);
-  const ofTemplates = templates.flatMap(({ name, text }) =>
-    localPortsInFile(
-      name,
-      fills && mayRead(outgoing, name) ? fillPlaceholders(text, variables) : text,
-    ),
+  const ofTemplates = templates.flatMap((file) =>
+    fills && mayRead(outgoing, file.name)
+      ? portsOnceFilled(file, variables)
+      : localPortsInFile(file.name, file.text),
   );
   const ofRails = databases.flatMap((database) =>
     localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),

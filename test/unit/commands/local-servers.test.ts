@@ -65,9 +65,6 @@ describe('a placeholder with a default', () => {
     { env: { DB_HOST: 'db.example.org' }, back: [] },
     { line: 'DB_PORT=5433 mvn test', back: [5433] },
     { line: 'ktlint', back: [] },
-    { text: 'self=http://localhost:${server.port:5433}', back: [] },
-    { text: 'self=http://localhost:${SERVER_PORT:5433}', back: [] },
-    { text: 'self=http://localhost:${PORT:5433}', back: [] },
     { listening: [], back: [] },
     { line: 'mvn package -DskipTests && docker build .', cannotRunHere: true, back: [] },
     { text: 'url=${URL:postgresql://localhost/app}', cannotRunHere: true, back: [5432] },
@@ -109,6 +106,15 @@ describe('a placeholder with a default', () => {
     };
     const { back } = await serversOf(files, { line: one.line, isNamed: false });
     expect(back).toEqual(one.back);
+  });
+
+  test.each([
+    'self=http://localhost:${server.port:8080}',
+    'server.port=${APP_PORT:9000}\nself=http://localhost:${APP_PORT:9000}',
+    'server:\n  address: 0.0.0.0\n  port: 9000\nredis:\n  host: ${REDIS_HOST:localhost}',
+  ])("leaves the application's own port free with %j", async (text) => {
+    const desk = { line: 'mvn verify', listening: [8080, 9000] };
+    expect(await serversOf({ 'application.yml': text }, desk)).toMatchObject({ back: [] });
   });
 
   test.each([
