@@ -215,6 +215,12 @@ const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Vari
   ...Object.fromEntries(calls.flatMap((call) => Object.entries(call.variables))),
 });
 
+/** As in `DB_URL=x mvn test && mvn verify`, whose second call gets the default of `DB_URL`. */
+function differInVariables(calls: readonly ToolCall[]): boolean {
+  const names = Object.keys(withVariablesOf(calls, {}));
+  return calls.some((call) => names.some((name) => !Object.hasOwn(call.variables, name)));
+}
+
 /**
  * The databases of Rails that a command may use. Nearly each application has one, so they count only
  * while Postgres runs here, and never get a command refused.
@@ -259,11 +265,12 @@ function portsThatVary(
   // A guess must not break a command that has no other place to run.
   const guesses = !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
   const fills = guesses && !onlyLints(outgoing);
-  const ofTemplates = templates.flatMap((file) =>
-    fills && mayRead(outgoing, file.name)
-      ? portsOnceFilled(file, variables)
-      : localPortsInFile(file.name, file.text),
-  );
+  const keepsDefaults = differInVariables(outgoing.calls);
+  const ofTemplates = templates.flatMap((file) => {
+    const writtenOut = localPortsInFile(file.name, file.text);
+    if (!fills || !mayRead(outgoing, file.name)) return writtenOut;
+    return [...portsOnceFilled(file, variables), ...(keepsDefaults ? writtenOut : [])];
+  });
   const ofRails = databases.flatMap((database) =>
     localPortOn(database.file, hostOfTests(database, variables) ?? '', POSTGRES_PORT),
   );

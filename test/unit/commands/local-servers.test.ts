@@ -73,11 +73,22 @@ describe('a placeholder with a default', () => {
     { text: 'url=postgresql://localhost:${db.port:5432}', env: { DB_PORT: '5433' }, back: [5433] },
     { text: 'url=${URL:postgresql://localhost/app}', env: { URL: 'postgresql://db/a' }, back: [] },
     { text: 'url=${URL:postgresql://localhost/app}', back: [5432] },
+    { text: 'url=${URL:postgresql://localhost/app}', line: 'URL=h2 mvn test', back: [] },
+    { text: "url: ${env:URL, 'postgresql://localhost/app'}", env: { ENV: 'test' }, back: [5432] },
     { text: 'url=${URL:postgresql://localhost/app}', line: 'ktlint', back: [5432] },
     { text: 'url=${URL:-postgresql://localhost/app}', back: [5432] },
   ])('leads ports back as in %j', async ({ text = URL, back, ...desk }) => {
     const servers = await serversOf({ 'app.properties': text }, { line: 'mvn test', ...desk });
     expect(servers).toMatchObject({ back, stays: undefined });
+  });
+
+  test.each([
+    'URL=h2 mvn test && mvn verify',
+    'mvn verify && URL=h2 mvn test',
+    'if [ -n "$CI" ]; then export URL=h2; fi; mvn test',
+  ])('keeps its default for the calls of `%s` that may lack the variable', async (line) => {
+    const files = { 'app.properties': 'url=${URL:postgresql://localhost/app}' };
+    expect(await serversOf(files, { line })).toMatchObject({ back: [5432] });
   });
 
   test.each([
@@ -112,6 +123,8 @@ describe('a placeholder with a default', () => {
     'self=http://localhost:${server.port:8080}',
     'server.port=${APP_PORT:9000}\nself=http://localhost:${APP_PORT:9000}',
     'server:\n  address: 0.0.0.0\n  port: 9000\nredis:\n  host: ${REDIS_HOST:localhost}',
+    'server:\n#  port: 80\n\n  port: 9000\nself: http://localhost:${server.port:9000}',
+    'server:\r\n  port: 9000\r\nself: http://localhost:${server.port:9000}',
   ])("leaves the application's own port free with %j", async (text) => {
     const desk = { line: 'mvn verify', listening: [8080, 9000] };
     expect(await serversOf({ 'application.yml': text }, desk)).toMatchObject({ back: [] });

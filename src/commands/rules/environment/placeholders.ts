@@ -1,8 +1,8 @@
 // Fills in Spring's placeholders with a default, as in `${DB_HOST:localhost}:${DB_PORT:5432}`.
 import type { Variables } from '../../../util/index.ts';
 
-/** A default may hold further placeholders. The forms of a shell, such as `${X:-a}`, don't match. */
-const PLACEHOLDER = /\$\{([\w.-]+):(?![-=?+])((?:[^{}\n]|\{[^{}\n]*\}){0,512})\}/g;
+/** A default may hold further placeholders. Other forms, such as `${X:-a}` and `${env:X}`, don't match. */
+const PLACEHOLDER = /\$\{(?!env:)([\w.-]+):(?![-=?+])((?:[^{}\n]|\{[^{}\n]*\}){0,512})\}/g;
 /** A file may use a long variable many times, and a host and port stand near its beginning. */
 const VALUE_CHARS_MAX = 256;
 const SPRINGS_PORT = 8080;
@@ -21,7 +21,7 @@ export function fillPlaceholders(text: string, variables: Variables): string {
 
 /** The port on which an application with these filled settings listens itself. */
 export function ownPortIn(text: string): number {
-  const ofYaml = /^server:.*((?:\n[ \t].*)+)/m.exec(text)?.[1] ?? '';
+  const ofYaml = /^server:.*((?:\r?\n(?:[ \t#].*)?)+)/m.exec(text)?.[1] ?? '';
   const found = /^server\.port[ =:"']+(\d+)/m.exec(text) ?? /^ +port:[ "']+(\d+)/m.exec(ofYaml);
   return found === null ? SPRINGS_PORT : Number(found[1]);
 }
