@@ -245,6 +245,22 @@ describe.each([
     );
 
     it.skipIf(PYTHON === null)(
+      `between ${between}, a check ends green if its fix is a secret variable that is not sent`,
+      async () => {
+        const cwd = newProject();
+        const files = {
+          ...pytestWith(5, 'import settings; assert settings.KEY'),
+          'settings.py': 'import os\nKEY = os.environ.get("STRIPE_API_KEY")\n',
+        };
+        await runAfterEach([files], 'pytest', cwd);
+        const words = ['run', '--auto', '--json', '--', 'pytest'];
+        const env = { STRIPE_API_KEY: 'dummy' };
+        const { stdout } = await machines.mesh.node('desk').run(words, { cwd, env });
+        expect(JSON.parse(stdout.toString())).toMatchObject({ return_code: 0 });
+      },
+    );
+
+    it.skipIf(PYTHON === null)(
       `between ${between}, a check ends green if its fix is a build by hand`,
       async () => {
         const cwd = newProject();

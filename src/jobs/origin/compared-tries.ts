@@ -32,8 +32,12 @@ export function watchTry(
   const shownRoot = resolve(place.cwd, relative(resolve(root, prefix), root));
   const home = isSecond ? homedir() : shared.link(place.node)?.homes?.account;
   const paths = [root, shownRoot, treePath, home].filter((path) => path !== undefined);
-  active.watchedTries = [...earlier, new WatchedTry(paths, sentVariables)];
+  const variables = { sent: sentVariables, secrets: withheldSecretsOf(active) };
+  active.watchedTries = [...earlier, new WatchedTry(paths, variables)];
 }
+
+export const withheldSecretsOf = (active: ActiveJob): readonly string[] =>
+  scheduledStageOf(active)?.sentEnvironment?.secrets ?? [];
 
 /** A node that is trusted already gets a second try only for a reason to doubt it. */
 function mayEarnTrust({ track }: SharedState, active: ActiveJob, { node }: AttemptPlace): boolean {

@@ -48,7 +48,7 @@ import {
   isTakenOver,
   newScheduledStage,
 } from './active-job.ts';
-import { firstTryIfAlike, goesBeyondAlikeFailure } from './compared-tries.ts';
+import { firstTryIfAlike, goesBeyondAlikeFailure, withheldSecretsOf } from './compared-tries.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
@@ -145,7 +145,8 @@ function reasonToTrust(
   const tracked = trackedSpecOf(spec, checks);
   const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
   const lacksFiles = prepared.placement.workspace?.withholdsFiles?.(node) === true;
-  if (isPart || (!lacksFiles && track.hasFailedAlikeOn(tracked, node, lockfiles))) {
+  const secrets = withheldSecretsOf(active);
+  if (isPart || (!lacksFiles && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets))) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
     if (!newVariables.every((name) => harmlessVariables.includes(name))) return null;

@@ -70,6 +70,8 @@ export type SentVariables = Pick<
 export interface SentEnvironment {
   /** The names of all variables that are sent. */
   readonly names: readonly string[];
+  /** The names of those that are withheld as secrets. */
+  readonly secrets?: readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
    * mention so far.
@@ -153,6 +155,7 @@ export class EnvironmentFilter {
     return {
       ...this.#watchForWithheldNames(submitted, root, filtered),
       names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
+      secrets: filtered.secrets,
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(filtered, rootAbove(cwd, folder)),

@@ -3,12 +3,12 @@ import { HeadAndTail } from '../../util/index.ts';
 import type { TryOutput } from '../rules/tries/alike-failures.ts';
 import { ENDING_BYTES_MAX } from '../rules/tries/first-try.ts';
 import { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
+import type { TryVariables } from './history/track-store.ts';
 import type { OutputBytes } from './origin-streams.ts';
 
 export class WatchedTry {
   readonly signsOfLack = new SignsOfLack();
-  /** The names of the variables that the try was sent. */
-  readonly variables: readonly string[];
+  readonly variables: TryVariables;
   readonly #paths: readonly string[];
   readonly #endings = {
     stdout: new HeadAndTail(0, ENDING_BYTES_MAX),
@@ -16,7 +16,7 @@ export class WatchedTry {
   };
 
   /** @param paths those of the project and of the home on the try's node */
-  constructor(paths: readonly string[], variables: readonly string[]) {
+  constructor(paths: readonly string[], variables: TryVariables) {
     this.#paths = paths;
     this.variables = variables;
   }

@@ -81,6 +81,12 @@ interface TrackStoreOptions extends Pick<
 type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
   Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
 
+/** The names of the variables that a try was sent, and of those that were withheld as secrets. */
+export interface TryVariables {
+  readonly sent: readonly string[];
+  readonly secrets: readonly string[];
+}
+
 export class TrackStore {
   readonly #options: TrackStoreOptions;
   readonly #path: string;
@@ -140,10 +146,19 @@ export class TrackStore {
     return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
-  /** Whether this very line has failed on the node, and then here in the same way. */
-  hasFailedAlikeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
+  /**
+   * Whether this very line has failed on the node, and then here in the same way.
+   * @param secrets the variables that are withheld now. One that was set since may be the fix.
+   */
+  hasFailedAlikeOn(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles = '',
+    secrets: readonly string[] = [],
+  ): boolean {
     const failure = this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles);
-    return failure !== undefined && this.trustsBeyondPasses;
+    if (failure === undefined || !this.trustsBeyondPasses) return false;
+    return secrets.every((name) => failure.secrets?.includes(variableHashOf(name)));
   }
 
   /** A test for the files of which that failure says anything; undefined if it holds for all. */
@@ -331,19 +346,17 @@ export class TrackStore {
     this.#write();
   }
 
-  /**
-   * @param variables the names of those that the node was sent
-   * @param onlyFiles the files that the failure blames, if it has kept tests from running
-   */
+  /** @param onlyFiles the files that the failure blames, if it has kept tests from running */
   noteAlikeFailure(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
-    variables: readonly string[],
+    { sent, secrets }: TryVariables,
     onlyFiles?: readonly string[],
   ): void {
     this.#record.noteAlikeFailure(this.idOf(spec), node, lockfiles, {
-      variables: variables.map(variableHashOf),
+      variables: sent.map(variableHashOf),
+      secrets: secrets.map(variableHashOf),
       only_files: onlyFiles?.map(fileHashOf),
     });
     this.#write();

@@ -316,7 +316,7 @@ it('the node with the newest build is still known after a restart', () => {
 describe('a line that has failed alike on a node and here', () => {
   function withAlikeFailure(secondTry: Setting = true, jobs = folder()): TrackStore {
     const store = storeIn(jobs, secondTry);
-    store.noteAlikeFailure(SUITE, TOWER, 'lockfiles', ['EDITOR']);
+    store.noteAlikeFailure(SUITE, TOWER, 'lockfiles', { sent: ['EDITOR'], secrets: ['GH_TOKEN'] });
     return store;
   }
 
@@ -338,6 +338,13 @@ describe('a line that has failed alike on a node and here', () => {
     const store = withAlikeFailure();
     expect(store.hasFailedAlikeOn(line, node, lockfiles)).toBe(false);
     expect(store.hasPassedWholeOn(line, node, lockfiles)).toBe(false);
+  });
+
+  it.each([
+    { secrets: ['GH_TOKEN'], isTrusted: true },
+    { secrets: ['GH_TOKEN', 'STRIPE_API_KEY'], isTrusted: false },
+  ])('is trusted only without a further withheld secret, as in %j', ({ secrets, isTrusted }) => {
+    expect(withAlikeFailure().hasFailedAlikeOn(SUITE, TOWER, 'lockfiles', secrets)).toBe(isTrusted);
   });
 
   it('has not passed, so it joins no group', () => {
