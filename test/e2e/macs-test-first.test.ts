@@ -244,21 +244,35 @@ describe.each([
       },
     );
 
-    it.skipIf(PYTHON === null)(
-      `between ${between}, a check ends green if its fix is a secret variable that is not sent`,
-      async () => {
-        const cwd = newProject();
-        const files = {
-          ...pytestWith(5, 'import settings; assert settings.KEY'),
-          'settings.py': 'import os\nKEY = os.environ.get("STRIPE_API_KEY")\n',
-        };
-        await runAfterEach([files], 'pytest', cwd);
-        const words = ['run', '--auto', '--json', '--', 'pytest'];
-        const env = { STRIPE_API_KEY: 'dummy' };
-        const { stdout } = await machines.mesh.node('desk').run(words, { cwd, env });
-        expect(JSON.parse(stdout.toString())).toMatchObject({ return_code: 0 });
+    it.skipIf(PYTHON === null).each([
+      {
+        fix: 'sets a secret that only a library reads',
+        name: 'STRIPE_API_KEY',
+        isSetAtFirst: false,
       },
-    );
+      { fix: 'sets the key of a model provider', name: 'OPENAI_API_KEY', isSetAtFirst: false },
+      { fix: 'begins to use a secret', name: 'STRIPE_API_KEY', isSetAtFirst: true },
+    ])(`between ${between}, a check ends green if its fix $fix`, async ({ name, isSetAtFirst }) => {
+      const cwd = newProject();
+      const secret = { [name]: 'dummy' };
+      const run = async (key: string, env: Record<string, string>) => {
+        writeTree(cwd, {
+          ...pytestWith(5, 'import settings; assert settings.KEY'),
+          'settings.py': `import os\nKEY = ${key}\n`,
+        });
+        const words = ['run', '--auto', '--json', '--', 'pytest'];
+        const { stdout } = await machines.mesh.node('desk').run(words, { cwd, env });
+        return JSON.parse(stdout.toString());
+      };
+
+      // In small letters, no search of the sources finds the name.
+      const reading = `os.environ.get("${isSetAtFirst ? name : name.toLowerCase()}".upper())`;
+      const first = isSetAtFirst ? await run('None', secret) : await run(reading, {});
+      expect([first, await run(reading, secret)]).toMatchObject([
+        { attempts: 2, return_code: 1 },
+        { return_code: 0 },
+      ]);
+    });
 
     it.skipIf(PYTHON === null)(
       `between ${between}, a check ends green if its fix is a build by hand`,

@@ -146,10 +146,13 @@ function reasonToTrust(
   const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
   const lacksFiles = prepared.placement.workspace?.withholdsFiles?.(node) === true;
   const secrets = withheldSecretsOf(active);
-  if (isPart || (!lacksFiles && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets))) {
+  const areHarmless = (names: readonly string[]): boolean =>
+    names.every((name) => harmlessVariables.includes(name));
+  const mayLackSomething = lacksFiles || !areHarmless(secrets);
+  if (isPart || (!mayLackSomething && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets))) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
-    if (!newVariables.every((name) => harmlessVariables.includes(name))) return null;
+    if (!areHarmless(newVariables)) return null;
     return isPart ? 'part' : 'alike';
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;

@@ -155,7 +155,6 @@ export class EnvironmentFilter {
     return {
       ...this.#watchForWithheldNames(submitted, root, filtered),
       names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
-      secrets: filtered.secrets,
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(filtered, rootAbove(cwd, folder)),
@@ -225,14 +224,16 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     root: string,
     filtered: PassedOn,
-  ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'namesSecret' | 'searchProject'> {
+  ): Pick<SentEnvironment, 'secrets' | 'notices' | 'onOutput' | 'namesSecret' | 'searchProject'> {
     const { job, spec } = submitted;
     const { command, batch } = spec;
     // The notices of a failed command name more variables, and this one may yet fail.
     const mayFail = true;
-    const mentions = mentionsIn(command, withheldNames(filtered, mayFail));
+    const secrets = [...filtered.secrets, ...filtered.silentSecrets];
+    const mentions = mentionsIn(command, [...withheldNames(filtered, mayFail), ...secrets]);
 
     return {
+      secrets,
       notices: ({ hasFailed }) => {
         const { notices, aboutSecrets, onFailure } = noticesOf(filtered, mentions.has);
         if (hasFailed) return [...notices, ...onFailure];
@@ -242,7 +243,7 @@ export class EnvironmentFilter {
         return notices.filter((notice) => notice === repeated || due.includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
-      namesSecret: () => filtered.secrets.some(mentions.has),
+      namesSecret: () => secrets.some(mentions.has),
       searchProject: async (hasFailed) => {
         if (filtered.secrets.length > 0) {
           const inUse = await this.#undecidedInUse(submitted, [root]);

@@ -73,6 +73,8 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
+  /** Secrets that are not sent, and that no notice names: skipped ones, and the keys of agents. */
+  readonly silentSecrets: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -91,6 +93,7 @@ type SentAs = (typeof SENT_AS)[number];
 /** The field of `PassedOn` that names a variable which is not sent. */
 type WithheldAs =
   | 'secrets'
+  | 'silentSecrets'
   | 'tooMuch'
   | 'ofMachine'
   | 'ofPlatform'
@@ -140,6 +143,7 @@ export function filterEnv(given: Submitter): PassedOn {
     path: Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter),
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
+    silentSecrets: withheldAs('silentSecrets'),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
@@ -191,7 +195,7 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
 /** Null if nothing but the paths in its value could keep the variable here. */
 function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | null {
   const { name, value, decision, isOfLogin } = variable;
-  if (decision === 'skip') return 'unlisted';
+  if (decision === 'skip') return 'silentSecrets';
   if (isOfLogin && isLeftToNode(name, submitter.loginThere)) return 'unlisted';
 
   const isTooMuch = value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name);
@@ -201,7 +205,7 @@ function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | nul
   if (describesMachine(name) || isProxyOnThisMachine(name, value))
     return seemsSetForCommand(variable, submitter) ? 'ofMachine' : 'unlisted';
   if (looksSecret(name, value))
-    return isAgentCredential(name, submitter.variables) ? 'unlisted' : 'secrets';
+    return isAgentCredential(name, submitter.variables) ? 'silentSecrets' : 'secrets';
   if (isTooMuch) return 'tooMuch';
 
   const isForOnePlatform = isOfLogin ? loginFitsOnePlatform : fitsOnePlatform;

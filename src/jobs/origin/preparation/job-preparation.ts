@@ -65,7 +65,7 @@ export interface PreparedJob extends Submission {
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
-  /** Variables that the run which earned a node its trust was not sent, but that no source names. */
+  /** Of the variables that could speak against the trust in a node, those that no source names. */
   readonly harmlessVariables?: readonly string[];
   readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
@@ -246,8 +246,9 @@ async function harmlessVariablesOf(
     const hasFailedAlike =
       track.hasFailedAlikeOn(part, id, lockfiles) && !track.hasPassedOn(part, id, lockfiles);
     if (!hasFailedAlike && !track.hasPassedWholeOn(part, id, lockfiles)) return [];
-    const sent = environments.forNode(id, command)?.names ?? [];
-    return track.variablesNewToTrust(part, id, lockfiles, sent);
+    const { names: sent = [], secrets = [] } = environments.forNode(id, command) ?? {};
+    const newVariables = track.variablesNewToTrust(part, id, lockfiles, sent);
+    return hasFailedAlike ? [...newVariables, ...secrets] : newVariables;
   });
   return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
 }
