@@ -251,6 +251,7 @@ describe.each([
         isSetAtFirst: false,
       },
       { fix: 'sets the key of a model provider', name: 'OPENAI_API_KEY', isSetAtFirst: false },
+      { fix: 'sets the key of an agent', name: 'CLAUDE_API_KEY', isSetAtFirst: false },
       { fix: 'begins to use a secret', name: 'STRIPE_API_KEY', isSetAtFirst: true },
     ])(`between ${between}, a check ends green if its fix $fix`, async ({ name, isSetAtFirst }) => {
       const cwd = newProject();
@@ -265,8 +266,10 @@ describe.each([
         return JSON.parse(stdout.toString());
       };
 
-      // In small letters, no search of the sources finds the name.
-      const reading = `os.environ.get("${isSetAtFirst ? name : name.toLowerCase()}".upper())`;
+      // Settings classes spell a name in small letters. No search finds it in reverse.
+      const reading = isSetAtFirst
+        ? `os.environ.get("${name.toLowerCase()}".upper())`
+        : `os.environ.get("${name.split('').toReversed().join('')}"[::-1])`;
       const first = isSetAtFirst ? await run('None', secret) : await run(reading, {});
       expect([first, await run(reading, secret)]).toMatchObject([
         { attempts: 2, return_code: 1 },

@@ -70,7 +70,7 @@ export type SentVariables = Pick<
 export interface SentEnvironment {
   /** The names of all variables that are sent. */
   readonly names: readonly string[];
-  /** The names of those that are withheld as secrets. */
+  /** The names of the withheld secrets, also in small letters, as classes of settings spell them. */
   readonly secrets?: readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
@@ -229,7 +229,7 @@ export class EnvironmentFilter {
     const { command, batch } = spec;
     // The notices of a failed command name more variables, and this one may yet fail.
     const mayFail = true;
-    const secrets = [...filtered.secrets, ...filtered.silentSecrets];
+    const secrets = filtered.allSecrets.flatMap((name) => [name, name.toLowerCase()]);
     const mentions = mentionsIn(command, [...withheldNames(filtered, mayFail), ...secrets]);
 
     return {

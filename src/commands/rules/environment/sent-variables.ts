@@ -73,8 +73,8 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
-  /** Secrets that are not sent, and that no notice names: skipped ones, and the keys of agents. */
-  readonly silentSecrets: readonly string[];
+  /** Named like secrets or skipped, and not sent for whatever reason. No notice may list these. */
+  readonly allSecrets: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -93,7 +93,6 @@ type SentAs = (typeof SENT_AS)[number];
 /** The field of `PassedOn` that names a variable which is not sent. */
 type WithheldAs =
   | 'secrets'
-  | 'silentSecrets'
   | 'tooMuch'
   | 'ofMachine'
   | 'ofPlatform'
@@ -126,15 +125,17 @@ export function filterEnv(given: Submitter): PassedOn {
   const submitter = { ...given, variables: withoutServers(given.variables), login: loginOf(given) };
   const { named, roots } = submitter;
 
-  const beforeLimits = variablesToJudge(submitter).map((variable) =>
-    verdictOn(variable, submitter),
-  );
+  const toJudge = variablesToJudge(submitter);
+  const beforeLimits = toJudge.map((variable) => verdictOn(variable, submitter));
   const verdicts = withinLimits(beforeLimits, ENV_NAMES_MAX - Object.keys(named).length);
 
   const withFate = (fate: Verdict['fate']) => verdicts.filter((verdict) => verdict.fate === fate);
   const sentAs = (fate: SentAs): Variables =>
     Object.fromEntries(withFate(fate).map(({ name, value }) => [name, value]));
   const withheldAs = (fate: WithheldAs): string[] => withFate(fate).map(({ name }) => name);
+  const sent = new Set(SENT_AS.flatMap(withFate).map(({ name }) => name));
+  const isWithheldSecret = ({ name, value, decision }: Variable): boolean =>
+    !sent.has(name) && (decision === 'skip' || looksSecret(name, value));
   return {
     roots,
     everywhere: { ...named, ...sentAs('everywhere') },
@@ -143,7 +144,7 @@ export function filterEnv(given: Submitter): PassedOn {
     path: Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter),
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
-    silentSecrets: withheldAs('silentSecrets'),
+    allSecrets: toJudge.filter(isWithheldSecret).map(({ name }) => name),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
@@ -195,7 +196,7 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
 /** Null if nothing but the paths in its value could keep the variable here. */
 function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | null {
   const { name, value, decision, isOfLogin } = variable;
-  if (decision === 'skip') return 'silentSecrets';
+  if (decision === 'skip') return 'unlisted';
   if (isOfLogin && isLeftToNode(name, submitter.loginThere)) return 'unlisted';
 
   const isTooMuch = value.length > ENV_VALUE_CHARS_MAX || !ANY_ENV_NAME.test(name);
@@ -205,7 +206,7 @@ function whyWithheld(variable: Variable, submitter: Submitter): WithheldAs | nul
   if (describesMachine(name) || isProxyOnThisMachine(name, value))
     return seemsSetForCommand(variable, submitter) ? 'ofMachine' : 'unlisted';
   if (looksSecret(name, value))
-    return isAgentCredential(name, submitter.variables) ? 'silentSecrets' : 'secrets';
+    return isAgentCredential(name, submitter.variables) ? 'unlisted' : 'secrets';
   if (isTooMuch) return 'tooMuch';
 
   const isForOnePlatform = isOfLogin ? loginFitsOnePlatform : fitsOnePlatform;
