@@ -215,7 +215,7 @@ const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Vari
   ...Object.fromEntries(calls.flatMap((call) => Object.entries(call.variables))),
 });
 
-/** As in `DB_URL=x mvn test && mvn verify`, whose second call gets the default of `DB_URL`. */
+/** Whether a line sets a variable for only some of its calls, as `DB_URL=x mvn test && mvn verify` does. */
 function differInVariables(calls: readonly ToolCall[]): boolean {
   const names = Object.keys(withVariablesOf(calls, {}));
   return calls.some((call) => names.some((name) => !Object.hasOwn(call.variables, name)));

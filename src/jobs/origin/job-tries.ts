@@ -148,8 +148,9 @@ function reasonToTrust(
   const secrets = withheldSecretsOf(active);
   const areHarmless = (names: readonly string[]): boolean =>
     names.every((name) => harmlessVariables.includes(name));
-  const mayLackSomething = lacksFiles || !areHarmless(secrets);
-  if (isPart || (!mayLackSomething && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets))) {
+  const getsAllInputs = !lacksFiles && areHarmless(secrets);
+  const isAlike = getsAllInputs && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets);
+  if (isPart || isAlike) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
     if (!areHarmless(newVariables)) return null;

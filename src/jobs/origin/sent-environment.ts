@@ -70,7 +70,10 @@ export type SentVariables = Pick<
 export interface SentEnvironment {
   /** The names of all variables that are sent. */
   readonly names: readonly string[];
-  /** The names of the withheld secrets, also in small letters, as classes of settings spell them. */
+  /**
+   * The names of the secret variables that are not sent. Each is also listed in lower case, since
+   * libraries such as pydantic-settings read `API_KEY` into a field `api_key`.
+   */
   readonly secrets?: readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project

@@ -1,7 +1,10 @@
 // Fills in Spring's placeholders with a default, as in `${DB_HOST:localhost}:${DB_PORT:5432}`.
 import type { Variables } from '../../../util/index.ts';
 
-/** A default may hold further placeholders. Other forms, such as `${X:-a}` and `${env:X}`, don't match. */
+/**
+ * Matches `${NAME:default}`, whose default may hold further placeholders. The forms of other tools,
+ * such as `${X:-a}` and `${env:X}`, don't match.
+ */
 const PLACEHOLDER = /\$\{(?!env:)([\w.-]+):(?![-=?+])((?:[^{}\n]|\{[^{}\n]*\}){0,512})\}/g;
 /** A file may use a long variable many times, and a host and port stand near its beginning. */
 const VALUE_CHARS_MAX = 256;

@@ -73,7 +73,10 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
-  /** Named like secrets or skipped, and not sent for whatever reason. No notice may list these. */
+  /**
+   * All variables that are not sent, and that are named like secrets or were skipped by the user.
+   * Notices use `secrets` instead, because this list includes the keys of agents.
+   */
   readonly allSecrets: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];

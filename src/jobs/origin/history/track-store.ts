@@ -81,7 +81,7 @@ interface TrackStoreOptions extends Pick<
 type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
   Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
 
-/** The names of the variables that a try was sent, and of those that were withheld as secrets. */
+/** The names of the variables that were sent with one run of a command, and of the withheld secrets. */
 export interface TryVariables {
   readonly sent: readonly string[];
   readonly secrets: readonly string[];
@@ -147,8 +147,9 @@ export class TrackStore {
   }
 
   /**
-   * Whether this very line has failed on the node, and then here in the same way.
-   * @param secrets the variables that are withheld now. One that was set since may be the fix.
+   * Whether this command line has failed on the node, and then in the same way on this machine.
+   * @param secrets the secret variables that are withheld now. The answer is false if one of them
+   * was set after that failure, since it may be the fix.
    */
   hasFailedAlikeOn(
     spec: CommandInFolder,

@@ -65,7 +65,7 @@ export interface PreparedJob extends Submission {
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
-  /** Of the variables that could speak against the trust in a node, those that no source names. */
+  /** The newly sent variables and withheld secrets that no source names. They cost a node no trust. */
   readonly harmlessVariables?: readonly string[];
   readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
@@ -233,7 +233,10 @@ async function leftOutNodes(
   return new Map([...onTrial, ...failedWrongly]);
 }
 
-/** Mostly a part is sent the same variables as its suite was, and nothing has to be searched. */
+/**
+ * Searches the sources only if a trusted node is sent a new variable, or lacks a secret for a check
+ * that has failed alike there.
+ */
 async function harmlessVariablesOf(
   { command, project: { roots, lockfiles }, reasonsToStay }: Findings,
   { track, origin, environments }: PreparationContext,

@@ -31,7 +31,7 @@ function passOf(node: string, lockfiles: string): string {
 const alikeFailureSchema = z.object({
   /** The variables that were sent to the node with the failed try. */
   variables: z.array(z.string()),
-  /** The secret ones that were withheld from it. */
+  /** The secret variables that were not sent to the node with the failed try. */
   secrets: z.array(z.string()).optional(),
   /** Set if the failure kept tests from running. It then says nothing of tests in other files. */
   only_files: z.array(z.string()).optional(),
