@@ -109,6 +109,10 @@ export interface RunObject extends Readonly<
   readonly error?: ApiErrorBody;
   /** For an unfinished job: what to call next. */
   readonly next?: string;
+  /** For an unfinished job: what it waits for, or what it does. Earlier releases leave this out. */
+  readonly detail?: string;
+  /** For an unfinished job whose node is out of reach. Users are shown `detail` instead. */
+  readonly away?: NodeAway;
   /** The outcome was first reported as unknown and came later. */
   readonly late?: true;
   /**

@@ -364,7 +364,7 @@ describe('help', () => {
     const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
     expect(lines).toEqual([
       version,
-      expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 12$/),
+      expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 13$/),
       '',
     ]);
   });

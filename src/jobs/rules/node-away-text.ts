@@ -43,9 +43,12 @@ export const endedByShutdown = ({ error }: Pick<JobRecord, 'error'>): boolean =>
  * Says that a job's node is out of reach, what follows if it stays so, and when; or that it only
  * restarts.
  */
-export function awayText({ node, fate, in_ms: inMs, restarting }: NodeAway): string {
-  if (restarting === true) return `${node} is restarting its daemon; its jobs go on`;
-  const time = waitText(inMs);
+export function awayText(away: NodeAway): string {
+  if (away.restarting === true) return `${away.node} is restarting its daemon; its jobs go on`;
+  const time = waitText(away.in_ms);
+  if (away.runs_here === true)
+    return `${silenceText(away)}; if it stays so, the command runs again locally in ${time}`;
+
   const outlooks: Readonly<Record<NodeAway['fate'], string>> = {
     ends: `if it stays so, its foreground commands end in ${time}`,
     given_up: `if it stays so, the command is given up in ${time}`,
@@ -53,12 +56,17 @@ export function awayText({ node, fate, in_ms: inMs, restarting }: NodeAway): str
     not_begun: `the command has not begun there; if it stays so, it goes back to the queue within ${time}`,
     changes_wait: `the command has ended there; if it stays so, the wait for its changes ends within ${time}`,
   };
-  return `${node} is unreachable; ${outlooks[fate]}`;
+  return `${silenceText(away)}; ${outlooks[away.fate]}`;
 }
+
+/** Such as `tower is unreachable (silent for 12 s)`. */
+export const silenceText = ({ node, silent_ms: silentMs }: NodeAway): string =>
+  `${node} is unreachable${silentMs === undefined ? '' : ` (silent for ${waitText(silentMs)})`}`;
 
 export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
   ...away,
   in_ms: Math.max(0, away.in_ms - passedMs),
+  ...(away.silent_ms !== undefined && { silent_ms: away.silent_ms + passedMs }),
 });
 
 export const backText = (node: string): string => `${node} is back`;

@@ -73,15 +73,18 @@ export function runObjectOf(
     job_id: record.job,
     ...others,
     ...(record.error === null ? {} : { error: shownError(record.error) }),
-    ...(isFinished ? {} : { next: howToFollow(record.job) }),
+    ...(isFinished ? {} : { next: howToFollow(record.job), detail: record.detail }),
+    ...(record.away === undefined ? {} : { away: record.away }),
     ...(record.late ? { late: true as const } : {}),
     ...(record.notice_facts === undefined ? {} : { notice_facts: record.notice_facts }),
   };
 }
 
 /** A run object as users and their scripts get it. */
-export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts'>>(run: Run) {
-  const { notice_facts: _noticeFacts, ...shown } = run;
+export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts' | 'away'>>(
+  run: Run,
+) {
+  const { notice_facts: _noticeFacts, away: _away, ...shown } = run;
   const { summary: _summary, ...changes } = run.changes;
   return { ...shown, changes };
 }

@@ -90,6 +90,10 @@ const awaySchema = z.object({
    * overdue yet.
    */
   restarting: z.literal(true).optional(),
+  /** For how long the node has been silent. Earlier releases leave this out. */
+  silent_ms: ms.optional(),
+  /** After `in_ms`, the job runs again on its origin. Earlier releases only read `fate`. */
+  runs_here: z.literal(true).optional(),
 });
 export type NodeAway = z.infer<typeof awaySchema>;
 

@@ -298,6 +298,8 @@ export const jobSpecSchema = z.object({
    * this id, too.
    */
   batch: z.string().refine(isJobId).optional(),
+  /** The job is the only command of its call, and has its `batch` only as a name. */
+  sole: z.literal(true).optional(),
   /**
    * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both
    * directions.
@@ -340,6 +342,10 @@ export type JobSpec = z.infer<typeof jobSpecSchema>;
 
 /** Whether the job goes on without its client. */
 export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spec.durable;
+
+/** Whether the job is one of those of a `map`, a `parallel_execute` or a split run. */
+export const isItemOfBatch = ({ batch, sole }: Pick<JobSpec, 'batch' | 'sole'>): boolean =>
+  batch !== undefined && sole !== true;
 
 export const asBackgroundJob = (spec: JobSpec): JobSpec => ({ ...spec, durable: true });
 
