@@ -18,6 +18,7 @@ import {
   SEVENTH_RELEASE,
   SIXTH_RELEASE,
   TENTH_RELEASE,
+  TWELFTH_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -32,8 +33,9 @@ const EARLIER = [
   { version: '1.4.0', commit: EIGHTH_RELEASE },
   { version: '1.5.0', commit: NINTH_RELEASE },
   { version: '1.6.0', commit: TENTH_RELEASE },
+  { version: '1.7.0', commit: ELEVENTH_RELEASE },
 ];
-const PREVIOUS = { version: '1.7.0', commit: ELEVENTH_RELEASE };
+const PREVIOUS = { version: '1.8.0', commit: TWELFTH_RELEASE };
 const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
 
 const DIRECTIONS = [

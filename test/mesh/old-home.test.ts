@@ -19,6 +19,7 @@ import {
   SIXTH_RELEASE,
   TENTH_RELEASE,
   THIRD_RELEASE,
+  TWELFTH_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { someOf } from '../fixtures/soak.ts';
@@ -34,8 +35,9 @@ const EARLIER = [
   EIGHTH_RELEASE,
   NINTH_RELEASE,
   TENTH_RELEASE,
+  ELEVENTH_RELEASE,
 ];
-const RELEASES = [...someOf(EARLIER, 4), ELEVENTH_RELEASE].filter(hasCommit);
+const RELEASES = [...someOf(EARLIER, 4), TWELFTH_RELEASE].filter(hasCommit);
 
 /**
  * What users of the released version have and cannot make again is there after an update in place:

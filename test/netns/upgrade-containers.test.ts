@@ -17,6 +17,7 @@ import {
   NINTH_RELEASE,
   SEVENTH_RELEASE,
   TENTH_RELEASE,
+  TWELFTH_RELEASE,
 } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -34,6 +35,7 @@ const RELEASES = [
   { version: '1.5.0', commit: NINTH_RELEASE, followsContainers: true },
   { version: '1.6.0', commit: TENTH_RELEASE, followsContainers: true },
   { version: '1.7.0', commit: ELEVENTH_RELEASE, followsContainers: true },
+  { version: '1.8.0', commit: TWELFTH_RELEASE, followsContainers: true },
 ].filter(({ commit }) => hasCommit(commit));
 type Release = (typeof RELEASES)[number];
 
