@@ -47,6 +47,8 @@ interface RoundQueueOptions extends ThisNode, RoundRecordsOptions, RequestSource
   readonly files: Pick<ProjectFiles, 'round' | 'check'>;
 }
 
+type RoundNode = Pick<TreeTerms, 'node' | 'nodeName'>;
+
 interface QueuedDemand extends Demand {
   readonly resolve: (outcome: RoundOutcome) => void;
   /** The demand still waits for others to share its round. */
@@ -75,8 +77,8 @@ export class RoundQueue {
   readonly rightOfWay = new RightOfWay();
   readonly #options: RoundQueueOptions;
   readonly #waiting = new Set<QueuedDemand>();
-  /** The keys of the projects that have a round now. */
-  readonly #busyProjects = new Set<string>();
+  /** The projects that have a round now, by their keys, with its node once that is chosen. */
+  readonly #busyProjects = new Map<string, RoundNode | null>();
   readonly #reusable = new RecentMap<string, ReusableRound>(TREES_MAX);
   readonly #records: RoundRecords;
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
@@ -140,12 +142,18 @@ export class RoundQueue {
     return this.#reusable.get(treeIdOf(terms))?.beganMs ?? Number.NEGATIVE_INFINITY;
   }
 
+  /** The node with which the project has a round now. Its rounds with all others wait for that. */
+  nodeInRound(project: Project): RoundNode | null {
+    return this.#busyProjects.get(project.key) ?? null;
+  }
+
   async #drainQueue(project: Project): Promise<void> {
     if (this.#busyProjects.has(project.key)) return;
-    this.#busyProjects.add(project.key);
+    this.#busyProjects.set(project.key, null);
 
     let demands = this.#takeDueDemands(project);
-    while (demands.length > 0) {
+    while (demands[0] !== undefined) {
+      this.#busyProjects.set(project.key, demands[0].terms);
       const wanted = demands.filter((demand) => !isGivenUp(demand));
       const outcome = await this.#roundIfPossible(wanted).catch((error: unknown) =>
         this.#outcomeOfError(error),

@@ -396,7 +396,16 @@ export class JobStart {
       const message = `nothing has moved there for ${formatDuration(PREPARE_STALL_MS_MAX)}`;
       return this.#fail({ code: 'busy', message });
     }
-    this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail: progress.detail });
+    const detail = progress.detail(this.#nodeAhead());
+    this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail });
+  }
+
+  /** The name of another node whose round must end before this job's tree can be filled. */
+  #nodeAhead(): string | null {
+    const stage = this.#stage;
+    if (stage.name !== 'awaiting tree' && stage.name !== 'filling') return null;
+    const inRound = this.#options.rounds.nodeInRound(stage.scanned.project);
+    return inRound === null || inRound.node === this.job.node ? null : inRound.nodeName;
   }
 
   /**

@@ -22,8 +22,10 @@ export class StartProgress {
     this.#changedAtMs = beganMs;
   }
 
-  get detail(): string {
-    return this.#detail || 'compares files';
+  /** @param nodeAhead another node, for whose round with the project this start waits */
+  detail(nodeAhead: string | null): string {
+    if (this.#detail !== '') return this.#detail;
+    return nodeAhead === null ? 'compares files' : `waits while they are synced with ${nodeAhead}`;
   }
 
   get wasJustUpdated(): boolean {

@@ -2,6 +2,8 @@ import { expect, test, vi } from 'vitest';
 import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type { Outcome } from '../../../../src/protocol/jobs/jobs.ts';
+import { SYNC_PROGRESS_MS } from '../../../../src/protocol/timings.ts';
+import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
@@ -32,6 +34,53 @@ test('jobs that wait for the same tree share one round', async () => {
 test('a project has one round at a time', async () => {
   const { mostAtOnce } = await startSixAtOnce();
   expect(mostAtOnce).toBe(1);
+});
+
+const LONG_ROUND_MS = 27_000;
+
+/** Grants a job its slot, and does not wait for its round. */
+async function beginStart(rig: RoundsRig, number: number, name: string): Promise<void> {
+  void (await rig.submit(number, name))();
+  await vi.advanceTimersByTimeAsync(SYNC_PROGRESS_MS);
+}
+
+/** What the scheduler is told of a start when its node shows that it is still there. */
+function detailAtSignOfLife(rig: RoundsRig, number: number, name: string): string | undefined {
+  const key = { job: jobId(number), attempt: 1 };
+  const nothingNew = { phase: 'receiving', files: 0, bytes: 0, line: '' } as const;
+  rig.starts.receive(idOf(name), { t: 'ws.progress', ...key, ...nothingNew });
+  const last = rig.posted.at(-1);
+  return last?.kind === 'sync_progress' ? last.detail : undefined;
+}
+
+test('a start that is queued behind the round with another node names that node', async () => {
+  const rig = newRig();
+  rig.roundMs = LONG_ROUND_MS;
+  await beginStart(rig, 1, 'beta');
+  await beginStart(rig, 2, 'gamma');
+
+  expect(detailAtSignOfLife(rig, 2, 'gamma')).toBe('waits while they are synced with beta');
+});
+
+test('a start that first fetches what a job has written on another node names that node', async () => {
+  const rig = newRig();
+  await rig.start(1, 'beta');
+  rig.roundMs = LONG_ROUND_MS;
+  await beginStart(rig, 2, 'gamma');
+
+  expect(detailAtSignOfLife(rig, 2, 'gamma')).toBe('waits while they are synced with beta');
+});
+
+test('a start no longer names another node once its own round has begun', async () => {
+  const rig = newRig();
+  rig.roundMs = LONG_ROUND_MS;
+  await beginStart(rig, 1, 'beta');
+  await beginStart(rig, 2, 'gamma');
+  detailAtSignOfLife(rig, 2, 'gamma');
+
+  await vi.advanceTimersByTimeAsync(LONG_ROUND_MS);
+
+  expect(detailAtSignOfLife(rig, 2, 'gamma')).toBe('compares files');
 });
 
 test('200 short jobs share their rounds, of which only a handful check every file', async () => {
