@@ -193,7 +193,9 @@ describe('what a command leaves running', () => {
     );
     const ran = await running.done;
     expect({ code: ran.code, stdout: ran.stdout.toString() }).toEqual({ code: 3, stdout: 'out\n' });
-    expect(ran.stderr.toString()).toMatch(/2 processes that the command left running were ended/);
+    expect(ran.stderr.toString()).toMatch(
+      /2 processes that the command left running were ended\. .*drop its `&` and use --background/,
+    );
     await gone(what);
   });
 });

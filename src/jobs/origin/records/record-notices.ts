@@ -13,6 +13,7 @@ import type { JobEnded, Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, countOf, escapeControls, holdsPath } from '../../../util/index.ts';
 import { howToSendFolder } from '../../rules/folder-advice.ts';
+import { howToKeepRunning } from '../../rules/leftover-advice.ts';
 import { hasPendingChanges } from '../../rules/node-away-text.ts';
 import type { AttemptPlace, JobResult } from '../../rules/scheduling/origin-job.ts';
 import type { RecordContext } from './record-context.ts';
@@ -35,7 +36,7 @@ export function noticesOfResult(result: JobResult, context: RecordContext): stri
   const shown = isFailure(ended.outcome)
     ? [...notices, ...context.noticesIfFailed.filter((notice) => !notices.includes(notice))]
     : withoutRecentlyShown(notices, place, context);
-  return [...shown, ...noticesFromExecutor(ended, place.name)];
+  return [...shown, ...noticesFromExecutor(ended, place.name, context.spec)];
 }
 
 const isFailure = (outcome: Outcome): boolean =>
@@ -69,7 +70,8 @@ function withoutRecentlyShown(
   return notices.filter((notice) => !isRecurring(notice) || shownAgain.includes(notice));
 }
 
-export function noticesFromExecutor(ended: JobEnded, name: string): string[] {
+/** @param spec without it, the notices have no advice that depends on the caller */
+export function noticesFromExecutor(ended: JobEnded, name: string, spec?: JobSpec): string[] {
   const {
     left_running: leftCount,
     changed_dependencies: changedDependencies,
@@ -84,9 +86,9 @@ export function noticesFromExecutor(ended: JobEnded, name: string): string[] {
   }
   if (leftCount > 0) {
     const processes = countOf(leftCount, 'process', 'processes');
-    notices.push(
-      `${processes} that the command left running ${leftCount === 1 ? 'was' : 'were'} ended`,
-    );
+    const text = `${processes} that the command left running ${leftCount === 1 ? 'was' : 'were'} ended`;
+    const advice = spec === undefined ? null : howToKeepRunning(spec);
+    notices.push(advice === null ? text : `${text}. ${advice}`);
   }
   if (ended.truncated && hasDiskFailed !== true) {
     notices.push(

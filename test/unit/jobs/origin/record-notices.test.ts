@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import {
+  noticesFromExecutor,
   withNotices,
   withNoticesOfRounds,
   withoutApplyAdvice,
@@ -7,8 +8,11 @@ import {
 } from '../../../../src/jobs/origin/records/record-notices.ts';
 import { runObjectOf, shownRun } from '../../../../src/jobs/rules/run-object.ts';
 import { NOTICES_MAX } from '../../../../src/protocol/jobs/job-record.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import { emptyResult, type JobEnded } from '../../../../src/protocol/jobs/jobs.ts';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
 import { jobRecord } from '../../../fixtures/job-record.ts';
+import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const RECORD = jobRecord();
 
@@ -57,4 +61,53 @@ test('users are not shown the facts of notices', () => {
   const run = runObjectOf(withRemedies(RECORD, ['a remedy']));
 
   expect(shownRun(run)).not.toHaveProperty('notice_facts');
+});
+
+const LEFT_ONE: JobEnded = {
+  t: 'job.ended',
+  job: RECORD.job,
+  attempt: 1,
+  ...emptyResult({ kind: 'exited', code: 0 }),
+  left_running: 1,
+  changes: null,
+};
+const WAS_ENDED = '1 process that the command left running was ended';
+const HABIT = 'nohup ./work.sh > log 2>&1 &';
+const BY_FLAG = 'To keep a command running, drop its `&` and use --background';
+const BY_DROPPING = 'To keep a command running, drop its `&`';
+
+test.each<[string, JobSpec, string]>([
+  ['`run`', lineSpec(HABIT), BY_FLAG],
+  ['a line that goes on after the `&`', lineSpec('(./work.sh &); echo started'), BY_FLAG],
+  [
+    'a line within `sh -c`',
+    lineSpec('', { command: { kind: 'argv', argv: ['sh', '-c', HABIT] } }),
+    BY_FLAG,
+  ],
+  [
+    'an MCP tool',
+    lineSpec(HABIT, { from_mcp: true, batch: RECORD.job }),
+    'To keep a command running, drop its `&` and pass `background: true`',
+  ],
+  ['`run --background`', lineSpec(HABIT, { durable: true }), BY_DROPPING],
+  ['`map`', lineSpec(HABIT, { batch: RECORD.job }), BY_DROPPING],
+  [
+    '`shell`',
+    lineSpec('bash', { shell: true }),
+    'To keep a command running, start it from this machine with `meshwork run --background`',
+  ],
+])('the notice on ended processes has the advice that fits %s', (_, spec, advice) => {
+  expect(noticesFromExecutor(LEFT_ONE, 'tower', spec)).toEqual([`${WAS_ENDED}. ${advice}`]);
+});
+
+test.each<[string, JobSpec]>([
+  ['a line without `&`', lineSpec('make && npm test 2>&1 |& tee log &> /dev/null')],
+  ['an `&` in quotes', lineSpec('./fetch.sh "a=1&b=2" # this & that')],
+  ['an `&` that no shell reads', lineSpec('', { command: { kind: 'argv', argv: ['./a', '&'] } })],
+  [
+    'a line behind a shim, which stays here from now on',
+    lineSpec(HABIT, { keeps_leftovers: true }),
+  ],
+])('the notice on ended processes has no advice for %s', (_, spec) => {
+  expect(noticesFromExecutor(LEFT_ONE, 'tower', spec)).toEqual([WAS_ENDED]);
 });
