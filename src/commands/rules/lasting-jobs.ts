@@ -1,6 +1,6 @@
 // Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files
 // while they run.
-import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
+import { isItemOfBatch, type JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './shell/command-walk.ts';
@@ -21,15 +21,15 @@ const BACKGROUND = /(?<![&|<>])&(?![&>])/;
  * of a batch take slots, and so do jobs that reserve cpus or memory.
  */
 export function isSlotless(
-  spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'requires'>,
+  spec: Pick<JobSpec, 'serves' | 'command' | 'terminal' | 'batch' | 'sole' | 'requires'>,
   classified: Pick<Classification, 'class' | 'invocations' | 'servesOrWatches' | 'containers'>,
 ): boolean {
-  const { command, terminal, batch, requires, serves } = spec;
+  const { command, terminal, requires, serves } = spec;
   const isJobOfCpOrPorts = serves !== undefined;
   if (isJobOfCpOrPorts) return true;
-  // Each call of an agent is a batch, and its `compose up` must leave a slot for its `down`.
+  // Even in a batch, `compose up` must leave a slot for its `down`.
   const servesContainers = classified.servesOrWatches && classified.containers !== null;
-  if (batch !== undefined && !servesContainers) return false;
+  if (isItemOfBatch(spec) && !servesContainers) return false;
   if (requires.cpus !== null || requires.memory_bytes !== null) return false;
 
   const { invocations } = classified;

@@ -281,7 +281,7 @@ async function splitOrWhole(
   { program, client }: ToolCall,
 ): Promise<SingleJob> {
   const whole = (...why: string[]): SingleJob => ({
-    spec,
+    spec: { ...spec, sole: true },
     finish: (run) => withSplitNotices(api, spec, run, why),
   });
   const isWanted = split ?? (await askSplitOffer(api, spec, null)).auto;

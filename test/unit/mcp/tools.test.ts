@@ -6,7 +6,7 @@ import {
   statusDocument,
 } from '../../../src/mcp/tools/mesh-tools.ts';
 import { clientNamed, RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
-import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
+import { clusterBash, offloadTo, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
 import type { ToolResult } from '../../../src/mcp/tool.ts';
 import type {
   ExplainReport,
@@ -19,6 +19,16 @@ import { PLAIN_JOB, SHIPPED } from '../../fixtures/plain-spec.ts';
 
 /** How many commands of a batch the server has under way at once. */
 const UNDER_WAY_MAX = 64;
+
+it.each([
+  { name: 'cluster_bash', tool: clusterBash, args: { command: 'ls' }, sole: true },
+  { name: 'offload_to', tool: offloadTo, args: { command: 'ls', node_id: 'tower' }, sole: true },
+  { name: 'parallel_execute', tool: parallelExecute, args: { commands: ['ls'] }, sole: undefined },
+])('a job of $name has a batch id, and `sole` is $sole', async ({ tool, args, sole }) => {
+  const daemon = new FakeDaemon();
+  await tool(of(daemon)).run(args, quiet());
+  expect(daemon.specs.map((spec) => [spec.batch, spec.sole])).toEqual([[expect.any(String), sole]]);
+});
 
 describe('cluster_bash', () => {
   it('cluster_bash submits a shell line with the time limit of the settings, without stdin', async () => {

@@ -72,7 +72,13 @@ test('a light item of a batch takes a slot', () => {
   expect(needsNoSlot('ls', { batch: makeJobId(1, new Uint8Array(16)) })).toBe(false);
 });
 
-test('`docker compose up` needs no slot in a batch, which each call of an agent is', () => {
+test('the only command of a call takes a slot where it would without a batch id', () => {
+  const call = { batch: makeJobId(1, new Uint8Array(16)), sole: true } as const;
+  const lines = ['ls', 'git status', 'vite', 'sleep 9', 'make'];
+  expect(lines.filter((line) => needsNoSlot(line, call))).toEqual(['ls', 'git status', 'vite']);
+});
+
+test('`docker compose up` needs no slot in a batch', () => {
   expect(needsNoSlot('docker compose up', { batch: makeJobId(1, new Uint8Array(16)) })).toBe(true);
 });
 
