@@ -1,8 +1,9 @@
 // Builds the MCP result of a batch (`parallel_execute`) within the size that clients accept.
 import { addCount, countOf, firstThatFit, messageOf, sumOf, totalOf } from '../../util/index.ts';
+import { awayText, silenceText } from '../../jobs/rules/node-away-text.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
-import { brief, briefChanges, briefError } from './brief-fields.ts';
+import { brief, briefChanges, briefError, briefNotices } from './brief-fields.ts';
 import type { OutputCapture } from '../output/output-capture.ts';
 import type { OutputFile } from '../output/output-files.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
@@ -11,6 +12,7 @@ import { changeCounts, type RunReport } from '../../client/run-reports.ts';
 const COMMAND_CHARS = { full: 2000, compact: 300, minimal: 80 } as const;
 const COMPACT_CHANGES_MAX = 5;
 const COMPACT_NOTICES_MAX = 2;
+const COMPACT_DETAIL_CHARS_MAX = 300;
 const ERROR_CHARS = { compact: 500, minimal: 160 } as const;
 
 /** How much a batch's result says about each command: the more commands, the less. */
@@ -77,13 +79,29 @@ function batchSummary(
 ) {
   const unfinished = entries.filter(isUnfinished).length;
   return {
-    notices,
+    notices: [...waitNotices(entries), ...notices],
     succeeded: entries.filter(isSuccess).length,
     failed: entries.filter(isFailure).length,
     ...(unfinished > 0 && { unfinished, next: nextStep(unfinished, waitS) }),
     wall_ms: Math.round(wallMs),
     ran_on: countsByNode(entries),
   };
+}
+
+/** Says for what commands wait. In a large batch, the entries have no room for that. */
+function waitNotices(entries: readonly BatchEntry[]): string[] {
+  const runs = entries.map(({ outcome }) => outcome.run);
+  const aways = runs.flatMap(({ away }) => away ?? []);
+  const ofSilence = [...new Map(aways.map((away) => [away.node, away])).values()].map((away) => {
+    if (away.restarting === true) return awayText(away);
+    const { length: count } = aways.filter(({ node }) => node === away.node);
+    return `${silenceText(away)}, and ${countOf(count, 'command waits', 'commands wait')} for it`;
+  });
+
+  const queued = runs.filter(({ state }) => state === 'queued');
+  const reason = queued[0]?.detail;
+  const ofQueue = `${countOf(queued.length, 'command is', 'commands are')} queued. The first: ${reason}`;
+  return briefNotices(reason === undefined ? ofSilence : [...ofSilence, ofQueue]);
 }
 
 function countsByNode(entries: readonly BatchEntry[]): Record<string, number> {
@@ -319,6 +337,7 @@ function compactRun(run: RunReport): JsonDocument {
   const hasChanges = Object.values(changeCounts(run.changes)).some((count) => count > 0);
   // The output of a failure may be cut, and job_output needs the id.
   const needsId = success === false && run.job_id !== null;
+  const waitsFor = run.state === 'queued' || run.away !== undefined ? run.detail : undefined;
 
   return {
     ...(run.notices.length > 0 && { notices: notices.slice(0, COMPACT_NOTICES_MAX) }),
@@ -328,6 +347,7 @@ function compactRun(run: RunReport): JsonDocument {
     stderr: '',
     ...(hasChanges && { changes: briefChanges(run.changes, COMPACT_CHANGES_MAX) }),
     success,
+    ...(waitsFor !== undefined && { detail: brief(waitsFor, COMPACT_DETAIL_CHARS_MAX) }),
     ...(needsId && { job_id: run.job_id }),
   };
 }

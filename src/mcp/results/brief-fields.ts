@@ -1,7 +1,8 @@
 // Shortens the fields that many results have, and that may be of any length: texts, notices,
 // errors, changes and lists.
 import { changeCounts, type RunReport } from '../../client/run-reports.ts';
-import type { Changes, LeftThere } from '../../client/types.ts';
+import type { Changes, LeftThere, NodeAway } from '../../client/types.ts';
+import { awayText } from '../../jobs/rules/node-away-text.ts';
 import { summaryOfChanges } from '../../protocol/sync/changes.ts';
 import { fitText, withToolArgs, jsonChars, type JsonDocument } from './shown-text.ts';
 
@@ -26,6 +27,10 @@ export function briefNotices(notices: readonly string[]): string[] {
   const leftOut = notices.length - texts.length;
   return leftOut > 0 ? [...texts, `${leftOut} more notices`] : texts;
 }
+
+/** A silent node is a notice, since a model reads those first. */
+export const awayNotices = (away: NodeAway | undefined): string[] =>
+  away === undefined ? [] : [awayText(away)];
 
 /** How many entries of each list of changes are shown; `more` counts the others. */
 const LISTED_MAX = 25;

@@ -1,7 +1,14 @@
 // Describes a job for the MCP tools, and names it as an MCP resource.
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import type { JobRecord } from '../../client/types.ts';
-import { brief, briefChanges, briefError, briefNotices, NOTICES_MAX } from './brief-fields.ts';
+import {
+  awayNotices,
+  brief,
+  briefChanges,
+  briefError,
+  briefNotices,
+  NOTICES_MAX,
+} from './brief-fields.ts';
 import { withToolArgs, type JsonDocument, escaped, escapeDeep } from './shown-text.ts';
 import { hasSucceeded, submittedIn } from '../../jobs/rules/run-object.ts';
 import { pickFields, RESULT_FIELDS } from '../../protocol/jobs/result-fields.ts';
@@ -43,13 +50,14 @@ export function jobFacts(record: JobRecord): JsonDocument {
   };
 }
 
-/** @param own notices of the tool itself, which come first */
+/** @param own notices of the tool itself, which come before those of the job */
 export function jobNotices(record: JobRecord, own: readonly string[] = []): string[] {
   // A job such as a server may run for days. Its latest notices matter most, and earlier calls have
   // shown the others.
-  const room = NOTICES_MAX - own.length;
+  const first = [...awayNotices(record.away), ...own];
+  const room = NOTICES_MAX - first.length;
   const ofJob = record.state === 'finished' ? record.notices : record.notices.slice(-room);
-  return briefNotices([...own, ...ofJob]);
+  return briefNotices([...first, ...ofJob]);
 }
 
 export function listedJob(record: JobRecord): JsonDocument {

@@ -20,7 +20,7 @@ import {
   startOfTail,
 } from '../output/output-reading.ts';
 import { searchOutput } from '../output/output-search.ts';
-import { askingForEnd, type ResultTerms, USUAL_TAIL_LINES } from './run-report.ts';
+import { askingForEnd, type ResultTerms, USUAL_TAIL_LINES, WAITS_FOR_NODE } from './run-report.ts';
 import { jsonChars, type JsonDocument, escaped } from './shown-text.ts';
 import { shortSplitFactsOf } from './split-facts.ts';
 import { jobFacts, jobNotices } from './job-facts.ts';
@@ -226,7 +226,8 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
     const hasReadMergedUnfiltered = query.stream === 'merged' && query.search === null;
     const canReadOn = hasReadMergedUnfiltered && record.first_try === undefined;
     const offsetArgument = canReadOn ? `, offset ${offset}` : '';
-    return `It goes on; do not start it again. Call ${call}${offsetArgument}, ${askingForEnd(query.waitS)}.`;
+    const standing = record.away === undefined ? 'It goes on' : WAITS_FOR_NODE;
+    return `${standing}; do not start it again. Call ${call}${offsetArgument}, ${askingForEnd(query.waitS)}.`;
   }
 
   const wasEverStarted = record.attempts > 0;

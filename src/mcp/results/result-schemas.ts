@@ -63,6 +63,8 @@ const TYPES: Partial<Record<ResultType, z.ZodType>> = {
   tools: z.record(text, z.looseObject({ here: text, there: text })),
 };
 
+const detail = text.optional().describe('Of an unfinished job: why it waits, or what it does.');
+
 const runShape = {
   ...mapFields(RESULT_FIELDS, (field) => {
     // All other types are texts.
@@ -74,6 +76,7 @@ const runShape = {
   changes,
   success: z.boolean().nullable(),
   job_id: text.nullable(),
+  detail,
   error: errorShape
     .optional()
     .describe('Why meshwork did not run it, or cannot know how it ended.'),
@@ -126,7 +129,7 @@ const jobShape = {
   job_id: text.nullable(),
   command: text.optional(),
   executed_on: text.nullable().optional(),
-  detail: text.optional().describe('Of an unfinished job: why it waits, or what it does.'),
+  detail,
   queue_position: count.nullable().optional(),
   changes: changes.optional(),
   ports: runShape.ports,
@@ -190,6 +193,7 @@ export const jobListSchema = resultSchema({
       executed_on: text.nullable(),
       return_code: count.nullable(),
       reason: runShape.reason,
+      detail,
     }),
   ),
   jobs_left_out: count,
@@ -210,7 +214,7 @@ const nodeShape = z.looseObject({
   // A daemon of an earlier release does not send these fields.
   jobs_slotless: count.nullish(),
   core_speed: count.nullish(),
-  status: z.enum(['healthy', 'overloaded']),
+  status: z.enum(['healthy', 'overloaded', 'unreachable']),
   capabilities: texts.optional(),
   labels: z.record(text, text).optional(),
   addresses: texts.optional(),

@@ -15,6 +15,7 @@ import {
   type JsonDocument,
 } from './shown-text.ts';
 import {
+  awayNotices,
   brief,
   briefChanges,
   briefError,
@@ -80,6 +81,7 @@ export function boundedRun(run: RunReport): RunReport {
     cwd: run.cwd === null ? null : brief(run.cwd, PATH_CHARS_MAX),
     tools: escapeDeep(Object.fromEntries(Object.entries(run.tools).slice(0, TOOLS_MAX))),
     route: brief(withToolArgs(run.route), LINE_CHARS_MAX),
+    ...(run.detail !== undefined && { detail: brief(run.detail, LINE_CHARS_MAX) }),
     changes: briefChanges(run.changes),
     ...briefError(error && { ...error, message: withToolArgs(error.message) }, ERROR_CHARS_MAX),
   };
@@ -90,7 +92,8 @@ export function boundedRun(run: RunReport): RunReport {
  */
 export function runDocument(outcome: JobOutcome, terms: ResultTerms): JsonDocument {
   const { charsMax, waitS, shorten = (whole) => whole } = terms;
-  const run = boundedRun(outcome.run);
+  const { away, notices } = outcome.run;
+  const run = boundedRun({ ...outcome.run, notices: [...awayNotices(away), ...notices] });
   const next = nextStep(outcome.run, waitS);
   const bare = next === null ? run : { ...run, next };
 
@@ -140,10 +143,14 @@ function sharesOf({ stdout, stderr }: JobOutcome, charsLeft: number) {
 }
 
 /** Says how to follow a job that goes on; null if it has ended. */
-function nextStep({ job_id, state }: RunReport, waitS: number): string | null {
+function nextStep({ job_id, state, away }: RunReport, waitS: number): string | null {
   if (state === 'finished' || job_id === null) return null;
-  return `The command goes on; do not start it again. Call job_output with job_id "${job_id}", ${askingForEnd(waitS)}.`;
+  const standing = away === undefined ? 'The command goes on' : WAITS_FOR_NODE;
+  return `${standing}; do not start it again. Call job_output with job_id "${job_id}", ${askingForEnd(waitS)}.`;
 }
+
+/** Nobody knows whether a command goes on while its node is silent. */
+export const WAITS_FOR_NODE = 'The job waits for its node, and job_cancel ends that wait';
 
 /** The last lines of a failed build or suite mostly name the cause. `grep` finds it otherwise. */
 export const USUAL_TAIL_LINES = 60;

@@ -49,6 +49,7 @@ const OMITTED_FOR_MODELS: Omissions = {
   route: (route, run) =>
     sentenceOf(String(route)) === NAMED ||
     (run['success'] === true && isShortTime(run['duration_ms'])),
+  detail: (detail, { notices }) => Array.isArray(notices) && notices.includes(detail),
   stream: (stream) => stream === 'merged',
 };
 

@@ -5,6 +5,7 @@ import type { JobRecord } from '../../client/types.ts';
 import { endJob } from '../../client/batch/halt.ts';
 import { withoutSubagent } from '../../client/job-spec.ts';
 import { CONTEXT_LINES_MAX, patternOf, USUAL_CONTEXT_LINES } from '../../client/log-search.ts';
+import { hasPendingChanges } from '../../jobs/rules/node-away-text.ts';
 import type { DaemonApi, DaemonSettings } from '../daemon-connection.ts';
 import { outputDocument, outputErrorResult, type OutputQuery } from '../results/job-output.ts';
 import { jobListSchema, jobOutputSchema, jobSchema } from '../results/result-schemas.ts';
@@ -188,9 +189,21 @@ async function cancelJob(api: DaemonApi, job: string, isRepeat: boolean): Promis
 }
 
 function cancelNotices(record: JobRecord): string[] {
-  if (record.state !== 'finished')
+  const { state, reason, away } = record;
+  const node = record.executed_on ?? 'its node';
+  const isSilent = away !== undefined && away.restarting !== true;
+  const mayStillRun = isSilent && away.fate !== 'changes_wait';
+  if (mayStillRun || reason === 'unknown')
+    return [
+      `${node} is silent, so the command may still run there. It is ended when ${node} is back`,
+    ];
+  if (state !== 'finished')
     return ['its end was asked for and is not confirmed yet: see job_output'];
-  return record.reason === 'cancelled' ? [] : ['it ended by itself before it could be cancelled'];
+
+  // The error of such a job says what has happened.
+  const isExplained = reason === 'lost' || hasPendingChanges(record);
+  if (reason === 'cancelled' || isExplained) return [];
+  return ['it ended by itself before it could be cancelled'];
 }
 
 export const jobList = defineTool({

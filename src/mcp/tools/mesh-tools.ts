@@ -1,5 +1,6 @@
 // The MCP tools that describe the mesh: `cluster_status` and `explain_route`.
 import type { ExplainReport, NodeReport, StatusReport } from '../../client/types.ts';
+import { REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
 import { withCdAsCwd } from './cd-as-cwd.ts';
 import { allowedCommand, requestedJob, shellLineOf } from './requested-job.ts';
 import { bashArguments, noArguments } from './run-arguments.ts';
@@ -88,7 +89,9 @@ export function statusDocument(report: StatusReport, charsMax: number): JsonDocu
   const document = (shownNodes: readonly Partial<NodeReport>[]): JsonDocument => ({
     ...rest,
     notices: briefNotices(notices),
-    nodes: shownNodes.map(escapeDeep),
+    nodes: shownNodes.map((node) =>
+      escapeDeep(node.reachable === true ? node : asUnreachable(node)),
+    ),
     ...leftOut('nodes_left_out', nodes.length - shownNodes.length),
     nearby: nearby.slice(0, NEARBY_MAX).map(({ address }) => escapeDeep({ address })),
     ...leftOut('nearby_left_out', nearby.length - NEARBY_MAX),
@@ -107,6 +110,12 @@ export function statusDocument(report: StatusReport, charsMax: number): JsonDocu
     .toSorted((a, b) => rank(a) - rank(b))
     .map((node) => without(node, ['capabilities', 'labels', 'addresses']));
   return asManyAsFit(short, charsMax, document);
+}
+
+/** The daemon keeps a node's last load and status, which a model would take for the present ones. */
+function asUnreachable(node: Partial<NodeReport>): JsonDocument {
+  const noLoad = Object.fromEntries(REPORTED_LOAD_NAMES.map((name) => [name, null]));
+  return { ...node, ...noLoad, status: 'unreachable' };
 }
 
 /**

@@ -269,6 +269,14 @@ const status = (count: number): StatusReport => ({
 });
 
 describe('cluster_status', () => {
+  it('cluster_status shows a node that is off as unreachable, without a load', () => {
+    const nodes = [node(0), node(1, { state: 'dead', reachable: false, status: 'overloaded' })];
+    expect(statusDocument({ ...status(2), nodes }, RESULT_CHARS_MAX)['nodes']).toMatchObject([
+      { status: 'healthy', cpu_percent: 1 },
+      { status: 'unreachable', cpu_percent: null, jobs_running: null, cores: 8 },
+    ]);
+  });
+
   it('cluster_status leaves out the names of machines that are not joined', () => {
     const document = statusDocument(status(2), RESULT_CHARS_MAX);
     expect(document['nearby']).toEqual([{ address: '192.0.2.9:1' }]);

@@ -1,0 +1,85 @@
+import { expect, it } from 'vitest';
+import type { JobRecord, NodeAway, RunObject } from '../../../src/client/types.ts';
+import { awayText } from '../../../src/jobs/rules/node-away-text.ts';
+import { formForModels } from '../../../src/mcp/results/short-forms.ts';
+import { jobCancel, jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
+import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
+import { FakeDaemon, logOf, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
+
+const QUEUED = { state: 'queued', detail: 'waits for a slot on tower' } as const;
+const away: NodeAway = { node: 'tower', fate: 'unknown', in_ms: 30_000, silent_ms: 12_000 };
+const SILENT = { away, detail: awayText(away) };
+const SILENCE = expect.stringMatching(/^tower .*silent for 12 s/);
+
+const answering = (run: Partial<RunObject>) =>
+  of(new FakeDaemon(() => Promise.resolve({ ...RUNNING, ...run })));
+
+function knowing(fields: Partial<JobRecord>) {
+  const record = recordOf(fields);
+  const daemon = new FakeDaemon(undefined, {
+    job: () => record,
+    wait: () => record,
+    jobs: () => ({ notices: [], jobs: [record], more: 0 }),
+    cancel: () => ({ cancelled: true, job: record.job }),
+  });
+  daemon.onLogs = logOf(Buffer.alloc(0), { ended: false });
+  return of(daemon);
+}
+
+const batchOf = (count: number) => ({
+  commands: Array.from({ length: count }, () => 'make'),
+  background: true,
+});
+
+it('the result of a queued job has its reason, in the full and the short form', async () => {
+  const { document } = await clusterBash(answering(QUEUED)).run({ command: 'make' }, quiet());
+  expect([document, formForModels(document)]).toMatchObject([QUEUED, QUEUED]);
+});
+
+it.each([2, 60])(
+  'the entries of a batch of %i queued commands have their reason',
+  async (count) => {
+    const { document } = await parallelExecute(answering(QUEUED)).run(batchOf(count), quiet());
+    expect(document['results']).toMatchObject(Array.from({ length: count }, () => QUEUED));
+  },
+);
+
+it('a batch that is too large for reasons in its entries has one in a notice', async () => {
+  const { document } = await parallelExecute(answering(QUEUED)).run(batchOf(400), quiet());
+  expect(document['notices']).toContain(`400 commands are queued. The first: ${QUEUED.detail}`);
+});
+
+it('a result names a silent node once, and does not claim that the command goes on', async () => {
+  const { document } = await clusterBash(answering(SILENT)).run({ command: 'make' }, quiet());
+  const short = formForModels(document);
+  expect(short).toMatchObject({ notices: [SILENCE], next: expect.not.stringContaining('goes on') });
+  expect(short).not.toHaveProperty('detail');
+});
+
+it('a batch has one notice for a silent node', async () => {
+  const { document } = await parallelExecute(answering(SILENT)).run(batchOf(3), quiet());
+  expect(document['notices']).toEqual([SILENCE]);
+});
+
+it('job_output names a silent node in its first notice', async () => {
+  const { document } = await jobOutput(knowing(SILENT)).run({ job_id: 'J' }, quiet());
+  expect(document).toMatchObject({
+    notices: [SILENCE],
+    next: expect.not.stringContaining('goes on'),
+  });
+});
+
+it('job_list names a silent node', async () => {
+  const { document } = await jobList(knowing(SILENT)).run({}, quiet());
+  expect(document['jobs']).toMatchObject([{ detail: SILENCE }]);
+});
+
+it.each([
+  { what: 'is still open', record: SILENT },
+  { what: 'is given up', record: { state: 'finished', reason: 'unknown' } as const },
+])('job_cancel says that a job on a silent node may still run if it $what', async ({ record }) => {
+  const { document } = await jobCancel(knowing(record)).run({ job_id: 'J' }, quiet());
+  expect(document['notices']).toContain(
+    'tower is silent, so the command may still run there. It is ended when tower is back',
+  );
+});
