@@ -81,6 +81,7 @@ async function jobWithLastOutput(api: DaemonApi, name: string): Promise<JsonDocu
     stream: 'merged',
     offset: Math.max(0, record.stdout_bytes + record.stderr_bytes - TAIL_BYTES_MAX),
     bytesMax: TAIL_BYTES_MAX,
+    isForModel: false,
     waitMs: 0,
     signal: new AbortController().signal,
   });

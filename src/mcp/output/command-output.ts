@@ -21,9 +21,13 @@ export class CommandOutput implements JobOutput {
   #doing = 'submitted';
   #outOfReach: { readonly away: NodeAway; readonly sinceMs: number } | null = null;
 
-  constructor(keptBytesMax: number, openFile: (name: string) => OutputFile | null) {
+  constructor(
+    keptBytesMax: number,
+    openFile: (name: string) => OutputFile | null,
+    isForModel = false,
+  ) {
     const captureOf = (stream: 'stdout' | 'stderr'): OutputCapture =>
-      new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`));
+      new OutputCapture(keptBytesMax, () => openFile(`${this.job ?? 'job'}.${stream}`), isForModel);
     this.#stdout = new CountingOutput(() => captureOf('stdout'));
     this.#stderr = new CountingOutput(() => captureOf('stderr'));
     this.#lastWritten = this.#stdout;

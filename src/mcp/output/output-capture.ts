@@ -2,10 +2,17 @@ import { HeadAndTail, KIB, messageOf } from '../../util/index.ts';
 import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import { bytesOfText, escaped, textCharsUpTo, decode } from '../results/shown-text.ts';
 import type { OutputFile } from './output-files.ts';
+import { type OutputFilter, outputFilter } from './output-filter.ts';
 
 /** How much of one output stream stays in memory: a little more than one result can show. */
 export const KEPT_BYTES_MAX = 64 * KIB;
 const LAST_LINE_BYTES_MAX = 512;
+
+/** `tail` is null if `head` is all of the text. */
+interface KeptText {
+  readonly head: string;
+  readonly tail: string | null;
+}
 
 /**
  * Captures one output stream: its beginning and end stay in memory, and a long one may also go to a
@@ -18,6 +25,9 @@ export class OutputCapture {
    */
   fileError: string | null = null;
   readonly #kept: HeadAndTail;
+  /** What a result shows of the output. Without a filter, this is `#kept` itself. */
+  readonly #shown: HeadAndTail;
+  readonly #filter: OutputFilter;
   readonly #keptBytesMax: number;
   readonly #openFile: () => OutputFile | null;
   #file: OutputFile | null = null;
@@ -27,9 +37,13 @@ export class OutputCapture {
   #lastBytes: Uint8Array = new Uint8Array(0);
 
   /** `openFile` returns null if this stream gets no file. */
-  constructor(keptBytesMax: number, openFile: () => OutputFile | null) {
+  constructor(keptBytesMax: number, openFile: () => OutputFile | null, isForModel = false) {
     this.#keptBytesMax = keptBytesMax;
-    this.#kept = new HeadAndTail(Math.floor(keptBytesMax / 2), Math.ceil(keptBytesMax / 2));
+    const newKept = (): HeadAndTail =>
+      new HeadAndTail(Math.floor(keptBytesMax / 2), Math.ceil(keptBytesMax / 2));
+    this.#kept = newKept();
+    this.#shown = isForModel ? newKept() : this.#kept;
+    this.#filter = outputFilter(isForModel, keptBytesMax);
     this.#openFile = openFile;
   }
 
@@ -44,22 +58,26 @@ export class OutputCapture {
       this.#write(bytes);
     }
     this.#kept.push(bytes);
+    if (this.#shown !== this.#kept) this.#shown.push(this.#filter.take(bytes));
 
     const before = bytes.byteLength < LAST_LINE_BYTES_MAX ? [this.#lastBytes] : [];
     this.#lastBytes = Buffer.concat([...before, bytes]).subarray(-LAST_LINE_BYTES_MAX);
   }
 
-  /** The output as text. `tail` is null if `head` is all of it. */
-  text(): { readonly head: string; readonly tail: string | null } {
-    const { head, tail } = this.#kept.kept();
-    if (this.#kept.droppedBytes === 0) return { head: decode(head, true), tail: null };
-    // The cut may split a character; its parts are left out.
-    return { head: decode(head, false), tail: decode(withoutPartialStart(tail), true) };
+  /** The output as a result shows it. An unfinished line counts as finished from then on. */
+  text(): KeptText {
+    this.#shown.push(this.#filter.flush());
+    return textOf(this.#shown);
   }
 
-  /** The offset in bytes after the first `chars` UTF-16 units of `text().head`. */
+  /** The output as the command has written it. */
+  rawText(): KeptText {
+    return textOf(this.#kept);
+  }
+
+  /** The offset in the raw output after the first `chars` UTF-16 units of `text().head`. */
   offsetAt(chars: number): number {
-    return bytesOfText(this.#kept.kept().head, chars);
+    return this.#filter.rawBytesOf(bytesOfText(this.#shown.kept().head, chars));
   }
 
   /**
@@ -129,6 +147,13 @@ export class OutputCapture {
       this.fileError = messageOf(error);
     }
   }
+}
+
+function textOf(kept: HeadAndTail): KeptText {
+  const { head, tail } = kept.kept();
+  if (kept.droppedBytes === 0) return { head: decode(head, true), tail: null };
+  // The cut may split a character; its parts are left out.
+  return { head: decode(head, false), tail: decode(withoutPartialStart(tail), true) };
 }
 
 const CONTINUATION_BYTES_MAX = 3;

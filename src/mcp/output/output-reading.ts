@@ -1,10 +1,18 @@
 // Reads a piece of a job's output for a tool's result, and waits for some if there is none yet.
+import { MIB, NEWLINE } from '../../util/index.ts';
 import { offsetOfTail } from '../../client/log-tail.ts';
 import type { Gap, LogsIo } from '../../client/logs.ts';
 import type { LogStream } from '../../client/types.ts';
 import { pause } from '../../platform/pause.ts';
 import type { DaemonApi } from '../daemon-connection.ts';
-import { bytesOfText, prefixWithin, suffixWithin, textSlice } from '../results/shown-text.ts';
+import {
+  bytesOfText,
+  decode,
+  prefixWithin,
+  suffixWithin,
+  textSlice,
+} from '../results/shown-text.ts';
+import { type OutputFilter, outputFilter } from './output-filter.ts';
 
 /**
  * After the first new bytes, waits this long for more: otherwise a build would need a call for each
@@ -14,12 +22,16 @@ const GATHER_MS = 1000;
 /** A job that waits for a slot has no output to follow, so it is checked at this interval. */
 export const RECHECK_MS = 1000;
 const CHARACTER_BYTES_MAX = 4;
+/** How far back the last lines are looked for if redraws are left out: hours of a progress bar. */
+const REDRAWN_TAIL_BYTES_MAX = 16 * MIB;
 
 export interface ReadQuery {
   readonly job: string;
   readonly stream: LogStream;
   readonly offset: number;
   readonly bytesMax: number;
+  /** Redraws and colours are left out, and don't count for `bytesMax`. Offsets still count them. */
+  readonly isForModel: boolean;
   readonly waitMs: number;
   readonly signal: AbortSignal;
 }
@@ -103,10 +115,15 @@ export async function startOfTail(
 }
 
 export async function readTail(api: DaemonApi, query: ReadQuery, lines: number): Promise<Reading> {
-  const offset = await startOfTail(api, query, lines, query.bytesMax);
-  const reading = await readOutput(api, { ...query, offset });
+  const bytesMax = query.isForModel ? REDRAWN_TAIL_BYTES_MAX : query.bytesMax;
+  const offset = await startOfTail(api, query, lines, bytesMax);
+  let reading = await readOutput(api, { ...query, offset, bytesMax });
+  // So far back, the log may lack a part, and a read ends there.
+  while (query.isForModel && reading.behindGap !== null)
+    reading = await readOutput(api, { ...query, offset: reading.behindGap, bytesMax });
+
   const { job, hasEnded } = reading;
-  return { job, hasEnded, piece: (charsMax) => reading.lastPiece(charsMax) };
+  return { job, hasEnded, piece: (charsMax) => reading.lastPiece(charsMax, query.bytesMax) };
 }
 
 /**
@@ -130,7 +147,7 @@ async function readOnce(
       reading.take(bytes);
       // Reads up to one character beyond the limit, to see where the last character that is shown
       // ends.
-      if (reading.takenBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+      if (reading.shownBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
     onAttempt: (attempt) => {
@@ -154,6 +171,8 @@ async function readOnce(
 class OutputRead implements Reading {
   offset: number;
   takenBytes = 0;
+  /** How many bytes the filter has left of those. */
+  shownBytes = 0;
   readonly gaps: Gap[] = [];
   runAgain: number | null = null;
   /** The job's whole id. It and the next two fields are known only after the read. */
@@ -161,13 +180,19 @@ class OutputRead implements Reading {
   hasEnded = false;
   attempt = 1;
   readonly #bytesMax: number;
+  readonly #filter: OutputFilter;
   readonly #chunks: Uint8Array[] = [];
   /** Where the output goes on after a gap. Bytes from there on are not taken. */
   #behindGap: number | null = null;
 
-  constructor({ offset, bytesMax }: ReadQuery) {
+  constructor({ offset, bytesMax, isForModel }: ReadQuery) {
     this.offset = offset;
     this.#bytesMax = bytesMax;
+    this.#filter = outputFilter(isForModel);
+  }
+
+  get behindGap(): number | null {
+    return this.#behindGap;
   }
 
   get hasUpdate(): boolean {
@@ -176,8 +201,10 @@ class OutputRead implements Reading {
 
   take(bytes: Uint8Array): void {
     if (this.#behindGap !== null || this.runAgain !== null) return;
-    this.#chunks.push(bytes.slice());
+    const shown = this.#filter.take(bytes);
+    this.#chunks.push(shown.slice());
     this.takenBytes += bytes.byteLength;
+    this.shownBytes += shown.byteLength;
   }
 
   /** Notes that bytes are missing. If they are the first ones, `offset` moves behind them. */
@@ -193,6 +220,7 @@ class OutputRead implements Reading {
     readonly ended: boolean;
     readonly attempt: number;
   }): void {
+    this.#chunks.push(this.#filter.flush());
     this.job = answer.job;
     this.hasEnded = answer.ended && this.runAgain === null;
     this.attempt = answer.attempt;
@@ -209,13 +237,14 @@ class OutputRead implements Reading {
 
     const isWhole = shownBytes === all.byteLength;
     const { job, attempt, hasEnded, offset, gaps } = this;
+    const rawEnd = offset + this.#filter.rawBytesOf(shownBytes);
     return {
       job,
       attempt,
       hasEnded,
       offset,
       text,
-      nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : offset + shownBytes,
+      nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : rawEnd,
       isEnd: isWhole && this.#behindGap === null && hasEnded,
       isCut: !isWhole,
       gaps,
@@ -224,11 +253,24 @@ class OutputRead implements Reading {
   }
 
   /** The end that fits. */
-  lastPiece(charsMax: number): Piece {
+  lastPiece(charsMax: number, bytesMax: number): Piece {
     const whole = this.piece(Infinity);
+    const all = Buffer.concat(this.#chunks);
+    const wholeBytes = whole.isCut ? all.subarray(0, bytesOfText(all, whole.text.length)) : all;
+    const from = startOfLastLines(wholeBytes, bytesMax);
+    const lastLines = from === 0 ? whole.text : decode(wholeBytes.subarray(from), true);
+
     // A read that began within a character has the rest of it as invalid bytes.
-    const text = suffixWithin(whole.text.replace(/^\uFFFD{1,3}/, ''), charsMax);
-    const skippedBytes = bytesOfText(Buffer.concat(this.#chunks), whole.text.length - text.length);
-    return { ...whole, offset: whole.offset + skippedBytes, text };
+    const text = suffixWithin(lastLines.replace(/^\uFFFD{1,3}/, ''), charsMax);
+    const skippedBytes = from + bytesOfText(all.subarray(from), lastLines.length - text.length);
+    return { ...whole, offset: whole.offset + this.#filter.rawBytesOf(skippedBytes), text };
   }
+}
+
+/** Where the whole lines within the last `bytesMax` begin, or else that end of the last line. */
+function startOfLastLines(bytes: Uint8Array, bytesMax: number): number {
+  const lowest = bytes.byteLength - bytesMax;
+  if (lowest <= 0) return 0;
+  const newlineAt = bytes.subarray(0, -1).indexOf(NEWLINE, lowest);
+  return newlineAt < 0 ? lowest : newlineAt + 1;
 }

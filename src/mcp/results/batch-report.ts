@@ -295,7 +295,7 @@ function saveResults(entries: readonly BatchEntry[], openFile: () => OutputFile)
  */
 function wholeEntry({ index, command, outcome }: BatchEntry): JsonDocument {
   const whole = (stream: 'stdout' | 'stderr'): Record<string, string> => {
-    const { head, tail } = outcome[stream].text();
+    const { head, tail } = outcome[stream].rawText();
     if (tail === null) return { [stream]: head };
 
     const file = outcome.run.state === 'finished' ? outcome[stream].saveToFile() : null;

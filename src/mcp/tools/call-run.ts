@@ -197,7 +197,12 @@ class CallRun {
       return this.#call.files.create(name, daemon.settings.output_max_bytes);
     };
 
-    this.#latestOutput = new CommandOutput(Math.min(KEPT_BYTES_MAX, shareBytes), openFile);
+    const keptBytesMax = Math.min(KEPT_BYTES_MAX, shareBytes);
+    this.#latestOutput = new CommandOutput(
+      keptBytesMax,
+      openFile,
+      this.#call.client.showsResultsToModel,
+    );
     return this.#latestOutput;
   }
 

@@ -123,6 +123,7 @@ function outputQueryOf(
     search,
     bytesMax: args.max_bytes,
     charsMax: client.resultCharsMax,
+    isForModel: client.showsResultsToModel,
     isUntilEnd,
     waitMs,
     waitS: usualS,
