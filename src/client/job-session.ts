@@ -26,6 +26,16 @@ import { InputFeed, OutputReader, type OutputHandler } from './streams.ts';
 /** How many daemons in a row may turn a job away because they are being restarted. */
 const RESTARTS_MAX = 8;
 
+/** A job's state as the daemon reports it, or as its session does while the daemon is away. */
+export type StateEvent = Extract<JobEvent, { kind: 'state' }> & {
+  /**
+   * Present if the event says that the daemon is away. It resolves when the wait is over: with
+   * false if the daemon has not come back, or if the job was cancelled.
+   */
+  readonly isDaemonBack?: Promise<boolean>;
+};
+export type SessionEvent = Extract<JobEvent, { kind: 'accepted' }> | StateEvent;
+
 /**
  * The input and the output handlers of a job. Each byte is delivered once, even if the daemon
  * restarts.
@@ -36,7 +46,7 @@ export interface JobIo {
   readonly onStderr: OutputHandler;
   /** Variables that are added to this process's environment for this job alone. */
   readonly variables?: Readonly<Record<string, string>>;
-  readonly onEvent?: (event: JobEvent) => void;
+  readonly onEvent?: (event: SessionEvent) => void;
   readonly onGroupEvent?: (event: GroupEvent) => void;
 }
 
@@ -328,8 +338,6 @@ export class JobSession {
       throw new MeshError('lost', `${text}; ${remedy}`, cause);
     }
 
-    const detail = "this machine's daemon went away; waiting for it to come back";
-    this.#io.onEvent?.({ kind: 'state', state: 'running', node: null, detail });
     const next = await this.#nextDaemonOrNull(this.#link.reconnect());
     if (next !== null) return next;
 
@@ -341,11 +349,24 @@ export class JobSession {
     throw new MeshError('lost', text, cause);
   }
 
-  /** @returns null if the job is cancelled first, or if the daemon does not come back */
+  /**
+   * Tells the job's caller that the daemon is away, and waits for the next one.
+   * @returns null if the job is cancelled first, or if the daemon does not come back
+   */
   #nextDaemonOrNull(coming: Promise<ApiConnection>): Promise<ApiConnection | null> {
     const { signal } = this.#cancelled;
     const cancelled = signal.aborted ? null : once(signal, 'abort').then(() => null);
-    return Promise.race([coming, cancelled]).catch(nullOn('lost'));
+    const next = Promise.race([coming, cancelled]).catch(nullOn('lost'));
+
+    this.#io.onEvent?.({
+      kind: 'state',
+      state: this.#id === null ? 'queued' : 'running',
+      node: null,
+      detail: "this machine's daemon went away; waiting for it to come back",
+      // The caller gets any error through `next`.
+      isDaemonBack: next.then(Boolean, () => false),
+    });
+    return next;
   }
 
   #tryToCancel(job: JobId): void {

@@ -2,6 +2,7 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest';
 import { CLI, isAlive, PATIENT, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
 import { until } from '../fixtures/until.ts';
 import { TypedLine } from '../fixtures/same-line.ts';
 import { someOf } from '../fixtures/soak.ts';
@@ -155,4 +156,22 @@ it('with a full spool, later items that hold all slots let the first one run', a
     bytes: 2 * bytes + '1\n2\n3\n'.length,
     text: '1\n2\n3\n',
   });
+});
+
+it.each(['map', 'wait'])('`%s` at a terminal names the lock that it waits for', async (command) => {
+  const cwd = project();
+  const inBackground = async (line: string): Promise<string> => {
+    const words = ['run', '--background', '--local', '--lock', 'gate', '--', line];
+    return (await desk().must(words, { cwd })).trim();
+  };
+  const jobs = [await inBackground('sleep 600')];
+  try {
+    if (command === 'wait') jobs.unshift(await inBackground('sleep 601'));
+    const args =
+      command === 'wait' ? jobs.slice(0, 1) : ['--local', '--lock', 'gate', 'echo', ':::', '1'];
+    const { shown } = await atTerminal(desk(), [command, ...args], [['gate', '\u0003']], { cwd });
+    expect(shown).toMatch(/waits for .*gate/);
+  } finally {
+    for (const job of jobs) await desk().must(['cancel', job]);
+  }
 });

@@ -21,8 +21,8 @@ import {
   printLine,
   terminalColumns,
 } from '../output/print.ts';
-import { withLiveNotices } from '../run/live-notices.ts';
 import { reportEnd } from '../run/run-report.ts';
+import { withWaitReasons } from './wait-reasons.ts';
 import { jobsView, stateText } from './jobs-view.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 
@@ -85,7 +85,7 @@ async function jobsOn(api: ApiClient, nodeName: string, all: boolean): Promise<J
 export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
   return withApi(connect, async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
-    const record = await (json ? ended : withLiveNotices(api, job, ended, 'reach'));
+    const record = await (json ? ended : withWaitReasons(api, job, ended));
     const result = runObjectOf(record);
 
     if (json) printJson(shownRun(await withLogs(api, result)));

@@ -76,7 +76,7 @@ function printerFor(
 
 /** Prints what happens to the job while `waited` lasts. */
 const withNotices = <T>(api: ApiClient, job: string, waited: Promise<T>, json: boolean) =>
-  withLiveNotices(api, job, waited, json ? 'notices' : undefined);
+  withLiveNotices(api, job, waited, json ? { only: 'notices' } : {});
 
 /**
  * The job's record if it is a first try whose stdout may not be shown yet; else null. With

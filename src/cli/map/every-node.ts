@@ -19,6 +19,7 @@ import { printDimError, printError, printJson, printLine, writeTo } from '../out
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal } from '../run/exit-code.ts';
+import { BatchWaitLine } from './batch-wait-line.ts';
 import { SpooledJob, Spool } from './spool.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
@@ -186,12 +187,14 @@ function endOf(run: RunReport): string {
 async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   const spool = new Spool();
   const linkReporter = new LinkReporter(printDimError);
+  const waitLine = new BatchWaitLine(() => batch.unfinished, process.stderr, printError);
   const runs: NodeRun[] = [];
   let endedBy: string | null = null;
 
   // SIGPIPE means that the reader of the output has gone, as in `run --on all … | head`.
   const end = (signal: StopSignal | 'SIGPIPE'): void => {
     endedBy ??= signal;
+    waitLine.onSignal(signal);
     batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   };
 
@@ -212,7 +215,11 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
   });
 
   onSignal(end);
-  await batch.run().finally(() => spool.close());
+  if (!json) waitLine.showReasons();
+  await batch.run().finally(() => {
+    waitLine.close();
+    spool.close();
+  });
   return {
     exitCode: endedBy === null ? Math.max(...runs.map(exitCodeOf)) : signalExitCode(endedBy),
     runs,

@@ -16,6 +16,7 @@ import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
+import { BatchWaitLine } from './batch-wait-line.ts';
 import { MapNotices } from './map-notices.ts';
 
 export const PARALLEL_MAX = 1024;
@@ -57,6 +58,7 @@ export class MapBatch {
   readonly #batch: Batch<Argument, SpooledJob>;
   readonly #notices = new MapNotices();
   readonly #linkReporter = new LinkReporter(printDimError);
+  readonly #waitLine = new BatchWaitLine(() => this.#batch.unfinished, process.stderr, printError);
   #hasStarted = false;
   #hasNoArguments = true;
   /** How many jobs were cancelled before they began. */
@@ -105,11 +107,14 @@ export class MapBatch {
       // need their slots.
       if (this.#spool.mustOverflow()) this.#spool.wake();
     }, PROGRESS_MS);
+    // A terminal has only one line of progress, and `--bar` takes it.
+    if (this.#plan.bar === null && !this.#plan.json) this.#waitLine.showReasons();
 
     try {
       await this.#batch.run();
     } finally {
       clearInterval(timer);
+      this.#waitLine.close();
       this.#showProgress({ isLast: true });
       this.#spool.close();
       this.#notices.printRepeats();
@@ -132,6 +137,7 @@ export class MapBatch {
    */
   end(signal: StopSignal | 'SIGPIPE'): void {
     this.#signal ??= signal;
+    this.#waitLine.onSignal(signal);
     this.#batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   }
 
@@ -181,6 +187,7 @@ export class MapBatch {
     { item, output, startedMs, hasBegun }: BatchJob<Argument, SpooledJob>,
     run: RunReport,
   ): void {
+    this.#waitLine.onJobEnd();
     this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();

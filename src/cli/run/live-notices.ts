@@ -5,8 +5,10 @@ import { printDimError, printError, writeTo } from '../output/print.ts';
 import type { OutStream } from '../output/screen.ts';
 import { pause } from '../../platform/pause.ts';
 import { awayAfter, awayText, backText } from '../../jobs/rules/node-away-text.ts';
-import type { ApiClient, NodeAway, JobEvent, JobRecord } from '../../client/types.ts';
+import type { ApiClient, NodeAway, JobRecord } from '../../client/types.ts';
+import type { SessionEvent } from '../../client/job-session.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
+import { DaemonAwayReporter } from './daemon-away.ts';
 
 /**
  * The most notices that wait to be printed, and the most that are remembered as shown. The oldest
@@ -82,11 +84,13 @@ function isSameNews(earlier: Loss, away: NodeAway, fateAtMs: number): boolean {
 
 /**
  * Says on stderr that a job's node is out of reach and what follows from that, and that it is back.
+ * It does the same for this machine's daemon.
  */
 export class LinkReporter {
   readonly #losses = new Map<string, Loss>();
   readonly #print: (line: string) => void;
   readonly #delayMs: number;
+  readonly #daemon: DaemonAwayReporter;
 
   constructor(
     print = (line: string): void => showNotice(line, printDimError),
@@ -94,11 +98,13 @@ export class LinkReporter {
   ) {
     this.#print = print;
     this.#delayMs = isTerminal ? 0 : NO_TTY_DELAY_MS;
+    this.#daemon = new DaemonAwayReporter(print, isTerminal);
   }
 
-  onEvent(event: JobEvent): void {
-    if (event.kind === 'state' && event.away !== undefined && event.node !== null)
-      this.note(event.node, event.away);
+  onEvent(event: SessionEvent): void {
+    if (event.kind !== 'state') return;
+    if (event.isDaemonBack !== undefined) void this.#daemon.report(event.isDaemonBack);
+    if (event.away !== undefined && event.node !== null) this.note(event.node, event.away);
   }
 
   /**
@@ -147,26 +153,36 @@ export class LinkReporter {
   }
 }
 
+interface Watch {
+  /** Limits the reports to one of the two kinds. */
+  readonly only?: 'reach' | 'notices';
+  /** Gets each question to the daemon as it is asked. The answer is null if there is none. */
+  readonly onAsked?: (answer: Promise<JobRecord | null>) => void;
+  /** Gets each record of the unfinished job. */
+  readonly onRecord?: (record: JobRecord) => void;
+}
+
 /**
  * Reports a job's notices, and when its node goes out of reach or comes back, until `awaited` has
  * settled. It polls the daemon, for commands that get no events of the job.
- * @param only limits the reports to one of the two kinds
  */
 export async function withLiveNotices<T>(
   api: ApiClient,
   job: string,
   awaited: Promise<T>,
-  only?: 'reach' | 'notices',
+  { only, onAsked, onRecord }: Watch = {},
 ): Promise<T> {
   const links = new LinkReporter();
-  const show = ({ executed_on: node, away, notices }: JobRecord): void => {
+  const show = (record: JobRecord): void => {
+    const { executed_on: node, away, notices } = record;
+    onRecord?.(record);
     if (only !== 'notices' && node !== null) links.note(node, away ?? null);
     if (only === 'reach') return;
     for (const notice of notices) if (!wasShown(notice)) showNotice(notice);
   };
 
   const stop = new AbortController();
-  const polling = pollUntilFinished(api, job, stop.signal, show);
+  const polling = pollUntilFinished(api, job, stop.signal, show, onAsked);
   try {
     return await Promise.race([awaited, polling.then(() => awaited)]);
   } finally {
@@ -180,6 +196,7 @@ async function pollUntilFinished(
   jobAsGiven: string,
   signal: AbortSignal,
   onRecord: (record: JobRecord) => void,
+  onAsked: Watch['onAsked'],
 ): Promise<void> {
   let job = jobAsGiven;
   for (;;) {
@@ -187,7 +204,9 @@ async function pollUntilFinished(
     if (signal.aborted) return;
 
     // The caller's own request gets the same error, and reports it if it lasts.
-    const record = await api.call('job', { job }).catch(nullIfRefused);
+    const answer = api.call('job', { job }).catch(nullIfRefused);
+    onAsked?.(answer);
+    const record = await answer;
     if (record === null) continue;
     if (signal.aborted || record.state === 'finished') return;
 

@@ -1,6 +1,7 @@
 // Tells the user why a job does not run yet.
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
-import type { JobEvent } from '../../client/types.ts';
+import type { SessionEvent, StateEvent } from '../../client/job-session.ts';
+import { DaemonAwayReporter } from './daemon-away.ts';
 import { LinkReporter, showNotice, wasShown } from './live-notices.ts';
 import { hideProgress } from '../output/screen.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
@@ -33,8 +34,9 @@ export class WaitLine {
    * Shows what the job waits for, if that takes longer than a moment, and removes the line once it
    * runs.
    */
-  onEvent(event: JobEvent): void {
+  onEvent(event: SessionEvent): void {
     if (event.kind !== 'state') return;
+    if (event.isDaemonBack !== undefined) return this.#onDaemonAway(event);
     // `away` is set when the node goes out of reach, and null when it is back. Nothing is
     // transferred meanwhile.
     if (event.away != null) this.clear();
@@ -47,11 +49,12 @@ export class WaitLine {
   }
 
   /**
-   * The terse form of `onEvent`: one line, only if the job is queued, since agents mistake silence
-   * for slowness.
+   * The terse form of `onEvent`: one line, only if the job is queued or its daemon is away, since
+   * agents mistake silence for slowness.
    */
-  onEventBriefly(event: JobEvent): void {
+  onEventBriefly(event: SessionEvent): void {
     if (event.kind !== 'state' || this.#hasReportedWait) return;
+    if (event.isDaemonBack !== undefined) return this.#onDaemonAwayBriefly(event.isDaemonBack);
     if (event.state !== 'queued') return this.clear();
     if (event.is_waiting !== true) return;
     this.#text = waitText(event);
@@ -75,6 +78,22 @@ export class WaitLine {
     hideProgress();
   }
 
+  /** The earlier reason no longer holds. */
+  #onDaemonAway(event: StateEvent): void {
+    this.clear();
+    this.#linkReporter.onEvent(event);
+  }
+
+  #onDaemonAwayBriefly(isBack: Promise<boolean>): void {
+    this.clear();
+    const printOnce = (line: string): void => {
+      if (!this.#hasReportedWait) this.#print(line);
+      this.#hasReportedWait = true;
+    };
+    const isTerminal = false;
+    void new DaemonAwayReporter(printOnce, isTerminal).report(isBack);
+  }
+
   readonly #draw = (): void => {
     const tookMs = this.#preparingSinceMs === null ? 0 : performance.now() - this.#preparingSinceMs;
     const took = tookMs < MS_PER_SECOND ? '' : `, ${Math.round(tookMs / MS_PER_SECOND)} s`;
@@ -92,7 +111,7 @@ export class WaitLine {
  * Says what a job waits for, such as `sends the project's files to b: 120 of 7,500 files, 1 of 58
  * MB, 3 s left`.
  */
-export function waitText(event: Extract<JobEvent, { kind: 'state' }>): string {
+export function waitText(event: StateEvent): string {
   const where = event.node === null ? '' : ` on ${event.node}`;
   return escapeControls(event.detail === '' ? `${event.state}${where}` : event.detail);
 }

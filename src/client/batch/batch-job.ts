@@ -1,8 +1,9 @@
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
-import type { JobEvent, JobSpec, StopSignal } from '../types.ts';
-import type { JobIo } from '../job-session.ts';
+import type { JobSpec, StopSignal } from '../types.ts';
+import type { JobIo, SessionEvent, StateEvent } from '../job-session.ts';
+import type { JobNews } from './batch-waits.ts';
 import type { Dispatch, ItemHandle } from './dispatch.ts';
 import type { WaitingItem } from './waiting-items.ts';
 
@@ -36,6 +37,8 @@ interface Whereabouts {
    * synced back. It is cleared when the execution is queued or prepared anew.
    */
   hasBegun: boolean;
+  /** The last event that was no notice. */
+  event: StateEvent | null;
 }
 
 /** One execution of a job: the first one, or a second copy. */
@@ -101,6 +104,10 @@ export class BatchJob<T, O extends JobOutput> {
     return this.#copies.some(({ whereabouts }) => whereabouts.hasBegun);
   }
 
+  get news(): JobNews {
+    return { event: this.#copies[0]?.whereabouts.event ?? null, hasBegun: this.hasBegun };
+  }
+
   get isWaiting(): boolean {
     return this.#copies.some(({ whereabouts }) => whereabouts.runningSinceMs === null);
   }
@@ -160,6 +167,7 @@ export class BatchJob<T, O extends JobOutput> {
       node: null,
       runningSinceMs: null,
       hasBegun: false,
+      event: null,
     };
     const io: Omit<JobIo, 'stdin'> = {
       onStdout: output.onStdout,
@@ -176,11 +184,13 @@ export class BatchJob<T, O extends JobOutput> {
     void handle.result.then((run) => this.#onCopyEnded(copy, run));
   }
 
-  #noteEvent(whereabouts: Whereabouts, event: JobEvent): void {
+  #noteEvent(whereabouts: Whereabouts, event: SessionEvent): void {
     if (event.kind === 'accepted') {
       whereabouts.job = event.job;
       return;
     }
+
+    if (event.notice === undefined) whereabouts.event = event;
 
     // Files travel both before and after the command, so `syncing` does not tell whether it began.
     if (event.state !== 'syncing') whereabouts.hasBegun = event.state === 'running';

@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { makeJobId } from '../../util/index.ts';
 import { ranToEnd, type RunReport } from '../run-reports.ts';
+import type { JobNews } from './batch-waits.ts';
 import { Dispatch } from './dispatch.ts';
 import { Durations } from './durations.ts';
 import { haltReached, type Halt } from './halt.ts';
@@ -148,6 +149,11 @@ export class Batch<T, O extends JobOutput> {
 
   get unstarted(): number {
     return this.#readCount - this.#startedCount;
+  }
+
+  /** The jobs that were started and have not ended. */
+  get unfinished(): readonly JobNews[] {
+    return [...this.#running].map(({ news }) => news);
   }
 
   get progress(): Progress {

@@ -3,6 +3,8 @@ import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { ignoreFailure } from '../../../src/client/connection.ts';
+import type { SessionEvent, StateEvent } from '../../../src/client/job-session.ts';
 import { FrameSocket } from '../../../src/processes/frame-socket.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { silentLogger } from '../../../src/util/log.ts';
@@ -363,6 +365,18 @@ describe('a job that is submitted while its daemon is restarted', () => {
     await refused;
     job.cancel();
     await expect(job.result).rejects.toMatchObject({ code: 'cancelled' });
+  });
+
+  test('a job that is submitted during a restart tells its caller that the daemon is away, and when it is back', async () => {
+    const refused = turnedAway();
+    const away = new Promise<SessionEvent>((onEvent) => {
+      ignoreFailure(api.submit(SPEC, { ...collect().io, onEvent }).result);
+    });
+    await refused;
+    const { state, isDaemonBack } = (await away) as StateEvent;
+    await restart();
+    await served();
+    expect({ state, isBack: await isDaemonBack }).toEqual({ state: 'queued', isBack: true });
   });
 
   test('a job that is submitted during a restart is refused if no daemon follows after all', async () => {

@@ -87,6 +87,25 @@ describe('the line of a waiting job over time', () => {
     expect(written).toEqual([]);
   });
 
+  const AWAY = "waits for this machine's daemon, which does not answer; Ctrl-C cancels";
+
+  test('the reason to wait is gone once the daemon is away', () => {
+    const { line, written } = lineOn('terminal');
+    line.onEvent(QUEUED);
+    vi.advanceTimersByTime(600);
+    line.onEvent({ ...QUEUED, isDaemonBack: Promise.resolve(true) });
+    vi.advanceTimersByTime(600);
+    expect(written.at(-1)).toBe('\r\u001B[K');
+  });
+
+  test('the terse form has one line for a daemon that is away, and none for its return', async () => {
+    const { line, written } = lineOn('pipe');
+    const isDaemonBack = new Promise<boolean>((resolve) => setTimeout(resolve, 20_000, true));
+    line.onEventBriefly({ ...QUEUED, state: 'running', isDaemonBack });
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(written).toEqual([AWAY]);
+  });
+
   test('without a terminal, a wait that a notice has named gets no second line', () => {
     const { line, written } = lineOn('pipe');
     line.onEvent({ ...QUEUED, detail: 'waits for /mnt' });
