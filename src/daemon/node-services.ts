@@ -390,6 +390,8 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
     rerunObstacle: (job) => later().originJobs.rerunObstacle(job),
     endsWithClient: (job) => later().originJobs.endsWithClient(job),
     longWaitMs: (job) => later().originJobs.longWaitMs(job),
+    mayRunHereIfSilent: (...asked) => later().originJobs.mayRunHereIfSilent(...asked),
+    gotNetworkAtMs: () => mesh().gotNetworkAtMs,
     returningJobs: () => later().originJobs.returningJobs,
   });
 }

@@ -10,6 +10,7 @@ import type { DetectedFacts, MeasuredLoad } from '../platform/machine/machine-in
 import type { SettingsReport } from '../protocol/control-reports.ts';
 import type { Facts, Load } from '../protocol/mesh/facts.ts';
 import type { LoadHistoryReport } from '../protocol/jobs/job-query.ts';
+import { SLEPT_MS } from '../protocol/timings.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
 import { currentRouteOs, slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
@@ -28,8 +29,6 @@ const SAMPLE_MS = 1000;
  * millisecond.
  */
 const MEASUREMENT_AGE_MS_MAX = 100;
-/** A clock that jumps by more than this between two samples means that the machine slept. */
-const SLEPT_MS = 10_000;
 
 /** With less room than this, a check or build may well fail for lack of it. */
 const LOW_DISK_BYTES = GIB;

@@ -39,7 +39,7 @@ import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
-import { advertisedAddresses, dialableHosts } from './own-addresses.ts';
+import { advertisedAddresses, dialableHosts, hasNetworkBeyond } from './own-addresses.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
@@ -121,6 +121,7 @@ export class Mesh {
   /** The addresses of this machine at the last check. */
   #ownHosts = dialableHosts() ?? [];
   #movedAtMs = Number.NEGATIVE_INFINITY;
+  #gotNetworkAtMs = Number.NEGATIVE_INFINITY;
 
   private constructor(options: MeshOptions) {
     const { home, log, loop, random, meshId } = options;
@@ -246,6 +247,11 @@ export class Mesh {
     return Math.max(this.#startedAtMs + FIRST_LINKS_MS, this.#movedAtMs + MOVE_MS);
   }
 
+  /** When this machine last woke, or got an address by which it may reach other nodes. */
+  get gotNetworkAtMs(): number {
+    return this.#gotNetworkAtMs;
+  }
+
   get trust(): TrustSet {
     return this.roster.machine.trust;
   }
@@ -338,6 +344,7 @@ export class Mesh {
     this.#ownHosts = dialableHosts() ?? before;
     if (this.#ownHosts.join() === before.join()) return;
 
+    if (hasNetworkBeyond(before)) this.#gotNetworkAtMs = nowMs();
     this.links.closeAt(before.filter((host) => !this.#ownHosts.includes(host)));
     this.#networkChanged();
   }
@@ -356,6 +363,7 @@ export class Mesh {
    * Called when this machine has slept: sockets may be dead, and the network may be another one.
    */
   woke(): void {
+    this.#gotNetworkAtMs = nowMs();
     this.#membershipLoop.post({ kind: 'woke' });
     this.#networkChanged();
   }

@@ -23,6 +23,12 @@ export const dialableAddresses = () =>
 export const dialableHosts = (): string[] | null =>
   ifThere(() => dialableAddresses().map(({ address }) => address), ['ERR_SYSTEM_ERROR']);
 
+/** Whether there is a further address than these. One for containers leads to no other machine. */
+export function hasNetworkBeyond(known: readonly string[]): boolean {
+  const addresses = ifThere(dialableAddresses, ['ERR_SYSTEM_ERROR']) ?? [];
+  return addresses.some(({ address, kind }) => kind !== 'guests' && !known.includes(address));
+}
+
 export const localIpv4Test = (): ((host: string) => boolean) =>
   subnetTest(localAddresses().filter(({ family }) => family === 'IPv4'));
 

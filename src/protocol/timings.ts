@@ -27,6 +27,9 @@ export const LINK_CLOSED_MS_MAX = LINK_SILENCE_MS + LINK_PING_MS;
 export const silenceEndsAtMs = (heardAtMs: number, reconnectMs: number): number =>
   heardAtMs + Math.max(reconnectMs, LINK_CLOSED_MS_MAX);
 
+/** A clock that jumps by more than this between two looks means that the machine has slept. */
+export const SLEPT_MS = 10 * MS_PER_SECOND;
+
 /** The answer to a job waits this long for an executor that went away with the job's changes. */
 export const CHANGES_WAIT_MS = 30 * MS_PER_SECOND;
 

@@ -8,7 +8,8 @@ import { until } from '../fixtures/until.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
-const AWAY = /tower is unreachable; if it stays so, its foreground commands end in (\d+) s/;
+const AWAY =
+  /tower is unreachable \(silent for \d+ s\); if it stays so, its foreground commands end in (\d+) s/;
 
 function machines(env: Readonly<Record<string, string>> = {}) {
   const peer = new ForeignPeer({ hasLan: true, env });

@@ -126,15 +126,16 @@ function learnWhetherToStay(
 
 /**
  * Notes an attempt whose outcome is unknown, since it may still run. It is to be ended once its
- * node is in reach, unless its job is in the background and nobody has asked for the end.
+ * node is in reach, unless its job is in the background, and is neither cancelled nor replaced.
  */
 export function keepAttemptUnresolved(
   { store, followed }: SharedState,
   { job, spec, endRequest }: ActiveJob,
   attempt: number,
   place: AttemptPlace,
+  { getsSecondTry = false } = {},
 ): void {
-  const isReplaced = followed.of(job) !== undefined;
+  const isReplaced = getsSecondTry || followed.of(job) !== undefined;
   const mustBeEnded = endRequest !== null || !runsInBackground(spec) || isReplaced;
   store.noteUnresolved({ job, attempt, place: placeEntryOf(place), mustBeEnded });
 }

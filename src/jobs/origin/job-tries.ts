@@ -15,6 +15,7 @@ import {
   type EndedTry,
   ENDING_BYTES_MAX,
   isLostCheck,
+  isSingleCheck,
   LOST,
   mayGetSecondTry,
   needsSecondTry,
@@ -276,14 +277,48 @@ export function lostTryToRepeat(
   result: JobResult,
   draft: JobRecord,
 ): PastTry | null {
-  if (!('place' in result) || !isLostCheck(active.spec, active.prepared ?? {}, result)) return null;
+  if (!('place' in result)) return null;
   const { place, attempts: attempt } = result;
-  if (!mayRunHereAgain(shared, active, place.node)) return null;
+  const wasLostToSilence =
+    result.kind === 'ended'
+      ? result.ended.origin_away_ms !== undefined && isSingleCheckOn(shared, active, place.node)
+      : result.tookMs !== undefined;
+  if (!wasLostToSilence && !isLostCheck(active.spec, active.prepared ?? {}, result)) return null;
 
-  const tookMs = result.kind === 'ended' ? result.ended.duration_ms : runTimeMs(draft, Date.now());
-  const lost = { place, ended: { attempt, outcome: LOST, duration_ms: tookMs } };
-  return needsSecondTry(factsOfTry(shared, active, lost)) ? lost : null;
+  const tookMs =
+    result.kind === 'ended'
+      ? result.ended.duration_ms
+      : (result.tookMs ?? runTimeMs(draft, Date.now()));
+  const lost = lostTryOf(place, attempt, tookMs);
+  return mayFollowLostTry(shared, active, lost) ? lost : null;
 }
+
+/** Whether the present attempt would get a second try if it were given up after `tookMs`. */
+export function mayRunHereIfSilent(
+  shared: SharedState,
+  active: ActiveJob,
+  place: AttemptPlace,
+  tookMs: number,
+): boolean {
+  if (!isSingleCheckOn(shared, active, place.node)) return false;
+  const { attempt } = shared.store.open.get(active.job) ?? active.entry;
+  return mayFollowLostTry(shared, active, lostTryOf(place, attempt, tookMs));
+}
+
+/** A job on a cluster has waited for its place there, and does not depend on the node's link. */
+function isSingleCheckOn({ origin }: SharedState, active: ActiveJob, node: NodeId): boolean {
+  if (active.prepared === null || !isSingleCheck(active.entry.spec, active.prepared)) return false;
+  return origin.candidates().find(({ id }) => id === node)?.load?.cluster === undefined;
+}
+
+const lostTryOf = (place: AttemptPlace, attempt: number, tookMs: number): PastTry => ({
+  place,
+  ended: { attempt, outcome: LOST, duration_ms: tookMs },
+});
+
+const mayFollowLostTry = (shared: SharedState, active: ActiveJob, lost: PastTry): boolean =>
+  mayRunHereAgain(shared, active, lost.place.node) &&
+  needsSecondTry(factsOfTry(shared, active, lost));
 
 function factsOfTry(shared: SharedState, active: ActiveJob, { place, ended }: PastTry): EndedTry {
   const { job, endRequest, streams } = active;

@@ -236,7 +236,7 @@ export class OriginEnds {
     // The node may be back with the attempt's end at any time. Unless the attempt is noted by then,
     // that end would be taken for a repeated one, and its changes would not be held.
     if (result.kind === 'unknown')
-      keepAttemptUnresolved(this.#shared, active, key.attempt, past.place);
+      keepAttemptUnresolved(this.#shared, active, key.attempt, past.place, { getsSecondTry: true });
 
     const returned =
       result.kind === 'ended'

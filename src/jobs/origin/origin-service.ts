@@ -26,7 +26,12 @@ import {
 } from '../../util/index.ts';
 import { FollowedContainers } from '../containers/followed-containers.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
-import type { OriginEffect, OriginInput, WatchedJob } from '../rules/scheduling/origin-job.ts';
+import type {
+  AttemptPlace,
+  OriginEffect,
+  OriginInput,
+  WatchedJob,
+} from '../rules/scheduling/origin-job.ts';
 import { Acknowledgements } from './acknowledgements.ts';
 import { type ActiveJob, activeJobOf, connectedAttemptOf, type OnEvent } from './active-job.ts';
 import {
@@ -42,6 +47,7 @@ import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
+import { mayRunHereIfSilent } from './job-tries.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -439,6 +445,11 @@ export class OriginService {
   /** How long the job's executor waits if the link is lost; undefined if for its usual time. */
   longWaitMs(job: JobId): number | undefined {
     return this.#jobs.get(job)?.longWaitMs;
+  }
+
+  mayRunHereIfSilent(job: JobId, place: AttemptPlace, tookMs: number): boolean {
+    const active = this.#jobs.get(job);
+    return active !== undefined && mayRunHereIfSilent(this.#shared, active, place, tookMs);
   }
 
   /** The jobs whose changes are being brought back, with the nodes that they come from. */

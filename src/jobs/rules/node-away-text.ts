@@ -69,6 +69,10 @@ export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
   ...(away.silent_ms !== undefined && { silent_ms: away.silent_ms + passedMs }),
 });
 
+/** For a cancelled job whose node does not answer. */
+export const mayStillRunText = (node: string): string =>
+  `${node} does not answer, so the command may still run there; it is ended once ${node} is back`;
+
 export const backText = (node: string): string => `${node} is back`;
 
 /** Finds the job's last notice that advises `meshwork apply` or `meshwork wait`. */

@@ -1,9 +1,11 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
+import { mayStillRunText } from '../node-away-text.ts';
 import { isPlaceable } from './job-placement.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import {
   type AttemptPlace,
+  cancelDeadlineOf,
   type DetachedState,
   type RestoredJob,
   type SentState,
@@ -210,6 +212,26 @@ export class AttemptWatch {
     this.checkResumed(nowMs);
   }
 
+  /**
+   * Gives up the cancelled jobs and the checks whose nodes have been silent for too long. These
+   * times move with what `ReachWatch` finds, so no state has them as its deadline.
+   */
+  checkSilence(nowMs: number): void {
+    const { table } = this.#shared;
+    for (const job of [...table.inState('cancelling'), ...table.inState('detached')])
+      this.giveUpIfSilent(job.submission.job, nowMs);
+  }
+
+  giveUpIfSilent(id: JobId, nowMs: number): void {
+    const job = this.#shared.table.get(id);
+    if (job === undefined || !wasSent(job.state)) return;
+    const { state } = job;
+    if (nowMs >= this.#limits.cancelEndsAtMs(state))
+      this.#giveUp({ job, state }, mayStillRunText(state.place.name), nowMs);
+    else if (nowMs >= (this.#limits.runsHereAtMs(job, nowMs) ?? Number.POSITIVE_INFINITY))
+      this.#giveUpIfLost(id, nowMs);
+  }
+
   get resumed(): readonly JobId[] {
     return this.#unresolved.resumed.map(({ unresolved }) => unresolved.job);
   }
@@ -299,11 +321,7 @@ export class AttemptWatch {
       case 'detached':
         return this.#giveUpIfLost(job.submission.job, nowMs);
       case 'cancelling':
-        return this.#giveUp(
-          { job, state },
-          `${at.name} did not say that the command is gone: it may still run`,
-          nowMs,
-        );
+        return this.#giveUp({ job, state }, mayStillRunText(at.name), nowMs);
       case 'running':
         return;
       default:
@@ -377,13 +395,11 @@ export class AttemptWatch {
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
     const overdueAtMs = this.#limits.overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
-    const whyLost = this.#limits.whyLost(id, state, overdueAtMs, nowMs);
+    const endsAtMs = this.#limits.runsHereAtMs(job, nowMs) ?? state.endsAtMs;
+    const whyLost = this.#limits.whyLost(id, { ...state, endsAtMs }, overdueAtMs, nowMs);
     if (whyLost !== null) return this.#giveUp({ job, state }, whyLost, nowMs);
     if (nowMs < state.deadlineMs) return;
-    const finalDeadlineMs = Math.min(
-      state.endsAtMs,
-      state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY,
-    );
+    const finalDeadlineMs = Math.min(endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
     this.#shared.table.put({ ...job, state: { ...state, deadlineMs: finalDeadlineMs } });
   }
 
@@ -413,9 +429,12 @@ export class AttemptWatch {
     const { job: id } = job.submission;
     const wasCancelled = isCancelled(state);
     if (!wasCancelled && this.#runAgain(sent, message, { hasEnded: false }, nowMs)) return;
-    // This must be read first, because the job's client is forgotten once `finish` was reported.
-    const mustBeEnded = wasCancelled || this.#shared.options.endsWithClient?.(id) === true;
-    this.#shared.finish(job, { kind: 'unknown', place: state.place, message }, nowMs);
+    // These must be read first, because the job's client is forgotten once `finish` was reported.
+    const tookMs = this.#limits.tookMsIfRunsHere(job, state, nowMs);
+    const mustBeEnded =
+      wasCancelled || tookMs !== null || this.#shared.options.endsWithClient?.(id) === true;
+    const end = { kind: 'unknown', place: state.place, message } as const;
+    this.#shared.finish(job, tookMs === null ? end : { ...end, tookMs }, nowMs);
     this.#addUnresolved({ job: id, attempt: job.attempt, place: state.place, mustBeEnded });
   }
 
@@ -473,12 +492,6 @@ function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState):
   const hasEndedWithoutLink = state.kind === 'running' && state.hasEndedWhileUnreachable === true;
   const wasShutDown = outcome.kind === 'cancelled' && !hasEndedWithoutLink;
   return wasShutDown ? `${state.place.name} ended the command as it went down` : null;
-}
-
-/** Until when a cancelled job waits for its node; null if it is not cancelled. */
-function cancelDeadlineOf(state: SentState): number | null {
-  if (state.kind === 'cancelling') return state.deadlineMs;
-  return state.kind === 'detached' ? state.cancelDeadlineMs : null;
 }
 
 const isCancelled = (state: SentState): boolean => cancelDeadlineOf(state) !== null;

@@ -1,10 +1,18 @@
 import type { JobId, NodeId } from '../../../util/index.ts';
-import { limitAdvice } from '../node-away-text.ts';
+import { limitAdvice, mayStillRunText } from '../node-away-text.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
-import { type DetachedState, startOf, wasSent } from './origin-job.ts';
+import {
+  cancelDeadlineOf,
+  type DetachedState,
+  type SentState,
+  startOf,
+  wasSent,
+} from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
-import type { AwayForecast } from './reach-watch.ts';
-import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
+import type { AwayForecast, ReachWatch } from './reach-watch.ts';
+import { MEMBER_SILENCE_MS, silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
+
+type Silences = Pick<ReachWatch, 'silentSinceMs' | 'listensSinceMs'>;
 
 /**
  * Says how long an origin waits for the node of a sent job that is out of reach, and why it stops
@@ -12,34 +20,39 @@ import { silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
  */
 export class AwayLimits {
   readonly #shared: OriginState;
-  readonly #silentSinceMs: (node: NodeId) => number | null;
+  readonly #reach: Silences;
 
-  /**
-   * @param silentSinceMs when the last byte came from a node that answers no probes; null for other
-   *   nodes
-   */
-  constructor(shared: OriginState, silentSinceMs: (node: NodeId) => number | null) {
+  constructor(shared: OriginState, reach: Silences) {
     this.#shared = shared;
-    this.#silentSinceMs = silentSinceMs;
+    this.#reach = reach;
   }
 
   /**
    * What becomes of a sent job if its node stays out of reach; null if it is in reach, or is being
    * asked again.
    */
-  forecastOf(job: OriginJob): AwayForecast | null {
+  forecastOf(job: OriginJob, nowMs: number): AwayForecast | null {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.isAttachSent)) return null;
-    if (state.kind === 'cancelling') return { fate: 'given_up', atMs: state.deadlineMs };
-    const silentSinceMs = this.#silentSinceMs(state.place.node);
+    const cancelEndsAtMs = this.cancelEndsAtMs(state);
+    if (state.kind === 'cancelling') return { fate: 'given_up', atMs: cancelEndsAtMs };
+    const silentSinceMs = this.#reach.silentSinceMs(state.place.node);
     if (silentSinceMs === null) return null;
+
+    const earlierEndMs =
+      state.kind === 'detached'
+        ? Math.min(this.#countsAsDownAtMs(state), cancelEndsAtMs)
+        : Number.POSITIVE_INFINITY;
+    const runsHereAtMs = this.runsHereAtMs(job, nowMs);
+    if (runsHereAtMs !== null)
+      return { fate: 'given_up', atMs: Math.min(runsHereAtMs, earlierEndMs), runsHere: true };
+
     const startedAtMs = startOf(state) ?? silentSinceMs;
     const endsAtMs =
       state.kind === 'detached'
         ? state.endsAtMs
         : this.endsAtMs(job, state.place.node, startedAtMs, silentSinceMs);
-    const atMs =
-      state.kind === 'detached' ? Math.min(endsAtMs, this.#earlierEndMs(state)) : endsAtMs;
+    const atMs = Math.min(endsAtMs, earlierEndMs);
     if (this.#shared.options.endsWithClient?.(job.submission.job) !== true)
       return { fate: 'unknown', atMs };
 
@@ -48,22 +61,58 @@ export class AwayLimits {
   }
 
   /**
-   * When a detached job is given up early, as it was cancelled or its node refuses connections;
-   * else infinity.
+   * When a check is given up for a second try here; null for a job that gets none. Its node may be
+   * silent for as long as the check had run there, since no more than that is lost by starting anew.
+   * This time replaces `endsAtMs`.
    */
-  #earlierEndMs({ place, sinceMs, cancelDeadlineMs }: DetachedState): number {
+  runsHereAtMs(job: OriginJob, nowMs: number): number | null {
+    const { state } = job;
+    if (!wasSent(state) || this.tookMsIfRunsHere(job, state, nowMs) === null) return null;
+
+    const { node } = state.place;
+    const silentSinceMs = this.#reach.silentSinceMs(node) ?? nowMs;
+    const ranMs = silentSinceMs - (startOf(state) ?? silentSinceMs);
+    // While the node restarts, this is the time at which it becomes overdue.
+    const refusedSinceMs = this.#shared.nodeView(node)?.refusedSinceMs ?? silentSinceMs;
+    const countsFromMs = Math.max(silentSinceMs, refusedSinceMs, this.#reach.listensSinceMs(nowMs));
+    const atMs = silenceEndsAtMs(countsFromMs, Math.min(ranMs, this.#shared.timings.reconnectMs));
+    return this.tookMsIfRunsHere(job, state, atMs) === null ? null : atMs;
+  }
+
+  /** How long an attempt has taken by then, if a second try here would follow its loss; else null. */
+  tookMsIfRunsHere({ submission }: OriginJob, state: SentState, atMs: number): number | null {
+    if (cancelDeadlineOf(state) !== null) return null;
+    const { place } = state;
+    const tookMs = Math.max(0, atMs - (startOf(state) ?? place.reservedAtMs + place.syncMs));
+    const mayRunHere = this.#shared.options.mayRunHereIfSilent?.(submission.job, place, tookMs);
+    return mayRunHere === true ? tookMs : null;
+  }
+
+  /**
+   * When a cancelled job stops waiting for its node; infinity if it is not cancelled. Whoever has
+   * cancelled it wants to leave, so a node is not waited for once it is suspect.
+   */
+  cancelEndsAtMs(state: SentState): number {
+    const deadlineMs = cancelDeadlineOf(state);
+    if (deadlineMs === null) return Number.POSITIVE_INFINITY;
+
+    const { node } = state.place;
+    const silentSinceMs = this.#reach.silentSinceMs(node);
+    if (silentSinceMs === null || this.#shared.nodeView(node)?.restarting === true)
+      return deadlineMs;
+    return Math.min(deadlineMs, silentSinceMs + MEMBER_SILENCE_MS);
+  }
+
+  /** When a detached job is given up since its node refuses connections; else infinity. */
+  #countsAsDownAtMs({ place, sinceMs }: DetachedState): number {
     const refusedSinceMs =
       this.#shared.nodeView(place.node)?.refusedSinceMs ?? Number.POSITIVE_INFINITY;
-    const countsAsDownAtMs = Math.max(
-      sinceMs + this.#shared.timings.refusedMs,
-      refusedSinceMs + SUSPICION_MS,
-    );
-    return Math.min(countsAsDownAtMs, cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
+    return Math.max(sinceMs + this.#shared.timings.refusedMs, refusedSinceMs + SUSPICION_MS);
   }
 
   /** When the wait for a node ends. It begins when the link fell silent, else at `closedAtMs`. */
   endsAtMs(job: OriginJob, node: NodeId, startedAtMs: number, closedAtMs: number): number {
-    const silentSinceMs = this.#silentSinceMs(node);
+    const silentSinceMs = this.#reach.silentSinceMs(node);
     const reconnectMs =
       this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
     const overdueAtMs = this.overdueAtMs(job, startedAtMs);
@@ -86,7 +135,7 @@ export class AwayLimits {
   }
 
   whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
-    const { place: at, cancelDeadlineMs } = state;
+    const { place: at } = state;
     const { isMember } = this.#shared.options;
     const view = this.#shared.nodeView(at.node);
     const awayMs = nowMs - state.sinceMs;
@@ -95,9 +144,7 @@ export class AwayLimits {
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
     }
-    if (cancelDeadlineMs !== null && nowMs >= cancelDeadlineMs) {
-      return `${at.name} did not say that the command is gone: it may still run`;
-    }
+    if (nowMs >= this.cancelEndsAtMs(state)) return mayStillRunText(at.name);
     if (state.isAttachSent) {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;

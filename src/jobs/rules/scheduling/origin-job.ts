@@ -134,6 +134,12 @@ export const wasSent = (state: OriginJobState): state is SentState =>
 export const startOf = (state: OriginJobState): number | null =>
   'startedAtMs' in state ? state.startedAtMs : null;
 
+/** Until when a cancelled job waits for its node; null if it is not cancelled. */
+export function cancelDeadlineOf(state: SentState): number | null {
+  if (state.kind === 'cancelling') return state.deadlineMs;
+  return state.kind === 'detached' ? state.cancelDeadlineMs : null;
+}
+
 export type ReportedState = OriginJobState['kind'] | 'preparing';
 
 /** The job was sent to a node whose link is lost, so nobody knows now what became of it. */
@@ -199,7 +205,13 @@ export type OriginInput =
 export type JobEnd =
   | { readonly kind: 'refused'; readonly code: ErrorCode; readonly message: string }
   | { readonly kind: 'ended'; readonly place: AttemptPlace; readonly ended: JobEnded }
-  | { readonly kind: 'unknown'; readonly place: AttemptPlace; readonly message: string }
+  | {
+      readonly kind: 'unknown';
+      readonly place: AttemptPlace;
+      readonly message: string;
+      /** How long the attempt has taken. Present only if `mayRunHereIfSilent` holds for that time. */
+      readonly tookMs?: number;
+    }
   /** The job was cancelled before it ran. */
   | { readonly kind: 'cancelled' };
 

@@ -62,6 +62,13 @@ export interface OriginOptions {
    */
   readonly longWaitMs?: (job: JobId) => number | undefined;
   /**
+   * Whether a job that has taken so long gets a second try here if its node stays silent, see
+   * `AwayLimits.runsHereAtMs`. Default: false.
+   */
+  readonly mayRunHereIfSilent?: (job: JobId, place: AttemptPlace, tookMs: number) => boolean;
+  /** When this machine last woke, or got an address by which it may reach other nodes. */
+  readonly gotNetworkAtMs?: () => number;
+  /**
    * When the last byte came over the node's link; null if there is no link. If absent, no node is
    * probed.
    */

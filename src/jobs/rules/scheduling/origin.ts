@@ -50,8 +50,8 @@ export class Origin {
     this.#exchange = new SlotExchange(this.#shared);
     this.#search = new SlotSearch(this.#shared, this.#queue, this.#exchange);
     this.#sync = new SyncWatch(this.#shared, this.#queue);
-    this.#reach = new ReachWatch(this.#shared, (job, silentMs) => this.#forecastOf(job, silentMs));
-    this.#limits = new AwayLimits(this.#shared, (node) => this.#reach.silentSinceMs(node));
+    this.#reach = new ReachWatch(this.#shared, (...asked) => this.#forecastOf(...asked));
+    this.#limits = new AwayLimits(this.#shared, this.#reach);
     this.#attempts = new AttemptWatch(this.#shared, this.#queue, this.#limits);
   }
 
@@ -162,13 +162,13 @@ export class Origin {
    * the table has ended, and only waits for its changes. A file transfer fails as soon as the link
    * is closed.
    */
-  #forecastOf(id: JobId, silentSinceMs: number): AwayForecast | null {
+  #forecastOf(id: JobId, silentSinceMs: number, nowMs: number): AwayForecast | null {
     const closedAtMs = silentSinceMs + LINK_CLOSED_MS_MAX;
     const job = this.#shared.table.get(id);
     if (job === undefined) return { fate: 'changes_wait', atMs: closedAtMs + CHANGES_WAIT_MS };
     return job.state.kind === 'syncing'
       ? { fate: 'not_begun', atMs: closedAtMs }
-      : this.#limits.forecastOf(job);
+      : this.#limits.forecastOf(job, nowMs);
   }
 
   #handle(input: OriginInput, nowMs: number): void {
@@ -272,6 +272,7 @@ export class Origin {
       this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
     else if (state.kind === 'syncing') this.#sync.onCancel(job, state, nowMs);
     else this.#attempts.onCancel(job, state, nowMs);
+    this.#attempts.giveUpIfSilent(id, nowMs);
   }
 
   #onTimer(nowMs: number): void {
@@ -284,5 +285,6 @@ export class Origin {
     this.#attempts.checkResumed(nowMs);
     this.#search.onTimer(nowMs);
     this.#reach.onTimer(nowMs);
+    this.#attempts.checkSilence(nowMs);
   }
 }

@@ -1,5 +1,6 @@
 import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
+import { SLEPT_MS } from '../../../protocol/timings.ts';
 import type { NodeView } from './candidate.ts';
 import type { WatchedJob } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
@@ -35,10 +36,11 @@ const MOVED_MS_MIN = MS_PER_SECOND;
 export interface AwayForecast {
   readonly fate: NodeAway['fate'];
   readonly atMs: number;
+  readonly runsHere?: true;
 }
 
 /** Returns what will happen to a job on a silent node; null if there is nothing to report. */
-type ForecastOf = (job: JobId, silentSinceMs: number) => AwayForecast | null;
+type ForecastOf = (job: JobId, silentSinceMs: number, nowMs: number) => AwayForecast | null;
 
 /** What the client of a job was last told. */
 interface Reported extends WatchedJob, AwayForecast {
@@ -69,6 +71,7 @@ export class ReachWatch {
   readonly #contacts = new Map<NodeId, Contact>();
   #reported = new Map<JobId, Reported>();
   #checkAtMs = Number.POSITIVE_INFINITY;
+  #wokeAtMs = Number.NEGATIVE_INFINITY;
 
   constructor(shared: OriginState, forecastOf: ForecastOf) {
     this.#shared = shared;
@@ -93,12 +96,27 @@ export class ReachWatch {
     return contact?.isSilent === true ? contact.sinceMs : null;
   }
 
+  /** Before this time, any silence may have been due to this machine: it slept, or had no network. */
+  listensSinceMs(nowMs: number): number {
+    // The first input after a sleep may come before the mesh has noticed that sleep.
+    if (nowMs - this.#checkAtMs > SLEPT_MS) return nowMs;
+    return Math.max(this.#wokeAtMs, this.#shared.options.gotNetworkAtMs?.() ?? this.#wokeAtMs);
+  }
+
   awayOf(job: JobId, nowMs: number): NodeAway | null {
     const reported = this.#reported.get(job);
-    if (reported === undefined || this.silentSinceMs(reported.node) === null) return null;
-    const { name, fate, atMs, isRestarting } = reported;
-    const away = { node: name, fate, in_ms: Math.max(0, Math.round(atMs - nowMs)) };
-    return isRestarting ? { ...away, restarting: true } : away;
+    const silentSinceMs = reported === undefined ? null : this.silentSinceMs(reported.node);
+    if (reported === undefined || silentSinceMs === null) return null;
+
+    const { name, fate, atMs, runsHere, isRestarting } = reported;
+    return {
+      node: name,
+      fate,
+      in_ms: Math.max(0, Math.round(atMs - nowMs)),
+      silent_ms: Math.max(0, Math.round(nowMs - silentSinceMs)),
+      ...(runsHere && { runs_here: runsHere }),
+      ...(isRestarting && { restarting: true }),
+    };
   }
 
   /** For each node, the forecast of one of its jobs; one that the node will end is preferred. */
@@ -128,6 +146,7 @@ export class ReachWatch {
   onTimer(nowMs: number): void {
     if (nowMs < this.#checkAtMs) return;
     const hasStalled = nowMs - this.#checkAtMs > LATE_MS;
+    this.#wokeAtMs = this.listensSinceMs(nowMs);
     const views = this.#shared.options.nodes();
     const self = views.find(({ isSelf }) => isSelf)?.id;
     const returningJobs = this.#shared.options.returningJobs?.() ?? [];
@@ -175,12 +194,13 @@ export class ReachWatch {
     this.#reported = new Map();
     for (const watched of jobs) {
       const sinceMs = this.silentSinceMs(watched.node);
-      const forecast = sinceMs === null ? null : this.#forecastOf(watched.job, sinceMs);
+      const forecast = sinceMs === null ? null : this.#forecastOf(watched.job, sinceMs, nowMs);
       if (forecast === null) continue;
       const isRestarting = views.find(({ id }) => id === watched.node)?.restarting === true;
       this.#reported.set(watched.job, { ...watched, ...forecast, isRestarting });
       const told = before.get(watched.job);
-      const isSame = told?.fate === forecast.fate && told.isRestarting === isRestarting;
+      const isSameFate = told?.fate === forecast.fate && told.runsHere === forecast.runsHere;
+      const isSame = isSameFate && told.isRestarting === isRestarting;
       if (isSame && Math.abs(told.atMs - forecast.atMs) <= MOVED_MS_MIN) continue;
       this.#shared.emit({
         kind: 'reach',

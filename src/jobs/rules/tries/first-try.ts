@@ -12,11 +12,13 @@
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
 //    or have lost their products, or have exited with changes held; and only if its input and
 //    enough of its time limit are left. A check in the foreground that left unasked also gets one
-//    if it was lost. Its first attempt may then still run, but none of its changes are wanted.
+//    if it was lost, and so does a single check whose node has stayed silent (`isSingleCheck`).
+//    Its first attempt may then still run, but none of its changes are wanted.
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import {
+  isItemOfBatch,
   type JobSpec,
   leavesOnlyIfWorthIt,
   runsInBackground,
@@ -117,6 +119,23 @@ export function isLostCheck(
   if (!isRunToCheck || !leavesOnlyIfWorthIt(spec) || runsInBackground(spec)) return false;
   if (result.kind !== 'ended') return result.kind === 'unknown';
   return ['cancelled', 'unknown'].includes(result.ended.outcome.kind);
+}
+
+/**
+ * Whether somebody waits for this very check, so that it is not to wait long for a silent node. A
+ * lock says that the command must not run twice at once, and `--retry` has its own way to go on.
+ * @param submitted the job as it was submitted, before it may have gone to the background
+ */
+export function isSingleCheck(
+  submitted: Pick<JobSpec, 'batch' | 'sole' | 'durable' | 'retries'>,
+  prepared: {
+    readonly isRunToCheck?: boolean;
+    readonly placement: Pick<PlacementRequest, 'locks'>;
+  },
+): boolean {
+  if (prepared.isRunToCheck !== true || isItemOfBatch(submitted)) return false;
+  const hasLock = (prepared.placement.locks?.length ?? 0) > 0;
+  return !hasLock && !runsInBackground(submitted) && submitted.retries === 0;
 }
 
 /** What is known of a first try that has ended. */

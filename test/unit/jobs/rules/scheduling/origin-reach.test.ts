@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import type { JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import type { JobResult, JobTerms } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
 import { CHECK_MS } from '../../../../../src/jobs/rules/scheduling/reach-watch.ts';
 import {
   CHANGES_WAIT_MS,
@@ -18,30 +18,35 @@ interface Setting {
   readonly isBackground?: boolean;
   readonly terms?: Partial<JobTerms>;
   readonly beta?: Overrides;
+  readonly ranMs?: number;
+  /** The job is a check that may run again here, if it has not taken longer than this. */
+  readonly repeatsWithinMs?: number;
 }
 
-/**
- * A job that has run on `beta` for ten seconds, over a link that answers each probe unless it is
- * cut.
- */
+/** A job that has run on `beta` for a while, over a link that answers each probe unless it is cut. */
 function running({
   reconnectMs = 60_000,
   longWaitMs,
   isBackground = false,
   terms = {},
   beta = {},
+  ranMs = 10_000,
+  repeatsWithinMs = -1,
 }: Setting = {}) {
-  const link = { heardAtMs: 0 as number | null, isCut: false };
+  const link = { heardAtMs: 0 as number | null, isCut: false, gotNetworkAtMs: 0 };
   const world = new OriginWorld([slotless, one('beta', beta)], {
     timings: timingsOf({ ...DEFAULT_TIMEOUTS, reconnectMs }),
     heardAtMs: () => link.heardAtMs,
     endsWithClient: () => !isBackground,
     longWaitMs: () => longWaitMs,
+    mayRunHereIfSilent: (_job, _place, tookMs) => tookMs <= repeatsWithinMs,
+    gotNetworkAtMs: () => link.gotNetworkAtMs,
   });
   const job = world.submit(1, terms);
   world.run('beta', job);
   const told: { atMs: number; fate: string; endsAtMs: number }[] = [];
   let endedAtMs: number | null = null;
+  let result: JobResult | null = null;
   const pass = (ms: number): void => {
     for (const untilMs = world.nowMs + ms; world.nowMs < untilMs;) {
       world.effects.length = 0;
@@ -49,11 +54,11 @@ function running({
       for (const effect of world.effects) {
         const { nowMs: atMs } = world;
         if (effect.kind === 'probe' && !link.isCut) link.heardAtMs = atMs;
-        if (effect.kind === 'finish') endedAtMs = atMs;
+        if (effect.kind === 'finish') [endedAtMs, result] = [atMs, effect.result];
         if (effect.kind === 'reach')
           told.push({
             atMs,
-            fate: effect.away?.fate ?? 'back',
+            fate: effect.away?.runs_here ? 'runs here' : (effect.away?.fate ?? 'back'),
             endsAtMs: atMs + (effect.away?.in_ms ?? 0),
           });
       }
@@ -63,8 +68,17 @@ function running({
     Object.assign(link, { heardAtMs: null, isCut: true });
     world.link('beta', 'link_down');
   };
-  pass(10_000);
-  return { world, job, link, told, pass, close, endedAtMs: () => endedAtMs };
+  /** Cuts the link, and lets it be closed for its silence. Returns when the silence began. */
+  const fallAsleep = (): number => {
+    const cutAtMs = world.nowMs;
+    link.isCut = true;
+    pass(LINK_SILENCE_MS);
+    close();
+    return cutAtMs;
+  };
+  pass(ranMs);
+  const ends = { endedAtMs: () => endedAtMs, result: () => result };
+  return { world, job, link, told, pass, close, fallAsleep, ...ends };
 }
 
 describe('a node with a job that falls silent', () => {
@@ -118,6 +132,7 @@ describe('a node with a job that falls silent', () => {
       node: 'beta',
       fate: 'ends',
       in_ms: 50_000,
+      silent_ms: 10_000,
     });
     Object.assign(link, { isCut: false, heardAtMs: world.nowMs });
     pass(120_000);
@@ -146,6 +161,114 @@ describe('a node with a job that falls silent', () => {
   });
 });
 
+const TWELVE_HOURS_MS = 12 * 3_600_000;
+
+describe('a check that may run again here', () => {
+  const CHECK = { repeatsWithinMs: Infinity, longWaitMs: TWELVE_HOURS_MS };
+
+  test.each([
+    { ranMs: 1000, reconnectMs: 60_000, afterMs: 20_000 },
+    { ranMs: 35_000, reconnectMs: 60_000, afterMs: 35_000 },
+    { ranMs: 600_000, reconnectMs: 60_000, afterMs: 60_000 },
+    { ranMs: 35_000, reconnectMs: 5000, afterMs: 20_000 },
+    { ranMs: 200_000, reconnectMs: 600_000, afterMs: 200_000 },
+  ])(
+    'a check that ran $ranMs ms is given up after $afterMs ms of silence if reconnect_s is $reconnectMs ms, as it was told',
+    ({ afterMs, ...setting }) => {
+      const { told, pass, fallAsleep, endedAtMs, result } = running({ ...CHECK, ...setting });
+      const cutAtMs = fallAsleep();
+      pass(300_000);
+      const endsAtMs = cutAtMs + afterMs;
+      expect(told).toEqual([{ atMs: cutAtMs + 2000, fate: 'runs here', endsAtMs }]);
+      expect(endedAtMs()).toBe(endsAtMs);
+      expect(result()).toMatchObject({ kind: 'unknown', tookMs: setting.ranMs + afterMs });
+    },
+  );
+
+  test('a check whose time limit leaves no room for a second try waits as any other job', () => {
+    const { told, pass, fallAsleep, endedAtMs, result } = running({ repeatsWithinMs: 25_000 });
+    const cutAtMs = fallAsleep();
+    pass(120_000);
+    expect(told.map(({ fate }) => fate)).toEqual(['ends']);
+    expect(endedAtMs()).toBe(cutAtMs + 60_000);
+    expect(result()).not.toHaveProperty('tookMs');
+  });
+
+  test('the silence of its node counts anew when this machine gets a network', () => {
+    const { world, link, pass, fallAsleep, endedAtMs } = running(CHECK);
+    fallAsleep();
+    link.gotNetworkAtMs = world.nowMs;
+    pass(120_000);
+    expect(endedAtMs()).toBe(link.gotNetworkAtMs + 20_000);
+  });
+
+  test('the silence of its node counts anew when this machine wakes, also beyond reconnect_s', () => {
+    const setting = { repeatsWithinMs: Infinity, isBackground: true };
+    const { world, pass, fallAsleep, endedAtMs } = running(setting);
+    fallAsleep();
+    world.nowMs += 600_000;
+    const wokeAtMs = world.nowMs;
+    world.step({ kind: 'timer' });
+    pass(120_000);
+    expect(endedAtMs()).toBe(wokeAtMs + 20_000);
+  });
+
+  test('an announced restart of its node is no silence', () => {
+    const { world, pass, close, endedAtMs } = running(CHECK);
+    const overdueAtMs = world.nowMs + 40_000;
+    world.set('beta', { restarting: true, refusedSinceMs: overdueAtMs });
+    close();
+    pass(120_000);
+    expect(endedAtMs()).toBe(overdueAtMs + 20_000);
+  });
+
+  test('its first attempt is ended once the node is back, although its client has left', () => {
+    const setting = { repeatsWithinMs: Infinity, isBackground: true };
+    const { world, job, pass, fallAsleep } = running(setting);
+    fallAsleep();
+    pass(10_000);
+    world.link('beta', 'link_up');
+    expect(world.effects).toContainEqual(
+      expect.objectContaining({ message: { t: 'job.cancel', job, attempt: 1 } }),
+    );
+  });
+});
+
+describe('a cancelled job whose node is silent', () => {
+  test.each([
+    { link: 'still open', silence: (cut: ReturnType<typeof running>) => cut.pass(5000) },
+    { link: 'closed', silence: (cut: ReturnType<typeof running>) => cut.fallAsleep() },
+  ])('a job is given up at once after 5 s of silence on a link that is $link', ({ silence }) => {
+    const cut = running({ longWaitMs: TWELVE_HOURS_MS, repeatsWithinMs: Infinity });
+    cut.link.isCut = true;
+    silence(cut);
+    cut.world.effects.length = 0;
+    cut.world.step({ kind: 'cancel', job: cut.job });
+    const [finish] = cut.world.effects.filter((effect) => effect.kind === 'finish');
+    expect(finish?.result).toMatchObject({ message: expect.stringContaining('may still run') });
+    expect(finish?.result).not.toHaveProperty('tookMs');
+  });
+
+  test('a job that is cancelled sooner is given up when its node has been silent for 5 s', () => {
+    const { world, job, link, pass, endedAtMs } = running();
+    const cutAtMs = world.nowMs;
+    link.isCut = true;
+    pass(1000);
+    world.step({ kind: 'cancel', job });
+    pass(60_000);
+    expect(endedAtMs()).toBe(cutAtMs + 5000);
+  });
+
+  test('a job whose node has announced a restart waits for its answer', () => {
+    const { world, job, pass, close } = running();
+    world.set('beta', { restarting: true, refusedSinceMs: world.nowMs + 40_000 });
+    close();
+    pass(6000);
+    world.step({ kind: 'cancel', job });
+    expect(world.origin.statusOf(job, world.nowMs)?.state).toBe('detached');
+  });
+});
+
 test('a job whose changes are on their way home is told how long the wait for them lasts at most', () => {
   const returningJobs = () => [{ job: jobId(2), node: idOf('beta'), name: 'beta' }];
   const world = new OriginWorld([slotless, one('beta')], { heardAtMs: () => 0, returningJobs });
@@ -155,6 +278,7 @@ test('a job whose changes are on their way home is told how long the wait for th
     node: 'beta',
     fate: 'changes_wait',
     in_ms: LINK_CLOSED_MS_MAX + CHANGES_WAIT_MS - 10_000,
+    silent_ms: 10_000,
   });
 });
 

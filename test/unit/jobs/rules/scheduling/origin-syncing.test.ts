@@ -37,6 +37,7 @@ test('a job whose node falls silent while files are sent is told by when it is b
     node: 'beta',
     fate: 'not_begun',
     in_ms: LINK_CLOSED_MS_MAX - 5000,
+    silent_ms: 5000,
   });
 });
 
