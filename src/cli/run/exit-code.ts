@@ -21,8 +21,13 @@ export function exitCodeOf({ reason, return_code: code, signal, error }: RunRepo
   return reason === 'cancelled' ? EXIT_CANCELLED : EXIT_MESHWORK;
 }
 
-/** A job that this process has cancelled after a signal ends as if that signal had killed it. */
+/**
+ * A job that this process has cancelled after a signal ends as if that signal had killed it. After
+ * Ctrl-C, so does one whose end or changes are no longer waited for.
+ */
 export function exitCodeAfterSignal(run: RunReport, signal: StopSignal | null): number {
+  const isGivenUp = run.reason === 'unknown' || run.error?.code === 'incomplete';
+  if (signal === 'SIGINT' && isGivenUp) return EXIT_CANCELLED;
   return signal !== null && run.reason === 'cancelled' ? signalExitCode(signal) : exitCodeOf(run);
 }
 

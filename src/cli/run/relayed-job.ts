@@ -82,7 +82,8 @@ export class RelayedJob {
     const isCutShort = result.reason === 'cancelled' || hasPassedUnread;
     if (this.#isReaderGone && isCutShort) return signalExitCode('SIGPIPE');
 
-    return exitCodeAfterSignal(result, this.#stopSignal());
+    const byKeys = this.input.terminal?.hasEndedJob === true ? 'SIGINT' : null;
+    return exitCodeAfterSignal(result, this.#stopSignal() ?? byKeys);
   }
 
   get #isReaderGone(): boolean {

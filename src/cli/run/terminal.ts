@@ -17,10 +17,10 @@ import { ownSttyWords } from './terminal-settings.ts';
 import { type Steer, steerOrWarn } from '../attach/steering.ts';
 import { Suspension } from '../attach/suspension.ts';
 import { ReadDetector } from '../attach/read-detector.ts';
-import { watchLeaveKeys } from '../attach/leave-keys.ts';
+import { LEAVE_KEYS, watchLeaveKeys } from '../attach/leave-keys.ts';
+import { CTRL_C, SilentInterrupts } from './silent-interrupts.ts';
 
 const CELLS_MAX = 10_000;
-const CTRL_C = 3;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
@@ -30,6 +30,7 @@ const FOREGROUND_POLL_MS = 200;
 const CANCEL_PRESSES = 3;
 const CANCEL_WINDOW_MS = 1000;
 const BARE_LINE_FEED = /[^\r]\n/;
+export const CTRL_C_ENDS = 'Ctrl-C ends it';
 
 /**
  * By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the
@@ -67,7 +68,10 @@ export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): Jo
 interface JobControls {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
-  /** Called after three quick Ctrl-C. If it is null, Ctrl-C only goes to the job. */
+  /**
+   * Called after three quick Ctrl-C, or after one that a silent node does not get. If it is null,
+   * Ctrl-C only goes to the job.
+   */
   readonly cancel: (() => void) | null;
   /** Called when the user types LEAVE_KEYS. If it is null, those keys go to the job. */
   readonly leave: (() => void) | null;
@@ -80,7 +84,7 @@ interface JobControls {
  * stopped or in the background, the terminal is the shell's.
  */
 export class JobTerminal {
-  /** Whether the user has cancelled the job by three quick Ctrl-C. */
+  /** Whether the user has cancelled the job by Ctrl-C. */
   hasEndedJob = false;
   /** The keys that the user types, as the stream for the job's stdin. */
   readonly keys = new PassThrough();
@@ -106,6 +110,7 @@ export class JobTerminal {
   #foregroundPoll: NodeJS.Timeout | undefined;
   /** When the user last pressed Ctrl-C, up to CANCEL_PRESSES times. */
   #interruptsMs: readonly number[] = [];
+  readonly #silentInterrupts = new SilentInterrupts(() => this.#endJob());
 
   private constructor({ isShell, tty, shim }: JobOptions) {
     this.#isShell = isShell === true;
@@ -129,6 +134,12 @@ export class JobTerminal {
   /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
   get hasForwardedCtrlC(): boolean {
     return this.#readDetector === null && this.#interruptsMs.length > 0;
+  }
+
+  /** Names the keys by which the user gets away from a job whose node is silent. */
+  get wayOut(): string {
+    if (this.#job?.leave != null) return `${LEAVE_KEYS} leaves it running`;
+    return this.#silentInterrupts.hasGotKeys ? 'three quick Ctrl-C end it' : CTRL_C_ENDS;
   }
 
   /**
@@ -170,7 +181,11 @@ export class JobTerminal {
    * Sends keys to the command only while it runs: before and after that, Ctrl-C may end the job.
    */
   onEvent(event: JobEvent): void {
-    if (event.kind === 'state') this.#setRunning(event.state === 'running' && event.node !== null);
+    if (event.kind !== 'state') return;
+    this.#setRunning(event.state === 'running' && event.node !== null);
+    if (event.away !== undefined) this.#silentInterrupts.onReach(event.away);
+    // The next attempt runs elsewhere, so nobody says that the silent node is back.
+    else if (event.state === 'queued') this.#silentInterrupts.onReach(null);
   }
 
   /**
@@ -193,6 +208,7 @@ export class JobTerminal {
   showOutput(bytes: Uint8Array, write: (bytes: Uint8Array) => Promise<void>): Promise<void> {
     const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
     this.#setRunning(true);
+    this.#silentInterrupts.onOutput();
     // Output that may be a prompt is delayed (see `ReadDetector`), and the queue keeps later output
     // from overtaking it.
     return this.#outputQueue.run('', () => this.#showNext(text, write));
@@ -265,6 +281,7 @@ export class JobTerminal {
 
     this.#job = null;
     this.#suspension?.close();
+    this.#silentInterrupts.stop();
     this.#readDetector?.stop();
 
     process.off('SIGQUIT', this.#onQuit);
@@ -346,8 +363,8 @@ export class JobTerminal {
   };
 
   #countInterrupts(bytes: Uint8Array): void {
-    const cancel = this.#job?.cancel ?? null;
-    if (cancel === null) return;
+    if (this.#job?.cancel == null) return;
+    this.#silentInterrupts.onKeys(bytes);
 
     const nowMs = performance.now();
     const pressesMs = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
@@ -355,10 +372,12 @@ export class JobTerminal {
     this.#interruptsMs = [...this.#interruptsMs, ...pressesMs].slice(-CANCEL_PRESSES);
 
     const quickPresses = this.#interruptsMs.filter((atMs) => nowMs - atMs <= CANCEL_WINDOW_MS);
-    if (quickPresses.length < CANCEL_PRESSES) return;
+    if (quickPresses.length >= CANCEL_PRESSES) this.#endJob();
+  }
 
+  #endJob(): void {
     this.hasEndedJob = true;
-    cancel();
+    this.#job?.cancel?.();
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
     this.#requestRaw(false);
   }
