@@ -13,6 +13,7 @@ import type {
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import { withApi, type CliContext } from '../command-context.ts';
+import { connectAloud } from '../run/daemon-away.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
 import {
   colourWanted,
@@ -83,7 +84,7 @@ async function jobsOn(api: ApiClient, nodeName: string, all: boolean): Promise<J
  * alone.
  */
 export async function waitCommand({ connect, json }: CliContext, job: string): Promise<number> {
-  return withApi(connect, async (api) => {
+  return withApi(connectAloud({ connect, json }), async (api) => {
     const ended = api.call('wait', { job, wait_ms: null });
     const record = await (json ? ended : withWaitReasons(api, job, ended));
     const result = runObjectOf(record);

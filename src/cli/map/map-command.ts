@@ -1,6 +1,7 @@
 // `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread
 // over the mesh.
 import { parseHalt } from '../../client/batch/halt.ts';
+import { connectAloud } from '../run/daemon-away.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import type { JobOptions } from '../job-options.ts';
@@ -45,7 +46,7 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
   requireUsableWords(command, listedArgs);
   const template = checkedCommand(command, listedArgs ?? []);
 
-  const api = await context.connect();
+  const api = await connectAloud(context)();
   let joblog: Joblog | null = null;
   let totals = EMPTY_TOTALS;
   try {

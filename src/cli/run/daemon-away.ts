@@ -1,5 +1,7 @@
 // Tells the user that a command waits for this machine's daemon, and how to leave.
 import { MS_PER_SECOND } from '../../util/index.ts';
+import type { CliContext, Connect } from '../command-context.ts';
+import { printDimError } from '../output/print.ts';
 
 /** A restart that is over sooner is not worth a line. */
 const DELAY_MS = 2 * MS_PER_SECOND;
@@ -34,4 +36,22 @@ export class DaemonAwayReporter {
     this.#isWaiting = false;
     if (wasReported && hasAnswered) this.#print("this machine's daemon is back");
   }
+}
+
+/**
+ * The context's `connect`, which says so while it waits for a daemon that is being restarted. It is
+ * not for a caller that may give up on the connection, since the lines would still be printed.
+ */
+export function connectAloud({ connect, json }: Pick<CliContext, 'connect' | 'json'>): Connect {
+  if (json) return connect;
+  return () => {
+    const connecting = connect();
+    // The caller gets any error through `connecting`.
+    const isBack = connecting.then(Boolean, () => false);
+    void new DaemonAwayReporter(printDimError, process.stderr.isTTY).report(
+      isBack,
+      'Ctrl-C leaves',
+    );
+    return connecting;
+  };
 }
