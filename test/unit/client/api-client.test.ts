@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { ignoreFailure } from '../../../src/client/connection.ts';
-import type { SessionEvent, StateEvent } from '../../../src/client/job-session.ts';
 import { FrameSocket } from '../../../src/processes/frame-socket.ts';
 import { MeshError } from '../../../src/util/errors.ts';
 import { silentLogger } from '../../../src/util/log.ts';
@@ -20,7 +19,7 @@ import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
-import type { JobIo } from '../../../src/client/job-session.ts';
+import type { JobIo, SessionEvent, StateEvent } from '../../../src/client/job-session.ts';
 import type { LogsRequest } from '../../../src/client/logs.ts';
 
 const folder = temporaryFolders();
