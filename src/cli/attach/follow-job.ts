@@ -68,7 +68,8 @@ export async function followJob(
   try {
     const ended = read.then(() => 'ended' as const);
     const endedOrLeft = whenLeft === null ? ended : Promise.race([ended, whenLeft]);
-    hasLeft = (await withLiveNotices(api, job, endedOrLeft)) === 'left';
+    const watch = { wayOut: terminal?.wayOut };
+    hasLeft = (await withLiveNotices(api, job, endedOrLeft, watch)) === 'left';
 
     terminal?.release();
     if (hasLeft)

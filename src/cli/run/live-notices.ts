@@ -82,6 +82,13 @@ function isSameNews(earlier: Loss, away: NodeAway, fateAtMs: number): boolean {
   return earlier.away.fate === away.fate && Math.abs(earlier.fateAtMs - fateAtMs) < SAME_TIME_MS;
 }
 
+/** Names the keys by which the user gets away from a job whose node is silent. */
+export type WayOut = () => string;
+export const CTRL_C_CANCELS: WayOut = () => 'Ctrl-C cancels';
+const CTRL_C_LEAVES: WayOut = () => 'Ctrl-C leaves it running';
+
+export const printLinkNews = (line: string): void => showNotice(line, printDimError);
+
 /**
  * Says on stderr that a job's node is out of reach and what follows from that, and that it is back.
  * It does the same for this machine's daemon.
@@ -91,11 +98,15 @@ export class LinkReporter {
   readonly #print: (line: string) => void;
   readonly #delayMs: number;
   readonly #daemon: DaemonAwayReporter;
+  /** Null without a terminal, since nobody presses keys then. */
+  readonly #wayOut: WayOut | null;
 
   constructor(
-    print = (line: string): void => showNotice(line, printDimError),
+    print: (line: string) => void,
     isTerminal: boolean = process.stderr.isTTY,
+    wayOut = CTRL_C_CANCELS,
   ) {
+    this.#wayOut = isTerminal ? wayOut : null;
     this.#print = print;
     this.#delayMs = isTerminal ? 0 : NO_TTY_DELAY_MS;
     this.#daemon = new DaemonAwayReporter(print, isTerminal);
@@ -139,7 +150,9 @@ export class LinkReporter {
 
     const report = (): void => {
       loss.timer = null;
-      this.#print(awayText(awayAfter(away, performance.now() - sinceMs)));
+      const text = awayText(awayAfter(away, performance.now() - sinceMs));
+      const wayOut = away.restarting === true ? undefined : this.#wayOut?.();
+      this.#print(wayOut === undefined ? text : `${text}; ${wayOut}`);
     };
     if (wasReported || this.#delayMs === 0) report();
     else loss.timer = setTimeout(report, this.#delayMs).unref();
@@ -158,6 +171,7 @@ interface Watch {
   readonly only?: 'reach' | 'notices';
   /** Gets each question to the daemon as it is asked. The answer is null if there is none. */
   readonly onAsked?: (answer: Promise<JobRecord | null>) => void;
+  readonly wayOut?: WayOut | undefined;
   /** Gets each record of the unfinished job. */
   readonly onRecord?: (record: JobRecord) => void;
 }
@@ -170,9 +184,9 @@ export async function withLiveNotices<T>(
   api: ApiClient,
   job: string,
   awaited: Promise<T>,
-  { only, onAsked, onRecord }: Watch = {},
+  { only, onAsked, onRecord, wayOut = CTRL_C_LEAVES }: Watch = {},
 ): Promise<T> {
-  const links = new LinkReporter();
+  const links = new LinkReporter(printLinkNews, process.stderr.isTTY, wayOut);
   const show = (record: JobRecord): void => {
     const { executed_on: node, away, notices } = record;
     onRecord?.(record);

@@ -31,7 +31,7 @@ export class RelayedJob {
   readonly handle: JobHandle;
   readonly input: JobInput;
   readonly #options: JobOptions;
-  readonly #waitLine = new WaitLine(process.stderr, printError);
+  readonly #waitLine: WaitLine;
   /** The outputs whose reader has gone, as in `run … | head`. */
   readonly #closedOutputs = new Set<OutputName>();
   readonly #stopSignal: () => StopSignal | null;
@@ -42,6 +42,7 @@ export class RelayedJob {
     const { stdin, terminal } = input;
     this.input = input;
     this.#options = options;
+    this.#waitLine = new WaitLine(process.stderr, printError, terminal?.wayOut);
 
     this.handle = api.submit(spec, {
       stdin,

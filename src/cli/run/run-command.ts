@@ -8,6 +8,7 @@ import { shownFolder } from '../../platform/files/current-folder.ts';
 import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
 import { withApi } from '../command-context.ts';
+import { connectAloud } from './daemon-away.ts';
 import { closeStdio, endAsInterrupted, exitCodeOf } from './exit-code.ts';
 import type { JobOptions, JobCall } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
@@ -30,7 +31,9 @@ export async function runCommand(call: JobCall): Promise<number> {
   try {
     checkCombination(options, json);
     if (options.nohup === true) process.on('SIGHUP', () => undefined);
-    return await runAsAsked(call);
+    // A command that may run in place gives up on the daemon after a few seconds, and says so.
+    const connect = mayRunInPlace(options) ? call.connect : connectAloud(call);
+    return await runAsAsked({ ...call, connect });
   } catch (error) {
     return reportRefusal(error, json, options.cwd ?? shownFolder());
   }

@@ -18,6 +18,7 @@ import { type Steer, steerOrWarn } from '../attach/steering.ts';
 import { Suspension } from '../attach/suspension.ts';
 import { ReadDetector } from '../attach/read-detector.ts';
 import { LEAVE_KEYS, watchLeaveKeys } from '../attach/leave-keys.ts';
+import { CTRL_C_CANCELS, type WayOut } from './live-notices.ts';
 import { CTRL_C, SilentInterrupts } from './silent-interrupts.ts';
 
 const CELLS_MAX = 10_000;
@@ -30,7 +31,6 @@ const FOREGROUND_POLL_MS = 200;
 const CANCEL_PRESSES = 3;
 const CANCEL_WINDOW_MS = 1000;
 const BARE_LINE_FEED = /[^\r]\n/;
-export const CTRL_C_ENDS = 'Ctrl-C ends it';
 
 /**
  * By default a job gets a terminal if stdin, stdout and stderr are one, and this process is in the
@@ -136,11 +136,10 @@ export class JobTerminal {
     return this.#readDetector === null && this.#interruptsMs.length > 0;
   }
 
-  /** Names the keys by which the user gets away from a job whose node is silent. */
-  get wayOut(): string {
+  readonly wayOut: WayOut = () => {
     if (this.#job?.leave != null) return `${LEAVE_KEYS} leaves it running`;
-    return this.#silentInterrupts.hasGotKeys ? 'three quick Ctrl-C end it' : CTRL_C_ENDS;
-  }
+    return this.#silentInterrupts.hasGotKeys ? 'three quick Ctrl-C cancel' : CTRL_C_CANCELS();
+  };
 
   /**
    * Call this before the job runs. The job then gets each new size of the terminal, and is stopped

@@ -2,7 +2,7 @@
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
 import type { SessionEvent, StateEvent } from '../../client/job-session.ts';
 import { DaemonAwayReporter } from './daemon-away.ts';
-import { LinkReporter, showNotice, wasShown } from './live-notices.ts';
+import { LinkReporter, printLinkNews, showNotice, wasShown, type WayOut } from './live-notices.ts';
 import { hideProgress } from '../output/screen.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 
@@ -18,14 +18,15 @@ const REDRAW_MS = 250;
 export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
-  readonly #linkReporter = new LinkReporter();
+  readonly #linkReporter: LinkReporter;
   #text = '';
   #shownText = '';
   #hasReportedWait = false;
   #preparingSinceMs: number | null = null;
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(stream: NodeJS.WriteStream, print: (line: string) => void) {
+  constructor(stream: NodeJS.WriteStream, print: (line: string) => void, wayOut?: WayOut) {
+    this.#linkReporter = new LinkReporter(printLinkNews, process.stderr.isTTY, wayOut);
     this.#bar = stream.isTTY ? new ProgressBar(stream) : null;
     this.#print = print;
   }

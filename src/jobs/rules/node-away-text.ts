@@ -60,7 +60,10 @@ export function awayText(away: NodeAway): string {
 }
 
 /** Such as `tower is unreachable (silent for 12 s)`. */
-export const silenceText = ({ node, silent_ms: silentMs }: NodeAway): string =>
+export const silenceText = ({
+  node,
+  silent_ms: silentMs,
+}: Pick<NodeAway, 'node' | 'silent_ms'>): string =>
   `${node} is unreachable${silentMs === undefined ? '' : ` (silent for ${waitText(silentMs)})`}`;
 
 export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
@@ -69,9 +72,15 @@ export const awayAfter = (away: NodeAway, passedMs: number): NodeAway => ({
   ...(away.silent_ms !== undefined && { silent_ms: away.silent_ms + passedMs }),
 });
 
-/** For a cancelled job whose node does not answer. */
-export const mayStillRunText = (node: string): string =>
-  `${node} does not answer, so the command may still run there; it is ended once ${node} is back`;
+/**
+ * For a cancelled job whose end is not waited for any longer.
+ * @param silentMs null if the node is in reach
+ */
+export function mayStillRunText(node: string, silentMs: number | null): string {
+  if (silentMs === null) return `${node} did not say that the command is gone: it may still run`;
+  const silence = silenceText({ node, silent_ms: silentMs });
+  return `${silence}, so the command may still run there; it is ended once ${node} is back`;
+}
 
 export const backText = (node: string): string => `${node} is back`;
 

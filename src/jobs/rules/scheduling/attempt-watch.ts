@@ -1,5 +1,4 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
-import { mayStillRunText } from '../node-away-text.ts';
 import { isPlaceable } from './job-placement.ts';
 import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
@@ -227,7 +226,7 @@ export class AttemptWatch {
     if (job === undefined || !wasSent(job.state)) return;
     const { state } = job;
     if (nowMs >= this.#limits.cancelEndsAtMs(state))
-      this.#giveUp({ job, state }, mayStillRunText(state.place.name), nowMs);
+      this.#giveUp({ job, state }, this.#limits.whyCancelIsGivenUp(state, nowMs), nowMs);
     else if (nowMs >= (this.#limits.runsHereAtMs(job, nowMs) ?? Number.POSITIVE_INFINITY))
       this.#giveUpIfLost(id, nowMs);
   }
@@ -321,7 +320,7 @@ export class AttemptWatch {
       case 'detached':
         return this.#giveUpIfLost(job.submission.job, nowMs);
       case 'cancelling':
-        return this.#giveUp({ job, state }, mayStillRunText(at.name), nowMs);
+        return this.#giveUp({ job, state }, this.#limits.whyCancelIsGivenUp(state, nowMs), nowMs);
       case 'running':
         return;
       default:

@@ -103,6 +103,11 @@ export class AwayLimits {
     return Math.min(deadlineMs, silentSinceMs + MEMBER_SILENCE_MS);
   }
 
+  whyCancelIsGivenUp({ place }: SentState, nowMs: number): string {
+    const silentSinceMs = this.#reach.silentSinceMs(place.node);
+    return mayStillRunText(place.name, silentSinceMs === null ? null : nowMs - silentSinceMs);
+  }
+
   /** When a detached job is given up since its node refuses connections; else infinity. */
   #countsAsDownAtMs({ place, sinceMs }: DetachedState): number {
     const refusedSinceMs =
@@ -144,7 +149,7 @@ export class AwayLimits {
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
     }
-    if (nowMs >= this.cancelEndsAtMs(state)) return mayStillRunText(at.name);
+    if (nowMs >= this.cancelEndsAtMs(state)) return this.whyCancelIsGivenUp(state, nowMs);
     if (state.isAttachSent) {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;

@@ -108,7 +108,9 @@ export class ReachWatch {
     const silentSinceMs = reported === undefined ? null : this.silentSinceMs(reported.node);
     if (reported === undefined || silentSinceMs === null) return null;
 
-    const { name, fate, atMs, runsHere, isRestarting } = reported;
+    const { name, isRestarting } = reported;
+    // The job may have gone to the background since the last check.
+    const { fate, atMs, runsHere } = this.#forecastOf(job, silentSinceMs, nowMs) ?? reported;
     return {
       node: name,
       fate,

@@ -19,7 +19,7 @@ afterEach(() => void vi.useRealTimers());
 test('a terminal is told of a lost link at once, and once for all jobs of a batch', () => {
   const { line, lines } = reporterOn('terminal');
   for (const news of [away(58_000), away(57_990), null, null]) line.note('laptop', news);
-  expect(lines).toEqual([lost(58), 'laptop is back']);
+  expect(lines).toEqual([`${lost(58)}; Ctrl-C cancels`, 'laptop is back']);
 });
 
 test('the line of a transfer is dropped when its node goes out of reach, even if that comes back', () => {

@@ -54,7 +54,8 @@ function running({
       for (const effect of world.effects) {
         const { nowMs: atMs } = world;
         if (effect.kind === 'probe' && !link.isCut) link.heardAtMs = atMs;
-        if (effect.kind === 'finish') [endedAtMs, result] = [atMs, effect.result];
+        if (effect.kind === 'finish') endedAtMs = atMs;
+        if (effect.kind === 'finish') result = effect.result;
         if (effect.kind === 'reach')
           told.push({
             atMs,
