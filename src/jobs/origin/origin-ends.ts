@@ -1,14 +1,13 @@
 // Takes a job from the scheduler's result to its final record. A job ends in this order: its
 // changes come home, its record is written, and only then its executor may forget it.
-import { homedir } from 'node:os';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type ItemEnd } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
-import { type AttemptKey, cliCommand, type JobId, namesOf, type NodeId } from '../../util/index.ts';
-import { howToSendFolder } from '../rules/folder-advice.ts';
+import { type AttemptKey, cliCommand, type JobId, type NodeId } from '../../util/index.ts';
+import { UnsentFolderNotices } from './records/unsent-folder-notices.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -65,6 +64,7 @@ export class OriginEnds {
   readonly #shared: SharedState;
   readonly #recurringNotices = new RepeatedNotices();
   readonly #singleNotices = new RepeatedNotices(Infinity);
+  readonly #unsentFolders = new UnsentFolderNotices();
   /** These are kept apart, since a build's many paths would push the other notices out. */
   readonly #namedBuilds = new RepeatedNotices(Infinity);
 
@@ -341,20 +341,6 @@ export class OriginEnds {
     return this.#singleNotices.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
   }
 
-  /** Tells each session once why the commands of a folder stay on this overloaded machine. */
-  #unsentFolderNotices({ job, spec }: ActiveJob, result: JobResult): string[] {
-    const { kind, idleWithoutFolder = [] } = result;
-    if (kind !== 'ended' || idleWithoutFolder.length === 0 || spec.sync === null) return [];
-
-    // The names are no part of the key, since another idle node is no news.
-    const remedy = howToSendFolder(spec, homedir());
-    const session = { submitter: spec.submitter };
-    const due = this.#singleNotices.takeDue(job, session, spec.cwd, [remedy], nowMs());
-    if (due.length === 0) return [];
-    const cause = `this folder is in no project, so it is not sent to ${namesOf(idleWithoutFolder)}`;
-    return [`ran here, although this machine is overloaded: ${cause}. ${remedy}`];
-  }
-
   /** Tells each session once that a project's commands stay here for want of a lockfile. */
   #lockfileNotices({ job, spec }: ActiveJob, { kind, lockAdvice }: JobResult): string[] {
     if (kind !== 'ended' || lockAdvice === undefined) return [];
@@ -396,7 +382,7 @@ export class OriginEnds {
       noticesIfFailed: possibleCausesOfFailure(active),
       notices: [
         ...noticesOf(active),
-        ...this.#unsentFolderNotices(active, result),
+        ...this.#unsentFolders.takeDue(active, result),
         ...this.#lockfileNotices(active, result),
       ],
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
