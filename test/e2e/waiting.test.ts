@@ -27,9 +27,9 @@ const WAYS = {
 } satisfies Record<string, (user: WaysIn, cwd: string) => Waiter | Promise<Waiter>>;
 type Way = keyof typeof WAYS;
 
-const RUNS: Way[] = ['terminal', 'pipe', 'shim'];
+const RUNS: Way[] = ['terminal', 'pipe', 'shim', 'hook'];
 const CLIENTS: Way[] = ['known client', 'unknown client'];
-const SHELL_LINES: Way[] = [...RUNS, 'hook', 'map'];
+const SHELL_LINES: Way[] = [...RUNS, 'map'];
 const ALL: Way[] = [...SHELL_LINES, ...CLIENTS];
 
 const FULL = 'all slots are taken';
@@ -61,7 +61,6 @@ type Row = readonly [
   told: readonly RegExp[],
 ];
 
-// A line that a hook has rewritten is told nothing of a silent node before its end.
 // prettier-ignore
 const TABLE: readonly Row[] = [
   [FULL,   'waits',      ALL,                   0,    ['tower'],         'tower',        [NO_SLOT, ON_TOWER]],
@@ -73,20 +72,16 @@ const TABLE: readonly Row[] = [
   [BEFORE, 'interrupts', CLIENTS,               null, ['desk'],          'desk',         []],
 
   [DURING, 'waits',      [...RUNS, ...CLIENTS], 0,    ['tower', 'desk'], 'desk',         [SILENT, WILL_RUN_HERE, RAN_AGAIN, ON_DESK]],
-  [DURING, 'waits',      ['hook'],              0,    ['tower', 'desk'], 'desk',         [RAN_AGAIN, ON_DESK]],
   [DURING, 'waits',      ['map', 'named node'], 0,    ['tower'],         'tower',        [SILENT, BACK, ON_TOWER]],
-  [DURING, 'interrupts', [...RUNS, 'map'],      130,  ['tower'],         'nobody',       [SILENT, MAY_STILL_RUN, APPLY]],
-  [DURING, 'interrupts', ['hook'],              130,  ['tower'],         'nobody',       [MAY_STILL_RUN, APPLY]],
+  [DURING, 'interrupts', SHELL_LINES,           130,  ['tower'],         'nobody',       [SILENT, MAY_STILL_RUN, APPLY]],
   [DURING, 'interrupts', ['known client'],      null, ['tower'],         'nobody',       [SILENT]],
   [DURING, 'interrupts', ['unknown client'],    null, ['tower'],         'nobody',       [SILENT, MAY_STILL_RUN, APPLY]],
 
   [AT_END, 'waits',      RUNS,                  125,  ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
-  [AT_END, 'waits',      ['hook'],              125,  ['tower'],         'tower',        [ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['map'],               1,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['known client'],      0,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['unknown client'],    0,    ['tower'],         'tower',        [SILENT, HAS_ENDED]],
-  [AT_END, 'interrupts', [...RUNS, 'map'],      130,  ['tower'],         'not asserted', [SILENT, HAS_ENDED, APPLY]],
-  [AT_END, 'interrupts', ['hook'],              130,  ['tower'],         'not asserted', [APPLY]],
+  [AT_END, 'interrupts', SHELL_LINES,           130,  ['tower'],         'not asserted', [SILENT, HAS_ENDED, APPLY]],
   [AT_END, 'interrupts', CLIENTS,               null, ['tower'],         'not asserted', [SILENT, HAS_ENDED]],
 ];
 

@@ -1,7 +1,6 @@
 // Tells the user why a job does not run yet.
 import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
 import type { SessionEvent, StateEvent } from '../../client/job-session.ts';
-import { DaemonAwayReporter } from './daemon-away.ts';
 import { LinkReporter, printLinkNews, showNotice, wasShown, type WayOut } from './live-notices.ts';
 import { hideProgress } from '../output/screen.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
@@ -19,6 +18,7 @@ export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
   readonly #linkReporter: LinkReporter;
+  readonly #briefLinkReporter = new LinkReporter((line) => this.#printOnce(line), false);
   #text = '';
   #shownText = '';
   #hasReportedWait = false;
@@ -50,12 +50,15 @@ export class WaitLine {
   }
 
   /**
-   * The terse form of `onEvent`: one line, only if the job is queued or its daemon is away, since
-   * agents mistake silence for slowness.
+   * The terse form of `onEvent`: one line, only if the job is queued, or its node or daemon is away,
+   * since agents mistake silence for slowness.
    */
   onEventBriefly(event: SessionEvent): void {
     if (event.kind !== 'state' || this.#hasReportedWait) return;
-    if (event.isDaemonBack !== undefined) return this.#onDaemonAwayBriefly(event.isDaemonBack);
+    if (event.isDaemonBack !== undefined || event.away !== undefined) {
+      this.clear();
+      return this.#briefLinkReporter.onEvent(event);
+    }
     if (event.state !== 'queued') return this.clear();
     if (event.is_waiting !== true) return;
     this.#text = waitText(event);
@@ -85,14 +88,9 @@ export class WaitLine {
     this.#linkReporter.onEvent(event);
   }
 
-  #onDaemonAwayBriefly(isBack: Promise<boolean>): void {
-    this.clear();
-    const printOnce = (line: string): void => {
-      if (!this.#hasReportedWait) this.#print(line);
-      this.#hasReportedWait = true;
-    };
-    const isTerminal = false;
-    void new DaemonAwayReporter(printOnce, isTerminal).report(isBack);
+  #printOnce(line: string): void {
+    if (!this.#hasReportedWait) this.#print(line);
+    this.#hasReportedWait = true;
   }
 
   readonly #draw = (): void => {
