@@ -1,13 +1,17 @@
-// An attempt that the origin has given up may end after all. This records such an end, and tells
-// the user of it with the next job of the same project.
+// An attempt that the origin has given up may end after all. Such an end takes the order of any
+// other: the changes come home or are held, the record is written, and only then the executor may
+// forget it. The user is told of it with the next job of the same project.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import type { JobEnded } from '../../protocol/jobs/jobs.ts';
+import { endedByItself, type JobEnded } from '../../protocol/jobs/jobs.ts';
+import type { JobEnds } from '../../sync/index.ts';
+import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../util/index.ts';
 import { lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
+import { recordOfActive } from './client-answers.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { SharedState } from './shared-state.ts';
-import { lateRecordOf } from './records/job-records.ts';
-import { withRemedies } from './records/record-notices.ts';
+import { lateRecordOf, returningRecordOf, withChanges } from './records/job-records.ts';
+import { type Holding, withHolding, withNoticeIfHeld } from './records/late-changes.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
@@ -15,44 +19,164 @@ const isUnreported = (record: JobRecord): boolean => record.untold === true;
 const asUnreported = (record: JobRecord): JobRecord => ({ ...record, untold: true });
 export const asReported = (record: JobRecord): JobRecord => ({ ...record, untold: undefined });
 
-export function recordLateEnd(
-  shared: SharedState,
-  unresolved: UnresolvedAttempt,
-  ended: JobEnded,
-): void {
-  const heldChangesNotice = shared.projects.returns.holdLateChanges(ended);
-  const tellsSomethingNew = ended.outcome.kind !== 'unknown' || heldChangesNotice !== null;
-  if (tellsSomethingNew) updateJob(shared, unresolved, ended, heldChangesNotice);
-
-  shared.store.noteResolved(unresolved);
-  shared.acks.sendOnceJournalIsOnDisk(unresolved.place.node, unresolved);
+export interface LateEndsOptions {
+  readonly projects: {
+    readonly returns: Pick<JobEnds, 'expectEnd' | 'resultOfHolding' | 'finished'>;
+  };
 }
 
-/** Notes the late end in the job's record, unless a later attempt is under way. */
-function updateJob(
-  { store }: SharedState,
-  unresolved: UnresolvedAttempt,
-  ended: JobEnded,
-  heldChangesNotice: string | null,
-): void {
-  const record = store.finished.get(unresolved.job);
-  if (record === undefined) return;
+interface LateEnd {
+  readonly unresolved: UnresolvedAttempt;
+  readonly ended: JobEnded;
+}
 
-  const updated = withLateOutcome(record, unresolved, ended);
-  store.replaceRecord(
-    heldChangesNotice === null ? updated : withRemedies(updated, [heldChangesNotice]),
-  );
+export class LateEnds {
+  readonly #shared: SharedState;
+  readonly #returns: LateEndsOptions['projects']['returns'];
+  /** The jobs whose changes are to come home, with the linked nodes that were asked for the ends. */
+  readonly #expected = new Map<JobId, NodeId>();
+  /** The ends that wait for a round, by the names of their attempts. */
+  readonly #returning = new Map<string, LateEnd>();
+
+  constructor(shared: SharedState, { projects }: LateEndsOptions) {
+    this.#shared = shared;
+    this.#returns = projects.returns;
+  }
+
+  /** Whether rounds still have to reckon with the job, although it was given up. */
+  isOpen(job: JobId): boolean {
+    const isReturning = [...this.#returning.values()].some(({ ended }) => ended.job === job);
+    return isReturning || this.#expected.has(job);
+  }
+
+  /** The record that is shown while the job's late end waits for a round; else null. */
+  returningRecord(record: JobRecord): JobRecord | null {
+    const end = this.#returning.get(attemptName(record));
+    if (end === undefined || !awaitsOutcome(record, end.ended)) return null;
+
+    const detail = `brings changes back from ${end.unresolved.place.name}`;
+    return returningRecordOf(withLateOutcome(record, end), detail);
+  }
+
+  /**
+   * Stops waiting for the changes of a late end.
+   * @returns false if none are waited for
+   */
+  giveUpChanges(job: JobId): boolean {
+    const record = this.#shared.store.finished.get(job);
+    if (record === undefined || this.returningRecord(record) === null) return false;
+
+    this.#shared.projects.returns.giveUp(job);
+    return true;
+  }
+
+  /** The attempt's node is back, and is being asked what became of the attempt. */
+  onAsked(key: AttemptKey, node: NodeId): void {
+    const record = this.#recordIfWanted(key);
+    if (record === null || this.#wasStartedAgain(record)) return;
+
+    this.#expected.set(key.job, node);
+    this.#returns.expectEnd(key);
+  }
+
+  onLinkDown(node: NodeId): void {
+    for (const [job, askedNode] of this.#expected) if (askedNode === node) this.stopExpecting(job);
+  }
+
+  /** No end of the job will come for now, so its attempt counts as lost again. */
+  stopExpecting(job: JobId): void {
+    if (this.#expected.delete(job)) this.#returns.finished(job);
+  }
+
+  /** If this daemon ends first, the attempt stays unresolved, and the next one gets its end anew. */
+  async onEnded(end: LateEnd): Promise<void> {
+    const { projects, isDaemonEnding } = this.#shared;
+    const { unresolved, ended } = end;
+    this.#expected.delete(ended.job);
+
+    if (projects.returns.nodeOf(ended) !== unresolved.place.node) {
+      const tellsSomethingNew = ended.outcome.kind !== 'unknown';
+      return this.#close(end, (record) =>
+        tellsSomethingNew && awaitsOutcome(record, ended) ? withLateOutcome(record, end) : record,
+      );
+    }
+
+    this.#returning.set(attemptName(ended), end);
+    const updated = await this.#settleChanges(end);
+    if (isDaemonEnding()) return;
+
+    this.#returning.delete(attemptName(ended));
+    this.#close(end, updated);
+  }
+
+  /**
+   * Brings the attempt's changes home, or has them held.
+   * @returns the function that notes the end and the changes in the job's record
+   */
+  async #settleChanges(end: LateEnd): Promise<(record: JobRecord) => JobRecord> {
+    const { ended } = end;
+    const { returns } = this.#shared.projects;
+    const wanted = endedByItself(ended.outcome) ? this.#recordIfWanted(ended) : null;
+    const wasStartedAgain = wanted !== null && this.#wasStartedAgain(wanted);
+
+    if (wanted !== null && !wasStartedAgain) {
+      const returned = await returns.bringBack(ended);
+      return (record) => withChanges(withLateOutcome(record, end), returned);
+    }
+
+    const notice = returns.holdLateChanges(ended);
+    const holding: Holding = { notice, returned: await this.#returns.resultOfHolding(ended) };
+    return (record) =>
+      awaitsOutcome(record, ended)
+        ? withHolding(withLateOutcome(record, end), holding, { wasStartedAgain })
+        : withNoticeIfHeld(record, holding);
+  }
+
+  /** While a later attempt is under way, the job has no record to update, and `wait` goes on. */
+  #close({ unresolved }: LateEnd, updated: (record: JobRecord) => JobRecord): void {
+    const { store, acks, jobs, answerWaits } = this.#shared;
+    const { job, place } = unresolved;
+    const record = store.finished.get(job);
+    if (record !== undefined) store.replaceRecord(updated(record));
+
+    store.noteResolved(unresolved);
+    acks.sendOnceJournalIsOnDisk(place.node, unresolved);
+    if (jobs.has(job)) return;
+
+    if (record !== undefined && !this.isOpen(job)) this.#returns.finished(job);
+    answerWaits(job);
+  }
+
+  /** The record of a background job that was neither cancelled nor run again; else null. */
+  #recordIfWanted(key: AttemptKey): JobRecord | null {
+    const { finished, unresolved } = this.#shared.store;
+    const record = finished.get(key.job);
+    const isWanted = unresolved.some(
+      ({ job, attempt, mustBeEnded }) => job === key.job && attempt === key.attempt && !mustBeEnded,
+    );
+    return isWanted && record !== undefined && awaitsOutcome(record, key) ? record : null;
+  }
+
+  /** Whoever has taken a job for lost and repeated it, does not expect its files any more. */
+  #wasStartedAgain({ command, project, submitted_ms: submittedMs }: JobRecord): boolean {
+    const { jobs, store } = this.#shared;
+    const active = [...jobs.values()].map((job) => recordOfActive(this.#shared, job));
+    return [...active, ...store.finished.values()].some(
+      (other) =>
+        other.command === command &&
+        other.project === project &&
+        other.submitted_ms > submittedMs &&
+        other.attempts > 0 &&
+        other.reason !== 'refused',
+    );
+  }
 }
 
 /** A late outcome replaces neither that of a later attempt, nor a cancellation between two. */
-function withLateOutcome(
-  record: JobRecord,
-  unresolved: UnresolvedAttempt,
-  ended: JobEnded,
-): JobRecord {
-  const isSuperseded = record.attempts > unresolved.attempt || record.reason !== 'unknown';
-  if (isSuperseded) return record;
+const awaitsOutcome = (record: JobRecord, { attempt }: AttemptKey): boolean =>
+  record.attempts <= attempt && record.reason === 'unknown';
 
+function withLateOutcome(record: JobRecord, { unresolved, ended }: LateEnd): JobRecord {
   const facts = { finishedMs: Date.now(), cancelAsked: unresolved.mustBeEnded };
   return asUnreported(lateRecordOf(record, unresolved.place, ended, facts));
 }

@@ -8,7 +8,6 @@ import { addResultNotice, newScheduledStage } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import { announceNotice, type ClientState } from './client-answers.ts';
 import { endFirstTry } from './job-tries.ts';
-import { recordLateEnd } from './late-ends.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
@@ -47,6 +46,7 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
       announceWhyPlacedAgain(shared, effect.job);
       return startAttempt(shared, effect);
     case 'attach': {
+      if (effect.unresolved) shared.lateEnds.onAsked(effect, effect.place.node);
       const waitingJob = effect.unresolved ? undefined : shared.jobs.get(effect.job);
       return attachAttempt(shared, effect, waitingJob);
     }
@@ -57,9 +57,9 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
     case 'rerun':
       return onAttemptLost(shared, effect);
     case 'late':
-      recordLateEnd(shared, effect.unresolved, effect.ended);
-      return answerWaitsIfFinished(shared, effect.unresolved.job);
+      return void shared.lateEnds.onEnded(effect);
     case 'given_up':
+      shared.lateEnds.stopExpecting(effect.unresolved.job);
       shared.store.noteResolved(effect.unresolved);
       return answerWaitsIfFinished(shared, effect.unresolved.job);
     case 'lost_again':

@@ -34,6 +34,7 @@ import {
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
+import type { LateEnds } from './late-ends.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { endPortAdvice } from './port-advice.ts';
@@ -49,6 +50,7 @@ import { treePathNotice } from './tree-path-notice.ts';
 
 export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
+  readonly lateEnds: LateEnds;
 }
 
 /** The records of a job that has ended, before its changes are known. */

@@ -49,7 +49,7 @@ import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-cl
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { mayRunHereIfSilent } from './job-tries.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
-import { asReported } from './late-ends.ts';
+import { asReported, LateEnds, type LateEndsOptions } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type SharedStateWithEnds } from './origin-ends.ts';
@@ -85,7 +85,7 @@ export class OriginService {
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #isDaemonEnding = false;
 
-  constructor(options: OriginServiceOptions) {
+  constructor(options: OriginServiceOptions & LateEndsOptions) {
     const { post } = options.loop.add<OriginInput, OriginEffect>(
       options.origin,
       { kind: 'timer' },
@@ -110,7 +110,11 @@ export class OriginService {
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (ended) => this.#waits.settleAll(null, (job) => job === ended),
     };
-    this.#shared = { ...shared, ends: new OriginEnds(shared) };
+    this.#shared = {
+      ...shared,
+      ends: new OriginEnds(shared),
+      lateEnds: new LateEnds(shared, options),
+    };
     this.#restore = new OriginRestore(this.#shared);
   }
 
@@ -309,6 +313,8 @@ export class OriginService {
    */
   cancel(job: JobId): boolean {
     this.followed.noteCancelled(job);
+    if (this.#shared.lateEnds.giveUpChanges(job)) return true;
+
     const group = this.#runningGroupWithLastItem(job);
     return endJob(this.#shared, this.#restore, group?.job ?? job, { kind: 'cancelled' });
   }
@@ -365,10 +371,14 @@ export class OriginService {
       .sort((a, b) => (a.job < b.job ? 1 : -1));
   }
 
-  /** Shows a job with an unknown outcome as running, as long as its executor says that it runs. */
+  /**
+   * Shows a job with an unknown outcome as unfinished, as long as its executor says that it runs,
+   * or its changes are on their way.
+   */
   #asOfNow(record: JobRecord, resumed: readonly JobId[]): JobRecord {
-    const isResumed = record.reason === 'unknown' && resumed.includes(record.job);
-    return isResumed ? resumedRecordOf(record, Date.now()) : record;
+    if (record.reason !== 'unknown') return record;
+    if (resumed.includes(record.job)) return resumedRecordOf(record, Date.now());
+    return this.#shared.lateEnds.returningRecord(record) ?? record;
   }
 
   /** The jobs whose ids begin like this. A group that has ended is found only by its whole id. */
@@ -463,10 +473,10 @@ export class OriginService {
 
   // News and questions of sync.
 
-  /** Whether the job is unfinished, or has ended as "unknown" and still runs. */
+  /** Whether the job is unfinished, or has ended as "unknown" and may still bring changes. */
   isOpen(job: JobId): boolean {
     // Most open jobs are active, and need no list to be built.
-    return this.#jobs.has(job) || this.openJobs.includes(job);
+    return this.#jobs.has(job) || this.#shared.lateEnds.isOpen(job) || this.openJobs.includes(job);
   }
 
   /** Whether the job has its slot, and waits only for its files or for its start. */
@@ -554,6 +564,7 @@ export class OriginService {
 
   linkDown(node: NodeId): void {
     this.post({ kind: 'link_down', node });
+    this.#shared.lateEnds.onLinkDown(node);
 
     // The changes of jobs that the node has ended on going down are not waited for: it won't be
     // back soon, and the changes of an interrupted job are held anyway.

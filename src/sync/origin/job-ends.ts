@@ -1,6 +1,7 @@
 // Brings a job's changes home when it ends, and tells the user if that fails.
 import {
   type AttemptKey,
+  attemptName,
   cliCommand,
   type JobId,
   MeshError,
@@ -101,6 +102,8 @@ export class JobEnds {
   readonly #jobs: TreeJobs;
   /** The jobs whose changes somebody waits for. */
   readonly #awaitedJobs = new Map<JobId, AbortController>();
+  /** The rounds that shelve the changes of late ends, by the names of their attempts. */
+  readonly #holdingRounds = new Map<string, Promise<unknown>>();
 
   constructor(rounds: RoundQueue, jobs: TreeJobs) {
     this.#rounds = rounds;
@@ -232,6 +235,15 @@ export class JobEnds {
   }
 
   /**
+   * Has rounds treat a lost attempt as running, until its end comes or `finished` is called.
+   * Otherwise a round that is quicker than that end would hold its changes as those of a job that
+   * was cut off.
+   */
+  expectEnd(key: AttemptKey): void {
+    if (this.#jobs.get(key)?.stage === 'lost') this.#jobs.updateInMemory(key, { stage: 'running' });
+  }
+
+  /**
    * Shelves the changes of an attempt that ended after it was given up.
    * @returns a notice; null if the attempt had no tree, has had its final round, or was abandoned
    */
@@ -242,7 +254,15 @@ export class JobEnds {
     this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: 'its end came late' });
     // The node has just come back, and its first link is often replaced by another.
     const neverAborted = new AbortController().signal;
-    void this.#retryRound({ terms: job.terms, why: 'end' }, APPLY_TIMEOUT_MS, neverAborted);
+    const round = this.#retryRound(
+      { terms: job.terms, why: 'end' },
+      APPLY_TIMEOUT_MS,
+      neverAborted,
+    );
+    this.#holdingRounds.set(
+      attemptName(key),
+      round.finally(() => this.#holdingRounds.delete(attemptName(key))),
+    );
 
     if (job.isFailedTry === true) return null;
 
@@ -251,6 +271,17 @@ export class JobEnds {
     // A live job, such as a dev server, has all changes brought home, but its result does not wait
     // for that round.
     return `what it changed last on ${name} may not be here yet, since its end came late: \`${cliCommand(`apply ${job.job}`)}\` brings the rest`;
+  }
+
+  /**
+   * Waits for the round of `holdLateChanges`. That may hold nothing, as when the changes are mixed
+   * with those of other jobs. Never throws.
+   * @returns what has become of the changes; null if no round has settled them
+   */
+  async resultOfHolding({ outcome, ...key }: JobEnd): Promise<ReturnResult | null> {
+    await this.#holdingRounds.get(attemptName(key));
+    const job = this.#jobs.get(key);
+    return job !== null && hadFinalRound(job.stage) ? resultSoFar(job, outcome) : null;
   }
 
   /**

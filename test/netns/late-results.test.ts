@@ -1,0 +1,147 @@
+/** What becomes of the changes of jobs whose link is cut for longer than their origin waits. */
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
+import { ForeignPeer } from '../fixtures/foreign-peer.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { until } from '../fixtures/until.ts';
+
+const peer = new ForeignPeer({
+  hasLan: true,
+  env: { MESHWORK_JOBS_RECONNECT_S: '10' },
+  upFlags: { tower: ['--slots', '16'] },
+});
+
+async function recordOf(job: string): Promise<JobRecord | undefined> {
+  const { jobs } = await peer.node('desk').call('jobs', { all: true });
+  return jobs.find((one) => one.job === job);
+}
+
+/** Starts a background job on the tower that writes a file once it is let go. */
+async function begin(root: string, file: string, flags = '') {
+  const gate = join(folderOfRun('gate-'), 'open');
+  const waiting = `echo $$ > ${gate}.begun; until [ -e ${gate} ]; do sleep 0.1; done`;
+  // The same line ends at once, and writes nothing, in a folder that has the file `stop`.
+  const line = `[ -e stop ] && exit; ${waiting}; mkdir -p out; echo there > ${file}; touch ${gate}.done`;
+  const words = `meshwork run --background --json --on tower ${flags} -- '${line}'`;
+  const { job_id: job } = JSON.parse((await peer.type('desk', root, words)).stdout) as {
+    job_id: string;
+  };
+  await until('it runs', () => existsSync(`${gate}.begun`));
+
+  const end = async (): Promise<void> => {
+    writeFileSync(gate, '');
+    await until('it has ended', () => existsSync(`${gate}.done`));
+  };
+  /** Waits for the job, and reads its file at once. */
+  const wait = async () => {
+    const { code, stderr } = await peer.type('desk', root, `meshwork wait ${job}`);
+    const path = join(root, file);
+    const text = existsSync(path) ? readFileSync(path, 'utf8') : null;
+    return { code, stderr, text, record: await recordOf(job) };
+  };
+  return { job, root, line, end, wait };
+}
+
+async function throughGap({ restarts }: { readonly restarts: boolean }) {
+  const rootOfTwo = peer.project({});
+  const rootOfTwoUnwanted = peer.project({});
+  const jobs = {
+    after: await begin(peer.project({}), 'out/made', "--out 'out/**'"),
+    during: await begin(peer.project({ '.gitignore': 'out\n' }), 'out/made', "--out 'out/**'"),
+    first: await begin(rootOfTwo, 'first'),
+    second: await begin(rootOfTwo, 'second'),
+    edited: await begin(peer.project({ made: 'old\n' }), 'made'),
+    repeated: await begin(peer.project({}), 'made'),
+    cancelled: await begin(peer.project({}), 'made'),
+    firstCancelled: await begin(rootOfTwoUnwanted, 'first'),
+    secondCancelled: await begin(rootOfTwoUnwanted, 'second'),
+  };
+  const { after, ...endingInGap } = jobs;
+  const all = Object.values(jobs);
+  const holdsForAll = async (isSo: (record?: JobRecord) => boolean): Promise<boolean> =>
+    (await Promise.all(all.map(({ job }) => recordOf(job)))).every(isSo);
+
+  peer.lan.partition([peer.lan.host(0)], [peer.lan.host(1)]);
+  for (const { end } of Object.values(endingInGap)) await end();
+  const unwanted = [jobs.cancelled, jobs.firstCancelled, jobs.secondCancelled];
+  await Promise.all(
+    unwanted.map(({ job, root }) => peer.type('desk', root, `meshwork cancel ${job}`)),
+  );
+  await until('all are given up', () => holdsForAll((record) => record?.reason === 'unknown'));
+
+  writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
+  const again = `touch stop; meshwork run --local -- '${jobs.repeated.line}'; rm stop`;
+  await peer.type('desk', jobs.repeated.root, again);
+  if (restarts) {
+    await peer.node('desk').crash();
+    await peer.node('desk').up();
+  }
+
+  peer.lan.heal();
+  await until('the tower has answered', () => holdsForAll((one) => one?.reason !== 'unknown'));
+  const waiting = Promise.all(
+    Object.entries(jobs).map(async ([name, { wait }]) => [name, await wait()] as const),
+  );
+  await after.end();
+  type Waited = Awaited<ReturnType<typeof after.wait>>;
+  return { jobs, ...(Object.fromEntries(await waiting) as Record<keyof typeof jobs, Waited>) };
+}
+
+describe.each([
+  { gap: 'a long gap', restarts: false },
+  { gap: 'a long gap with a restart of its origin', restarts: true },
+])('$gap', ({ gap, restarts }) => {
+  const results = sharedRun(() => throughGap({ restarts }));
+
+  it.each([
+    { name: 'after', what: 'ends after' },
+    { name: 'during', what: 'ends during' },
+  ] as const)(`a background job that $what ${gap} brings its changes home`, async ({ name }) => {
+    expect((await results())[name]).toMatchObject({
+      code: 0,
+      text: 'there\n',
+      stderr: expect.not.stringContaining('held'),
+      record: { late: true, changes: { returned: ['out/made'] } },
+    });
+  });
+
+  it(`two jobs that end during ${gap} are not said to be held or cut off`, async () => {
+    const { first, second } = await results();
+    for (const { code, text, stderr } of [first, second]) {
+      expect({ code, text }).toEqual({ code: 0, text: 'there\n' });
+      expect(stderr).not.toMatch(/held|cut off/);
+    }
+  });
+
+  it(`a file that was edited here during ${gap} is kept`, async () => {
+    expect((await results()).edited).toMatchObject({
+      text: 'here\n',
+      record: { changes: { conflicts: ['made'] } },
+    });
+  });
+
+  it(`the changes of a job whose command was started again during ${gap} are held until apply`, async () => {
+    const { repeated, jobs } = await results();
+    expect(repeated).toMatchObject({ code: 125, text: null });
+    expect(repeated.stderr).toContain('is held, since the same command was started again');
+
+    await peer.type('desk', jobs.repeated.root, `meshwork apply ${jobs.repeated.job}`);
+    expect(await jobs.repeated.wait()).toMatchObject({ code: 0, text: 'there\n' });
+  });
+
+  it(`the changes of a job that was cancelled during ${gap} are held`, async () => {
+    expect((await results()).cancelled).toMatchObject({
+      text: null,
+      stderr: expect.stringContaining('is held'),
+    });
+  });
+
+  it(`of two jobs that were cancelled during ${gap}, none says "held" of a file that is here`, async () => {
+    const { firstCancelled, secondCancelled } = await results();
+    for (const { text, stderr } of [firstCancelled, secondCancelled])
+      expect(stderr.includes('is held')).toBe(text === null);
+  });
+});
