@@ -2,7 +2,8 @@
 import { type CliCommand, givenJobId } from './command-context.ts';
 import { explainCommand } from './explain-command.ts';
 import { addJobOptions, type JobOptions } from './job-options.ts';
-import { cancelCommand, jobsCommand, waitCommand } from './jobs/job-commands.ts';
+import { jobsCommand, waitCommand } from './jobs/job-commands.ts';
+import { cancelCommand } from './jobs/cancel-command.ts';
 import { logsCommand } from './jobs/logs-command.ts';
 import type { MapOptions } from './map/map-command.ts';
 import { notifyAfter } from './run/notify.ts';
@@ -87,6 +88,7 @@ function addMapCommand(program: CliCommand): void {
     .example(
       "meshwork map --tag -- 'gzip -9 {}' ::: *.log",
       'ls *.wav | meshwork map --bar --joblog flac.log --halt soon,fail=3 -- flac --best {}',
+      "seq 500 | meshwork map --no-sync --cwd '~' -- curl -s https://example.com/{}",
     );
   addJobOptions(map, 'map').runs((context, options: MapOptions) =>
     notifyAfter({ ...context, notify: options.notify }, async () =>
@@ -157,9 +159,9 @@ function addWaitAndCancelCommands(program: CliCommand): void {
     .example('meshwork wait 01JD8Z3K')
     .runs(waitCommand);
   program
-    .subcommand('cancel', 'end a job; returns once it has ended; also `stop` and `kill`')
+    .subcommand('cancel', 'end jobs; returns once they have ended; also `stop` and `kill`')
     .aliases(['stop', 'kill'])
-    .argument('<job>', JOB_ID_HELP, givenJobId)
+    .argument('<job...>', 'their ids, or the beginnings of them')
     .example('meshwork cancel 01JD8Z3K')
     .runs(cancelCommand);
 }

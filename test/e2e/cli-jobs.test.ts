@@ -281,6 +281,23 @@ describe('cancel', () => {
     });
   });
 
+  const sleeping = (): Promise<string> => background(sleepWords(), '--on', 'peer');
+
+  it('`cancel` ends several jobs, and names each once, in the order given', async () => {
+    const ids = [await sleeping(), await sleeping()];
+    const printed = await must('third', ['cancel', ...ids, ...ids]);
+    expect(printed.match(/\w{26}/g)).toEqual(ids);
+  });
+
+  it('`stop --json` ends the other jobs although one id is unknown', async () => {
+    const id = await sleeping();
+    const ran = await cli('third', ['--json', 'stop', 'ZZZZZZZZ', id]);
+    expect({ code: ran.code, lines: lines(ran) }).toMatchObject({
+      code: 125,
+      lines: [{ error: { code: 'job_unknown' } }, { job_id: id, reason: 'cancelled' }],
+    });
+  });
+
   it('`cancel` refuses a job that is cancelled already', async () => {
     const { id } = await cancelledFromThird();
     const again = await cli('third', ['cancel', id]);

@@ -1,30 +1,17 @@
-// Lists the jobs of the mesh, waits for the end of one, or ends it, from any node.
-import { escapeControls, MeshError } from '../../util/index.ts';
+// Lists the jobs of the mesh, or waits for the end of one, from any node.
+import { MeshError } from '../../util/index.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError, shownRun } from '../../jobs/rules/run-object.ts';
-import type {
-  ApiClient,
-  JobRecord,
-  JobsReport,
-  RunObject,
-  ListedJob,
-  StatusReport,
-} from '../../client/types.ts';
+import type { ApiClient, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import { withApi, type CliContext } from '../command-context.ts';
 import { connectAloud } from '../run/daemon-away.ts';
 import { exitCodeOf } from '../run/exit-code.ts';
-import {
-  colourWanted,
-  printError,
-  printJson,
-  printLine,
-  terminalColumns,
-} from '../output/print.ts';
+import { colourWanted, printJson, printLine, terminalColumns } from '../output/print.ts';
 import { reportEnd } from '../run/run-report.ts';
 import { withWaitReasons } from './wait-reasons.ts';
-import { jobsView, stateText } from './jobs-view.ts';
+import { jobsView } from './jobs-view.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 
 const ENDED_SHOWN_MAX = 20;
@@ -126,36 +113,4 @@ async function withLogs(api: ApiClient, result: RunObject): Promise<RunObject> {
     const notice = `its output could not be read: ${error.message} [${error.code}]`;
     return { ...result, notices: [...result.notices, notice] };
   }
-}
-
-/**
- * `cancel`: waits until the job has ended.
- * @returns 0, unless the job was lost or its end is unknown
- */
-export async function cancelCommand({ connect, json }: CliContext, job: string): Promise<number> {
-  return withApi(connect, async (api) => {
-    const { job: wholeId } = await api.call('cancel', { job });
-    const record = await api.call('wait', { job: wholeId, wait_ms: null });
-    const result = runObjectOf(record);
-
-    if (json) printJson(shownRun(result));
-    else reportCancelled(record, await api.call('status', {}));
-
-    const isEndUnknown = record.reason === 'unknown' || record.reason === 'lost';
-    return isEndUnknown ? exitCodeOf(result) : 0;
-  });
-}
-
-function reportCancelled(record: JobRecord, { nodes }: StatusReport): void {
-  const { job, executed_on: node } = record;
-  // Only the job's process group gets a signal there. What becomes of others is up to the cluster.
-  const ofProcesses = nodes.some(({ name, is_cluster }) => name === node && is_cluster)
-    ? 'a process that it has detached may still run on the cluster'
-    : 'its process tree is gone';
-  if (record.reason !== 'cancelled') {
-    // The job ended by itself just as it was cancelled, or its node is gone.
-    printLine(`ended (${escapeControls(stateText(record))}): ${job}`);
-  } else if (node === null) printLine(`cancelled before it ran: ${job}`);
-  else printLine(`cancelled on ${escapeControls(node)}: ${job}; ${ofProcesses}`);
-  for (const notice of record.notices) printError(notice);
 }

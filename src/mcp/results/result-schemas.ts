@@ -136,7 +136,12 @@ const jobShape = {
   error: errorShape.optional(),
 };
 
-export const jobSchema = resultSchema(jobShape);
+export const cancelSchema = resultSchema({
+  ...jobShape,
+  ended: count.optional().describe('For a list: how many of its jobs have ended now.'),
+  jobs: z.array(z.looseObject({ job_id: text })).optional(),
+  jobs_left_out: count.optional(),
+});
 
 export const jobOutputSchema = resultSchema({
   ...jobShape,

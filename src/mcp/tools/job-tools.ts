@@ -1,26 +1,19 @@
-// The MCP tools for jobs that were submitted earlier: `job_output`, `job_cancel` and `job_list`.
+// The MCP tools that look at jobs which were submitted earlier: `job_output` and `job_list`.
 import { z } from 'zod';
 import { hasCode, KIB, MIB } from '../../util/index.ts';
 import type { JobRecord } from '../../client/types.ts';
-import { endJob } from '../../client/batch/halt.ts';
 import { withoutSubagent } from '../../client/job-spec.ts';
 import { CONTEXT_LINES_MAX, patternOf, USUAL_CONTEXT_LINES } from '../../client/log-search.ts';
-import { hasPendingChanges } from '../../jobs/rules/node-away-text.ts';
 import type { DaemonApi, DaemonSettings } from '../daemon-connection.ts';
 import { outputDocument, outputErrorResult, type OutputQuery } from '../results/job-output.ts';
-import { jobListSchema, jobOutputSchema, jobSchema } from '../results/result-schemas.ts';
+import { jobListSchema, jobOutputSchema } from '../results/result-schemas.ts';
 import { USUAL_TAIL_LINES } from '../results/run-report.ts';
 import { asManyAsFit, briefNotices } from '../results/brief-fields.ts';
 import type { JsonDocument } from '../results/shown-text.ts';
 import { seconds, waitOf } from './run-arguments.ts';
 import { defineTool, type ToolCall, type ToolResult } from '../tool.ts';
-import { jobFacts, jobNameOf, jobNotices, listedJob } from '../results/job-facts.ts';
+import { jobNameOf, listedJob } from '../results/job-facts.ts';
 
-/**
- * How long `job_cancel` waits for the end: time for SIGTERM, 5 s of grace, SIGKILL, and the network
- * round trip.
- */
-const CANCEL_WAIT_MS_MAX = 8000;
 const JOB_ID_CHARS_MAX = 200;
 /**
  * Upper limit of `max_bytes`. It is more than a result can show, so clients may ask for more than
@@ -32,7 +25,7 @@ const DEFAULT_READ_BYTES = 32 * KIB;
 
 export const jobId = z.string().min(1).max(JOB_ID_CHARS_MAX).describe('The id, or its start.');
 
-const NO_JOB = {
+export const NO_JOB = {
   notices: [],
   state: null,
   return_code: null,
@@ -159,52 +152,6 @@ async function jobsOfBatch(
     output: '',
   };
   return asManyAsFit(items, charsMax, (some) => ({ ...facts, jobs: some.map(listedJob) }));
-}
-
-export const jobCancel = defineTool({
-  name: 'job_cancel',
-  title: 'End a job',
-  description: `Ends a job that runs or waits on any machine, and says how it ended. On a cluster, a process that it has detached may run on. Its output stays readable.`,
-  arguments: z.strictObject({ job_id: jobId }),
-  outputSchema: jobSchema,
-  readOnly: false,
-  emptyResult: NO_JOB,
-  answer: ({ job_id }, { connection }) =>
-    connection.ask(async ({ api }, isRepeat) => {
-      const job = await cancelJob(api, jobNameOf(job_id), isRepeat);
-      const record = await api.call('wait', { job, wait_ms: CANCEL_WAIT_MS_MAX });
-      const notices = jobNotices(record, cancelNotices(record));
-      return { document: { notices, ...jobFacts(record) } };
-    }),
-});
-
-/**
- * Cancelling a finished job is an error, except in a repeated request: the first one may have ended
- * the job.
- * @returns the id by which to wait for the job
- */
-async function cancelJob(api: DaemonApi, job: string, isRepeat: boolean): Promise<string> {
-  if (!isRepeat) return (await api.call('cancel', { job })).job;
-  await endJob(api, job);
-  return job;
-}
-
-function cancelNotices(record: JobRecord): string[] {
-  const { state, reason, away } = record;
-  const node = record.executed_on ?? 'its node';
-  const isSilent = away !== undefined && away.restarting !== true;
-  const mayStillRun = isSilent && away.fate !== 'changes_wait';
-  if (mayStillRun || reason === 'unknown')
-    return [
-      `${node} is silent, so the command may still run there. It is ended when ${node} is back`,
-    ];
-  if (state !== 'finished')
-    return ['its end was asked for and is not confirmed yet: see job_output'];
-
-  // The error of such a job says what has happened.
-  const isExplained = reason === 'lost' || hasPendingChanges(record);
-  if (reason === 'cancelled' || isExplained) return [];
-  return ['it ended by itself before it could be cancelled'];
 }
 
 export const jobList = defineTool({

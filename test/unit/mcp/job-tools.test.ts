@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { MeshError } from '../../../src/util/errors.ts';
-import { jobCancel, jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
+import { jobCancel } from '../../../src/mcp/tools/cancel-tool.ts';
+import { jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
 import { JobResources } from '../../../src/mcp/job-resources.ts';
 import { RESULT_CHARS_MAX } from '../../../src/mcp/callers/clients.ts';
 import { FakeDaemon, FINISHED, logOf, of, quiet, recordOf } from './fake-daemon.ts';
@@ -332,6 +333,59 @@ describe('job_cancel', () => {
       document: { state: 'finished', reason: 'cancelled', notices: [] },
     });
     expect(asked).toBe(2);
+  });
+
+  const GONE = { state: 'finished', reason: 'cancelled', return_code: 130 } as const;
+  const idsOf = (count: number): string[] => Array.from({ length: count }, (_, at) => `JOB${at}`);
+
+  /** A daemon that knows every job but `BAD`. No job ends before `count` ends are waited for. */
+  function endingTogether(count: number): FakeDaemon {
+    let waiting = 0;
+    let endAll: () => void = () => undefined;
+    const ended = new Promise<void>((resolve) => (endAll = resolve));
+    return new FakeDaemon(undefined, {
+      cancel: ({ job }) =>
+        job === 'BAD'
+          ? Promise.reject(new MeshError('job_unknown', 'no job BAD'))
+          : { cancelled: true, job },
+      wait: async ({ job }) => {
+        waiting += 1;
+        if (waiting === count) endAll();
+        await ended;
+        return recordOf({ ...GONE, job });
+      },
+    });
+  }
+
+  it('job_cancel ends the jobs of a list together', async () => {
+    const ids = idsOf(40);
+    expect(await jobCancel(of(endingTogether(40))).run({ job_id: ids }, quiet())).toMatchObject({
+      isError: false,
+      document: { ended: 40, jobs: ids.map((job_id) => ({ job_id, reason: 'cancelled' })) },
+    });
+  });
+
+  it('job_cancel ends the rest of a list with a bad id, and lists that id first', async () => {
+    const asked = { job_id: ['JOB0', 'BAD'] };
+    expect(await jobCancel(of(endingTogether(1))).run(asked, quiet())).toMatchObject({
+      isError: false,
+      document: {
+        ended: 1,
+        jobs: [{ job_id: 'BAD', error: { code: 'job_unknown' } }, { reason: 'cancelled' }],
+      },
+    });
+  });
+
+  it('job_cancel gives an error if no job of a list could be cancelled', async () => {
+    const result = await jobCancel(of(endingTogether(1))).run({ job_id: ['BAD'] }, quiet());
+    expect(result).toMatchObject({ isError: true, document: { error: { code: 'job_unknown' } } });
+  });
+
+  it('job_cancel keeps the result of the longest list within what clients show', async () => {
+    const asked = { job_id: idsOf(2000) };
+    const { document } = await jobCancel(of(endingTogether(2000))).run(asked, quiet());
+    expect(document).toMatchObject({ ended: 2000, jobs_left_out: expect.any(Number) });
+    expect(JSON.stringify(document).length).toBeLessThanOrEqual(RESULT_CHARS_MAX);
   });
 
   it('job_cancel gives an error for a job that has finished before', async () => {

@@ -2,7 +2,8 @@ import { expect, it } from 'vitest';
 import type { JobRecord, NodeAway, RunObject } from '../../../src/client/types.ts';
 import { awayText } from '../../../src/jobs/rules/node-away-text.ts';
 import { formForModels } from '../../../src/mcp/results/short-forms.ts';
-import { jobCancel, jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
+import { jobCancel } from '../../../src/mcp/tools/cancel-tool.ts';
+import { jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
 import { FakeDaemon, logOf, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
 
