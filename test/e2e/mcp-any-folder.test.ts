@@ -11,6 +11,7 @@ import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { type TestFacts, TestMesh } from '../fixtures/nodes.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import type { Machine, RunDocument } from '../fixtures/unlike-machines.ts';
 
@@ -221,12 +222,9 @@ describe('cwd "~"', () => {
     expect((await bash('a project', 'ls', ON_LINUX)).error?.code).toBe('bad_argument');
   });
 
-  it('is taken by parallel_execute only for questions about the machine', async () => {
+  it('is taken by parallel_execute for any line', async () => {
     const { results } = await batch(agents['a project'], ['uname -a', 'ls'], ON_LINUX);
-    expect(results).toMatchObject([
-      { executed_on: 'builder', return_code: 0 },
-      { executed_on: null, error: { code: 'bad_argument' } },
-    ]);
+    expect(results.map((ran) => ranOn('builder', ran))).toContain('build\nnotes\n');
   });
 
   it('is taken by explain_route for a question about the machine', async () => {
@@ -285,9 +283,66 @@ describe('a line that needs its folder, for a node that lacks it', () => {
       await bash(place, 'rm -rf build', onLinux);
       await bash(place, 'rm -rf build', { ...onLinux, cwd: '~' });
       await batch(agents[place], ['uname', 'rm -rf build'], onLinux);
-      await batch(agents[place], ['uname', 'rm -rf build'], { ...onLinux, cwd: '~' });
     }
     expect(existsSync(join(homes.builder, 'build/precious.txt'))).toBe(true);
+  });
+});
+
+describe('a batch with more items than this machine has slots', () => {
+  // A node of a test has four slots, so the last items wait for three rounds.
+  const ITEMS = Array.from({ length: 13 }, (_, at) => String(at));
+  const SLOW = ITEMS.map((item) => `sleep 1.2; pwd # ${item}`);
+  const ANY_PLATFORM = { requires_os: 'any', requires_arch: 'any' };
+  const noticesOf = (ran: BatchDocument): string[] =>
+    [ran, ...ran.results].flatMap((one) => one.notices);
+
+  const map = (...flags: readonly string[]) =>
+    mesh.node('desk').run(['map', ...flags, '--', 'sleep 1.2; pwd # {}', ':::', ...ITEMS], {
+      cwd: folders['a plain folder'],
+    });
+  const MAP_ANYWHERE = ['--os', 'any', '--arch', 'any'];
+
+  const inPlainFolder = sharedRun(() => batch(agents['a plain folder'], SLOW, ANY_PLATFORM));
+
+  it('no route of a batch outside of a project counts nodes that lack its folder', async () => {
+    for (const ran of (await inPlainFolder()).results) {
+      ranOn('desk', ran);
+      expect(JSON.stringify(ran)).not.toContain('nodes that can take it');
+    }
+  });
+
+  it('a batch that waits here gets one notice, which names the idle node', async () => {
+    expect(noticesOf(await inPlainFolder())).toEqual([
+      expect.stringMatching(/(builder|laptop).*\.meshwork\.toml.*ask your user first$/),
+    ]);
+  });
+
+  it('each `map` that waits here prints one notice, which names the flag', async () => {
+    for (const { stderr } of [await map(...MAP_ANYWHERE), await map(...MAP_ANYWHERE)])
+      expect(stderr.toString()).toMatch(/^[^\n]*`--sync \.`[^\n~]*\n$/);
+  });
+
+  it('a batch whose items all start at once gets no notice', async () => {
+    const ran = await batch(agents['a plain folder'], SLOW.slice(0, 2), ANY_PLATFORM);
+    expect(noticesOf(ran)).toEqual([]);
+  });
+
+  it('with cwd "~", items run in the home of another node, and here in the default folder', async () => {
+    const ran = await batch(agents['a plain folder'], SLOW, { ...ANY_PLATFORM, cwd: '~' });
+    expect(new Set(ran.results.map((one) => `${one.executed_on} ${one.stdout}`))).toEqual(
+      new Set([`desk ${folders['a plain folder']}\n`, `builder ${homes.builder}\n`]),
+    );
+  });
+
+  it("`map --no-sync --cwd '~'` runs in the home of another node, and here in the current folder", async () => {
+    const { stdout, stderr } = await map(...MAP_ANYWHERE, '--no-sync', '--cwd', '~');
+    expect(new Set(stdout.toString().trimEnd().split('\n')), stderr.toString()).toEqual(
+      new Set([folders['a plain folder'], homes.builder]),
+    );
+  });
+
+  it("`map --cwd '~'` asks for --no-sync", async () => {
+    expect((await map('--cwd', '~')).stderr.toString()).toMatch(/--no-sync.*\[bad_argument\]/);
   });
 });
 
@@ -325,6 +380,12 @@ describe.skipIf(lacks('make'))('outside of a project, while this machine is over
     expect(ran.results).toMatchObject(SUITES.map(() => ({ executed_on: 'desk', return_code: 0 })));
     const notices = [ran, ...ran.results].flatMap((one) => one.notices);
     expect(notices).toEqual([expect.stringContaining('.meshwork.toml')]);
+  });
+
+  it('a batch of lines that name no file and change none is advised cwd "~", too', async () => {
+    const ran = await batch(agents['a plain folder'], ['ls', 'df -h'], { cwd: newFolder() });
+    const notices = [ran, ...ran.results].flatMap((one) => one.notices);
+    expect(notices).toEqual([expect.stringContaining('. Or cwd "~"')]);
   });
 
   it('a session gets the notice once for a folder', async () => {

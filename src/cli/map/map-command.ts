@@ -1,6 +1,7 @@
 // `meshwork map`: runs a command once for each argument, as GNU parallel does, with the jobs spread
 // over the mesh.
 import { parseHalt } from '../../client/batch/halt.ts';
+import type { JobSpec } from '../../client/types.ts';
 import { connectAloud } from '../run/daemon-away.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
@@ -42,7 +43,7 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
   const { command, listedArgs } = commandAndArguments(context.words);
   const { width, halt } = checkedBatchOptions(options);
   // Reports a wrong option or an empty command before anything is read or run.
-  const sharedSpec = jobSpecOf(command, options);
+  const sharedSpec = sharedSpecOf(command, options);
   requireUsableWords(command, listedArgs);
   const template = checkedCommand(command, listedArgs ?? []);
 
@@ -76,6 +77,16 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
     // An open stdin would keep this process alive.
     if (listedArgs === null) process.stdin.destroy();
   }
+}
+
+/** With `--cwd '~'`, items start in the home of another node, and here in the current folder. */
+function sharedSpecOf(command: readonly string[], options: MapOptions): JobSpec {
+  const { cwd, ...withoutCwd } = options;
+  if (cwd !== '~') return jobSpecOf(command, options);
+
+  if (options.sync !== false)
+    throw badArgument("--cwd '~' is the home of each node, where no files are sent: add --no-sync");
+  return { ...jobSpecOf(command, withoutCwd), in_home: true };
 }
 
 /** `listedArgs` has the arguments behind `:::`, and is null without that. */

@@ -89,6 +89,8 @@ export interface PlacementRequest {
   readonly workspace?: WorkspaceTerms;
   /** If no files are sent: what the caller can do about a node that does not have its folder. */
   readonly folderAdvice?: string;
+  /** The job needs no files, so the home of any other node will do for it. */
+  readonly spreadsToHomes?: true;
   /** What keeps the job here in automatic routing. Absent: nothing. */
   readonly reasonToStay?: ReasonToStay;
 }

@@ -22,3 +22,14 @@ export function howToUseHome({ command, from_mcp: isModel }: Call): string | nul
   const option = isModel ? 'offload_to with cwd "~"' : '`--cwd ~`';
   return `${option} runs the command in that node's home, on its own files`;
 }
+
+/** The same for an item of a batch, or a group of them, for which meshwork chooses the node. */
+export function howToSpreadToHomes({
+  command,
+  group,
+  from_mcp: isModel,
+}: Call & Pick<JobSpec, 'group'>): string | null {
+  if (!(group?.commands ?? [command]).every(mayAdviseHome)) return null;
+  const option = isModel ? 'cwd "~"' : "`--no-sync --cwd '~'`";
+  return `${option} runs commands that need no files, such as this one, in the home of another node`;
+}

@@ -56,13 +56,17 @@ export function batchDocument(entries: readonly BatchEntry[], options: BatchOpti
   // The notice and the count of what is left out need space, too, which the next try takes off.
   let resultsCharsMax = options.charsMax - jsonChars(summary);
   for (let tries = 1; ; tries++) {
-    const { results, isCut } = resultsWithin(entries, resultsCharsMax, options.shorten);
+    const { results, isCut, form } = resultsWithin(entries, resultsCharsMax, options.shorten);
     if (isCut) fileNotice ??= saveResults(entries, options.openFile);
 
     const leftOut = entries.length - results.length;
     const document = {
       ...summary,
-      notices: fileNotice === null ? summary.notices : [...summary.notices, fileNotice],
+      notices: [
+        ...summary.notices,
+        ...(fileNotice === null ? [] : [fileNotice]),
+        ...(form === 'minimal' ? firstNoticesOf(entries) : []),
+      ],
       ...(leftOut > 0 && { results_left_out: leftOut }),
       results,
     };
@@ -104,6 +108,12 @@ function waitNotices(entries: readonly BatchEntry[]): string[] {
   return briefNotices(reason === undefined ? ofSilence : [...ofSilence, ofQueue]);
 }
 
+/** Entries in the shortest form have no notices, so the batch shows the first few. */
+function firstNoticesOf(entries: readonly BatchEntry[]): string[] {
+  const notices = new Set(entries.flatMap(({ outcome }) => outcome.run.notices));
+  return briefNotices([...notices].slice(0, COMPACT_NOTICES_MAX));
+}
+
 function countsByNode(entries: readonly BatchEntry[]): Record<string, number> {
   const counts = new Map<string, number>();
   for (const { outcome } of entries) {
@@ -141,7 +151,7 @@ function resultsWithin(
   entries: readonly BatchEntry[],
   charsMax: number,
   shorten: Shorten = (entry) => entry,
-): FittedResults {
+): FittedResults & { readonly form: BatchForm } {
   for (const form of BATCH_FORMS) {
     const drafts = entries.map((entry) => ({
       entry,
@@ -155,12 +165,12 @@ function resultsWithin(
     if (!fitsWhole && !leavesSpace) continue;
 
     const { results, isCut } = withOutputs(drafts, charsMax - bareChars);
-    return { results, isCut: isCut || form !== 'full' };
+    return { results, isCut: isCut || form !== 'full', form };
   }
 
   const chosen = draftsThatFit(entries, charsMax * CHOSEN_BARE_SHARE_MAX);
   const { results } = withOutputs(chosen, charsMax - charsOf(chosen));
-  return { results, isCut: true };
+  return { results, isCut: true, form: 'minimal' };
 }
 
 /** As many entries as fit, failures first. Each has its index, since others are missing. */

@@ -47,15 +47,21 @@ export function allowedCommand(
 ): Command {
   const command = shellLineOf(given);
   // Such a job may run in this machine's home, which `[mcp] roots` does not allow.
-  if (isInHome === true && target.kind !== 'node' && !onlyAsksAboutMachine(command))
+  const isOfClusterBash = target.kind === 'bash' || target.kind === 'local';
+  if (isInHome === true && isOfClusterBash && !onlyAsksAboutMachine(command))
     throw badArgument(
       'in this tool, cwd "~" is only for questions about a machine, such as `uptime`: give an absolute path, or use offload_to',
     );
   if (settings.allow_destructive === true) return command;
 
   const variables = { ...process.env, ...env };
-  const destruction = destructionOf(command.line, { cwd, home: homedir(), variables });
-  if (destruction === null) return command;
+  // This machine's home stands for that of the node on which the command may start.
+  const home = homedir();
+  const folders = isInHome === true ? [home, cwd] : [cwd];
+  const [destruction] = folders.flatMap(
+    (folder) => destructionOf(command.line, { cwd: folder, home, variables }) ?? [],
+  );
+  if (destruction === undefined) return command;
   const remedy =
     'If it is meant, ask the user to run it, or to set `allow_destructive` under [mcp]';
   throw new MeshError('refused', `${describeDestruction(destruction)}; nothing was run. ${remedy}`);
@@ -72,10 +78,9 @@ export async function requestedJob(
   settings: DaemonSettings,
 ): Promise<JobTemplate> {
   const variables = environmentOf(args.env ?? [], call.env, 'env');
-  // With `in_home`, the command starts in the home folder of its node, and not at this `cwd`.
   const place =
     args.cwd === HOME_THERE
-      ? ({ cwd: homedir(), in_home: true } as const)
+      ? await placeInHome(target, call)
       : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };
 
   return jobTemplateOf({
@@ -90,6 +95,19 @@ export async function requestedJob(
     timeout_ms: Math.ceil((args.timeout_s ?? settings.timeout_s) * MS_PER_SECOND),
     sync: syncOf(args),
   });
+}
+
+/**
+ * With `in_home`, a command starts in the home folder of its node. An item of a batch that stays on
+ * this machine starts in the call's default directory instead, so that `[mcp] roots` holds. The
+ * caller has asked for no work tree, so it does not matter that there may be several.
+ */
+async function placeInHome(
+  target: Target,
+  call: ToolCall,
+): Promise<Pick<JobTemplate, 'cwd' | 'in_home'>> {
+  const cwd = target.kind === 'any' ? await call.directory.usualFolder(call) : homedir();
+  return { cwd, in_home: true };
 }
 
 const requirementsOf = (args: PlacementArguments): Requirements => ({

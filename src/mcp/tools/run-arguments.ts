@@ -139,6 +139,9 @@ export const batchArguments = z.strictObject({
     .min(1)
     .max(COMMANDS_MAX),
   ...placementShape,
+  cwd: cwdArgument.describe(
+    'Absolute, inside the project. Or "~" if they need no files: the home of other machines.',
+  ),
   ...waitShape,
   halt: z
     .string()

@@ -347,6 +347,13 @@ export const runsInBackground = (spec: Pick<JobSpec, 'durable'>): boolean => spe
 export const isItemOfBatch = ({ batch, sole }: Pick<JobSpec, 'batch' | 'sole'>): boolean =>
   batch !== undefined && sole !== true;
 
+/**
+ * Whether meshwork chooses among all nodes for a job that needs no files. It then runs in the home
+ * of another node, and at its `cwd` on this machine.
+ */
+export const spreadsToHomes = ({ in_home, target }: Pick<JobSpec, 'in_home' | 'target'>): boolean =>
+  in_home === true && target.kind === 'any';
+
 export const asBackgroundJob = (spec: JobSpec): JobSpec => ({ ...spec, durable: true });
 
 /** Whether meshwork chooses the job's node, and keeps a command here that is not worth sending. */

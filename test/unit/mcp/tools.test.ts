@@ -30,6 +30,33 @@ it.each([
   expect(daemon.specs.map((spec) => [spec.batch, spec.sole])).toEqual([[expect.any(String), sole]]);
 });
 
+describe('parallel_execute with cwd "~"', () => {
+  it('parallel_execute with cwd "~" keeps the default folder for this machine', async () => {
+    const daemon = new FakeDaemon();
+    const tool = parallelExecute(of(daemon));
+    await tool.run({ commands: ['./load'] }, quiet());
+    await tool.run({ commands: ['./load'], cwd: '~' }, quiet());
+    expect(daemon.specs[1]).toMatchObject({ cwd: daemon.specs[0]?.cwd, in_home: true, sync: null });
+  });
+
+  it('parallel_execute with cwd "~" refuses a line that would empty the home of a node', async () => {
+    const asked = { commands: ['rm -rf ./*'], cwd: '~' };
+    const { document } = await parallelExecute(of(new FakeDaemon())).run(asked, quiet());
+    expect(document).toMatchObject({ results: [{ error: { code: 'refused' } }] });
+  });
+});
+
+it('parallel_execute shows the notice of one command among very many', async () => {
+  const notices = ['this folder is not sent'];
+  const daemon = new FakeDaemon(({ command }) => {
+    const hasNotice = command.kind === 'line' && command.line === 'job 7';
+    return Promise.resolve(hasNotice ? { ...ENDED, notices } : ENDED);
+  });
+  const commands = Array.from({ length: 600 }, (_, at) => `job ${at}`);
+  const { document } = await parallelExecute(of(daemon)).run({ commands }, quiet());
+  expect(JSON.stringify(document)).toContain(notices[0]);
+});
+
 describe('cluster_bash', () => {
   it('cluster_bash submits a shell line with the time limit of the settings, without stdin', async () => {
     const daemon = new FakeDaemon((_, io) => {

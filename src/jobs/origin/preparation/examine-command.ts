@@ -29,7 +29,7 @@ import type { LocalDirectories } from '../../../platform/machine/directory-proof
 import type { LoginEnvironment } from '../../../platform/machine/machine-interface.ts';
 import type { NodeProbe } from '../../../platform/machine/system-probe.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
-import { leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
+import { leavesOnlyIfWorthIt, spreadsToHomes } from '../../../protocol/jobs/job-spec.ts';
 import { hasProgram } from '../../../protocol/mesh/facts.ts';
 import type { ViewNeeds } from '../../../protocol/sync/tree-session.ts';
 import type { ProjectService } from '../../../sync/index.ts';
@@ -157,7 +157,9 @@ export async function examineCommand(
   // A command that the user sends needs no evidence.
   const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
   const checks = await checksOf(command, evidence);
-  const runsOnce = routing.mustLeave === 'containers' || evidence?.kind === 'none';
+  // How a command ends in a node's home says nothing about that node's fitness for the project.
+  const runsOnce =
+    routing.mustLeave === 'containers' || evidence?.kind === 'none' || spreadsToHomes(spec);
 
   return {
     ...command,

@@ -26,6 +26,7 @@ import {
   type Command,
   type JobSpec,
   runsInBackground,
+  spreadsToHomes,
 } from '../../../protocol/jobs/job-spec.ts';
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
@@ -176,17 +177,18 @@ async function requestForPlacement(
     ...(needsNewer !== undefined && { needsNewer }),
     ...(workspace !== null && { workspace }),
     ...(folderAdvice !== null && { folderAdvice }),
+    ...(spreadsToHomes(spec) && { spreadsToHomes: true }),
     ...(reasonToStay !== null && { reasonToStay }),
   };
   return { placement, settingsFault };
 }
 
-/** Null if the folder is sent, or if the command would stay here in a project, too. */
+/** Null if the folder is sent or not needed, or if the command would stay here in a project, too. */
 function folderAdviceOf(
   { spec, routing }: ExaminedCommand,
   project: ExaminedProject,
 ): string | null {
-  if (project.roots !== null || !project.hasNodeToGoTo) return null;
+  if (project.roots !== null || !project.hasNodeToGoTo || spreadsToHomes(spec)) return null;
 
   const toSend = howToSendFolder(spec, homedir());
   const toUseHome = routing.isPlacedByUser ? howToUseHome(spec) : null;
@@ -286,7 +288,8 @@ async function describeDirectory(
   const sendsFiles = project.syncTerms !== null;
   // Evidence that two directories hold the same checkout costs milliseconds, so it is gathered only
   // if it can matter.
-  const needsSameCheckout = !sendsFiles && routing.mayLeaveAutomatically && !routing.isPlacedByUser;
+  const needsProof = routing.mayLeaveAutomatically && !routing.isPlacedByUser;
+  const needsSameCheckout = !sendsFiles && needsProof && !spreadsToHomes(spec);
   const evidence = await directories.evidence(spec.cwd, { git: needsSameCheckout });
 
   const wantsHome = spec.shell === true || spec.in_home === true;

@@ -30,7 +30,7 @@ export function reserveMessage(
   submission: Submission,
   { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
 ): JobMessageOf<'job.reserve'> {
-  const { memoryPeakBytes, slotless, locks } = submission.placement;
+  const { memoryPeakBytes, slotless, locks, spreadsToHomes = false } = submission.placement;
   return {
     t: 'job.reserve',
     job: submission.job,
@@ -44,7 +44,8 @@ export function reserveMessage(
     ...(submission.context === undefined ? {} : { context: submission.context }),
     ...(submission.group === undefined ? {} : { group: submission.group }),
     cwd: submission.cwd,
-    explicit: isUserPlaced(submission.placement),
+    // Without this, a node would want proof that its home has the files of the job's folder.
+    explicit: isUserPlaced(submission.placement) || (spreadsToHomes && !isSelf),
     workspace: sendsProject(submission, isSelf),
     parent: submission.terms?.parent ?? null,
     ...(memoryPeakBytes === undefined ? {} : { memory_peak_bytes: memoryPeakBytes }),

@@ -85,7 +85,7 @@ function whyLeftOut(
  * decided.
  */
 function whyPreferred(item: Scored, findings: Findings): string {
-  const { choice, ranked, missingCopies, timing, expected } = findings;
+  const { request, choice, ranked, missingCopies, timing, expected } = findings;
   const place = item.node.isSelf ? 'here' : 'there';
   const [best] = ranked;
   if (best !== undefined && best !== item)
@@ -106,7 +106,11 @@ function whyPreferred(item: Scored, findings: Findings): string {
   });
   if (handicaps.length > 0) return listText(handicaps.slice(0, RIVALS_NAMED_MAX));
 
-  const ofAll = `of the ${choice.nodes.length} nodes that can take it`;
+  // Whether a node has a folder that is not sent shows only once that node is asked.
+  const ofAll =
+    request.folderAdvice === undefined
+      ? `of the ${choice.nodes.length} nodes that can take it`
+      : `of the ${choice.nodes.length} nodes that could take it if they had its folder`;
   const sooner = rivals.find((other) => other.score.finishS < item.score.finishS);
   if (sooner === undefined) return `it should finish soonest ${place}, ${ofAll}`;
   const hasMoreSlots = takenShare(item) < takenShare(sooner);

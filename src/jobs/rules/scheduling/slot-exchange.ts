@@ -49,9 +49,11 @@ export class SlotExchange {
       askedAtMs: nowMs,
       deadlineMs: nowMs + this.#answerTimes.timeLimitMs(id, nowMs),
     };
+    // A job that comes straight from another node's refusal has not waited for this machine.
+    const waitedMs = tried.length === 0 ? nowMs - job.submittedAtMs : 0;
     const comesBackHere = node.isSelf && job.refusals.size > 0;
     const idleWithoutFolder = comesBackHere
-      ? idleNodesWithoutFolder(job, this.#shared.candidates())
+      ? idleNodesWithoutFolder(job, this.#shared.candidates(), waitedMs)
       : undefined;
     this.#shared.move(
       {
