@@ -30,6 +30,7 @@ import { CORES, SEARCH_PATH } from './programs.mjs';
 import { seconds, table } from './report.mjs';
 import { roundTrips } from './round-trips.mjs';
 import { shortCommand } from './short-command.mjs';
+import { slowLink } from './slow-link.mjs';
 import { smallProject } from './small-project.mjs';
 import { split } from './split.mjs';
 import { streams } from './streams.mjs';
@@ -68,6 +69,7 @@ const FILLING = {
   trips: roundTrips,
   streams,
   estimates,
+  'slow-link': slowLink,
   'small-project': smallProject,
 };
 const PARTS = { ...ALONE, ...PAUSING, ...FILLING };

@@ -31,7 +31,9 @@ import {
   roundJobOf,
   roundRequestOf,
 } from './round-request.ts';
+import { SendingPace } from './start/sending-pace.ts';
 import { hadFinalRound, projectKeyOf, treeIdOf, type TreeJob, type TreeName } from './tree-jobs.ts';
+import { unlessGivenUp } from './unless-given-up.ts';
 
 /** How long a node may be silent in a round before a job's start, or for a first copy. */
 const START_ROUND_TIMEOUT_MS = 30_000;
@@ -79,6 +81,8 @@ export class RoundQueue {
   readonly #waiting = new Set<QueuedDemand>();
   /** The projects that have a round now, by their keys, with its node once that is chosen. */
   readonly #busyProjects = new Map<string, RoundNode | null>();
+  /** The pace of each round under way, by the key of its project. */
+  readonly #paces = new Map<string, SendingPace>();
   readonly #reusable = new RecentMap<string, ReusableRound>(TREES_MAX);
   readonly #records: RoundRecords;
   readonly #channels = new WeakMap<TreeLink['mux'], TreeChannel>();
@@ -147,6 +151,11 @@ export class RoundQueue {
     return this.#busyProjects.get(project.key) ?? null;
   }
 
+  /** How long the project's round under way should still send files; null if that is not known. */
+  sendingLeftMs(project: Project): number | null {
+    return this.#paces.get(project.key)?.leftMs ?? null;
+  }
+
   async #drainQueue(project: Project): Promise<void> {
     if (this.#busyProjects.has(project.key)) return;
     this.#busyProjects.set(project.key, null);
@@ -158,6 +167,7 @@ export class RoundQueue {
       const outcome = await this.#roundIfPossible(wanted).catch((error: unknown) =>
         this.#outcomeOfError(error),
       );
+      this.#paces.delete(project.key);
       for (const { resolve } of demands) resolve(outcome);
       demands = this.#takeDueDemands(project);
     }
@@ -260,7 +270,9 @@ export class RoundQueue {
 
   async #round(due: DueRound, channel: TreeChannel): Promise<RoundOutcome> {
     const { demands } = due;
-    const { callTree, hasScanAhead } = treeCallerFor(due, channel);
+    const sending = new SendingPace();
+    this.#paces.set(projectKeyOf(due), sending);
+    const { callTree, hasScanAhead } = treeCallerFor(due, channel, sending);
     const request = { ...roundRequestOf(due, this.#options), hasScanAhead };
 
     const beganMs = nowMs();
@@ -321,6 +333,13 @@ const isAwaited = ({ why }: Demand): boolean => why !== 'tick' && why !== 'first
 const isPatient = ({ why }: Demand): boolean =>
   why === 'start' || why === 'installed' || why === 'first copy';
 
+/** A round that only starts need ends as soon as they are all given up, even within a call. */
+function paceOf(demands: readonly Demand[]): Demand['pace'] {
+  const signals = demands.flatMap(({ why, signal }) => (why === 'start' ? (signal ?? []) : []));
+  if (signals.length === demands.length) return (answering) => unlessGivenUp(answering, signals);
+  return demands.find((demand) => demand.pace !== undefined)?.pace;
+}
+
 /**
  * Makes the function by which the sync thread calls the tree during a round. After a job that ran
  * alone, the node may have sent its scan unasked; an empty call fetches that.
@@ -328,20 +347,23 @@ const isPatient = ({ why }: Demand): boolean =>
 function treeCallerFor(
   { demands, jobs }: DueRound,
   channel: TreeChannel,
+  sending: SendingPace,
 ): { readonly callTree: CallTree; readonly hasScanAhead: boolean } {
   const timeoutMs = demands.some(isPatient) ? START_ROUND_TIMEOUT_MS : RETRIED_ROUND_TIMEOUT_MS;
-  const pace = demands.find((demand) => demand.pace !== undefined)?.pace;
+  const pace = paceOf(demands);
   const onlyJob = jobs.length === 1 ? jobs[0] : undefined;
   const scanAhead =
     onlyJob?.stage === 'done' ? channel.takeExpected(attemptName(onlyJob), timeoutMs) : null;
 
   const callTree: CallTree = async (call, progress) => {
     if (demands.every(isGivenUp)) throw new MeshError('job_unreachable', 'it was given up');
+    const noteAnswer = sending.noteCall(progress);
     if (progress !== null) for (const { starting } of demands) starting?.onProgress(progress);
 
     const wantsScanAhead = scanAhead !== null && call.length === 0;
     const answering = wantsScanAhead ? scanAhead() : channel.call(call, timeoutMs);
     const answer = await (pace?.(answering) ?? answering);
+    noteAnswer();
 
     for (const { starting } of demands) {
       const isWrongGuess = (await starting?.confirmGuess?.()) === false;

@@ -28,6 +28,8 @@ export type SyncInput =
       readonly phase: SyncPhase;
       /** One line for people, without the node's name. */
       readonly detail: string;
+      /** How long the files that the job waits for should still take. Absent if that is not known. */
+      readonly leftMs?: number;
     })
   | (LeaseKey & { readonly kind: 'synced'; readonly cwd: string })
   /** A lost link is reported by `link_down` instead. */

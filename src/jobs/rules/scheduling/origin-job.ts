@@ -101,6 +101,8 @@ export type OriginJobState =
       readonly sinceMs: number;
       readonly phase: SyncPhase;
       readonly detail: string;
+      /** When the files should have arrived, if the transfer has shown its pace. */
+      readonly arrivesAtMs?: number | undefined;
       /** The transfer is given up if it reports no progress by this time. */
       readonly deadlineMs: number;
     }

@@ -15,6 +15,7 @@ import { type AwayForecast, ReachWatch } from './reach-watch.ts';
 import { withSample } from './run-load.ts';
 import { SlotExchange } from './slot-exchange.ts';
 import { SlotSearch } from './slot-search.ts';
+import { SlowCopies } from './slow-copies.ts';
 import { SyncWatch } from './sync-watch.ts';
 
 /**
@@ -40,6 +41,7 @@ export class Origin {
   readonly #exchange: SlotExchange;
   readonly #search: SlotSearch;
   readonly #sync: SyncWatch;
+  readonly #slowCopies: SlowCopies;
   readonly #limits: AwayLimits;
   readonly #attempts: AttemptWatch;
   readonly #reach: ReachWatch;
@@ -50,6 +52,7 @@ export class Origin {
     this.#exchange = new SlotExchange(this.#shared);
     this.#search = new SlotSearch(this.#shared, this.#queue, this.#exchange);
     this.#sync = new SyncWatch(this.#shared, this.#queue);
+    this.#slowCopies = new SlowCopies(this.#shared, this.#sync);
     this.#reach = new ReachWatch(this.#shared, (...asked) => this.#forecastOf(...asked));
     this.#limits = new AwayLimits(this.#shared, this.#reach);
     this.#attempts = new AttemptWatch(this.#shared, this.#queue, this.#limits);
@@ -136,6 +139,7 @@ export class Origin {
     const deadlineMs = Math.min(
       this.#shared.table.nextDeadlineMs(),
       this.#search.retryAtMs ?? Number.POSITIVE_INFINITY,
+      this.#slowCopies.reviewAtMs ?? Number.POSITIVE_INFINITY,
       this.#attempts.nextDeadlineMs(),
       this.#reach.nextDeadlineMs(),
     );
@@ -152,6 +156,7 @@ export class Origin {
     if (input.kind === 'submit') this.#shared.announceWaiting(input.submission.job, nowMs);
     this.#search.scheduleRetry(nowMs);
     const effects = this.#shared.takeEffects();
+    this.#slowCopies.afterStep(effects, nowMs);
     const mayDependOnNewNode = effects.some(({ kind }) => kind === 'state');
     if (mayDependOnNewNode) this.#reach.begin(nowMs);
     return effects;
@@ -283,6 +288,7 @@ export class Origin {
       else if (state.kind !== 'queued') this.#attempts.onDeadline(job, state, nowMs);
     }
     this.#attempts.checkResumed(nowMs);
+    this.#slowCopies.onTimer(nowMs);
     this.#search.onTimer(nowMs);
     this.#reach.onTimer(nowMs);
     this.#attempts.checkSilence(nowMs);

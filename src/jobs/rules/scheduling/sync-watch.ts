@@ -1,6 +1,6 @@
 import { type NodeId, unreachable } from '../../../util/index.ts';
 import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
-import { withRefusal, type OriginJob } from './job-table.ts';
+import { withAvoided, withRefusal, type OriginJob } from './job-table.ts';
 import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
@@ -14,7 +14,7 @@ import type { QueueWatch } from './queue-watch.ts';
  */
 export const SYNC_FAILURES_MAX = 16;
 
-type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
+export type SyncingState = Extract<OriginJobState, { kind: 'syncing' }>;
 type Progress = Extract<SyncInput, { kind: 'sync_progress' }>;
 
 /**
@@ -86,6 +86,17 @@ export class SyncWatch {
     this.#shared.move({ ...job, patientUntilMs }, { kind: 'queued' }, detail);
   }
 
+  /**
+   * Queues a job again that should end sooner here. Its node keeps the files that have arrived, and
+   * is not asked again while another can take the job.
+   */
+  takeBack(job: OriginJob, state: SyncingState): void {
+    const { node, name } = state.place;
+    this.#stopAndRelease(job, state);
+    const detail = `no longer waits for its files to reach ${name}, since it should end sooner here`;
+    this.#shared.move(withAvoided(job, node), { kind: 'queued' }, detail);
+  }
+
   onCancel(job: OriginJob, state: SyncingState, nowMs: number): void {
     this.#stopAndRelease(job, state);
     this.#shared.finish(job, { kind: 'cancelled' }, nowMs);
@@ -105,13 +116,14 @@ export class SyncWatch {
   #onProgress(
     job: OriginJob,
     state: SyncingState,
-    { phase, detail }: Progress,
+    { phase, detail, leftMs }: Progress,
     nowMs: number,
   ): void {
     const { name } = state.place;
+    const arrivesAtMs = leftMs === undefined ? undefined : nowMs + leftMs;
     this.#shared.table.put({
       ...job,
-      state: { ...state, phase, detail, deadlineMs: nowMs + SYNC_SILENCE_MS },
+      state: { ...state, phase, detail, arrivesAtMs, deadlineMs: nowMs + SYNC_SILENCE_MS },
     });
     if (phase === state.phase && detail === state.detail) return;
     const plainText =

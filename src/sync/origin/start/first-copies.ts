@@ -6,7 +6,6 @@ import {
   attemptKey,
   err,
   type JobId,
-  MeshError,
   messageOf,
   MS_PER_SECOND,
   type NodeId,
@@ -27,6 +26,7 @@ import { fullQuotaNotice } from '../full-quotas.ts';
 import { reportRemovedAhead } from '../removed-work-trees.ts';
 import { TREES_MAX } from '../round-records.ts';
 import { projectKeyOf } from '../tree-jobs.ts';
+import { unlessGivenUp } from '../unless-given-up.ts';
 import type {
   JobStartsOptions,
   LeasedJob,
@@ -207,7 +207,7 @@ export class FirstCopies {
 
   /** A round has only a few calls under way, so it rests as long as their answers are withheld. */
   async #pace(answering: Promise<Uint8Array>, signal: AbortSignal): Promise<Uint8Array> {
-    const answer = await unlessAborted(answering, signal);
+    const answer = await unlessGivenUp(answering, [signal]);
 
     const inPeriodMs = nowMs() % PERIOD_MS;
     if (inPeriodMs >= WORK_MS && this.#options.isRunningCommands())
@@ -233,12 +233,3 @@ export class FirstCopies {
 }
 
 const waitKeyOf = ({ scanned, node }: Copy): string => `${scanned.project.key} ${node}`;
-
-/** A call to a slow or silent node must not hold up the round that the copy gives way to. */
-function unlessAborted<T>(answering: Promise<T>, signal: AbortSignal): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const giveUp = (): void => reject(new MeshError('job_unreachable', 'it was given up'));
-    signal.addEventListener('abort', giveUp);
-    void answering.then(resolve, reject).finally(() => signal.removeEventListener('abort', giveUp));
-  });
-}

@@ -397,7 +397,16 @@ export class JobStart {
       return this.#fail({ code: 'busy', message });
     }
     const detail = progress.detail(this.#nodeAhead());
-    this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail });
+    const leftMs = this.#sendingLeftMs();
+    const estimate = leftMs === null ? {} : { leftMs };
+    this.#options.post({ kind: 'sync_progress', ...this.job.key, phase, detail, ...estimate });
+  }
+
+  /** The job waits for the project's round under way, be that its own or another's. */
+  #sendingLeftMs(): number | null {
+    const stage = this.#stage;
+    if (stage.name !== 'awaiting tree' && stage.name !== 'filling') return null;
+    return this.#options.rounds.sendingLeftMs(stage.scanned.project);
   }
 
   /** The name of another node whose round must end before this job's tree can be filled. */

@@ -3,7 +3,7 @@ import type { RoundProgress } from '../../thread/origin-interface.ts';
 
 const MEGABYTE = 1_000_000;
 /** An estimate of the time left would jump before this much time has passed. */
-const ESTIMATE_MS_MIN = 1000;
+export const ESTIMATE_MS_MIN = 1000;
 /** To place a file takes about as long as to send this many bytes on a LAN. */
 const BYTES_LIKE_A_FILE = 16_000;
 

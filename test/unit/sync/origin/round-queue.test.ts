@@ -4,7 +4,7 @@ import { pause } from '../../../../src/platform/pause.ts';
 import type { Outcome } from '../../../../src/protocol/jobs/jobs.ts';
 import { SYNC_PROGRESS_MS } from '../../../../src/protocol/timings.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
-import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
+import { jobId, LEASE } from '../../jobs/rules/scheduling/origin-world.ts';
 import { awaited, bringing, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
@@ -81,6 +81,18 @@ test('a start no longer names another node once its own round has begun', async 
   await vi.advanceTimersByTimeAsync(LONG_ROUND_MS);
 
   expect(detailAtSignOfLife(rig, 2, 'gamma')).toBe('compares files');
+});
+
+test('the round of a start that is given up does not keep the next one waiting for its node', async () => {
+  const rig = newRig();
+  rig.silent.add('beta');
+  await beginStart(rig, 1, 'beta');
+  await beginStart(rig, 2, 'gamma');
+
+  rig.starts.abort({ job: jobId(1), attempt: 1, lease: LEASE });
+  await vi.advanceTimersByTimeAsync(2 * rig.roundMs);
+
+  expect(rig.posted.at(-1)).toMatchObject({ kind: 'synced', job: jobId(2) });
 });
 
 test('200 short jobs share their rounds, of which only a handful check every file', async () => {
