@@ -69,6 +69,8 @@ export type JobEvent =
       readonly detail: string;
       /** `detail` says what a queued job waits for, and not just which step it takes. */
       readonly is_waiting?: true;
+      /** The queued job waits for a node that is drained or away, which may take long. */
+      readonly awaits_node?: true;
       /** One of the job's notices that must not wait for its end. */
       readonly notice?: string;
       /** Present if the event says that `node` is out of reach or, with null, that it is back. */

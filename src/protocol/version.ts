@@ -40,7 +40,7 @@ export interface ProtocolRange {
  *   its memory is critical. Only the linked packages of `.pnpm` are compared.
  * - 12: a node tells a removed work tree from one that is only missing, and learns when that is back.
  *   An executor tells if the link at a project's path waits for a dialog.
- * - 13: a job's record tells for how long its node has been silent.
+ * - 13: a job's record tells for how long its node has been silent, and if it waits for one.
  */
 export const PROTOCOLS: ProtocolRange = { oldest: 1, newest: 13 };
 /** Before version 4, nodes accept no `odd_env`. A link to itself has no version. */
@@ -214,7 +214,11 @@ export const LATER_FIELDS: LaterFields = {
     'query.answer': ['answer.records.notice_facts.explained_before'],
   },
   13: {
-    'query.answer': ['answer.records.away.silent_ms', 'answer.records.away.runs_here'],
+    'query.answer': [
+      'answer.records.away.silent_ms',
+      'answer.records.away.runs_here',
+      'answer.records.awaits_node',
+    ],
   },
 };
 

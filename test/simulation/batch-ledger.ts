@@ -218,7 +218,7 @@ export class BatchLedger {
       job !== null &&
       this.#wasHit(job, resultAtMs)
     ) {
-      this.seen.add('refused after a fault');
+      if (run.error?.code !== 'spawn_failed') this.seen.add('refused after a fault');
     } else if (item.kind === 'unstartable') {
       if (run.error?.code !== 'spawn_failed') this.#broken(item, `can't be started and ${told}`);
     } else if (!ranToEnd(run) || run.return_code !== exitCode)

@@ -32,6 +32,8 @@ interface Plot {
   /** These are drawn by the seed, unless they are given. */
   readonly setup?: BatchWorldSetup;
   readonly width?: number;
+  /** The batch is a `map`, which outwaits the absences of its nodes. */
+  readonly isMap?: true;
 }
 
 interface Stage {
@@ -94,7 +96,7 @@ function batchOf(
   { world, ledger }: Stage,
   items: Item[],
   width: number,
-  halt: Halt | null,
+  { halt, isMap }: Plot,
   onEnd: () => void,
 ) {
   const api: BatchApi = {
@@ -125,7 +127,7 @@ function batchOf(
         own.item && ledger.onOutput(own.item, at, bytes);
       return { onStdout: to(0), onStderr: to(1) };
     },
-    specOf: (item) => lineSpec(lineOf((owner.item = item)), { cwd: '/work' }),
+    specOf: (item) => lineSpec(lineOf((owner.item = item)), { cwd: '/work', of_map: isMap }),
     onHalt: () => {
       ledger.isStopped = true;
       ledger.seen.add('halt');
@@ -176,14 +178,14 @@ function strike(
  * hits work.
  */
 async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<BatchLedger> {
-  const { mishaps, halt, setup = setupOf(random), width = oneOf(random, [1, 2, 4, 16]) } = plot;
+  const { mishaps, setup = setupOf(random), width = oneOf(random, [1, 2, 4, 16]) } = plot;
   const items = itemsOf(random, width);
   const ledger = new BatchLedger(items, width, () => clock.nowMs);
   const world = new BatchWorld(clock, random, ledger, setup);
   const stage = { clock, random, ledger, world, setup };
   const due = mishaps.map((mishap) => ({ mishap, after: 4 + below(random, items.length / 2) }));
   let results = 0;
-  const batch = batchOf(stage, items, width, halt, () => {
+  const batch = batchOf(stage, items, width, plot, () => {
     results += 1;
     for (const { mishap } of due.filter(({ after }) => after === results))
       clock.after(random.next() * oneOf(random, [30, 300]), () =>
@@ -198,6 +200,8 @@ async function play(clock: VirtualClock, random: Random, plot: Plot): Promise<Ba
   if (!hasEnded || !world.isIdle)
     ledger.violations.push(hasEnded ? 'jobs are left' : 'the batch does not end');
   ledger.checkEnd(setup.nodes.map(({ slots }) => slots));
+  if (plot.isMap && ledger.seen.has('refused after a fault'))
+    ledger.violations.push('an item of a map was refused for an outage');
   return ledger;
 }
 
@@ -248,6 +252,16 @@ const RUNS = {
       halt: null,
     })),
   ),
+  mapOnOneNode: sharedRun(() => {
+    const nodes = [0, 2].map((slots) => ({ slots, cores: 4, takesGroups: true }));
+    const setup = { nodes, lostShare: 0, hasRounds: true };
+    return playSeeds((random) => ({
+      mishaps: ['cut', 'daemon', oneOf(random, ['cut', 'daemon'])],
+      halt: null,
+      setup,
+      isMap: true,
+    }));
+  }),
   cancelledAmidFaults: sharedRun(() =>
     playSeeds((random) => ({
       mishaps: ['runner', ...someFaults(random), oneOf(random, ['cancel one', 'cancel all'])],
@@ -274,6 +288,10 @@ describe('a batch with groups', () => {
   it.runIf(thorough)(
     'a batch with groups lives through cut links and killed daemons and runners',
     () => RUNS.withFaults(),
+  );
+
+  it.runIf(thorough)('no item of a map is refused because its only node is away for a while', () =>
+    RUNS.mapOnOneNode(),
   );
 
   it('a batch with groups gives no wrong result if it is cancelled in the midst of faults', () =>

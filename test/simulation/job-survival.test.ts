@@ -410,6 +410,37 @@ describe('a background job whose outcome was called unknown', () => {
   );
 });
 
+describe('background jobs that only one node can take', () => {
+  test.each(shareOfSeeds(0.1))(
+    'no queued background job is refused through cuts, reboots and restarts of its origin (seed %i)',
+    (seed) => {
+      const world = new JobWorld({ seed, nodes: [0, 2].map((slots) => ({ slots, cores: 4 })) });
+      const { clock, ledger, random } = world;
+      clock.run(5000);
+      const job = { durationMs: 30_000, durable: true, retries: 0, cpus: null, locks: ['gpu'] };
+      for (let count = 0; count < 8; count++) world.submit(0, { ...job, files: count % 2 === 0 });
+
+      const outages = [
+        () => world.cut(0, 1),
+        () => world.powerOff(1),
+        () => world.killDaemon(1),
+        () => world.killDaemon(0),
+      ];
+      for (let count = 0; count < 5; count++) {
+        clock.run(clock.nowMs + 5000 + random.next() * 40_000);
+        outages[Math.floor(random.next() * outages.length)]?.();
+        clock.run(clock.nowMs + random.next() * 200_000);
+        repair(world);
+      }
+
+      clock.run(clock.nowMs + 2 * QUIET_MS);
+      expectSound(world, seed);
+      const kinds = [...ledger.outcomes.values()].map(({ kind }) => kind);
+      expect(kinds, `seed ${seed}`).not.toContain('refused');
+    },
+  );
+});
+
 describe('no process is left where only the client went', () => {
   test.each(shareOfSeeds(0.1))(
     'no process is left after a client has gone, also where its link or its daemon is away just then (seed %i)',

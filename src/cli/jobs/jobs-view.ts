@@ -64,7 +64,8 @@ export function jobsView(
   if (more > 0) lines.push(paint('dim', `and ${more} more (\`${cliCommand('jobs --all')}\`)`));
 
   const late = jobs.filter((job) => needsLateNotice(job, nowMs)).slice(0, LATE_SHOWN_MAX);
-  for (const notice of [...report.notices, ...awayNotices(jobs), ...late.map(lateText)])
+  const onNodes = [...awayNotices(jobs), ...awaitedNodeNotices(jobs)];
+  for (const notice of [...report.notices, ...onNodes, ...late.map(lateText)])
     lines.push(paint('yellow', `! ${escapeControls(withShortIds(notice))}`));
   return lines.join('\n');
 }
@@ -107,6 +108,15 @@ function portLines({ job, origin, ports = [] }: JobRecord, idChars: number): str
 export const awayNotices = (jobs: readonly JobRecord[]): string[] => [
   ...new Set(jobs.flatMap(({ away }) => (away === undefined ? [] : [awayText(away)]))),
 ];
+
+/** Says for which drained or absent nodes queued jobs wait, in one line for all that wait alike. */
+function awaitedNodeNotices(jobs: readonly JobRecord[]): string[] {
+  const details = jobs.flatMap(({ awaits_node: awaitsNode, detail }) => (awaitsNode ? detail : []));
+  return [...new Set(details)].map((detail) => {
+    const count = details.filter((other) => other === detail).length;
+    return `${count === 1 ? 'a queued job' : `each of ${count} queued jobs`} ${detail}`;
+  });
+}
 
 /**
  * Whether to mention a late result: while untold, or for LATE_SHOWN_MS if the job advises `apply`

@@ -1,13 +1,21 @@
 // Tells the user of `map` and `run --on all` what the batch waits for.
-import { MS_PER_SECOND } from '../../util/index.ts';
-import { awaitedText, type JobNews, reasonToWait } from '../../client/batch/batch-waits.ts';
+import { escapeControls, MS_PER_SECOND } from '../../util/index.ts';
+import {
+  awaitedNodeText,
+  awaitedText,
+  type JobNews,
+  reasonToWait,
+} from '../../client/batch/batch-waits.ts';
 import { lendScreen } from '../output/screen.ts';
+import { CTRL_C_CANCELS } from '../run/live-notices.ts';
 import { WaitLine } from '../run/wait-line.ts';
 
 const CHECK_MS = 250;
 /** A Ctrl-C that is over sooner gets no line. */
 const INTERRUPT_DELAY_MS = MS_PER_SECOND;
 const NO_TTY_INTERRUPT_DELAY_MS = 3 * MS_PER_SECOND;
+/** A node that is back sooner, as after a restart of its daemon, gets no line. */
+const AWAITED_NODE_DELAY_MS = 3 * MS_PER_SECOND;
 
 export class BatchWaitLine {
   readonly #unfinished: () => readonly JobNews[];
@@ -15,6 +23,7 @@ export class BatchWaitLine {
   readonly #print: (line: string) => void;
   readonly #line: WaitLine;
   #checkTimer: NodeJS.Timeout | undefined;
+  #awaitedNodeTimer: NodeJS.Timeout | undefined;
   #interruptTimer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -35,6 +44,22 @@ export class BatchWaitLine {
       const reason = reasonToWait(this.#unfinished());
       if (reason === null) this.#line.clear();
       else this.#line.onEvent(reason);
+    }, CHECK_MS).unref();
+  }
+
+  /** From now on, each long wait for a node that is drained or away gets one line, also in a log. */
+  reportAwaitedNodes(): void {
+    let sinceMs = performance.now();
+    let isReported = false;
+    this.#awaitedNodeTimer = setInterval(() => {
+      const text = awaitedNodeText(this.#unfinished());
+      if (text === null) {
+        sinceMs = performance.now();
+        isReported = false;
+      } else if (!isReported && performance.now() - sinceMs >= AWAITED_NODE_DELAY_MS) {
+        isReported = true;
+        this.#print(escapeControls(this.#stream.isTTY ? `${text}; ${CTRL_C_CANCELS()}` : text));
+      }
     }, CHECK_MS).unref();
   }
 
@@ -60,6 +85,7 @@ export class BatchWaitLine {
 
   close(): void {
     clearInterval(this.#checkTimer);
+    clearInterval(this.#awaitedNodeTimer);
     clearTimeout(this.#interruptTimer);
     this.#line.clear();
   }

@@ -60,6 +60,9 @@ export class MapBatch {
   readonly #linkReporter = new LinkReporter(printDimError);
   readonly #waitLine = new BatchWaitLine(() => this.#batch.unfinished, process.stderr, printError);
   #hasStarted = false;
+  #hasItemBegun = false;
+  /** The last error that was printed for all the items that have it. */
+  #lastAbsence: string | null = null;
   #hasNoArguments = true;
   /** How many jobs were cancelled before they began. */
   #cancelledUnbegun = 0;
@@ -109,6 +112,7 @@ export class MapBatch {
     }, PROGRESS_MS);
     // A terminal has only one line of progress, and `--bar` takes it.
     if (this.#plan.bar === null && !this.#plan.json) this.#waitLine.showReasons();
+    this.#waitLine.reportAwaitedNodes();
 
     try {
       await this.#batch.run();
@@ -179,7 +183,7 @@ export class MapBatch {
     requireUsableArgument(item, command);
     // Only ports that lead `back` here are tunnelled, since a job that runs here may need to listen
     // on the others.
-    return { ports: 'back', ...this.#plan.specOf(command.wordsFor(item)) };
+    return { ports: 'back', of_map: true, ...this.#plan.specOf(command.wordsFor(item)) };
   }
 
   /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
@@ -188,6 +192,7 @@ export class MapBatch {
     run: RunReport,
   ): void {
     this.#waitLine.onJobEnd();
+    this.#hasItemBegun ||= hasBegun;
     this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();
@@ -251,10 +256,20 @@ export class MapBatch {
       stderr: writerTo(process.stderr),
       end: ({ error, job_id: job, notices }) => {
         const name = shortened(arg, NAME_CHARS_MAX);
-        if (error !== undefined) printError(`${name}: ${error.message} [${error.code}]`);
+        if (error !== undefined) this.#printFailure(name, error);
         if (job !== null) for (const notice of notices) this.#notices.report(name, notice);
       },
     };
+  }
+
+  /** When a node has stayed away in the midst of the batch, all the rest fails for that one reason. */
+  #printFailure(name: string, { code, message }: NonNullable<RunReport['error']>): void {
+    const isOfAbsence = code === 'node_unreachable' && this.#hasItemBegun;
+    if (!isOfAbsence) return printError(`${name}: ${message} [${code}]`);
+    if (message === this.#lastAbsence) return;
+
+    this.#lastAbsence = message;
+    printError(`${name}, and the further items that need the same: ${message} [${code}]`);
   }
 
   #jsonSink(arg: string): Sink {

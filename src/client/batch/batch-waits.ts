@@ -12,7 +12,7 @@ export interface JobNews {
 /**
  * The event that says why none of the commands runs; null if one runs. Files under way come before
  * full slots, since the queued jobs may wait for just these. A silent node or daemon is reported
- * elsewhere.
+ * elsewhere, and so is a node that is awaited.
  */
 export function reasonToWait(jobs: readonly JobNews[]): StateEvent | null {
   const events = jobs.flatMap(({ event }) =>
@@ -20,9 +20,13 @@ export function reasonToWait(jobs: readonly JobNews[]): StateEvent | null {
   );
   if (events.some(({ state }) => state === 'running')) return null;
 
-  const reasons = events.filter(({ away }) => away === undefined);
+  const reasons = events.filter((event) => event.away === undefined && event.awaits_node !== true);
   return reasons.find(({ state }) => state !== 'queued') ?? reasons[0] ?? null;
 }
+
+/** Says for which drained or absent node a job waits; null if none does. */
+export const awaitedNodeText = (jobs: readonly JobNews[]): string | null =>
+  jobs.find(({ event }) => event?.awaits_node === true)?.event?.detail ?? null;
 
 /** What a stopped batch still waits for, such as `the results of 3 jobs from tower`. */
 export function awaitedText(jobs: readonly JobNews[]): string {

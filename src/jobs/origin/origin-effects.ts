@@ -183,7 +183,7 @@ function answerWaitsIfFinished({ jobs, answerWaits }: SharedState, job: JobId): 
 
 function reportState(
   { jobs, origin }: SharedState,
-  { job, state, detail, isWaiting }: EffectOf<'state'>,
+  { job, state, detail, isWaiting, awaitsNode }: EffectOf<'state'>,
 ): void {
   const active = jobs.get(job);
   if (active === undefined) return;
@@ -191,7 +191,10 @@ function reportState(
 
   const clientState = CLIENT_STATES[state];
   const node = clientState === 'queued' ? null : origin.nodeNameOf(job);
-  const waiting = isWaiting && { is_waiting: isWaiting };
+  const waiting = isWaiting && {
+    is_waiting: isWaiting,
+    ...(awaitsNode && { awaits_node: awaitsNode }),
+  };
   active.client?.onEvent({ kind: 'state', state: clientState, node, detail, ...waiting });
 }
 

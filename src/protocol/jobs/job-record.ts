@@ -197,6 +197,8 @@ export const jobRecordSchema = z.object({
   project: z.string().max(PATH_CHARS_MAX).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
+  /** The queued job waits for a node that is drained or away, which `detail` names. */
+  awaits_node: z.literal(true).optional(),
   /** An unfinished job that takes no slot, so that no other job waits for it. */
   slotless: z.literal(true).optional(),
   /**

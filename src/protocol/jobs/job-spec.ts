@@ -300,6 +300,8 @@ export const jobSpecSchema = z.object({
   batch: z.string().refine(isJobId).optional(),
   /** The job is the only command of its call, and has its `batch` only as a name. */
   sole: z.literal(true).optional(),
+  /** Its `batch` is a `map`, which outwaits a drain or an absence of its nodes once it has begun. */
+  of_map: z.literal(true).optional(),
   /**
    * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both
    * directions.

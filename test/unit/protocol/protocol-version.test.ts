@@ -53,6 +53,7 @@ const LATER_HERE: readonly string[] = [
   'request:params.spec.sync.handed_over',
   'request:params.spec.batch',
   'request:params.spec.sole',
+  'request:params.spec.of_map',
   'request:params.spec.named_env',
   'request:params.spec.context',
   'request:params.spec.ports',

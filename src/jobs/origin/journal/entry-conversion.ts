@@ -87,6 +87,7 @@ export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   parent,
   timeoutMs: spec.timeout_ms,
   isOfBatch: spec.batch !== undefined,
+  map: spec.of_map === true ? spec.batch : undefined,
 });
 
 export function restoredOf(entry: OpenEntry, prepared: Omit<Submission, 'terms'>): RestoredJob {

@@ -102,6 +102,7 @@ export function liveRecordOf(status: JobStatus | null, facts: JobFacts, nowMs: n
     duration_ms:
       status.startedAtMs === null ? 0 : Math.round(Math.max(0, nowMs - status.startedAtMs)),
     waits_at: status.queuePosition === null ? undefined : status.waitsAt?.slice(0, WAITS_AT_MAX),
+    awaits_node: status.awaitsNode,
     slotless: status.slotless,
   };
 }

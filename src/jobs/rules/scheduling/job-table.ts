@@ -52,6 +52,10 @@ export interface OriginJob {
   readonly impossibleSinceMs: number | null;
   /** At some time, a node could have taken the job. */
   readonly wasPlaceable: boolean;
+  /** The nodes that could take it at first. Absent before that, and for a job of an earlier daemon. */
+  readonly firstCandidates?: readonly NodeId[];
+  /** Set while the queued job waits for a node that is drained or away: says so to the user. */
+  readonly awaitedText?: string | undefined;
   /**
    * When the job first had to wait for memory although a slot was free; null if it never had to.
    */

@@ -21,6 +21,8 @@ export interface JobTerms {
    * once.
    */
   readonly isOfBatch?: boolean;
+  /** The id of the `map` that the job is an item of, see `AwaitedNodes`. */
+  readonly map?: JobId | undefined;
 }
 
 export const PLAIN_TERMS: JobTerms = { retries: 0, priority: 0, submitter: '', parent: null };
@@ -301,6 +303,8 @@ export type OriginEffect =
       readonly detail: string;
       /** `detail` gives the job's place in the queue, and why it waits. */
       readonly isWaiting?: true;
+      /** It waits for a node that is drained or away, which may take long. */
+      readonly awaitsNode?: true;
     }
   | { readonly kind: 'finish'; readonly job: JobId; readonly result: JobResult };
 
@@ -319,5 +323,6 @@ export interface JobStatus {
   readonly automatic: boolean;
   readonly reruns: readonly string[];
   readonly waitsAt?: readonly NodeId[];
+  readonly awaitsNode?: true;
   readonly slotless?: true | undefined;
 }

@@ -6,9 +6,10 @@ import {
   type NodeId,
   ordinal,
   type Random,
+  RecentMap,
 } from '../../../util/index.ts';
 import type { Candidate, NodeView, UnseenMember } from './candidate.ts';
-import { JobTable, type OriginJob } from './job-table.ts';
+import { JobTable, type OriginJob, termsOf } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
 import {
@@ -86,6 +87,7 @@ export interface WaitReason {
 }
 
 const WAIT_REASONS_MAX = 256;
+const MAPS_MAX = 256;
 
 /**
  * What the parts of the origin share: the jobs, what is known of nodes, and the effects of the step
@@ -99,6 +101,7 @@ export class OriginState {
   readonly #effects: OriginEffect[] = [];
   readonly #reportedDetails = new Map<JobId, string>();
   readonly #waitReasons = new Map<string, WaitReason>();
+  readonly #nodesByMap = new RecentMap<JobId, ReadonlySet<NodeId>>(MAPS_MAX);
 
   constructor(options: OriginOptions) {
     this.options = options;
@@ -115,6 +118,12 @@ export class OriginState {
 
   unseen(): readonly UnseenMember[] {
     return this.options.unseen?.() ?? [];
+  }
+
+  /** The nodes on which items of the job's `map` have begun. */
+  nodesOfMap(job: OriginJob): ReadonlySet<NodeId> {
+    const { map } = termsOf(job);
+    return (map === undefined ? undefined : this.#nodesByMap.get(map)) ?? new Set();
   }
 
   takeEffects(): OriginEffect[] {
@@ -138,6 +147,9 @@ export class OriginState {
   }
 
   start(job: OriginJob, at: AttemptPlace, nowMs: number): void {
+    const { map } = termsOf(job);
+    if (map !== undefined) this.#nodesByMap.set(map, new Set(this.nodesOfMap(job)).add(at.node));
+
     this.move(
       job,
       { kind: 'starting', place: at, deadlineMs: nowMs + START_SILENCE_MS },
@@ -200,7 +212,7 @@ export class OriginState {
     const { state } = job;
     return {
       state: reportedStateOf(state),
-      detail: this.#reportedDetails.get(id) ?? '',
+      detail: job.awaitedText ?? this.#reportedDetails.get(id) ?? '',
       queuePosition:
         state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
       attempt: job.attempt,
@@ -212,6 +224,7 @@ export class OriginState {
       route: job.route,
       automatic: isAutomatic(job.submission.placement),
       reruns: job.reruns,
+      ...(job.awaitedText !== undefined && { awaitsNode: true }),
       slotless: job.submission.placement.slotless,
       waitsAt: state.kind === 'queued' ? (this.#waitReasons.get(job.signature)?.nodes ?? []) : [],
     };
@@ -220,12 +233,14 @@ export class OriginState {
   #announcePosition(job: OriginJob, position: number | null): void {
     const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
     const why = this.#waitReasons.get(job.signature)?.text;
-    const detail = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
+    const forSlot = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
+    const detail = job.awaitedText ?? forSlot;
 
     const id = job.submission.job;
     if (this.#reportedDetails.get(id) === detail) return;
     this.#reportedDetails.set(id, detail);
-    this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true });
+    const awaits = job.awaitedText !== undefined && { awaitsNode: true as const };
+    this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true, ...awaits });
   }
 }
 

@@ -1,10 +1,11 @@
 // Decides which jobs wait in the queue. A job waits as long as a node could take it, or may soon be
 // able to. Otherwise it is refused.
 import { GROUP_MS_MIN } from '../../../protocol/jobs/groups.ts';
-import { assert, type JobId, type NodeId, RecentMap } from '../../../util/index.ts';
+import { assert, type JobId, type NodeId } from '../../../util/index.ts';
+import { AwaitedNodes, isOnlyAway } from './awaited-nodes.ts';
 import type { Rejection } from './candidate.ts';
 import { requestInHome } from './home-fallback.ts';
-import { type Impossible, placementOf, sharedPlacements } from './job-placement.ts';
+import { type Impossible, placementOf, type Possible, sharedPlacements } from './job-placement.ts';
 import {
   type OriginJob,
   termsOf,
@@ -15,11 +16,10 @@ import {
 import type { Submission } from './origin-job.ts';
 import type { OriginState } from './origin-state.ts';
 import type { Placement } from './placement.ts';
-import { whyWaitingText } from './wait-text.ts';
+import { drainedText, whyWaitingText } from './wait-text.ts';
 
 export const QUEUED_JOBS_MAX = 4096;
 const ORIGIN_JOBS_MAX = 8192;
-const LOST_LINKS_MAX = 1024;
 /**
  * A group that waits longer than this may be held up by something slow, and not just by the groups
  * before it.
@@ -28,16 +28,17 @@ const GROUP_WAIT_MS_MAX = 3 * GROUP_MS_MIN;
 
 export class QueueWatch {
   readonly #shared: OriginState;
-  readonly #linkLostAtMs = new RecentMap<NodeId, number>(LOST_LINKS_MAX);
+  readonly #awaited: AwaitedNodes;
   #sequence = 0;
 
   constructor(shared: OriginState) {
     this.#shared = shared;
+    this.#awaited = new AwaitedNodes(shared);
   }
 
   /**
-   * Queues a new job. Refuses it if the queue is full, or if no node can take it and no further
-   * link is expected.
+   * Queues a new job. Refuses it if the queue is full, or if no node can take it and none is
+   * awaited.
    */
   onSubmit(submission: Submission, nowMs: number): void {
     const { table } = this.#shared;
@@ -52,8 +53,10 @@ export class QueueWatch {
     }
 
     const placement = placementOf(this.#shared, job, this.#shared.candidates());
-    if (placement.kind === 'candidates') table.put({ ...job, wasPlaceable: true });
-    else if (this.#waitsForLinks(job, placement, nowMs)) this.#noteWaitReason(job, placement);
+    if (placement.kind === 'candidates') return void this.#storeAsPlaceable(job, placement);
+    if (this.#storeIfNodeIsAwaited(job, placement, nowMs) !== null) return;
+
+    if (this.#waitsForLinks(job, placement, nowMs)) this.#noteWaitReason(job, placement);
     else this.#refuse(job, placement, nowMs);
   }
 
@@ -110,24 +113,26 @@ export class QueueWatch {
    */
   review(job: OriginJob, placement: Placement, nowMs: number): OriginJob | null {
     this.#noteWaitReason(job, placement);
-    if (placement.kind === 'candidates') return this.#storeAsPlaceable(job);
+    if (placement.kind === 'candidates') return this.#storeAsPlaceable(job, placement);
 
-    // If only a drained node could run the job, it waits for `undrain` without a limit.
-    const waitsForUndrain = job.wasPlaceable && placement.rejected.some(({ drained }) => drained);
-    if (waitsForUndrain) return this.#store({ ...job, impossibleSinceMs: null });
+    const awaiting = this.#storeIfNodeIsAwaited(job, placement, nowMs);
+    if (awaiting !== null) return awaiting;
 
-    if (this.#maySoonBePlaceable(job, placement, nowMs))
-      return this.#store({ ...job, impossibleSinceMs: job.impossibleSinceMs ?? nowMs });
+    if (this.#maySoonBePlaceable(job, placement, nowMs)) {
+      const impossibleSinceMs = job.impossibleSinceMs ?? nowMs;
+      return this.#store({ ...job, impossibleSinceMs, awaitedText: undefined });
+    }
 
     const inHome = requestInHome(job);
-    if (inHome !== null) return this.#store(withSignature({ ...job, ...inHome }));
+    if (inHome !== null)
+      return this.#store(withSignature({ ...job, ...inHome, awaitedText: undefined }));
 
     this.#refuse(job, placement, nowMs);
     return null;
   }
 
   noteLinkLost(node: NodeId, nowMs: number): void {
-    this.#linkLostAtMs.set(node, nowMs);
+    this.#awaited.noteLinkLost(node, nowMs);
   }
 
   /**
@@ -143,6 +148,18 @@ export class QueueWatch {
     const mayBeBack = (node: Rejection): boolean =>
       isOnlyAway(node) && this.#shared.nodeView(node.id)?.state === 'dead';
     return rejected.some((node) => node.isTemporary || unseen.has(node.id) || mayBeBack(node));
+  }
+
+  /** @returns null if the job waits for no node that is drained or away */
+  #storeIfNodeIsAwaited(job: OriginJob, { rejected }: Impossible, nowMs: number): OriginJob | null {
+    const drained = this.#awaited.drainedNode(job, rejected);
+    if (drained !== null)
+      return this.#store({ ...job, impossibleSinceMs: null, awaitedText: drainedText(drained) });
+
+    const absence = this.#awaited.absence(job, rejected, nowMs);
+    if (absence === null || absence.isOver) return null;
+    const impossibleSinceMs = job.impossibleSinceMs ?? nowMs;
+    return this.#store({ ...job, impossibleSinceMs, awaitedText: absence.text });
   }
 
   #maySoonBePlaceable(job: OriginJob, placement: Impossible, nowMs: number): boolean {
@@ -169,7 +186,7 @@ export class QueueWatch {
   #mayBeRestarting(node: Rejection, nowMs: number): boolean {
     const { id } = node;
     const { restoreMs, impossibleMs } = this.#shared.timings;
-    const lostAtMs = this.#linkLostAtMs.get(id);
+    const lostAtMs = this.#awaited.linkLostAtMs(id);
     if (lostAtMs === undefined || !isOnlyAway(node)) return false;
 
     const awayMs = nowMs - lostAtMs;
@@ -183,9 +200,14 @@ export class QueueWatch {
     this.#shared.noteWaitReason(job, { text, nodes });
   }
 
-  #storeAsPlaceable(job: OriginJob): OriginJob {
-    const isUnchanged = job.wasPlaceable && job.impossibleSinceMs === null;
-    return isUnchanged ? job : this.#store({ ...job, impossibleSinceMs: null, wasPlaceable: true });
+  #storeAsPlaceable(job: OriginJob, { ordered }: Possible): OriginJob {
+    if (job.wasPlaceable && job.impossibleSinceMs === null && job.awaitedText === undefined)
+      return job;
+
+    const placeable = { ...job, impossibleSinceMs: null, awaitedText: undefined };
+    if (job.wasPlaceable) return this.#store(placeable);
+    const firstCandidates = ordered.map(({ id }) => id);
+    return this.#store({ ...placeable, wasPlaceable: true, firstCandidates });
   }
 
   #store(job: OriginJob): OriginJob {
@@ -193,8 +215,10 @@ export class QueueWatch {
     return job;
   }
 
-  #refuse(job: OriginJob, { code, message }: Impossible, nowMs: number): void {
-    this.#shared.refuse(job, code, message, nowMs);
+  #refuse(job: OriginJob, { code, message, rejected }: Impossible, nowMs: number): void {
+    const absence = this.#awaited.absence(job, rejected, nowMs);
+    if (absence === null) this.#shared.refuse(job, code, message, nowMs);
+    else this.#shared.refuse(job, 'node_unreachable', absence.text, nowMs);
   }
 
   #refuseGroup(group: OriginJob, nowMs: number): void {
@@ -202,9 +226,6 @@ export class QueueWatch {
     this.#shared.refuse(group, 'refused', message, nowMs);
   }
 }
-
-const isOnlyAway = ({ reasons }: Rejection): boolean =>
-  reasons.every(({ code }) => code === 'state' || code === 'unreachable');
 
 /**
  * Whether a group has waited long although a node might take its items singly. If the group is

@@ -102,7 +102,10 @@ export class SlotExchange {
   noteRefusal(from: NodeId, refusal: Refusal, nowMs: number): OriginJob | null {
     const { table, replies } = this.#shared;
     const job = table.get(refusal.job);
-    const isTemporary = isTemporaryFor(job, refusal);
+    const isTemporary = isTemporaryRefusal(
+      refusal,
+      job !== undefined && this.#outwaitsShutdown(job),
+    );
     const whyLocked = refusal.reasons.find(({ code }) => code === 'locked')?.text ?? null;
     const isFull = isTemporary && whyLocked === null;
 
@@ -125,6 +128,14 @@ export class SlotExchange {
     const { replies } = this.#shared;
     replies.noteFull(node, nowMs);
     if (job.submission.placement.slotless) replies.noteFullForSlotless(node);
+  }
+
+  /** A background job does, unless it was submitted while the node was going down already. */
+  #outwaitsShutdown(job: OriginJob): boolean {
+    const { submission, state, submittedAtMs } = job;
+    const isInBackground = this.#shared.options.endsWithClient?.(submission.job) === false;
+    const wasAskedAtOnce = state.kind === 'reserving' && state.askedAtMs === submittedAtMs;
+    return waitsForRestart(job) || (isInBackground && !wasAskedAtOnce);
   }
 
   #requestMessage(job: OriginJob, { isSelf, installed, spared }: RankedCandidate) {
@@ -169,10 +180,10 @@ function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease
 /**
  * A lack of memory and a drain are temporary, like a lack of slots: the node's later reports show
  * a change. A node that shuts down also refuses as `draining`, but its load does not say so. That
- * is temporary only for jobs that wait for a restart.
+ * is temporary only for jobs that outwait a shutdown.
  */
-function isTemporaryFor(job: OriginJob | undefined, { full, load, reasons }: Refusal): boolean {
-  const outwaitsDraining = load.draining === true || (job !== undefined && waitsForRestart(job));
+function isTemporaryRefusal({ full, load, reasons }: Refusal, outwaitsShutdown: boolean): boolean {
+  const outwaitsDraining = load.draining === true || outwaitsShutdown;
   const isTemporary = ({ code }: Reason): boolean =>
     code === 'memory' || (code === 'draining' && outwaitsDraining);
   return full || reasons.every(isTemporary);

@@ -2,20 +2,20 @@
 import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { formatSize, namesOf } from '../../../util/index.ts';
 import { shortOfMemory } from '../executor/available-memory.ts';
+import type { Rejection } from './candidate.ts';
 import type { OriginJob } from './job-table.ts';
 import type { NodeReplies } from './node-replies.ts';
 import type { Placement } from './placement.ts';
+
+export const drainedText = ({ name, reasons }: Rejection): string =>
+  `waits for a slot: no other node can take it than ${name}, which ${reasonsText(reasons)}`;
 
 export function whyWaitingText(
   { submission }: OriginJob,
   placement: Placement,
   replies: NodeReplies,
 ): string {
-  if (placement.kind === 'impossible') {
-    const drained = placement.rejected.find((node) => node.drained);
-    if (drained === undefined) return 'no node that could take it is in reach now';
-    return `no other node can take it than ${drained.name}, which ${reasonsText(drained.reasons)}`;
-  }
+  if (placement.kind === 'impossible') return 'no node that could take it is in reach now';
 
   const { ordered, expected } = placement;
   const lockReasons = ordered.flatMap(({ id, name }) => {
