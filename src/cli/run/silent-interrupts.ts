@@ -27,6 +27,14 @@ export class SilentInterrupts {
     return this.#hasGotKeys;
   }
 
+  /**
+   * Whether keys are to be kept from the daemon for now. They can't reach the node, and a command
+   * that may have read some gets no second try.
+   */
+  get holdsKeys(): boolean {
+    return this.#silentSinceMs !== null && !this.#hasGotKeys;
+  }
+
   /** @param away null if the node is back, and now gets what was typed meanwhile */
   onReach(away: NodeAway | null): void {
     const isSilent = away !== null && away.restarting !== true;

@@ -72,7 +72,7 @@ interface JobControls {
    * Called after three quick Ctrl-C, or after one that a silent node does not get. If it is null,
    * Ctrl-C only goes to the job.
    */
-  readonly cancel: (() => void) | null;
+  readonly cancel: ((signal: StopSignal) => void) | null;
   /** Called when the user types LEAVE_KEYS. If it is null, those keys go to the job. */
   readonly leave: (() => void) | null;
 }
@@ -110,7 +110,7 @@ export class JobTerminal {
   #foregroundPoll: NodeJS.Timeout | undefined;
   /** When the user last pressed Ctrl-C, up to CANCEL_PRESSES times. */
   #interruptsMs: readonly number[] = [];
-  readonly #silentInterrupts = new SilentInterrupts(() => this.#endJob());
+  readonly #silentInterrupts = new SilentInterrupts(() => this.#endJob('SIGINT'));
 
   private constructor({ isShell, tty, shim }: JobOptions) {
     this.#isShell = isShell === true;
@@ -137,7 +137,8 @@ export class JobTerminal {
   }
 
   readonly wayOut: WayOut = () => {
-    if (this.#job?.leave != null) return `${LEAVE_KEYS} leaves it running`;
+    // Until the job runs, the terminal is not raw, and LEAVE_KEYS are not read.
+    if (this.#job?.leave != null && this.#wantsRaw) return `${LEAVE_KEYS} leaves it running`;
     return this.#silentInterrupts.hasGotKeys ? 'three quick Ctrl-C cancel' : CTRL_C_CANCELS();
   };
 
@@ -185,6 +186,14 @@ export class JobTerminal {
     if (event.away !== undefined) this.#silentInterrupts.onReach(event.away);
     // The next attempt runs elsewhere, so nobody says that the silent node is back.
     else if (event.state === 'queued') this.#silentInterrupts.onReach(null);
+    this.#holdOrSendKeys();
+  }
+
+  #holdOrSendKeys(): void {
+    // A Ctrl-C that has ended the job stays held, or the command would be interrupted twice.
+    if (this.#job?.cancel == null || this.hasEndedJob) return;
+    if (!this.#silentInterrupts.holdsKeys) this.keys.uncork();
+    else if (this.keys.writableCorked === 0) this.keys.cork();
   }
 
   /**
@@ -371,12 +380,12 @@ export class JobTerminal {
     this.#interruptsMs = [...this.#interruptsMs, ...pressesMs].slice(-CANCEL_PRESSES);
 
     const quickPresses = this.#interruptsMs.filter((atMs) => nowMs - atMs <= CANCEL_WINDOW_MS);
-    if (quickPresses.length >= CANCEL_PRESSES) this.#endJob();
+    if (quickPresses.length >= CANCEL_PRESSES) this.#endJob('SIGTERM');
   }
 
-  #endJob(): void {
+  #endJob(signal: StopSignal): void {
     this.hasEndedJob = true;
-    this.#job?.cancel?.();
+    this.#job?.cancel?.(signal);
     // From now on Ctrl-C is a signal: another one ends this process, however long that node takes.
     this.#requestRaw(false);
   }
@@ -443,8 +452,8 @@ export function controlJob(
     });
 
   // In a shell, people press Ctrl-C again and again to end its command, not the shell.
-  const waysOut =
-    isShell === true ? { cancel: null, leave } : { cancel: () => job.cancel(), leave: null };
+  const cancel = (signal: StopSignal): void => job.cancel(signal);
+  const waysOut = isShell === true ? { cancel: null, leave } : { cancel, leave: null };
   terminal.attachTo({ steer, resize: (size) => job.resize(size), ...waysOut });
   return () => terminal.release();
 }

@@ -14,6 +14,7 @@ import { endFirstTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
+import { keepStopSignal } from './outgoing-messages.ts';
 import type { SharedState } from './shared-state.ts';
 import { withNotices } from './records/record-notices.ts';
 import { withoutRepeatInfo } from './records/repeat-info.ts';
@@ -130,7 +131,7 @@ function learnWhetherToStay(
  */
 export function keepAttemptUnresolved(
   { store, followed }: SharedState,
-  { job, spec, endRequest }: ActiveJob,
+  { job, spec, endRequest, stopSignal }: ActiveJob,
   attempt: number,
   place: AttemptPlace,
   { getsSecondTry = false } = {},
@@ -138,6 +139,7 @@ export function keepAttemptUnresolved(
   const isReplaced = getsSecondTry || followed.of(job) !== undefined;
   const mustBeEnded = endRequest !== null || !runsInBackground(spec) || isReplaced;
   store.noteUnresolved({ job, attempt, place: placeEntryOf(place), mustBeEnded });
+  if (stopSignal !== null) keepStopSignal(job, stopSignal);
 }
 
 function acknowledge(

@@ -5,13 +5,23 @@ import type { JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
   type JobMessage,
   type JobMessageOf,
+  type StopSignal,
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
 } from '../../protocol/jobs/jobs.ts';
 import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
-import type { NodeId } from '../../util/index.ts';
+import { type JobId, type NodeId, RecentMap } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
 import type { SharedState } from './shared-state.ts';
+
+const STOP_SIGNALS_KEPT_MAX = 1024;
+/** The journal lacks these, so after a restart such an attempt gets SIGTERM. */
+const stopSignalsOfClosedJobs = new RecentMap<JobId, StopSignal>(STOP_SIGNALS_KEPT_MAX);
+
+/** Keeps the signal for an attempt that is cancelled only once its node is back. */
+export function keepStopSignal(job: JobId, signal: StopSignal): void {
+  stopSignalsOfClosedJobs.set(job, signal);
+}
 
 /**
  * Sends a message once. No resend is needed: the scheduler learns of a lost link, and reservations
@@ -38,8 +48,9 @@ function withDaemonDetails(
       return adaptedToRelease(reserve, link, contextForNode(shared, to, message.context));
     }
     case 'job.cancel': {
-      const signal = shared.jobs.get(message.job)?.stopSignal ?? null;
-      return signal === null ? message : { ...message, signal };
+      const { job } = message;
+      const signal = shared.jobs.get(job)?.stopSignal ?? stopSignalsOfClosedJobs.get(job);
+      return signal === undefined ? message : { ...message, signal };
     }
     default:
       return message;
