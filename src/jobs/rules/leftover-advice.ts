@@ -1,7 +1,14 @@
 // Words how a caller can keep a command running, after the processes that a job has left were ended.
+import { defaultClassLists } from '../../commands/rules/classes/class-lists.ts';
+import { classify } from '../../commands/rules/classify.ts';
 import { walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { seeThroughWrappers } from '../../commands/rules/shell/inner-commands.ts';
-import { nodesOf, parseWholeLine } from '../../commands/rules/shell/shell-line.ts';
+import {
+  type LineNode,
+  nodesOf,
+  parseWholeLine,
+  readWord,
+} from '../../commands/rules/shell/shell-line.ts';
 import { type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { cliCommand } from '../../util/index.ts';
 
@@ -14,13 +21,13 @@ export function howToKeepRunning(spec: JobSpec): string | null {
   // What was typed into a shell is not known here.
   if (spec.shell === true)
     return `${PURPOSE}, start it from this machine with \`${cliCommand('run --background')}\``;
-  if (!linesOf(spec.command).some(hasBackgroundStatement)) return null;
+  if (!linesOf(spec.command).some(endsInBackground)) return null;
 
   const dropping = `${PURPOSE}, drop its \`&\``;
+  if (runsInBackground(spec)) return dropping;
   if (spec.from_mcp === true) return `${dropping} and pass \`background: true\``;
   // `map` has no such flag.
-  const isFlagOfUse = spec.batch === undefined && !runsInBackground(spec);
-  return isFlagOfUse ? `${dropping} and use --background` : dropping;
+  return spec.batch === undefined ? `${dropping} and use --background` : dropping;
 }
 
 /** The command's own line, and those that it has a shell read, as by `sh -c`. */
@@ -32,16 +39,27 @@ function linesOf(command: JobSpec['command']): string[] {
   return command.kind === 'line' ? [command.line, ...innerLines] : innerLines;
 }
 
-function hasBackgroundStatement(line: string): boolean {
+/** Whether only light commands follow the last `&`. Without that `&`, later work would never start. */
+function endsInBackground(line: string): boolean {
   const script = parseWholeLine(line);
   if (script === null) return false;
   try {
-    return nodesOf(script).some(
+    const nodes = nodesOf(script);
+    const last = nodes.findLast(
       ({ node }) => node.type === 'Statement' && node.background === true,
     );
+    if (last === undefined) return false;
+    return !nodes.slice(nodes.indexOf(last) + nodesOf(last.node).length).some(doesWork);
   } catch (error) {
     // A line that nests too deeply gets no advice.
     if (error instanceof RangeError) return false;
     throw error;
   }
+}
+
+function doesWork({ node }: LineNode): boolean {
+  if (node.type !== 'Command' || node.name === undefined) return false;
+  const argv = [node.name, ...node.args].map((word) => readWord(word).text);
+  const context = { lists: defaultClassLists, scripts: () => null };
+  return classify({ kind: 'argv', argv }, context).class !== 'light';
 }

@@ -90,6 +90,9 @@ test.each<[string, JobSpec, string]>([
     'To keep a command running, drop its `&` and pass `background: true`',
   ],
   ['`run --background`', lineSpec(HABIT, { durable: true }), BY_DROPPING],
+  ['`background: true`', lineSpec(HABIT, { from_mcp: true, durable: true }), BY_DROPPING],
+  ['a line that disowns its process', lineSpec('./work.sh & pid=$!; disown; echo $pid'), BY_FLAG],
+  ['a line with work before its `&`', lineSpec('make; ./a & ./b &'), BY_FLAG],
   ['`map`', lineSpec(HABIT, { batch: RECORD.job }), BY_DROPPING],
   [
     '`shell`',
@@ -102,6 +105,8 @@ test.each<[string, JobSpec, string]>([
 
 test.each<[string, JobSpec]>([
   ['a line without `&`', lineSpec('make && npm test 2>&1 |& tee log &> /dev/null')],
+  ['a server that later tests need', lineSpec('./server & sleep 1; env CI=1 npm test')],
+  ['a server that is asked later', lineSpec('(./server &); curl localhost:3000')],
   ['an `&` in quotes', lineSpec('./fetch.sh "a=1&b=2" # this & that')],
   ['an `&` that no shell reads', lineSpec('', { command: { kind: 'argv', argv: ['./a', '&'] } })],
   [
