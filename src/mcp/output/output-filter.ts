@@ -1,7 +1,7 @@
 // Takes out of a command's output what only a terminal needs, so that a model does not pay for it:
 // the redraws of progress bars, colours and erasing.
 import { stripVTControlCharacters } from 'node:util';
-import { countOf, KIB, sumOf } from '../../util/index.ts';
+import { cliCommand, countOf, JOB_ID_CHARS, KIB, sumOf } from '../../util/index.ts';
 
 /** A line with no more carriage returns than this stays as it is, since a diff needs them. */
 const RETURNS_KEPT_MAX = 10;
@@ -10,6 +10,10 @@ const HELD_BYTES_MAX = 64 * KIB;
 /** Colours, erasing, and the choice of ASCII with which `tput sgr0` ends a colour. */
 // oxlint-disable-next-line no-control-regex
 const COLOUR_OR_ERASING = /\u001b(?:\[[\d;:]*[mKJ]|\(B)/g;
+/** In a line that a diff adds or removes, escapes are the file's. git's colour precedes the sign. */
+const LINE_OF_DIFF = /^[+-]/;
+/** What changes from one redraw of a bar to the next. */
+const NUMBERS_AND_PADDING = /[\d\s]/g;
 /** In this encoding a character is a byte, so lengths are offsets and any bytes pass unchanged. */
 const BYTEWISE = 'latin1';
 
@@ -21,12 +25,17 @@ export interface OutputFilter {
   readonly flush: () => Uint8Array;
   /** How many raw bytes the first `shownBytes` stand for. */
   readonly rawBytesOf: (shownBytes: number) => number;
+  readonly hasLeftOutRedraws: boolean;
 }
+
+export const redrawsNotice = (job: string): string =>
+  `\`${cliCommand(`logs ${job.slice(0, JOB_ID_CHARS)}`)}\` has the redraws that are left out`;
 
 const UNFILTERED: OutputFilter = {
   take: (bytes) => bytes,
   flush: () => new Uint8Array(0),
   rawBytesOf: (shownBytes) => shownBytes,
+  hasLeftOutRedraws: false,
 };
 
 /**
@@ -47,11 +56,14 @@ interface Edit {
 interface Dropped {
   readonly bytes: number;
   readonly redraws: number;
+  /** Other text before the bar, such as a test's name. It counts in `bytes`, but will be shown. */
+  readonly lead: string;
 }
 
-const NOTHING_DROPPED: Dropped = { bytes: 0, redraws: 0 };
+const NOTHING_DROPPED: Dropped = { bytes: 0, redraws: 0, lead: '' };
 
 class RedrawFilter implements OutputFilter {
+  hasLeftOutRedraws = false;
   readonly #mappedBytesMax: number;
   readonly #edits: Edit[] = [];
   #line = '';
@@ -97,7 +109,8 @@ class RedrawFilter implements OutputFilter {
 
   /** @param text whole lines */
   #showLines(text: string): void {
-    if (!text.includes('\r') && this.#dropped.bytes === 0) return this.#showWithoutColours(text);
+    const isPlain = !text.includes('\r') && !text.includes('\u001b');
+    if (isPlain && this.#dropped.bytes === 0) return this.#show(text);
     for (const line of text.split('\n').slice(0, -1)) {
       this.#showLine(line);
       this.#show('\n');
@@ -107,17 +120,20 @@ class RedrawFilter implements OutputFilter {
   /** @param line without its newline */
   #showLine(line: string): void {
     const redraws = line.split('\r');
-    if (!this.#isRedrawn(redraws)) return this.#showWithoutColours(line);
+    if (!this.#isRedrawn(redraws))
+      return LINE_OF_DIFF.test(line) ? this.#show(line) : this.#showWithoutColours(line);
 
     const keptAt = Math.max(0, redraws.findLastIndex(isVisible));
     const kept = redraws[keptAt] ?? '';
-    const earlier = droppedOf(redraws.slice(0, keptAt));
-    const count = this.#dropped.redraws + earlier.redraws;
+    const keptFrom = this.#dropBefore(keptAt, redraws);
+    const { bytes, redraws: count, lead } = this.#dropped;
     const marker = count === 0 ? '' : `[${countOf(count, 'redraw')} left out] `;
+    this.hasLeftOutRedraws ||= count > 0;
 
-    this.#replace(this.#dropped.bytes + earlier.bytes, marker);
+    this.#showWithoutColours(lead);
+    this.#replace(bytes - lead.length, lead === '' ? marker : ` ${marker}`);
     this.#showWithoutColours(kept);
-    this.#replace(line.length - earlier.bytes - kept.length, '');
+    this.#replace(line.length - keptFrom - kept.length, '');
     this.#dropped = NOTHING_DROPPED;
   }
 
@@ -131,12 +147,24 @@ class RedrawFilter implements OutputFilter {
 
     // The last redraw is unfinished, and may turn out to be empty.
     const keptAt = Math.max(0, redraws.slice(0, -1).findLastIndex(isVisible));
-    const earlier = droppedOf(redraws.slice(0, keptAt));
-    this.#line = this.#line.slice(earlier.bytes);
+    this.#line = this.#line.slice(this.#dropBefore(keptAt, redraws));
+  }
+
+  /**
+   * Notes the redraws before the kept one as dropped. Empty ones are not counted.
+   * @returns their bytes, each with its carriage return
+   */
+  #dropBefore(keptAt: number, redraws: readonly string[]): number {
+    const earlier = redraws.slice(0, keptAt);
+    const bytes = sumOf(earlier, ({ length }) => length + 1);
+    const lead = this.#dropped.bytes === 0 && keptAt > 0 ? leadOf(redraws) : null;
+    const count = earlier.slice(lead === null ? 0 : 1).filter(isVisible).length;
     this.#dropped = {
-      bytes: this.#dropped.bytes + earlier.bytes,
-      redraws: this.#dropped.redraws + earlier.redraws,
+      bytes: this.#dropped.bytes + bytes,
+      redraws: this.#dropped.redraws + count,
+      lead: lead ?? this.#dropped.lead,
     };
+    return bytes;
   }
 
   #showWithoutColours(text: string): void {
@@ -177,8 +205,10 @@ class RedrawFilter implements OutputFilter {
 
 const isVisible = (redraw: string): boolean => stripVTControlCharacters(redraw).trim() !== '';
 
-/** Each of these redraws is followed by a carriage return. Empty ones are not counted. */
-const droppedOf = (redraws: readonly string[]): Dropped => ({
-  bytes: sumOf(redraws, ({ length }) => length + 1),
-  redraws: redraws.filter(isVisible).length,
-});
+/** The text before the first carriage return; null if it is empty, or is a redraw like the next. */
+function leadOf([first = '', ...later]: readonly string[]): string | null {
+  const shapeOf = (text: string): string =>
+    stripVTControlCharacters(text).replaceAll(NUMBERS_AND_PADDING, '');
+  const isRedraw = shapeOf(first) === shapeOf(later.find(isVisible) ?? '');
+  return isVisible(first) && !isRedraw ? first : null;
+}

@@ -53,6 +53,7 @@ export interface Piece {
   /** More is there already than the piece shows. */
   readonly isCut: boolean;
   readonly gaps: readonly Gap[];
+  readonly hasLeftOutRedraws: boolean;
   /** The number of the new attempt if the job was run again. Its output starts at offset 0. */
   readonly runAgain: number | null;
 }
@@ -97,6 +98,7 @@ export function nothingRead({ job, attempt }: Pick<Piece, 'job' | 'attempt'>): R
     isEnd: false,
     isCut: false,
     gaps: [],
+    hasLeftOutRedraws: false,
     runAgain: null,
   };
   return { job, hasEnded: false, piece: () => empty };
@@ -248,6 +250,7 @@ class OutputRead implements Reading {
       isEnd: isWhole && this.#behindGap === null && hasEnded,
       isCut: !isWhole,
       gaps,
+      hasLeftOutRedraws: this.#filter.hasLeftOutRedraws,
       runAgain: isWhole ? this.runAgain : null,
     };
   }

@@ -27,7 +27,10 @@ interface ShownLine {
 }
 
 /** What one read of the output has found. */
-interface Searched extends Pick<Piece, 'job' | 'attempt' | 'hasEnded' | 'gaps'> {
+interface Searched extends Pick<
+  Piece,
+  'job' | 'attempt' | 'hasEnded' | 'gaps' | 'hasLeftOutRedraws'
+> {
   readonly lines: readonly ShownLine[];
   /** Whether all output so far was searched. */
   readonly isThrough: boolean;
@@ -110,6 +113,7 @@ async function searchOnce(
     attempt: read.attempt,
     hasEnded,
     gaps,
+    hasLeftOutRedraws: search.hasLeftOutRedraws,
     lines,
     isThrough,
     searchedUpTo: hasEnded ? search.searchedUpTo : wholeLinesEnd,
@@ -124,12 +128,17 @@ class FilteredSearch {
   #filter: OutputFilter;
   /** Where the filter has begun. The search counts shown bytes from there. */
   #start: number;
+  #hasLeftOutBeforeGap = false;
 
   constructor(terms: SearchTerms, offset: number, isForModel: boolean) {
     this.#search = new LogSearch(terms, offset);
     this.#isForModel = isForModel;
     this.#filter = outputFilter(isForModel);
     this.#start = offset;
+  }
+
+  get hasLeftOutRedraws(): boolean {
+    return this.#hasLeftOutBeforeGap || this.#filter.hasLeftOutRedraws;
   }
 
   get searchedUpTo(): number {
@@ -148,6 +157,7 @@ class FilteredSearch {
   skipTo(offset: number): FoundLine[] {
     const found = this.finish();
     this.#search.skipTo(offset);
+    this.#hasLeftOutBeforeGap = this.hasLeftOutRedraws;
     this.#filter = outputFilter(this.#isForModel);
     this.#start = offset;
     return found;
@@ -180,6 +190,7 @@ function pieceOf(searched: Searched, offset: number, charsMax: number): Piece {
     isEnd: hasEnded && firstLeftOut === undefined,
     isCut: !searched.isThrough || firstLeftOut !== undefined,
     gaps,
+    hasLeftOutRedraws: searched.hasLeftOutRedraws,
     runAgain: null,
   };
 }

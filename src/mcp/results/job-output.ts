@@ -19,6 +19,7 @@ import {
   RECHECK_MS,
   startOfTail,
 } from '../output/output-reading.ts';
+import { redrawsNotice } from '../output/output-filter.ts';
 import { searchOutput } from '../output/output-search.ts';
 import { askingForEnd, type ResultTerms, USUAL_TAIL_LINES, WAITS_FOR_NODE } from './run-report.ts';
 import { jsonChars, type JsonDocument, escaped } from './shown-text.ts';
@@ -62,14 +63,19 @@ export async function outputDocument(
   const facts = { ...(await testsOf(record, program, query.charsMax)), ...jobFacts(record) };
 
   const charsLeft = query.charsMax - jsonChars(facts) - jsonChars(jobNotices(record)) - SLACK_CHARS;
-  const lastLines = await lastLinesAfter(api, reading.piece(charsLeft), query);
+  const last = await lastLinesAfter(api, reading.piece(charsLeft), query);
+  const lastLines = last === null || last.text === '' ? {} : { last_lines: escaped(last.text) };
   const piece = reading.piece(charsLeft - jsonChars(lastLines));
 
   const ownNotices =
     undecided === null ? pieceNotices(piece, query) : stdoutWaitsNotices(undecided);
+  const lacksRedraws = piece.hasLeftOutRedraws || last?.hasLeftOutRedraws === true;
   const next = nextCall(record, piece, query);
   return {
-    notices: jobNotices(record, ownNotices),
+    notices: jobNotices(record, [
+      ...ownNotices,
+      ...(lacksRedraws ? [redrawsNotice(record.job)] : []),
+    ]),
     stream: query.stream,
     offset: piece.offset,
     next_offset: offsetAfter(piece),
@@ -127,13 +133,12 @@ async function lastLinesAfter(
   api: DaemonApi,
   { isCut, offset }: Piece,
   query: OutputQuery,
-): Promise<{ last_lines?: string }> {
+): Promise<Piece | null> {
   const isPaging = query.tail === null && query.search === null;
-  if (!query.isUntilEnd || !isPaging || !isCut) return {};
+  if (!query.isUntilEnd || !isPaging || !isCut) return null;
 
   const tailQuery = { ...query, offset, bytesMax: LAST_LINES_BYTES_MAX, waitMs: 0 };
-  const { text } = (await readTail(api, tailQuery, USUAL_TAIL_LINES)).piece(LAST_LINES_BYTES_MAX);
-  return text === '' ? {} : { last_lines: escaped(text) };
+  return (await readTail(api, tailQuery, USUAL_TAIL_LINES)).piece(LAST_LINES_BYTES_MAX);
 }
 
 async function testsOf(
@@ -176,7 +181,8 @@ export async function outputErrorResult(
     throw hasCode(error, 'lost') ? error : why;
   });
   return {
-    notices: jobNotices(record),
+    // `error` is taken by `why`, but the job's own error may have a remedy, such as `apply`.
+    notices: jobNotices(record, record.error === null ? [] : [record.error.message]),
     stream: query.stream,
     offset: query.offset,
     next_offset: query.offset,

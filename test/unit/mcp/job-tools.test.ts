@@ -176,6 +176,16 @@ describe('job_output', () => {
     });
   });
 
+  it("job_output gives the job's own error, too, if its output is unreachable", async () => {
+    const error = { code: 'incomplete', message: '`meshwork apply J` brings its changes' } as const;
+    const daemon = daemonWith(recordOf({ ...FINISHED, return_code: 0, error }));
+    daemon.onLogs = () => Promise.reject(new MeshError('job_unreachable', 'tower is away'));
+    expect((await jobOutput(of(daemon)).run({ job_id: ID }, quiet())).document).toMatchObject({
+      notices: [error.message],
+      error: { code: 'job_unreachable' },
+    });
+  });
+
   it('job_output tells what was dropped before the output that it shows', async () => {
     const daemon = daemonWith();
     daemon.onLogs = logOf(Buffer.from('0123456789'), { ended: false, from: 6 });

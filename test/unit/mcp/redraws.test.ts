@@ -42,6 +42,26 @@ it.each([
   },
   { what: 'a line of nothing but returns is empty', raw: `${'\r'.repeat(20)}\n`, shown: '\n' },
   { what: 'colours and erasing go', raw: `${red('é')}\u001b[K!\n`, shown: 'é!\n' },
+  {
+    what: 'text before a bar stays',
+    raw: `${red('test_a')} 42${bar(11)}\n`,
+    shown: 'test_a 42 [10 redraws left out] █ 11/11\n',
+  },
+  {
+    what: 'text before a very long bar stays',
+    raw: `test_a${bar(9000)}`,
+    shown: 'test_a [8999 redraws left out] █ 9000/9000',
+  },
+  {
+    what: 'a first redraw without a return before it goes',
+    raw: `█   0/11${bar(11)}`,
+    shown: '[11 redraws left out] █ 11/11',
+  },
+  {
+    what: 'escapes in the lines of a diff stay',
+    raw: `-${red('a')}\n+${red('a')}\r\n${red('+b')}\n${red('c')} - ${red('d')}`,
+    shown: `-${red('a')}\n+${red('a')}\r\n+b\nc - d`,
+  },
   { what: 'other sequences stay', raw: 'a\u001b[2Ab\n', shown: 'a\u001b[2Ab\n' },
   { what: 'a very long bar is one line', raw: RAW, shown: SHOWN },
   { what: 'a very long line stays', raw: 'é'.repeat(40_000), shown: 'é'.repeat(40_000) },
@@ -133,6 +153,17 @@ it('`grep` searches only the last redraw, and gives raw offsets', async () => {
     output: `6:[8999 redraws left out] █ 9000/9000\n${WARNING_AT}:warning: x\n`,
     next_offset: Buffer.byteLength(RAW),
   });
+});
+
+it.each([{}, { tail: 3 }, { grep: '9000/' }, { until: 'end' }])(
+  'job_output with %o says once where the redraws are',
+  async (args) => {
+    expect((await read(args))['notices']).toEqual([expect.stringMatching(/`meshwork logs \w+`/)]);
+  },
+);
+
+it('job_output has no notice if only colours are left out', async () => {
+  expect((await read({}, red('a')))['notices']).toEqual([]);
 });
 
 it('job_output gives a program every redraw', async () => {
