@@ -2,7 +2,7 @@
  * Whoever waits is told for what, and how to leave. Every way in meets every bad moment. `desk` is
  * busy, so meshwork chooses `tower` for a check.
  */
-import { readFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { CHECK_MAY_LEAVE, HeldCheck } from '../fixtures/held-check.ts';
@@ -21,6 +21,7 @@ const WAYS = {
   shim: (user, cwd) => user.typed('eval "$(meshwork shims bash)"; make check', cwd),
   hook: (user, cwd) => user.hooked('make check', cwd),
   'named node': (user, cwd) => user.typed('meshwork run --on tower -- make check', cwd),
+  'raw terminal': (user, cwd) => user.typed('meshwork run --tty -- make check', cwd),
   map: (user, cwd) => user.typed("echo check | meshwork map -- 'make {}'", cwd),
   'known client': (user, cwd) => user.calledPatiently(KNOWN_CLIENT, 'make check', cwd),
   'unknown client': (user, cwd) => user.calledBriefly(UNKNOWN_CLIENT, 'make check', cwd),
@@ -51,7 +52,7 @@ const ON_DESK = /passed on desk/;
 
 type Row = readonly [
   moment: Moment,
-  act: 'waits' | 'interrupts',
+  act: 'waits' | 'presses Enter' | 'interrupts',
   ways: readonly Way[],
   /** A client that cancels gets none. */
   code: number | null,
@@ -72,6 +73,7 @@ const TABLE: readonly Row[] = [
   [BEFORE, 'interrupts', CLIENTS,               null, ['desk'],          'desk',         []],
 
   [DURING, 'waits',      [...RUNS, ...CLIENTS], 0,    ['tower', 'desk'], 'desk',         [SILENT, WILL_RUN_HERE, RAN_AGAIN, ON_DESK]],
+  [DURING, 'presses Enter', ['raw terminal'],   0,    ['tower', 'desk'], 'desk',         [SILENT, WILL_RUN_HERE, RAN_AGAIN, ON_DESK]],
   [DURING, 'waits',      ['map', 'named node'], 0,    ['tower'],         'tower',        [SILENT, BACK, ON_TOWER]],
   [DURING, 'interrupts', SHELL_LINES,           130,  ['tower'],         'nobody',       [SILENT, MAY_STILL_RUN, APPLY]],
   [DURING, 'interrupts', ['known client'],      null, ['tower'],         'nobody',       [SILENT]],
@@ -80,7 +82,7 @@ const TABLE: readonly Row[] = [
   [AT_END, 'waits',      RUNS,                  125,  ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['map'],               1,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['known client'],      0,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
-  [AT_END, 'waits',      ['unknown client'],    0,    ['tower'],         'tower',        [SILENT, HAS_ENDED]],
+  [AT_END, 'waits',      ['unknown client'],    0,    ['tower'],         'tower',        [SILENT, HAS_ENDED, APPLY]],
   [AT_END, 'interrupts', SHELL_LINES,           130,  ['tower'],         'not asserted', [SILENT, HAS_ENDED, APPLY]],
   [AT_END, 'interrupts', CLIENTS,               null, ['tower'],         'not asserted', [SILENT, HAS_ENDED]],
 ];
@@ -243,6 +245,18 @@ async function typeAtTower({ mesh, user }: Scene) {
   return { shell, program };
 }
 
+/** Starts a command on tower that notes the signals which it gets. */
+async function noteSignalsOnTower({ mesh, user }: Scene) {
+  const path = join(mesh.folder('notes'), 'signals');
+  writeFileSync(path, '');
+  const traps = ['INT', 'TERM'].map((name) => `trap 'echo ${name} >> "${path}"' ${name}`);
+  const { cwd } = new HeldCheck(mesh);
+  writeFileSync(join(cwd, 'traps.sh'), [...traps, 'echo ready', sleepWords()].join('\n'));
+  const typist = user.typed('meshwork run --on tower -- bash traps.sh', cwd);
+  await untilShown(typist, /ready/);
+  return { typist, signals: (): string => readFileSync(path, 'utf8') };
+}
+
 const untilShown = (waiter: Waiter, words: RegExp): Promise<boolean> =>
   until(`${words} is shown`, () => words.test(waiter.said()), STEP_MS_MAX);
 
@@ -261,6 +275,7 @@ const asleep = sharedRun(async () => {
   const scene = await sceneWith(CASES.length);
   const { mesh, desk, tower, user } = scene;
   const { shell, program } = await typeAtTower(scene);
+  const trapping = await noteSignalsOnTower(scene);
   const sent = await begin(scene, DURING, AT_END);
   await untilEach(sent, hasBegun);
   for (const { check } of sent) check.letEndOn('desk');
@@ -269,10 +284,15 @@ const asleep = sharedRun(async () => {
     scene,
     sent.filter(({ moment }) => moment === AT_END),
   );
+  for (const { waiter } of sent.filter(({ act }) => act === 'presses Enter')) {
+    await untilShown(waiter, SILENT);
+    (waiter as Typist).press('\r');
+  }
   // A node counts as dead only after more silence than Ctrl-C needs to give it up at once.
   await desk.sees('tower as dead', ({ nodes }) => nodes.some(({ state }) => state === 'dead'));
   const warned = sent.filter((one) => interrupts(one) && one.told.includes(SILENT));
   await untilEach(warned, ({ waiter }) => SILENT.test(waiter.said()));
+  trapping.typist.interrupt();
   await interrupt(sent.filter(interrupts));
 
   const late = await begin(scene, BEFORE);
@@ -294,10 +314,12 @@ const asleep = sharedRun(async () => {
   wake(tower);
   await mesh.linked();
   await untilEach(played, (one) => hasLeft(one) && !one.check.isRunning());
+  await untilEach([trapping], ({ signals }) => signals() !== '');
   // Whatever is not held comes home with the next command there.
   const words = ['run', '--on', 'tower', '--', 'true'];
   await Promise.all(sent.map(({ check: { cwd } }) => desk.must(words, { cwd })));
-  return { seen: seenOf(played, stillWaiting), status, inShell, inProgram };
+  const signals = trapping.signals();
+  return { seen: seenOf(played, stillWaiting), status, inShell, inProgram, signals };
 });
 
 it.each(CASES.map((one) => [one.title, one] as const))('%s', async (title, wanted) => {
@@ -332,6 +354,10 @@ it('in a program on a sleeping node that has got keys, only the keys that are na
     codeAfterCtrlC: undefined,
     code: 130,
   });
+});
+
+it('after Ctrl-C at a sleeping node, the command gets one SIGINT when the node is back', async () => {
+  expect((await asleep()).signals).toBe('INT\n');
 });
 
 it('`cluster_status` shows a sleeping node as unreachable, without a load', async () => {
