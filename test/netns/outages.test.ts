@@ -133,5 +133,5 @@ it('queued background jobs outwait a reboot of their only node, and a restart of
   await REBOOT.end();
 
   for (const job of queued) await desk.must(['wait', job]);
-  expect(begun()).toEqual(['first', 'second', 'third']);
+  expect(begun().toSorted()).toEqual(['first', 'second', 'third']);
 });

@@ -429,13 +429,20 @@ function lostProductsOf({
 function withFault(
   result: ReturnResult,
   { job, terms: { nodeName }, awaitsProducts }: TreeJob,
-  { code, message, remedyFor }: RoundFault,
+  fault: RoundFault,
 ): ReturnResult {
+  const { code, message, remedyFor } = fault;
   if (code === 'gone') return { ...result, ...lostChanges(nodeName, message) };
 
   if (code === 'away') {
     const remedy = `once ${nodeName} is back, \`${cliCommand(`apply ${job}`)}\` applies it`;
     const missing = `what it changed is still on ${nodeName}, which is unreachable; ${remedy}`;
+    return { ...result, missing, fate: { kind: 'waiting', job } };
+  }
+
+  if (fault === GIVEN_UP) {
+    const remedy = `\`${cliCommand(`apply ${job}`)}\` or the next command there brings it`;
+    const missing = `what it changed is still on ${nodeName}, since ${message}: ${remedy}`;
     return { ...result, missing, fate: { kind: 'waiting', job } };
   }
 
