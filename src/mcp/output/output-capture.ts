@@ -70,6 +70,12 @@ export class OutputCapture {
     return textOf(this.#shown);
   }
 
+  /** An unfinished line counts as finished from then on. */
+  hasLeftOutRedraws(): boolean {
+    this.#shown.push(this.#filter.flush());
+    return this.#filter.hasLeftOutRedraws;
+  }
+
   /** The output as the command has written it. */
   rawText(): KeptText {
     return textOf(this.#kept);

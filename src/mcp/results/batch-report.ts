@@ -2,10 +2,17 @@
 import { addCount, countOf, firstThatFit, messageOf, sumOf, totalOf } from '../../util/index.ts';
 import { awayText, silenceText } from '../../jobs/rules/node-away-text.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
-import { type BatchEntry, boundedRun, askingForEnd, type ResultTerms } from './run-report.ts';
+import {
+  type BatchEntry,
+  boundedRun,
+  askingForEnd,
+  lacksRedraws,
+  type ResultTerms,
+} from './run-report.ts';
 import { brief, briefChanges, briefError, briefNotices } from './brief-fields.ts';
 import type { OutputCapture } from '../output/output-capture.ts';
 import type { OutputFile } from '../output/output-files.ts';
+import { redrawsNotice } from '../output/output-filter.ts';
 import { fitText, jsonChars, escaped, type JsonDocument } from './shown-text.ts';
 import { changeCounts, type RunReport } from '../../client/run-reports.ts';
 
@@ -82,8 +89,11 @@ function batchSummary(
   { notices = [], waitS, wallMs }: BatchOptions,
 ) {
   const unfinished = entries.filter(isUnfinished).length;
+  const ofRedraws = entries.some(({ outcome }) => lacksRedraws(outcome))
+    ? [redrawsNotice('ID')]
+    : [];
   return {
-    notices: [...waitNotices(entries), ...notices],
+    notices: [...waitNotices(entries), ...notices, ...ofRedraws],
     succeeded: entries.filter(isSuccess).length,
     failed: entries.filter(isFailure).length,
     ...(unfinished > 0 && { unfinished, next: nextStep(unfinished, waitS) }),

@@ -6,6 +6,7 @@ import { shownRun } from '../../jobs/rules/run-object.ts';
 import type { RunReport } from '../../client/run-reports.ts';
 import type { LeftThere } from '../../client/types.ts';
 import { KEPT_BYTES_MAX, type OutputCapture } from '../output/output-capture.ts';
+import { redrawsNotice } from '../output/output-filter.ts';
 import {
   fitText,
   withToolArgs,
@@ -87,13 +88,20 @@ export function boundedRun(run: RunReport): RunReport {
   };
 }
 
+export const lacksRedraws = (outcome: JobOutcome): boolean =>
+  STREAMS.some((stream) => outcome[stream].hasLeftOutRedraws());
+
 /**
  * The result of one command: the run object with as much output as fits, and how to read the rest.
  */
 export function runDocument(outcome: JobOutcome, terms: ResultTerms): JsonDocument {
   const { charsMax, waitS, shorten = (whole) => whole } = terms;
-  const { away, notices } = outcome.run;
-  const run = boundedRun({ ...outcome.run, notices: [...awayNotices(away), ...notices] });
+  const { away, notices, job_id: job } = outcome.run;
+  const ofRedraws = job !== null && lacksRedraws(outcome) ? [redrawsNotice(job)] : [];
+  const run = boundedRun({
+    ...outcome.run,
+    notices: [...awayNotices(away), ...notices, ...ofRedraws],
+  });
   const next = nextStep(outcome.run, waitS);
   const bare = next === null ? run : { ...run, next };
 

@@ -87,6 +87,16 @@ it('the entries of a batch have no redraws for a model', async () => {
   expect(document['results']).toMatchObject([{ stderr: SHOWN }, { stderr: SHOWN }]);
 });
 
+it('the result of a command says once where the redraws are', async () => {
+  const { document } = await clusterBash(writing(bar(20))).run({ command: 'make' }, FOR_MODEL);
+  expect(document['notices']).toEqual([expect.stringMatching(/`meshwork logs \w+`/)]);
+});
+
+it('the result of a batch says once where the redraws are', async () => {
+  const { document } = await parallelExecute(writing(RAW)).run({ commands: ['a', 'b'] }, FOR_MODEL);
+  expect(JSON.stringify(document).match(/`meshwork logs \w+`/g)).toEqual(['`meshwork logs ID`']);
+});
+
 it('a program gets every redraw and colour', async () => {
   const { document } = await clusterBash(writing(red(bar(20)))).run({ command: 'make' }, quiet());
   expect(document['stderr']).toMatch(/31m.*█ 1\/20.*█ 20\/20/);
