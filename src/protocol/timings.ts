@@ -8,6 +8,11 @@ export const HEARTBEAT_MS = 2 * MS_PER_SECOND;
 export const MEMBER_SILENCE_MS = 2.5 * HEARTBEAT_MS;
 /** A suspect member that stays silent for this long is declared dead. */
 export const SUSPICION_MS = 2 * HEARTBEAT_MS;
+/**
+ * A node that works on a call, or receives a long message, says so this often. That is several times
+ * within the shortest limit on silence, which is two seconds.
+ */
+export const SIGN_OF_LIFE_MS = 400;
 export const LINK_PING_MS = 5 * MS_PER_SECOND;
 /**
  * A socket from which no byte comes for three pings is closed. By then its member has been declared

@@ -39,6 +39,7 @@ import {
   peerKeyOf,
   tlsOptionsOf,
 } from './tls-peer.ts';
+import type { CarriedSocket } from './arriving-bytes.ts';
 import { type LinkState, PeerSocketLink } from './peer-socket-link.ts';
 import {
   bytesOf,
@@ -290,7 +291,7 @@ async function linkOver(
 
   const second = await connectSecond(link.peer);
   // The peer may send at once, so the socket must join the link within the open event.
-  const onOpen = (bulk: WebSocket): void => link.joinBulk(bulk);
+  const onOpen = (bulk: CarriedSocket): void => link.joinBulk(bulk);
   const bulk = second.ok
     ? await openSocket(dial, second.value, BULK_SUBPROTOCOL, { linkId, onOpen })
     : second;
@@ -318,7 +319,7 @@ export async function openSocket(
   dial: Dial,
   connection: SecureConnection,
   subprotocol: Subprotocol,
-  bulk?: { readonly linkId: string; readonly onOpen: (socket: WebSocket) => void },
+  bulk?: { readonly linkId: string; readonly onOpen: (opened: CarriedSocket) => void },
 ): Promise<Dialled<OpenedSocket>> {
   return new Promise((resolve) => {
     const socket = requestUpgrade(connection, subprotocol, bulk?.linkId);
@@ -351,7 +352,7 @@ export async function openSocket(
       if (settled) return;
       const protocol = commonProtocol(theirProtocols);
       if (protocol === null) return settle(err(failureOfProtocol(theirProtocols, dial.at)));
-      bulk?.onOpen(socket);
+      bulk?.onOpen({ socket, connection: connection.socket });
       settle(ok({ socket, protocol }));
     });
     const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure)));
@@ -420,7 +421,8 @@ async function exchangeHello(
         return refuse({ code: 'bad_hello', detail: 'another link id' });
 
       // Made within the message event, because more messages may follow in the same packet.
-      settle(ok(new PeerSocketLink(control, { ...facts, hello: hello.value })));
+      const carried = { socket: control, connection: connection.socket };
+      settle(ok(new PeerSocketLink(carried, { ...facts, hello: hello.value })));
     });
     const unsubscribe = onGiveUp(dial, (failure) => fail(failure, CLOSE_TOO_LATE));
 

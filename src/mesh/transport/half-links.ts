@@ -1,5 +1,6 @@
 import type { WebSocket } from 'ws';
 import type { NodeId } from '../../util/index.ts';
+import type { CarriedSocket } from './arriving-bytes.ts';
 import type { ListenOptions } from './link-interface.ts';
 import {
   type Hello,
@@ -70,11 +71,12 @@ export class HalfLinks {
    * hello closes it.
    */
   acceptControl(
-    socket: WebSocket,
+    control: CarriedSocket,
     key: PeerKey,
     inbound: InboundConnection,
     theirProtocols: ProtocolRange,
   ): void {
+    const { socket } = control;
     const stopTimer = this.#watchUntilUp(socket, key, inbound);
     const refuse = (fault: HelloFault): void => this.#refuse(socket, key, inbound, fault);
     const protocol = commonProtocol(theirProtocols);
@@ -90,7 +92,7 @@ export class HalfLinks {
       const { mesh } = this.#options.local.hello();
       const hello = readHello(bytesOf(data).toString('utf8'), mesh, protocol);
       if (!hello.ok) return refuse(hello.error);
-      this.#makeHalf(socket, key, inbound, hello.value, stopTimer);
+      this.#makeHalf(control, key, inbound, hello.value, stopTimer);
     });
   }
 
@@ -120,13 +122,13 @@ export class HalfLinks {
   }
 
   /** Completes a link with its second (bulk) socket. Closes that socket if no link waits for it. */
-  acceptBulk(socket: WebSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
+  acceptBulk(bulk: CarriedSocket, key: PeerKey, inbound: InboundConnection, linkId: string): void {
     const half = this.#awaitingBulk.get(halfLinkKey(key.peer, linkId));
     if (half === undefined)
-      return closeSocket(socket, CLOSE_VIOLATION, 'no control socket waits for this one');
+      return closeSocket(bulk.socket, CLOSE_VIOLATION, 'no control socket waits for this one');
 
     half.complete();
-    half.link.joinBulk(socket);
+    half.link.joinBulk(bulk);
     inbound.markLinked();
     this.#options.peerLimits.linkUp(key.peer, performance.now());
     this.#options.onLink(half.link);
@@ -139,12 +141,13 @@ export class HalfLinks {
   }
 
   #makeHalf(
-    socket: WebSocket,
+    control: CarriedSocket,
     key: PeerKey,
     inbound: InboundConnection,
     hello: Hello,
     stopTimer: () => void,
   ): void {
+    const { socket } = control;
     const { peerLimits, local, linkState, refusals } = this.#options;
     const id = halfLinkKey(key.peer, hello.link_id);
     if (this.#awaitingBulk.has(id) || !peerLimits.canLink(key.peer)) {
@@ -158,7 +161,7 @@ export class HalfLinks {
       else this.#awaitingBulk.delete(id);
     };
     const { remoteAddress, localHost } = inbound;
-    const link = new PeerSocketLink(socket, {
+    const link = new PeerSocketLink(control, {
       key,
       hello,
       dialledByUs: false,

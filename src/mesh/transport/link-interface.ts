@@ -33,7 +33,7 @@ export interface PeerLink {
   readonly remoteAddress: string;
   /** The address of this machine at which the link ends; null if this node dialled by ssh. */
   readonly localHost: string | null;
-  /** When the last message, ping or pong came, on the monotonic clock. */
+  /** When the last byte came on either socket, on the monotonic clock. */
   readonly heardAtMs: number;
   readonly speed: LinkSpeed;
   /** Asks for a pong, which peers of every release send. */

@@ -219,10 +219,11 @@ export class LinkListener {
     inbound.upgraded();
     const protocols = protocolsOf(request.headers[PROTOCOLS_HEADER]);
     const { key } = upgrade;
+    const carried = { socket, connection: request.socket };
     if (upgrade.kind === 'control')
-      return this.#halfLinks.acceptControl(socket, key, inbound, protocols);
+      return this.#halfLinks.acceptControl(carried, key, inbound, protocols);
     if (upgrade.kind === 'bulk')
-      return this.#halfLinks.acceptBulk(socket, key, inbound, upgrade.linkId);
+      return this.#halfLinks.acceptBulk(carried, key, inbound, upgrade.linkId);
 
     const context = {
       peer: key.peer,

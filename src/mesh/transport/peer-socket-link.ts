@@ -2,6 +2,7 @@ import type { WebSocket } from 'ws';
 import { assert, MIB } from '../../util/index.ts';
 import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
+import { type CarriedSocket, watchArrivingBytes } from './arriving-bytes.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
 import type { Hello } from '../../protocol/mesh/hello.ts';
 import {
@@ -107,7 +108,7 @@ export class PeerSocketLink implements PeerLink {
   #checkedAtMs = performance.now();
   readonly #stopChecking: () => void;
 
-  constructor(control: WebSocket, facts: LinkFacts) {
+  constructor(control: CarriedSocket, facts: LinkFacts) {
     this.#facts = facts;
     this.peer = facts.key.peer;
     this.peerIncarnation = facts.hello.incarnation;
@@ -119,7 +120,7 @@ export class PeerSocketLink implements PeerLink {
     this.dialledByUs = facts.dialledByUs;
     this.remoteAddress = facts.remoteAddress;
     this.localHost = facts.localHost;
-    this.#control = control;
+    this.#control = control.socket;
     this.#stopChecking = every(facts.linkState.keepalive.pingMs, () => this.#checkSilence());
     this.#listenTo(control, 'control');
     facts.linkState.links.add(this);
@@ -158,11 +159,11 @@ export class PeerSocketLink implements PeerLink {
   }
 
   /** Completes the link by its bulk socket, which is closed if the link has ended meanwhile. */
-  joinBulk(bulk: WebSocket): void {
+  joinBulk(bulk: CarriedSocket): void {
     assert(this.#bulk === null, 'a link has one bulk socket');
-    this.#bulk = bulk;
+    this.#bulk = bulk.socket;
     this.#listenTo(bulk, 'bulk');
-    if (this.endReason !== null) closeSocket(bulk, CLOSE_ASKED, this.endReason);
+    if (this.endReason !== null) closeSocket(bulk.socket, CLOSE_ASKED, this.endReason);
     this.ping();
   }
 
@@ -258,12 +259,15 @@ export class PeerSocketLink implements PeerLink {
     this.#end(CLOSE_ASKED, reason);
   }
 
-  #listenTo(socket: WebSocket, kind: 'control' | 'bulk'): void {
+  #listenTo(carried: CarriedSocket, kind: 'control' | 'bulk'): void {
+    const { socket } = carried;
     this.#heardAtMsBySocket.set(socket, performance.now());
     const noteReceived = (): void => {
       this.#lastHeardAtMs = performance.now();
       this.#heardAtMsBySocket.set(socket, this.#lastHeardAtMs);
     };
+    watchArrivingBytes(carried, noteReceived);
+    // The WebSocket gets the bytes first, and those who handle a message may ask for the time.
     socket.on('message', (data, isBinary) => {
       noteReceived();
       if (this.endReason === null) this.#receive(kind, bytesOf(data), isBinary);

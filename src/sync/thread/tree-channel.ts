@@ -1,7 +1,8 @@
 // Two streams of a link that carry an origin's calls to an executor, and the answers back. Each
 // frame is `u32 number | u32 length (big endian) | bytes`; the daemons pass the bytes to their sync
 // threads unread. While calls are open, the executor sends empty frames with the number 0, so that
-// slow work is not taken for silence.
+// slow work is not taken for silence. On a slow link a frame takes long, or waits behind those of
+// other streams, so any byte of the link ends a silence, too.
 import {
   type Logger,
   type Result,
@@ -24,6 +25,7 @@ import {
 } from '../../protocol/streams/stream-mux.ts';
 import { CALL_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import type { TreeMessage, TreeMessageOf } from '../../protocol/sync/tree-session.ts';
+import { SIGN_OF_LIFE_MS } from '../../protocol/timings.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { type FrameFormat, FrameReader } from '../../protocol/streams/framing.ts';
 
@@ -35,6 +37,10 @@ export interface TreeLink {
   /** Returns false, without writing anything, if the link is gone or too slow. */
   send(message: TreeMessage): boolean;
   speed?(): LinkSpeed;
+  /** When the last byte came, on the monotonic clock. A node's link to itself has no such time. */
+  heardAtMs?(): number;
+  /** Asks for a sign of life, which does not wait behind the frames of streams. */
+  ping?(): void;
 }
 
 /** About how fast one core compresses files. */
@@ -55,12 +61,15 @@ export function isWorthCompressing(link: TreeLink): boolean {
 const HEAD_BYTES = 8;
 /** The stream of calls opens without credit. The executor grants that once it serves them. */
 const NO_CREDIT_YET = 0;
-/** The interval of the executor's keep-alive frames, and of the origin's check for silence. */
-const KEEPALIVE_MS = 400;
 /** The number of a keep-alive frame. No call has it. */
 const KEEPALIVE_NUMBER = 0;
 /** A call fails after this time even if the executor keeps sending signs of life. */
 const CALL_MS_MAX = 10 * 60_000;
+/**
+ * A live link does not prove that an answer without a call will come. It is given up after this
+ * long without a frame, and the next round makes the call.
+ */
+const UNASKED_MS_MAX = 30_000;
 /**
  * An executor reads no further calls while so many are open, or while they and unsent answers have
  * so many bytes.
@@ -110,17 +119,19 @@ export class TreeChannel {
   readonly #expected = new RecentMap<string, { readonly number: number; answer?: Uint8Array }>(
     EXPECTED_MAX,
   );
+  readonly #link: TreeLink;
   readonly #up: OutgoingStream;
   readonly #down: IncomingStream;
   #lastNumber = 0;
   #writtenBytes = 0;
   #activeAtMs = 0;
-  /** A call has timed out, and the executor has sent nothing since. */
-  #isSilent = false;
+  /** When a call last failed for silence; null if a frame has come since. */
+  #foundSilentAtMs: number | null = null;
   #isClosed = false;
   #silenceTimer: NodeJS.Timeout | null = null;
 
   constructor(link: TreeLink) {
+    this.#link = link;
     const { mux } = link;
     const reader = new FrameReader(CALL_FRAMES);
     // A stream of a closed link is aborted while it is opened.
@@ -132,7 +143,7 @@ export class TreeChannel {
     this.#down = mux.openIncoming(mux.nextId(), STREAM_CREDIT_BYTES_MAX, {
       onData: (chunk) => {
         this.#activeAtMs = nowMs();
-        this.#isSilent = false;
+        this.#foundSilentAtMs = null;
         const malformed = reader.push(chunk, ({ number }, bytes) => this.#onAnswer(number, bytes));
         if (malformed === null) this.#down.consumed(chunk.length);
         else this.#close();
@@ -147,8 +158,13 @@ export class TreeChannel {
     return this.#isClosed;
   }
 
+  /** A call has timed out, and the executor has sent nothing since. */
   get isSilent(): boolean {
-    return this.#isSilent;
+    return this.#foundSilentAtMs !== null && this.#heardAtMs < this.#foundSilentAtMs;
+  }
+
+  get #heardAtMs(): number {
+    return this.#link.heardAtMs?.() ?? Number.NEGATIVE_INFINITY;
   }
 
   get lastOpenCall(): number | undefined {
@@ -190,7 +206,7 @@ export class TreeChannel {
 
   async #answerTo(number: number, patienceMs: number, endsAt: number): Promise<Uint8Array> {
     if (this.#isClosed) throw new MeshError('job_unreachable', 'the link is down');
-    this.#silenceTimer ??= setInterval(() => this.#failTimedOut(), KEEPALIVE_MS).unref();
+    this.#silenceTimer ??= setInterval(() => this.#failTimedOut(), SIGN_OF_LIFE_MS).unref();
     const answer = await this.#calls.wait(number, { sentAtMs: nowMs(), patienceMs, endsAt });
     if (!answer.ok) throw new MeshError('job_unreachable', answer.error);
     return answer.value;
@@ -208,19 +224,32 @@ export class TreeChannel {
   }
 
   #failTimedOut(): void {
-    for (const [number, { sentAtMs, patienceMs }] of this.#calls.entries()) {
-      const isSilent = nowMs() - Math.max(sentAtMs, this.#activeAtMs) > patienceMs;
-      const isInTime = !isSilent && nowMs() - sentAtMs <= CALL_MS_MAX;
-      if (isInTime) continue;
-
-      this.#isSilent ||= isSilent;
-      const waited = formatDuration(isSilent ? patienceMs : CALL_MS_MAX);
-      this.#calls.settle(number, err(`it has not answered for ${waited}`));
+    for (const [number, call] of this.#calls.entries()) {
+      const isSilent = this.#quietMs(call.sentAtMs) > call.patienceMs;
+      if (isSilent) this.#foundSilentAtMs = nowMs();
+      const limitMs = isSilent ? call.patienceMs : this.#passedLimitMs(call);
+      if (limitMs !== null)
+        this.#calls.settle(number, err(`it has not answered for ${formatDuration(limitMs)}`));
     }
+
+    const [oldest] = this.#calls.entries();
+    if (oldest !== undefined && this.#quietMs(oldest[1].sentAtMs) > SIGN_OF_LIFE_MS)
+      this.#link.ping?.();
 
     if (this.#calls.size > 0 || this.#silenceTimer === null) return;
     clearInterval(this.#silenceTimer);
     this.#silenceTimer = null;
+  }
+
+  #quietMs(sinceMs: number): number {
+    return nowMs() - Math.max(sinceMs, this.#activeAtMs, this.#heardAtMs);
+  }
+
+  /** The limit that a call to a live node has passed; null while it is in time. */
+  #passedLimitMs({ sentAtMs, endsAt }: OpenCall): number | null {
+    const withoutFrameMs = nowMs() - Math.max(sentAtMs, this.#activeAtMs);
+    if (endsAt === NOTHING_SENT && withoutFrameMs > UNASKED_MS_MAX) return UNASKED_MS_MAX;
+    return nowMs() - sentAtMs > CALL_MS_MAX ? CALL_MS_MAX : null;
   }
 
   #close(): void {
@@ -286,7 +315,7 @@ export function serveChannel(
     if (open.calls === 1)
       keepAlive = setInterval(
         () => writeFrame(outgoing, KEEPALIVE_NUMBER, new Uint8Array(0)),
-        KEEPALIVE_MS,
+        SIGN_OF_LIFE_MS,
       );
 
     try {

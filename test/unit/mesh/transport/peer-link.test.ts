@@ -251,6 +251,21 @@ describe('a link', () => {
     expect(there.closed[0]).toMatch(/^nothing heard/);
   });
 
+  test('a link counts the bytes of a frame as a sign of life before the frame is whole', async () => {
+    const { ours, theirs, proxy } = await linkedThroughProxy(NO_PINGS);
+    const there = record(theirs);
+    const sentAtMs = await sendHalfOfFrame(ours, theirs, proxy);
+    await until('the receiver hears it', () => theirs.heardAtMs > sentAtMs, 5000);
+    expect(there.bulk).toEqual([]);
+  });
+
+  test('a link tells the sender that bytes arrive, whose own pings wait behind them', async () => {
+    const { ours, theirs, proxy } = await linkedThroughProxy(NO_PINGS);
+    const sentAtMs = await sendHalfOfFrame(ours, theirs, proxy);
+    await until('the sender hears of it', () => ours.heardAtMs > sentAtMs, 5000);
+    expect(ours.heardAtMs).toBeGreaterThan(sentAtMs);
+  });
+
   test('a link is closed as a pair when one of its connections breaks', async () => {
     const { ours, theirs, proxy } = await linkedThroughProxy();
     const here = record(ours);
@@ -444,6 +459,8 @@ async function transfer(
 interface Proxy {
   readonly port: number;
   freeze(): void;
+  /** Of what the dialler sends from now on, only so many bytes arrive. */
+  allow(bytes: number): void;
   cut(index: number): void;
   open(): number;
 }
@@ -456,10 +473,15 @@ function portOf(server: ReturnType<typeof createServer>): number | null {
 /** A wire that can go dead without closing, as a network does. */
 async function startProxy(toPort: number): Promise<Proxy> {
   const pairs: [Socket, Socket][] = [];
+  let allowedBytes = Number.POSITIVE_INFINITY;
   const server = createServer((near) => {
     const far = connectTcp(toPort, '127.0.0.1');
     pairs.push([near, far]);
-    near.on('data', (chunk: Buffer) => far.write(chunk));
+    near.on('data', (chunk: Buffer) => {
+      const passed = chunk.subarray(0, allowedBytes);
+      allowedBytes -= passed.length;
+      far.write(passed);
+    });
     far.on('data', (chunk: Buffer) => near.write(chunk));
     near.on('error', () => far.destroy()).on('close', () => far.destroy());
     far.on('error', () => near.destroy()).on('close', () => near.destroy());
@@ -472,6 +494,7 @@ async function startProxy(toPort: number): Promise<Proxy> {
   return {
     port,
     freeze: () => pairs.flat().forEach((socket) => socket.pause()),
+    allow: (bytes) => void (allowedBytes = bytes),
     cut: (index) => pairs[index]?.[0].destroy(),
     open: () => pairs.flat().filter((socket) => !socket.destroyed).length,
   };
@@ -486,4 +509,20 @@ async function linkedThroughProxy(
   const proxy = await startProxy(b.port);
   const ours = await dialOk(a, b, proxy.port);
   return { ours, theirs: await until('the link', () => b.links[0]), proxy };
+}
+
+const NO_PINGS = { pingMs: 600_000, silenceMs: 1_800_000 };
+
+/**
+ * Sends a frame of which only half arrives, once the first pings of the link are over.
+ * @returns when it was sent
+ */
+async function sendHalfOfFrame(from: PeerLink, to: PeerLink, proxy: Proxy): Promise<number> {
+  const quietMs = (): number => performance.now() - Math.max(from.heardAtMs, to.heardAtMs);
+  await until('a quiet link', () => quietMs() > 200);
+  const payload = new Uint8Array(128 * 1024);
+  proxy.allow(payload.length / 2);
+  const sentAtMs = performance.now();
+  from.sendBulk(encodeStreamHeader(FRAME_DATA, 1), payload);
+  return sentAtMs;
 }

@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { hashOf } from '../../../../src/sync/files/file-content.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import { MIB } from '../../../../src/util/units.ts';
@@ -14,7 +14,7 @@ import { thorough } from '../../../fixtures/soak.ts';
 
 const PATIENCE_MS = 60_000;
 
-function opened() {
+function opened(signsOfLife: Pick<TreeLink, 'heardAtMs' | 'ping'> = {}) {
   const wire = new JoinedMuxes();
   let asked!: TreeMessageOf<'ws.channel'>;
   const channel = new TreeChannel({
@@ -22,6 +22,7 @@ function opened() {
     protocol: 3,
     isHere: false,
     ownPaths: true,
+    ...signsOfLife,
     send: (message) => {
       if (message.t === 'ws.channel') asked = message;
       return true;
@@ -66,6 +67,67 @@ describe('the channel for calls about a tree', () => {
     wire.deliverAll();
     await expect(answer).rejects.toThrow('the link is down');
     expect(channel.isClosed).toBe(true);
+  });
+});
+
+describe('on a link that delivers no whole frame', () => {
+  const SHORT_PATIENCE_MS = 2000;
+  const call = (channel: TreeChannel) =>
+    outcomeOf(channel.call(Uint8Array.of(1), SHORT_PATIENCE_MS));
+
+  function outcomeOf(answer: Promise<Uint8Array> | undefined): () => string {
+    let outcome = 'open';
+    answer?.then(
+      () => (outcome = 'answered'),
+      (error: Error) => (outcome = error.message),
+    );
+    return () => outcome;
+  }
+
+  beforeEach(() => void vi.useFakeTimers());
+  afterEach(() => void vi.useRealTimers());
+
+  it('a call is waited for while bytes come from its node', async () => {
+    const outcome = call(opened({ heardAtMs: () => performance.now() }).channel);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(outcome()).toBe('open');
+  });
+
+  it('a call is waited for while its node answers pings', async () => {
+    let heardAtMs = 0;
+    const ping = (): void => void (heardAtMs = performance.now());
+    const outcome = call(opened({ heardAtMs: () => heardAtMs, ping }).channel);
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(outcome()).toBe('open');
+  });
+
+  it('a call fails two seconds after the last byte from its node', async () => {
+    const frozenAtMs = performance.now() + 10_000;
+    const heardAtMs = (): number => Math.min(frozenAtMs, performance.now());
+    const outcome = call(opened({ heardAtMs }).channel);
+    await vi.advanceTimersByTimeAsync(11_900);
+    expect(outcome()).toBe('open');
+    await vi.advanceTimersByTimeAsync(500);
+    expect(outcome()).toBe('it has not answered for 2.0 s');
+  });
+
+  it('a node is no longer silent once a byte has come from it', async () => {
+    let heardAtMs = 0;
+    const { channel } = opened({ heardAtMs: () => heardAtMs });
+    call(channel);
+    await vi.advanceTimersByTimeAsync(3000);
+    expect(channel.isSilent).toBe(true);
+    heardAtMs = performance.now();
+    expect(channel.isSilent).toBe(false);
+  });
+
+  it('a scan that a live node never sends ahead is given up, and the node is not silent', async () => {
+    const { channel } = opened({ heardAtMs: () => performance.now() });
+    channel.expect('job');
+    const outcome = outcomeOf(channel.takeExpected('job', SHORT_PATIENCE_MS)?.());
+    await vi.advanceTimersByTimeAsync(31_000);
+    expect(outcome()).toMatch(/^it has not answered for 30/);
+    expect(channel.isSilent).toBe(false);
   });
 });
 
