@@ -160,6 +160,20 @@ describe('attach', () => {
     );
   });
 
+  it.each([
+    { at: 'sofa', greeting: '(sleep 600), sent by desk, without' },
+    { at: 'desk', greeting: '(sleep 600), without' },
+  ])('`attach` names the sender of a job only if that is another node: at $at', async (row) => {
+    const job = await inBackground([], 'sleep 600');
+    const terminal = await terminalAt(row.at);
+    terminal.resize(200, 30);
+    terminal.enter(`./mw attach ${job}`);
+    await terminal.shows(/Ctrl-C leaves it running/);
+    const { screen } = terminal;
+    await mesh.node('desk').must(['cancel', job]);
+    expect(screen).toContain(`attached to ${job} on tower ${row.greeting}`);
+  });
+
   it('`attach` shares a job in the foreground, whose terminal gets its own size again', async () => {
     const desk = await terminalAt('desk');
     desk.enter(`./mw run --on tower -- 'echo ready; while read a; do echo $a $(stty size); done'`);

@@ -49,8 +49,10 @@ export async function followJob(
 ): Promise<boolean> {
   const { job } = record;
   const modes = commandState?.modes ?? [];
+  const { local_node: self } = await api.call('status', {});
   const { terminal, keys } = openKeyboard(commandState);
-  if (commandState !== null) printError(greetingOf(record, commandState, terminal !== null));
+  if (commandState !== null)
+    printError(greetingOf(jobText(record, self), commandState, terminal !== null));
   if (terminal !== null && new TerminalModes(modes).isFullScreen) await pause(GREETING_MS);
 
   const stop = new AbortController();
@@ -98,13 +100,16 @@ function openKeyboard(commandState: Steered | null): Keyboard {
   return { terminal, keys: terminal?.keys ?? null };
 }
 
-function greetingOf(
-  { job, command, executed_on: node }: JobRecord,
-  commandState: Steered,
-  hasKeys: boolean,
-): string {
+/** @param self the id of this node. A job that another one has sent may be another person's */
+function jobText(record: JobRecord, self: string): string {
+  const { job, command, executed_on: node } = record;
   const shownCommand = cutToWidth(command, COMMAND_CELLS_MAX, 'start');
-  const what = `attached to ${job} on ${node} (${shownCommand}${shownCommand === command ? '' : '…'})`;
+  const sender = record.origin_id === self ? '' : `, sent by ${record.origin}`;
+  return `${job} on ${node} (${shownCommand}${shownCommand === command ? '' : '…'})${sender}`;
+}
+
+function greetingOf(job: string, commandState: Steered, hasKeys: boolean): string {
+  const what = `attached to ${job}`;
   if (hasKeys) return `${what}; ${LEAVE_KEYS} leaves it running`;
 
   const why = commandState.modes === null ? 'it has no terminal' : commandState.barred;
