@@ -23,6 +23,7 @@ export {
   captureContext,
   earlyTunnelNotice,
   lostContextPhrases,
+  type UnopenedPort,
   withZoneVariable,
 } from './environment/job-context.ts';
 export {

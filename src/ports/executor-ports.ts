@@ -1,5 +1,6 @@
 import type { Socket } from 'node:net';
 import { restrictsCommands } from '../commands/rules/exec-policy.ts';
+import type { UnopenedPort } from '../commands/index.ts';
 import type { JobTree } from '../processes/index.ts';
 import {
   type AttemptKey,
@@ -10,6 +11,7 @@ import {
   type NodeId,
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
+import type { PortOfOtherNode } from '../protocol/control-reports.ts';
 import { PORTS_MAX } from '../protocol/jobs/job-spec.ts';
 import type { TunnelMessageOf } from '../protocol/ports.ts';
 import type { Config } from '../settings/config-schema.ts';
@@ -89,7 +91,11 @@ export class ExecutorPorts {
    * job, only tests them.
    * @returns the ports that can't be opened
    */
-  openBackPorts(origin: NodeId, job: JobId | null, ports: readonly number[]): Promise<number[]> {
+  openBackPorts(
+    origin: NodeId,
+    job: JobId | null,
+    ports: readonly number[],
+  ): Promise<UnopenedPort[]> {
     if (job !== null) this.#jobsWithTriedPorts.add(job);
     return this.#queue.run('', async () => {
       if (this.#whyNoForwarding(origin) !== null) return [...ports];
@@ -98,13 +104,15 @@ export class ExecutorPorts {
       const notOpenYet = ports.filter((port) => !this.#backPorts.has(port));
       const taken = notOpenYet.length === 0 ? new Set() : await system.listeningPorts(notOpenYet);
 
-      const failed: number[] = [];
+      const failed: UnopenedPort[] = [];
       for (const port of ports) {
         const mustOpen = !this.#backPorts.has(port) && !taken.has(port);
         const backPort = mustOpen
           ? await this.#openBackPort(origin, port)
           : this.#backPorts.get(port);
-        if (backPort?.origin !== origin) failed.push(port);
+        if (backPort === undefined) failed.push({ port, takenBy: 'own server' });
+        else if (backPort === null) failed.push(port);
+        else if (backPort.origin !== origin) failed.push({ port, takenBy: 'other origin' });
         // The job may have ended meanwhile.
         else if (job !== null && this.#jobsWithTriedPorts.has(job)) backPort.jobs.add(job);
       }
@@ -158,6 +166,15 @@ export class ExecutorPorts {
     return [...this.#backPorts].flatMap(([port, { origin, jobs }]) =>
       [...jobs].slice(0, 1).map((job) => ({ port, job, leadsTo: nameOf(origin), isOwn: false })),
     );
+  }
+
+  /** The ports that lead back from here, once for each of their jobs. */
+  listed(nameOf: (node: NodeId) => string): PortOfOtherNode[] {
+    return [...this.#backPorts]
+      .flatMap(([port, { origin, jobs }]) =>
+        [...jobs].map((job) => ({ port, node: nameOf(origin), node_id: origin, job })),
+      )
+      .toSorted((one, other) => one.port - other.port);
   }
 
   /** The jobs for which a port leads back from here to their origin. */

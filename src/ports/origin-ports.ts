@@ -5,13 +5,14 @@ import {
   type Logger,
   type NodeId,
   attemptKey,
+  JOB_ID_CHARS,
   KeyedQueue,
   MeshError,
   messageOf,
   cliCommand,
 } from '../util/index.ts';
 import { system } from '../platform/system/this-system.ts';
-import type { ApiResults, ListedPort } from '../protocol/control-reports.ts';
+import type { ApiResults, ListedPort, PortOfOtherNode } from '../protocol/control-reports.ts';
 import type { ContainerSearch } from '../protocol/jobs/containers.ts';
 import type { JobPort } from '../protocol/jobs/job-record.ts';
 import { type JobSpec, PORTS_MAX } from '../protocol/jobs/job-spec.ts';
@@ -91,6 +92,7 @@ interface Watched extends RemoteJob {
 export class OriginPorts {
   readonly #tunnels: Tunnels;
   readonly #log: Logger;
+  readonly #heldByOthers: () => readonly PortOfOtherNode[];
   readonly #jobs = new Map<JobId, Watched>();
   /** Ports are opened one at a time, so that two jobs do not try for the same free port. */
   readonly #queue = new KeyedQueue();
@@ -98,7 +100,9 @@ export class OriginPorts {
   readonly #busyNodes = new Set<NodeId>();
   #timer: NodeJS.Timeout | null = null;
 
-  constructor(tunnels: Tunnels, log: Logger) {
+  /** @param heldByOthers the ports of this machine that `report` lists apart from its own */
+  constructor(tunnels: Tunnels, log: Logger, heldByOthers = (): readonly PortOfOtherNode[] => []) {
+    this.#heldByOthers = heldByOthers;
     this.#tunnels = tunnels;
     this.#log = log;
   }
@@ -198,11 +202,12 @@ export class OriginPorts {
    * @throws MeshError `bad_argument` if the port to close is not open
    */
   report(portToClose: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
-    if (portToClose === undefined) return { ports: this.#list(commandOf) };
+    const ofOthers = { held_by_others: this.#heldByOthers() };
+    if (portToClose === undefined) return { ports: this.#list(commandOf), ...ofOthers };
 
     const closed = this.#list(commandOf).filter(({ port }) => port === portToClose);
     this.#close(portToClose, closed);
-    return { ports: this.#list(commandOf), closed };
+    return { ports: this.#list(commandOf), closed, ...ofOthers };
   }
 
   #list(commandOf: (job: JobId) => string): PortOfJob[] {
@@ -219,15 +224,18 @@ export class OriginPorts {
     return all.toSorted((one, other) => one.port - other.port);
   }
 
+  #whyNotClosed(port: number): string {
+    const holder = this.#heldByOthers().find((held) => held.port === port);
+    if (holder === undefined)
+      return `port ${port} is not open for a job; nothing was closed. \`${cliCommand('ports')}\` lists those that are`;
+
+    const job = holder.job.slice(0, JOB_ID_CHARS);
+    return `port ${port} is held by job ${job} of ${holder.node}; nothing was closed. It is free when that job has ended`;
+  }
+
   /** Closes a port of this machine for all jobs that have it, and resets its connections. */
   #close(port: number, found: readonly PortOfJob[]): void {
-    if (found.length === 0) {
-      const remedy = `\`${cliCommand('ports')}\` lists those that are`;
-      throw new MeshError(
-        'bad_argument',
-        `port ${port} is not open for a job; nothing was closed. ${remedy}`,
-      );
-    }
+    if (found.length === 0) throw new MeshError('bad_argument', this.#whyNotClosed(port));
     for (const { job, port_there: there, leads } of found) {
       const watched = this.#jobs.get(job);
       if (watched === undefined) continue;

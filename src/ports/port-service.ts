@@ -27,8 +27,9 @@ export class PortService {
     this.#options = options;
     const admit = (asked: Destination) => this.origin.admit(asked) ?? this.executor.admit(asked);
     this.tunnels = new Tunnels({ ...options, admit });
-    this.origin = new OriginPorts(this.tunnels, options.log);
     this.executor = new ExecutorPorts(options, this.tunnels);
+    const heldByOthers = () => this.executor.listed(options.nameIfKnown);
+    this.origin = new OriginPorts(this.tunnels, options.log, heldByOthers);
     const holders = new PortHolders({ ...options, tunnelAt: (port) => this.#tunnelAt(port) });
     this.servers = new UsersServers(options, holders);
   }

@@ -131,6 +131,14 @@ export type ListedPort = JobPort & {
   readonly by_hand?: true;
 };
 
+/** A port of this machine that leads back to the same port of the node that has sent the job. */
+export interface PortOfOtherNode {
+  readonly port: number;
+  readonly node: string;
+  readonly node_id: string;
+  readonly job: string;
+}
+
 export type ListedJob = JobRecord & {
   /** The jobs that must end, or start, before a waiting one gets a slot. */
   readonly waits_for?: readonly string[];
@@ -485,6 +493,8 @@ export interface ApiResults {
   readonly ports: {
     readonly ports: readonly ListedPort[];
     readonly closed?: readonly ListedPort[];
+    /** Daemons of 1.8.0 and earlier do not tell this. */
+    readonly held_by_others?: readonly PortOfOtherNode[];
   };
   /** `now_ms` is the time on that node's clock. */
   readonly watch: {

@@ -76,6 +76,43 @@ describe('a port that is held for another job', () => {
   });
 });
 
+describe('a port that a job of another node holds', () => {
+  /** @returns the short id of the job of desk that leads this port of tower back */
+  async function leadBack(port: number): Promise<string> {
+    await keep(`node p.mjs serve ${port}`).says('listens');
+    keep('meshwork run --on tower -- sleep 600', { env: { API: `http://localhost:${port}` } });
+    return holderOf(port);
+  }
+
+  it('`ports` lists a port that a job of another node holds, with that node and job', async () => {
+    const job = await leadBack(5030);
+    expect(await peer.node('tower').must(['ports'])).toMatch(
+      new RegExp(`jobs of other nodes hold.*\\n.*\\nlocalhost:5030 +desk:5030 +${job}`),
+    );
+  });
+
+  it('`ports --json` has a port that a job of another node holds apart from its own', async () => {
+    const job = await leadBack(5031);
+    expect(await peer.node('tower').json(['ports'])).toEqual({
+      ports: [],
+      held_by_others: [
+        {
+          port: 5031,
+          node: 'desk',
+          node_id: peer.node('desk').id,
+          job: expect.stringContaining(job),
+        },
+      ],
+    });
+  });
+
+  it('`ports close` names the job of another node that holds the port', async () => {
+    const job = await leadBack(5032);
+    const { stderr } = await peer.node('tower').run(['ports', 'close', '5032']);
+    expect(stderr.toString()).toContain(`port 5032 is held by job ${job} of desk`);
+  });
+});
+
 it('a check that meshwork has sent away leaves its port here to the same check of another work tree', async () => {
   keep('meshwork run -- make test');
   const connect = 'node -e "net.connect(5020, \'127.0.0.1\', () => process.exit())"';

@@ -363,7 +363,7 @@ describe('ports', () => {
     });
   });
 
-  it('a command whose port is taken there stays here, or is told what it misses if it must go', async () => {
+  it('a command whose port is taken there stays here, or is told which server it reaches if it must go', async () => {
     await keep('node p.mjs serve 6002').says('listens');
     const line = 'node p.mjs ask 6002';
     const options = { env: { DB: 'postgres://localhost:6002/a' } };
@@ -379,7 +379,9 @@ describe('ports', () => {
       stdout: '0 bye\n',
     });
     expect(await peer.run(root(), 'true', '--on tower', options)).toMatchObject({
-      notices: [expect.stringContaining('misses your server')],
+      notices: [
+        'tower has a server of its own at localhost:6002: the command will reach that server, not yours',
+      ],
     });
   });
 
@@ -438,7 +440,7 @@ describe('ports', () => {
       'localhost:6013 leads to tower',
     );
     const missed = await peer.run(root(), 'true localhost:6012', '--on tower');
-    expect(missed.notices).toEqual([expect.stringContaining('misses your server')]);
+    expect(missed.notices).toEqual([expect.stringContaining('will reach that server, not yours')]);
   });
 
   it.skipIf(lacks('PostgreSQL'))('tests there use the PostgreSQL of this machine', async () => {

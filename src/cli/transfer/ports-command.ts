@@ -6,6 +6,7 @@ import { pause } from '../../platform/pause.ts';
 import { SLEEP_ARGV } from '../../commands/rules/own-scripts.ts';
 import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, ListedPort } from '../../client/types.ts';
+import type { PortOfOtherNode } from '../../protocol/control-reports.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import {
   colourWanted,
@@ -30,7 +31,9 @@ export function addPortsCommand(program: CliCommand): void {
     )
     .example('meshwork ports');
   ports
-    .subcommand('ls', 'list these ports', { isDefault: true })
+    .subcommand('ls', 'list these ports, and those that jobs of other nodes hold here', {
+      isDefault: true,
+    })
     .example('meshwork ports ls --json')
     .runs(listPorts);
   ports
@@ -53,11 +56,10 @@ async function listPorts({ connect, json }: CliContext): Promise<void> {
   const report = await askDaemon(connect, 'ports', {});
   if (json) return void printJson(report);
 
-  const [first] = report.ports;
-  if (first === undefined)
-    return void printLine('no ports: one opens here when a job of yours listens on another node');
-  const hint = `\`${cliCommand(`ports close ${first.port}`)}\` frees a port`;
-  printLine(`${portsView(report.ports)}\n${hint}`);
+  const { ports, held_by_others: ofOthers = [] } = report;
+  const views = [portsView(ports), othersView(ofOthers)].filter((view) => view !== null);
+  if (views.length > 0) printLine(views.join('\n\n'));
+  else printLine('no ports: one opens here when a job of yours listens on another node');
 }
 
 /** A port's number, alone or in an address as users copy it, such as `http://localhost:5173/`. */
@@ -153,7 +155,10 @@ function endsOf({ port, port_there: portThere, node, leads }: ListedPort): reado
   return leads === 'there' ? ends : ends.toReversed();
 }
 
-function portsView(ports: readonly ListedPort[]): string {
+function portsView(ports: readonly ListedPort[]): string | null {
+  const [first] = ports;
+  if (first === undefined) return null;
+
   const header = headerOf(['PORT', 'LEADS TO', 'JOB', 'COMMAND'], []);
   const rows = ports.map((one) =>
     [...endsOf(one), one.job.slice(0, JOB_ID_CHARS), escapeControls(one.command)].map((text) => ({
@@ -161,5 +166,19 @@ function portsView(ports: readonly ListedPort[]): string {
     })),
   );
   const table = fitted([header, ...rows], terminalColumns(), COMMAND_COLUMN);
-  return textTable(table, painter(colourWanted()));
+  const hint = `\`${cliCommand(`ports close ${first.port}`)}\` frees a port`;
+  return `${textTable(table, painter(colourWanted()))}\n${hint}`;
+}
+
+function othersView(ports: readonly PortOfOtherNode[]): string | null {
+  if (ports.length === 0) return null;
+
+  const header = headerOf(['PORT', 'LEADS TO', 'JOB'], []);
+  const rows = ports.map(({ port, node, job }) =>
+    [`localhost:${port}`, `${escapeControls(node)}:${port}`, job.slice(0, JOB_ID_CHARS)].map(
+      (text) => ({ text }),
+    ),
+  );
+  const table = textTable([header, ...rows], painter(colourWanted()));
+  return `jobs of other nodes hold these ports here, until they end:\n${table}`;
 }

@@ -41,6 +41,11 @@ interface ContextSource {
 }
 
 /** The node that is asked to run a command. */
+/** A port that does not lead back. It is a bare number unless it is known what answers there. */
+export type UnopenedPort =
+  | number
+  | { readonly port: number; readonly takenBy: 'own server' | 'other origin' };
+
 export interface ContextTarget {
   readonly command: Command;
   /** What the command gets there so far. */
@@ -53,7 +58,9 @@ export interface ContextTarget {
    * Opens tunnels from these ports of localhost to the origin (during `check` it only tests them),
    * and returns the ports that failed. Absent if the command runs at its origin.
    */
-  readonly openBackPorts?: ((ports: readonly number[]) => Promise<readonly number[]>) | undefined;
+  readonly openBackPorts?:
+    | ((ports: readonly number[]) => Promise<readonly UnopenedPort[]>)
+    | undefined;
 }
 
 interface StartTarget extends ContextTarget {
@@ -161,12 +168,11 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       if (openBackPorts === undefined) return {};
       const failed = await openBackPorts(back);
       if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
-      const opened = back.filter((port) => !failed.includes(port));
+      const opened = back.filter((port) => !failed.map(numberOf).includes(port));
       const tunnelPhrase =
         opened.length === 0 ? undefined : `leads its ${onLocalhost(opened)} ${LED_BACK}`;
       const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
-      if (failed.length > 0) notices.push(`${notLedBack(failed)}: the command misses your server`);
-      return { notices, tunnelPhrase };
+      return { notices: [...notices, ...missedServerNotices(failed)], tunnelPhrase };
     },
     async apply({ back, required }, { openBackPorts }) {
       const failed = (await openBackPorts?.(back)) ?? [];
@@ -221,8 +227,25 @@ export const earlyTunnelNotice = (ports: readonly number[]): string =>
 
 const onLocalhost = (ports: readonly number[]): string =>
   namesOf(ports.map((port) => `localhost:${port}`));
-const notLedBack = (ports: readonly number[]): string =>
-  `can't lead its ${onLocalhost(ports)} back to this machine, since that is taken or not allowed there`;
+const numberOf = (one: UnopenedPort): number => (typeof one === 'number' ? one : one.port);
+const notLedBack = (ports: readonly UnopenedPort[]): string =>
+  `can't lead its ${onLocalhost(ports.map(numberOf))} back to this machine, since that is taken or not allowed there`;
+
+/** A command that reaches the wrong database does not fail, so the notice says what answers. */
+function missedServerNotices(failed: readonly UnopenedPort[]): string[] {
+  const causeOf = (one: UnopenedPort) => (typeof one === 'number' ? 'unknown' : one.takenBy);
+  return [...new Set(failed.map(causeOf))].map((cause) => {
+    const ports = failed.filter((one) => causeOf(one) === cause).map(numberOf);
+    switch (cause) {
+      case 'own server':
+        return `has a server of its own at ${onLocalhost(ports)}: the command will reach that server, not yours`;
+      case 'other origin':
+        return `leads its ${onLocalhost(ports)} to another node, for a job of that node: the command will reach the server there, not yours`;
+      case 'unknown':
+        return `${notLedBack(ports)}: the command misses your server`;
+    }
+  });
+}
 
 /** @param isHere the command gets its caller's whole environment, on its caller's machine */
 const itemsFor = (isHere: boolean): [keyof JobContext, Item<unknown>][] =>
