@@ -30,6 +30,8 @@ export interface JobOptions extends SyncOptions {
   readonly tty?: boolean;
   /** `-n`: the command gets an empty stdin. */
   readonly n?: boolean;
+  /** The jobs of `--on all` get stdin, as a single job does anyway. */
+  readonly stdin?: boolean;
   readonly trace?: boolean;
   readonly split?: boolean;
   readonly junit?: string;
@@ -143,5 +145,9 @@ function addOptionsOfRun(program: Program): void {
       'give it pipes and an empty stdin, even if you type the command at a terminal',
     )
     .option('-n', 'give it an empty stdin, such as in a loop that reads its own lines from stdin')
+    .option(
+      '--stdin',
+      'with --on all: read stdin to its end, and give it to each node; without it they get none',
+    )
     .option('--trace', 'say at the end, on stderr, where the time went');
 }

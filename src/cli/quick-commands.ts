@@ -54,6 +54,7 @@ function addRunCommand(program: CliCommand): void {
       'meshwork run --split -- npm test',
       'meshwork run --split -- cmake --build build',
       'meshwork run --on all -- uptime',
+      'meshwork run --on all --stdin -- bash < setup.sh',
       'meshwork run --on desk --live -- ./render-frames.sh',
       'job=$(meshwork run --background -- ./train.sh) && meshwork logs -f $job',
     );

@@ -15,7 +15,14 @@ import type { BatchJob, JobSource } from '../../client/batch/batch-job.ts';
 import { askDaemon, type Connect, withApi } from '../command-context.ts';
 import type { JobOptions, JobCall } from '../job-options.ts';
 import type { OutStream } from '../output/screen.ts';
-import { printDimError, printError, printJson, printLine, writeTo } from '../output/print.ts';
+import {
+  nameAndId,
+  printDimError,
+  printError,
+  printJson,
+  printLine,
+  writeTo,
+} from '../output/print.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { addChanges, EMPTY_TOTALS, printChanges } from '../run/changes-view.ts';
 import { exitCodeOf, onSignal } from '../run/exit-code.ts';
@@ -26,8 +33,14 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 import { clash } from '../bad-arguments.ts';
 import { jobSpecOf } from '../job-spec.ts';
+import { readSharedInput } from './shared-input.ts';
 
 const ALL = 'all';
+
+interface Member extends NodeReport {
+  /** What people read: the name, with the id if another member has the same name. */
+  readonly label: string;
+}
 
 /**
  * The status of the mesh if `--on all` means every node; else null, as when a node is really named
@@ -52,10 +65,11 @@ export async function meshIfAll(
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
-  const spec = jobSpecOf(words, options);
+  const spec = jobSpecOf(words, options, options.stdin === true);
 
   const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));
+  const newInput = spec.stdin ? await readSharedInput() : undefined;
 
   const { notices, exitCode, runs } = await withApi(connect, async (api) => {
     const nodesWithoutCwd =
@@ -63,14 +77,14 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
     const allNotices = [...leftOut, ...missingCwdNotices(nodesWithoutCwd, spec.cwd)];
     if (!json) for (const notice of allNotices) printError(notice);
 
-    const specOf = (node: NodeReport): JobSpec =>
+    const specOf = (node: Member): JobSpec =>
       nodesWithoutCwd.includes(node) ? inHomeFolder(specOn(node, spec)) : specOn(node, spec);
-    const outcome = await runOnEach(api, { items: nodes, cwd: spec.cwd, specOf }, json);
+    const outcome = await runOnEach(api, { items: nodes, cwd: spec.cwd, specOf, newInput }, json);
     return { notices: allNotices, ...outcome };
   });
 
   if (json) printJson({ notices, return_code: exitCode, runs });
-  else reportRuns(runs, spec);
+  else reportRuns(runs, nodes, spec);
   return exitCode;
 }
 
@@ -82,9 +96,9 @@ function refuseWhatNeedsOneNode({ words, options }: JobCall): void {
   if (openFds.length > 0) throw openFilesRefusal(openFds, 'the jobs of `--on all`');
 }
 
-function missingCwdNotices(nodes: readonly NodeReport[], cwd: string): string[] {
+function missingCwdNotices(nodes: readonly Member[], cwd: string): string[] {
   if (nodes.length === 0) return [];
-  const names = nodes.map(({ name }) => name).join(', ');
+  const names = nodes.map(({ label }) => label).join(', ');
   return [
     `${cwd} is in no project that is sent, and is missing on ${names}: the command runs in the home folder there`,
   ];
@@ -111,8 +125,8 @@ const specOn = ({ id }: NodeReport, spec: JobSpec): JobSpec => ({
 async function nodesMissingCwd(
   api: ApiClient,
   spec: JobSpec,
-  nodes: readonly NodeReport[],
-): Promise<NodeReport[]> {
+  nodes: readonly Member[],
+): Promise<Member[]> {
   const answers = nodes.map(async (node) => {
     if (!node.reachable) return [];
     const { rejected } = await api.call('explain', { spec: specOn(node, spec) });
@@ -130,7 +144,7 @@ async function nodesMissingCwd(
  * count as failed.
  */
 function eligibleNodes({ nodes, local_node: self }: StatusReport): {
-  nodes: NodeReport[];
+  nodes: Member[];
   /** A notice for each other member. */
   leftOut: string[];
 } {
@@ -141,33 +155,44 @@ function eligibleNodes({ nodes, local_node: self }: StatusReport): {
 
   const members = nodes
     .filter(({ id, state, roles }) => id === self || (state !== 'left' && roles.length > 0))
+    .map((node, _, all): Member => {
+      const hasNamesake = all.some(({ id, name }) => name === node.name && id !== node.id);
+      return { ...node, label: hasNamesake ? nameAndId(node.name, node.id) : node.name };
+    })
     .toSorted(
-      (a, b) => Number(b.id === self) - Number(a.id === self) || a.name.localeCompare(b.name),
+      (a, b) => Number(b.id === self) - Number(a.id === self) || a.label.localeCompare(b.label),
     );
 
   return {
     nodes: members.filter((node) => whyNot(node) === null),
     leftOut: members.flatMap((node) =>
-      whyNot(node) === null ? [] : `${node.name} is left out: it ${whyNot(node)}`,
+      whyNot(node) === null ? [] : `${node.label} is left out: it ${whyNot(node)}`,
     ),
   };
 }
 
-type NodesPlan = Pick<JobSource<NodeReport, SpooledJob>, 'cwd' | 'specOf'> & {
-  readonly items: readonly NodeReport[];
+type NodesPlan = Pick<JobSource<Member, SpooledJob>, 'cwd' | 'specOf' | 'newInput'> & {
+  readonly items: readonly Member[];
 };
 type NodeRun = { readonly node: string; readonly node_id: string } & RunReport;
 
-function reportRuns(runs: readonly NodeRun[], { cwd, sync }: JobSpec): void {
+function reportRuns(
+  runs: readonly NodeRun[],
+  nodes: readonly Member[],
+  { cwd, sync }: JobSpec,
+): void {
+  const labelOf = (run: NodeRun): string =>
+    nodes.find(({ id }) => id === run.node_id)?.label ?? run.node;
+
   const totals = runs.reduce(
-    (sum, run) => addChanges(sum, run.changes, run.executed_on),
+    (sum, run) => addChanges(sum, run.changes, labelOf(run)),
     EMPTY_TOTALS,
   );
   printChanges(totals, cwd, sync?.root ?? null);
 
   const failed = runs
     .filter((run) => exitCodeOf(run) !== 0)
-    .map((run) => `${run.node} (${endOf(run)})`);
+    .map((run) => `${labelOf(run)} (${endOf(run)})`);
   if (failed.length > 0)
     printError(`failed on ${failed.length} of ${runs.length}: ${failed.join(', ')}`);
 }
@@ -198,9 +223,10 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
     batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   };
 
-  const batch: Batch<NodeReport, SpooledJob> = new Batch(api, {
+  const batch: Batch<Member, SpooledJob> = new Batch(api, {
     ...plan,
     outputOf: () => new SpooledJob(spool, () => undefined, linkReporter),
+    nodeNameOf: ({ label }) => label,
     width: plan.items.length,
     // The jobs get no batch id, so each is treated like a job of `run`: a light command needs no
     // slot.
@@ -208,8 +234,8 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
     print: async (job) => {
       const run = await (json ? withJsonOutput(job) : printOutput(job, () => end('SIGPIPE')));
       if (endedBy === 'SIGPIPE') return;
-      const { name, id } = job.item;
-      if (!json) printProblems(name, run);
+      const { name, id, label } = job.item;
+      if (!json) printProblems(label, run);
       runs.push({ node: name, node_id: id, ...run });
     },
   });
@@ -231,10 +257,7 @@ function printProblems(node: string, { notices, error }: RunReport): void {
   if (error !== undefined) printError(`${node}: ${error.message} [${error.code}]`);
 }
 
-async function withJsonOutput({
-  output,
-  ended,
-}: BatchJob<NodeReport, SpooledJob>): Promise<RunReport> {
+async function withJsonOutput({ output, ended }: BatchJob<Member, SpooledJob>): Promise<RunReport> {
   const stdout = new JsonOutput();
   const stderr = new JsonOutput();
   await output.stdout.drain((bytes) => stdout.push(bytes));
@@ -246,7 +269,7 @@ async function withJsonOutput({
  * Prints a job's output under the name of its node, and ends the last line if the command has not.
  */
 async function printOutput(
-  { item, output, ended }: BatchJob<NodeReport, SpooledJob>,
+  { item, output, ended }: BatchJob<Member, SpooledJob>,
   onReaderGone: () => void,
 ): Promise<RunReport> {
   const streamsWithOpenLine = new Set<OutStream>();
@@ -256,7 +279,7 @@ async function printOutput(
     await writeTo(stream, bytes.slice()).catch(onReaderGone);
   };
 
-  if (!printLine(`== ${escapeControls(item.name)} ==`)) onReaderGone();
+  if (!printLine(`== ${escapeControls(item.label)} ==`)) onReaderGone();
   await output.stdout.drain(writerTo(process.stdout));
   await output.stderr.drain(writerTo(process.stderr));
   const run = await ended;

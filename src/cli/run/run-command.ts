@@ -68,6 +68,10 @@ function checkCombination(options: JobOptions, json: boolean): void {
 
   if (tty === true && json && background !== true) throw clash('--tty', '--json');
   if (tty === true && options.n === true) throw clash('--tty', '-n');
+
+  const withoutInput = { '-n': options.n, '--background': background, '--split': split };
+  for (const [flag, isGiven] of Object.entries(withoutInput))
+    if (options.stdin === true && isGiven === true) throw clash('--stdin', flag);
 }
 
 async function runWithOpenFiles(

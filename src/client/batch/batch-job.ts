@@ -1,3 +1,4 @@
+import type { Readable } from 'node:stream';
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { ranToEnd, refusalReport, type RunReport } from '../run-reports.ts';
@@ -19,6 +20,10 @@ export interface JobSource<T, O extends JobOutput> {
   readonly specOf: (item: T) => JobSpec;
   /** Called for each execution of a job. */
   readonly outputOf: (item: T) => O;
+  /** Makes the stdin of each execution whose spec has `stdin`. */
+  readonly newInput?: (() => Readable) | undefined;
+  /** For items that are bound to a node: what the job's events call that node. */
+  readonly nodeNameOf?: (item: T) => string;
   /**
    * The jobs' working directory. It is used to look up earlier durations, and in reports of refused
    * jobs.
@@ -169,10 +174,12 @@ export class BatchJob<T, O extends JobOutput> {
       hasBegun: false,
       event: null,
     };
-    const io: Omit<JobIo, 'stdin'> = {
+    const io: JobIo = {
+      stdin: this.#source.newInput?.() ?? null,
       onStdout: output.onStdout,
       onStderr: output.onStderr,
-      onEvent: (event) => {
+      onEvent: (fromDaemon) => {
+        const event = this.#withNodeName(fromDaemon);
         output.onEvent?.(event);
         this.#noteEvent(whereabouts, event);
       },
@@ -182,6 +189,12 @@ export class BatchJob<T, O extends JobOutput> {
     const copy = { output, handle, whereabouts };
     this.#copies.push(copy);
     void handle.result.then((run) => this.#onCopyEnded(copy, run));
+  }
+
+  #withNodeName(event: SessionEvent): SessionEvent {
+    const node = this.#source.nodeNameOf?.(this.item);
+    if (node === undefined || event.kind !== 'state' || event.node === null) return event;
+    return { ...event, node };
   }
 
   #noteEvent(whereabouts: Whereabouts, event: SessionEvent): void {

@@ -45,6 +45,8 @@ interface DispatchPlan {
 interface Item extends GroupMember {
   /** The item's position in the order of submission. */
   readonly place: number;
+  /** An item with stdin joins no group. */
+  readonly io: GroupMember['io'] & Partial<Pick<JobIo, 'stdin'>>;
   readonly estimateMs: number;
   spec: JobSpec;
   /** True if the item is submitted as a job of its own. */
@@ -228,7 +230,7 @@ export class Dispatch {
       io.onEvent?.(event);
       if (event.kind === 'state') this.#noteState(sent, event.state);
     };
-    const job = this.#api.submit(spec, { ...io, stdin: null, onEvent });
+    const job = this.#api.submit(spec, { stdin: null, ...io, onEvent });
     this.#jobs.set(job, sent);
 
     const ended = (run: RunReport): void => {

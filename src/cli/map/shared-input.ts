@@ -1,0 +1,35 @@
+// The stdin of `run --on all`. With `--stdin` it is read to its end before any job starts, so each
+// node gets all of it at its own pace, and an input that breaks off reaches none.
+import { Readable } from 'node:stream';
+import { cliCommand, messageOf, MIB, nothingRun } from '../../util/index.ts';
+import { printDimError } from '../output/print.ts';
+
+/** The input is kept in memory, once for all nodes. */
+const INPUT_MIB_MAX = 256;
+
+/**
+ * Reads all of stdin.
+ * @returns a function that gives a new stream of it at each call
+ * @throws MeshError `limit`, `io`
+ */
+export async function readSharedInput(): Promise<() => Readable> {
+  if (process.stdin.isTTY) printDimError('type the input for all nodes; Ctrl-D ends it');
+
+  const chunks: Buffer[] = [];
+  let totalBytes = 0;
+  try {
+    for await (const chunk of process.stdin as AsyncIterable<Buffer>) {
+      chunks.push(chunk);
+      totalBytes += chunk.byteLength;
+      if (totalBytes > INPUT_MIB_MAX * MIB) break;
+    }
+  } catch (error) {
+    throw nothingRun('io', `stdin cannot be read here (${messageOf(error)})`);
+  }
+
+  if (totalBytes <= INPUT_MIB_MAX * MIB) return () => Readable.from(chunks);
+  throw nothingRun(
+    'limit',
+    `the input has more than ${INPUT_MIB_MAX} MiB, which is the most for --on all: send it to one node at a time, with \`${cliCommand('run --on NODE')}\``,
+  );
+}
