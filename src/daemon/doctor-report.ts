@@ -60,7 +60,7 @@ function failedDialsOf(peers: Config['peers'], mesh: Mesh): DialAnswer[] {
   return peers
     .filter(({ host, port }) => port !== mesh.port || !isOwnHost(host))
     .flatMap((address) => mesh.diagnostics.answersOf(targetOf(address)))
-    .filter(({ kind }) => kind !== 'linked');
+    .filter(({ kind, isOwnKey }) => kind !== 'linked' && isOwnKey !== true);
 }
 
 function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
@@ -79,6 +79,7 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
     ...(diagnostics.hasStopped(id) ? { stopped: true as const } : {}),
     ...(mesh.obstacles.isRestarting(id) ? { restarting: true as const } : {}),
     reachable: link !== null,
+    linked_at: mesh.linkedAt(id),
     elsewhere: links.addressesOf(id).some(({ host, ssh }) => ssh !== true && !isOwnHost(host)),
     addresses: links.addressesOf(id).map(formatHostPort),
     dials,

@@ -171,6 +171,7 @@ function memberReport(
     ...optionalField('away', away),
     ...optionalField('protocol', peer?.protocol),
     ...speedFields(mesh.links.speedOf(id)),
+    ...optionalField('linked_at', mesh.linkedAt(id)),
     ...sshField(peer?.remoteAddress),
   };
   return nodeReport(mesh, { id, name: facts.name, facts, load }, peer?.ownPaths === true, link);

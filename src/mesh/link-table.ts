@@ -1,11 +1,12 @@
-import { setMaxListeners } from 'node:events';
 import { err, type Logger, type NodeId, ok, type Random, type Result } from '../util/index.ts';
 import { DialSchedule, chooseLink } from './rules/membership/dialling.ts';
 import type { LinkSpeed } from './rules/link-meter.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
 import { StreamMux } from '../protocol/streams/stream-mux.ts';
 import { messageFor, mismatchText } from '../protocol/version.ts';
-import { raceDials } from './dial-race.ts';
+import { CallOffs } from './call-offs.ts';
+import { type Lanes, raceDials } from './dial-race.ts';
+import { isLoopback } from './discovery/interfaces.ts';
 import { KnownAddresses } from './known-addresses.ts';
 import { isOwnHost } from './own-addresses.ts';
 import { formatHostPort, parseHostPort } from '../settings/config-schema.ts';
@@ -55,6 +56,8 @@ interface LinkTableOptions {
     expected: NodeId | null,
     signal: AbortSignal,
   ) => Promise<Result<PeerLink, DialFailure>>;
+  /** Makes a test of whether a host is on the local network, as that is now. */
+  readonly lanTest: () => (host: string) => boolean;
   readonly onUp: (peer: Peer) => void;
   readonly onDown: (peer: Peer, reason: string) => void;
   readonly onControl: (peer: Peer, json: string) => void;
@@ -112,8 +115,9 @@ export class LinkTable {
   /** By `targetOf` their addresses. */
   readonly #staticPeers = new Map<string, StaticPeer>();
   readonly #stop = new AbortController();
-  /** For each target, what calls off its dials. It is kept until one of them has succeeded. */
-  readonly #callOffs = new Map<string, AbortController>();
+  readonly #callOffs = new CallOffs();
+  /** Those of dials that leave the local network, as through a tunnel. */
+  readonly #detourCallOffs = new CallOffs();
   #timer: NodeJS.Timeout | undefined;
   #lastLinkNumber = 0;
 
@@ -231,7 +235,7 @@ export class LinkTable {
 
   /** Dials each node once more whose dial hangs. */
   overtakeDials(): void {
-    for (const key of this.#callOffs.keys())
+    for (const key of this.#callOffs.keys)
       this.#dialBeside(key, this.#schedule.overtake(key, nowMs()));
   }
 
@@ -299,7 +303,7 @@ export class LinkTable {
    */
   async reach(id: NodeId, addresses: readonly Address[]): Promise<DialResult> {
     this.close(id, 'linked anew');
-    return this.#dialTarget(id, addresses, this.#stop.signal);
+    return this.#dialTarget(id, { first: { addresses, stopped: this.#stop.signal } });
   }
 
   close(id: NodeId, reason: string): void {
@@ -313,7 +317,7 @@ export class LinkTable {
 
   stop(reason: string): void {
     this.#stop.abort();
-    for (const key of this.#callOffs.keys()) this.#callOffDials(key);
+    for (const key of this.#callOffs.keys) this.#callOffDials(key);
     clearTimeout(this.#timer);
     this.closeAll(reason);
   }
@@ -325,10 +329,18 @@ export class LinkTable {
     this.#links.set(id, entry);
     this.#knownAddresses.linked(id, address, dialledByUs);
     this.#schedule.linked(id);
+    // A dial through a tunnel could yet replace this link, since `chooseLink` knows no addresses.
+    if (this.#isOnLan(peer)) this.#detourCallOffs.callOff(id);
 
     this.#options.log.info('link up', { peer: id, address, dialled: dialledByUs, protocol });
     this.#options.onUp(entry.peer);
     this.#listenTo(entry);
+  }
+
+  /** A link that the peer has made through ssh comes from this machine itself. */
+  #isOnLan({ remoteAddress, isHere }: Peer): boolean {
+    const remote = parseHostPort(remoteAddress);
+    return !isHere && remote.ok && this.#options.lanTest()(remote.value.host);
   }
 
   #listenTo(entry: Entry): void {
@@ -378,9 +390,9 @@ export class LinkTable {
   }
 
   async #dialInTurn(key: string, addresses: readonly Address[]): Promise<void> {
-    const callOff = this.#callOffOf(key);
-    const dialled = await this.#dialTarget(key, addresses, callOff);
-    if (dialled.ok || callOff.aborted) return;
+    const lanes = this.#lanesOf(key, addresses);
+    const dialled = await this.#dialTarget(key, lanes);
+    if (dialled.ok || lanes.first.stopped.aborted) return;
     this.#schedule.failed(key, nowMs());
     this.#setDialTimer();
   }
@@ -388,36 +400,34 @@ export class LinkTable {
   /** Dials outside of the schedule, whose back-off goes on as it was. */
   #dialBeside(key: string, addresses: readonly Address[]): void {
     if (addresses.length > 0 && !this.#stop.signal.aborted)
-      void this.#dialTarget(key, addresses, this.#callOffOf(key));
+      void this.#dialTarget(key, this.#lanesOf(key, addresses));
   }
 
-  #callOffOf(key: string): AbortSignal {
-    const callOff = this.#callOffs.get(key) ?? new AbortController();
-    this.#callOffs.set(key, callOff);
-    // Each dial under way has a listener.
-    setMaxListeners(0, callOff.signal);
-    return callOff.signal;
+  /** The addresses are sorted for each dial anew, since this machine may have moved. */
+  #lanesOf(key: string, addresses: readonly Address[]): Lanes {
+    const isOnLan = this.#options.lanTest();
+    const isNear = ({ host, ssh }: Address): boolean =>
+      ssh !== true && (isLoopback(host) || isOnLan(host));
+    const first = { addresses: addresses.filter(isNear), stopped: this.#callOffs.signalOf(key) };
+    const detours = addresses.filter((address) => !isNear(address));
+    return { first, detours: { addresses: detours, stopped: this.#detourCallOffs.signalOf(key) } };
   }
 
   #callOffDials(key: string): void {
-    this.#callOffs.get(key)?.abort();
-    this.#callOffs.delete(key);
+    this.#callOffs.callOff(key);
+    this.#detourCallOffs.callOff(key);
   }
 
   /**
    * Tries the addresses of one target, and takes the link of the first that answers.
    * @param key the peer's id, or `targetOf` a `--peer` address, at which every member may answer
    */
-  async #dialTarget(
-    key: string,
-    addresses: readonly Address[],
-    stopped: AbortSignal,
-  ): Promise<DialResult> {
+  async #dialTarget(key: string, lanes: Lanes): Promise<DialResult> {
+    const addresses = [...lanes.first.addresses, ...(lanes.detours?.addresses ?? [])];
     const expected = this.#staticPeers.has(key) ? null : (key as NodeId);
     const failures: FailedDial[] = [];
     const winner = await raceDials({
-      addresses,
-      stopped,
+      ...lanes,
       dial: (address, signal) => this.#options.dial(address, expected, signal),
       onWon: (address, link) => {
         this.#callOffDials(key);

@@ -34,12 +34,13 @@ import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { mismatchText } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
+import { addressInUse } from './address-in-use.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
 import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
-import { advertisedAddresses, dialableHosts, hasNetworkBeyond } from './own-addresses.ts';
+import { advertisedAddresses, dialableHosts, hasNetworkBeyond, lanTest } from './own-addresses.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
@@ -207,6 +208,7 @@ export class Mesh {
         const dialled = await this.transport.dial({ ...address, expectedPeer, signal });
         return this.doubles.screenDialled(dialled, address);
       },
+      lanTest,
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
       onMismatch: (peer, text) => this.#noteMismatch(peer, text),
@@ -279,6 +281,12 @@ export class Mesh {
   refusalOf(id: NodeId): string | null {
     const { doubles, obstacles } = this;
     return doubles.whyBarred(id) ?? obstacles.mismatchOf(id) ?? obstacles.helloFaultOf(id);
+  }
+
+  /** The address of the member that its link uses; null if it has none, or that is hidden. */
+  linkedAt(id: NodeId): string | null {
+    const peer = this.links.get(id);
+    return peer === null ? null : addressInUse(peer, this.member(id)?.addresses ?? []);
   }
 
   get discovery(): DiscoveryState {

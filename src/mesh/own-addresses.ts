@@ -32,6 +32,12 @@ export function hasNetworkBeyond(known: readonly string[]): boolean {
 export const localIpv4Test = (): ((host: string) => boolean) =>
   subnetTest(localAddresses().filter(({ family }) => family === 'IPv4'));
 
+/** Makes a test of whether a host is on a subnet of a physical interface of this machine. */
+export function lanTest(): (host: string) => boolean {
+  const addresses = ifThere(dialableAddresses, ['ERR_SYSTEM_ERROR']) ?? [];
+  return subnetTest(addresses.filter(({ kind }) => kind === 'physical'));
+}
+
 /**
  * Identifies the network that this machine is on by its physical IPv4 addresses. Those of
  * containers and tunnels, and temporary IPv6 addresses, come and go without a change of network.

@@ -175,6 +175,8 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly capabilities: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly addresses: readonly string[];
+  /** Its address that the link uses; present only while there is one. Older daemons omit it. */
+  readonly linked_at?: string;
   /** Present only if this node dialled it through ssh: `ssh://…`. */
   readonly linked_through?: string;
   readonly version: string | null;

@@ -5,6 +5,8 @@ import type { MemberState } from './mesh/membership.ts';
 export interface Check {
   readonly name: string;
   readonly node: string;
+  /** `doctor` prints it only if several nodes have that name. */
+  readonly node_id?: string;
   readonly ok: boolean;
   /** For people: the cause first, then what it leads to. */
   readonly found: string;
@@ -27,6 +29,8 @@ export interface DialAnswer {
   readonly message: string;
   /** Present only if it failed with EHOSTUNREACH. */
   readonly isNoRoute?: true;
+  /** Present only if the key there is this node's own. People are not told of such an answer. */
+  readonly isOwnKey?: true;
   readonly route?: Route;
 }
 
@@ -40,6 +44,8 @@ export interface PeerFindings {
   /** Present only if its daemon has said that another one follows, which is not overdue yet. */
   readonly restarting?: true;
   readonly reachable: boolean;
+  /** Its address that the link uses. Older daemons don't tell. */
+  readonly linked_at?: string | null;
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
   /** Where it is dialled, also addresses that it had earlier. Older daemons don't tell. */

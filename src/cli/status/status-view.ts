@@ -216,8 +216,9 @@ function stateCell({ state, status, stopped, restarting, away }: NodeReport): Ce
     : { text: state, colour: 'green' };
 }
 
-function addressOf({ addresses: [first = '-'] }: NodeReport): string {
-  return first.endsWith(DEFAULT_PORT) ? first.slice(0, -DEFAULT_PORT.length) : first;
+function addressOf({ linked_at: inUse, addresses }: NodeReport): string {
+  const address = inUse ?? addresses[0] ?? '-';
+  return address.endsWith(DEFAULT_PORT) ? address.slice(0, -DEFAULT_PORT.length) : address;
 }
 
 function notesOf(node: NodeReport, isLocal: boolean): string {

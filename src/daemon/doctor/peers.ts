@@ -52,8 +52,8 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
 
 /** Whether a peer is linked; if not, how its addresses answered, and the cause. */
 function linkFinding(peer: PeerFindings, network: OwnNetwork | undefined): Finding {
-  const { name, reachable, refused, cause = null } = peer;
-  if (reachable) return pass('link', 'is linked');
+  const { name, reachable, refused, cause = null, linked_at: at = null } = peer;
+  if (reachable) return pass('link', at === null ? 'is linked' : `is linked at ${at}`);
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
 
   const found = `no link, ${absenceText(peer)}`;
@@ -69,7 +69,10 @@ function absenceText({ state, stopped, restarting, dials, dialling }: PeerFindin
 
   const silence =
     state === null ? 'nothing was heard of it since the daemon started' : 'it is unreachable';
-  const answers = dials.slice(-ANSWERS_SHOWN_MAX).map(({ message }) => message);
+  const answers = dials
+    .filter(({ isOwnKey }) => isOwnKey !== true)
+    .slice(-ANSWERS_SHOWN_MAX)
+    .map(({ message }) => message);
   const whyNoAnswers = `no address of it ${dialling === true ? 'has answered yet' : 'is known'}`;
   return `${stopped === true ? 'it is stopped' : silence}: ${answers.join('; ') || whyNoAnswers}`;
 }

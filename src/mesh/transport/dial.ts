@@ -95,7 +95,7 @@ function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
     if (expectedPeer !== null && key.peer !== expectedPeer)
       return keyCheckForKey(dial, expectedPeer)(key);
     if (key.peer === local.nodeId && expectedPeer === null)
-      return { kind: 'other', message: `${at} is this node itself` };
+      return { kind: 'other', message: `${at} is this node itself`, isOwnKey: true };
 
     const trust = local.authorize(key.peer);
     if (trust === 'trusted') return null;
@@ -107,11 +107,12 @@ function keyCheckForLink(dial: Dial, expectedPeer: NodeId | null): KeyCheck {
 }
 
 /** The rule for pairings and for a link's second socket: exactly this key. */
-export function keyCheckForKey({ at }: Dial, expected: NodeId): KeyCheck {
-  return ({ peer }) =>
-    peer === expected
-      ? null
-      : { kind: 'wrong_key', message: `${at} has the key of ${peer}, not of ${expected}` };
+export function keyCheckForKey({ at, local }: Dial, expected: NodeId): KeyCheck {
+  return ({ peer }) => {
+    if (peer === expected) return null;
+    const message = `${at} has the key of ${peer}, not of ${expected}`;
+    return { kind: 'wrong_key', message, ...(peer === local.nodeId ? { isOwnKey: true } : {}) };
+  };
 }
 
 /**

@@ -78,6 +78,8 @@ export type DialFailure = DialFault & {
   readonly isCalledOff?: true;
   /** Present only if it failed with EHOSTUNREACH. */
   readonly isNoRoute?: true;
+  /** Present only if the key there is this node's own, as at an address that both machines have. */
+  readonly isOwnKey?: true;
   /** Present only after the dial of a link, to an IP address of another machine. */
   readonly route?: Route;
 };

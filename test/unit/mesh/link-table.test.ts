@@ -3,6 +3,7 @@ import type { NodeId } from '../../../src/util/ids.ts';
 import { silentLogger } from '../../../src/util/log.ts';
 import { seededRandom } from '../../../src/util/random.ts';
 import { err, ok, type Result } from '../../../src/util/result.ts';
+import { HEAD_START_MS } from '../../../src/mesh/dial-race.ts';
 import { KnownAddresses } from '../../../src/mesh/known-addresses.ts';
 import { LinkTable, type Peer } from '../../../src/mesh/link-table.ts';
 import type {
@@ -121,7 +122,7 @@ type Dial = (
   signal: AbortSignal,
 ) => Promise<Result<PeerLink, DialFailure>>;
 
-function newTable(self: NodeId, dial: Dial) {
+function newTable(self: NodeId, dial: Dial, isOnLan = (_host: string) => true) {
   const events: string[] = [];
   const dials: string[] = [];
   let peer: Peer | null = null;
@@ -133,6 +134,7 @@ function newTable(self: NodeId, dial: Dial) {
       dials.push(`${address.host} ${expected?.slice(0, 1) ?? 'any'}`);
       return dial(address, expected, signal);
     },
+    lanTest: () => isOnLan,
     onUp: (up) => {
       peer = up;
       events.push(`up ${up.id.slice(0, 1)} ${up.instance}`);
@@ -606,5 +608,56 @@ describe('the address book', () => {
     expect(book.addressesOf(B)[0]).toEqual(good);
     book.learn(B, [good, good]);
     expect(book.addressesOf(B).filter(({ host }) => host === good.host)).toHaveLength(1);
+  });
+});
+
+describe('a node that is known on the LAN and in a tunnel', () => {
+  const IN_TUNNEL: Address = { host: '100.64.0.2', port: 2 };
+  const isOnLan = (host: string): boolean => host.startsWith('10.9.9.');
+
+  /** A table on a virtual clock that has begun to dial. */
+  async function dialling(dial: Dial, addresses: readonly Address[], isHome = isOnLan) {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
+    const node = newTable(A, dial, isHome);
+    onTestFinished(() => {
+      node.table.stop('test');
+      vi.useRealTimers();
+    });
+    node.table.want(B, addresses);
+    await vi.advanceTimersByTimeAsync(0);
+    return node;
+  }
+
+  test('an address on the LAN is dialled before that of a tunnel', async () => {
+    expect((await dialling(never, [IN_TUNNEL, AT_B])).dials).toEqual(['10.9.9.2 b']);
+  });
+
+  test('away from home, a tunnel is dialled at once', async () => {
+    const { dials } = await dialling(never, [IN_TUNNEL, AT_B], () => false);
+    expect(dials).toEqual(['100.64.0.2 b']);
+  });
+
+  test('a tunnel is dialled as soon as the address on the LAN has failed', async () => {
+    const { dials } = await dialling(() => Promise.resolve(err(REFUSED)), [IN_TUNNEL, AT_B]);
+    expect(dials).toEqual(['10.9.9.2 b', '100.64.0.2 b']);
+  });
+
+  test('however many addresses on the LAN are silent, a tunnel waits only for their head start', async () => {
+    const silent = [2, 3, 4, 5, 6].map((last) => ({ host: `10.9.9.${last}`, port: 2 }));
+    const { dials } = await dialling(never, [...silent, IN_TUNNEL]);
+    await vi.advanceTimersByTimeAsync(HEAD_START_MS);
+    expect(dials).toContain('100.64.0.2 b');
+  });
+
+  test('a dial through a tunnel does not replace the link that the peer has made on the LAN', async () => {
+    let answer = (): void => undefined;
+    const answered = new Promise<void>((resolve) => (answer = resolve));
+    const dial: Dial = () => answered.then(() => ok(pairOfLinks(A, B).atDialler));
+    const { table, events } = await dialling(dial, [IN_TUNNEL]);
+
+    table.accept(pairOfLinks(B, A).atListener);
+    answer();
+    await settled();
+    expect(events).toEqual(['up b 1']);
   });
 });
