@@ -1,5 +1,5 @@
 // `meshwork doctor`: looks for faults, and changes nothing.
-import { escapeControls } from '../../util/index.ts';
+import { escapeControls, ID_CHARS_SHOWN } from '../../util/index.ts';
 import type { Check } from '../../client/types.ts';
 import type { CliCommand, CliContext, Examine } from '../command-context.ts';
 import { colourWanted, printJson, printLine, terminalColumns } from '../output/print.ts';
@@ -51,6 +51,9 @@ function closingLineOf(checks: readonly Check[]): string {
   return advised === 0 ? 'All is well.' : 'All is well. Lines with → are advice.';
 }
 
+const headingOf = ({ node, node_id: id }: Check): string =>
+  id === undefined ? node : `${node} (${id.slice(0, ID_CHARS_SHOWN)})`;
+
 /**
  * The output of `doctor`: each check under its node's name, with its remedy. Wraps to `columns`,
  * unless null.
@@ -60,11 +63,12 @@ export function doctorView(checks: readonly Check[], columns: number | null, pai
   const indent = ' '.repeat(nameWidth + FAULT_SIGN.length + GAP.length);
   const textWidth = columns === null ? null : columns - indent.length;
 
+  const headings = checks.map(headingOf);
   const lines: string[] = [];
-  for (const [at, { name, node, ok, found, remedy }] of checks.entries()) {
-    if (node !== checks[at - 1]?.node) {
+  for (const [at, { name, ok, found, remedy }] of checks.entries()) {
+    if (headings[at] !== headings[at - 1]) {
       if (at > 0) lines.push('');
-      lines.push(paint('bold', escapeControls(node)));
+      lines.push(paint('bold', escapeControls(headings[at] ?? '')));
     }
 
     const label = `${ok ? '  ' : FAULT_SIGN}${name}${' '.repeat(nameWidth - displayWidth(name))}`;

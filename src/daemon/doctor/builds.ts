@@ -32,7 +32,7 @@ export async function buildChecks(api: ApiClient): Promise<Check[]> {
   const compilers = (await Promise.all(programs.map(identifyHere))).filter((one) => one !== null);
   if (compilers.length === 0) return [];
   return Promise.all(
-    others.map(async (node) => checkOf(node.name, await findingOf(api, node, compilers))),
+    others.map(async (node) => checkOf(node, await findingOf(api, node, compilers))),
   );
 }
 

@@ -3,11 +3,18 @@ import type { Check } from '../../protocol/doctor.ts';
 
 export type Finding = Omit<Check, 'node'>;
 
+/** The id is not known of a node whose daemon does not run, nor where a report has only names. */
+export interface CheckedNode {
+  readonly name: string;
+  readonly id?: string;
+}
+
 /**
  * Turns a finding into a check of one node, with its keys in the order of docs/reference/json.md.
  */
-export function checkOf(node: string, { name, ok, found, remedy }: Finding): Check {
-  return { name, node, ok, found, remedy };
+export function checkOf(node: CheckedNode, { name, ok, found, remedy }: Finding): Check {
+  const check = { name, node: node.name, ok, found, remedy };
+  return node.id === undefined ? check : { ...check, node_id: node.id };
 }
 
 export const pass = (name: string, found: string): Finding => advice(name, found, null);

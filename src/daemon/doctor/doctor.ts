@@ -9,16 +9,24 @@ import {
 } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
-import { sameNameNotices } from '../../mesh/same-names.ts';
 import { type Config, configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
 import type { Home } from '../../settings/home-paths.ts';
 import { buildChecks } from './builds.ts';
-import { advice, checkOf, commandIn, fault, type Finding, pass } from './check.ts';
+import {
+  advice,
+  type CheckedNode,
+  checkOf,
+  commandIn,
+  fault,
+  type Finding,
+  pass,
+} from './check.ts';
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { costlyFindings, secondTriesFinding } from './costly-commands.ts';
+import { groupedByNode, nameFindings } from './namesakes.ts';
 import {
   localNetworkFinding,
   multicastFinding,
@@ -61,13 +69,13 @@ export async function examine(
   try {
     const settings = await settingsFindings(home);
     const config = settings.config ?? configSchema.parse({});
-    const ownName = daemon.report?.name ?? nameWithoutDaemon(home, config);
+    const self: CheckedNode = daemon.report ?? { name: nameWithoutDaemon(home, config) };
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
     const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
-    const ofMesh = await meshChecks(daemon, ownName, home);
-    const tried = trial === null ? [] : await tryNodes(daemon, ownName, config, trial);
-    return groupedByNode([...own.map((one) => checkOf(ownName, one)), ...ofMesh, ...tried]);
+    const ofMesh = await meshChecks(daemon, self, home);
+    const tried = trial === null ? [] : await tryNodes(daemon, self, config, trial);
+    return groupedByNode([...own.map((one) => checkOf(self, one)), ...ofMesh, ...tried]);
   } finally {
     daemon.api?.close();
   }
@@ -114,13 +122,13 @@ async function machineFindings(
 
 async function meshChecks(
   { api, report }: DaemonReport,
-  ownName: string,
+  self: CheckedNode,
   home: Home,
 ): Promise<Check[]> {
   if (api === null || report === null) return [];
 
   const orFault = (name: string, checks: Promise<Check[]>): Promise<Check[]> =>
-    checks.catch((error: unknown) => [checkOf(ownName, failedCheck(name, error))]);
+    checks.catch((error: unknown) => [checkOf(self, failedCheck(name, error))]);
   return [
     ...doubleChecks(report),
     ...(await peerChecks(api, report)),
@@ -133,19 +141,14 @@ async function meshChecks(
 
 async function tryNodes(
   { api, report, finding }: DaemonReport,
-  ownName: string,
+  self: CheckedNode,
   config: Config,
   interrupted: AbortSignal,
 ): Promise<Check[]> {
   if (api !== null && report !== null)
     return trialChecks(api, report, config.exec.user, interrupted);
   const found = 'nothing was tried, since that needs the daemon';
-  return [checkOf(ownName, fault(TRIAL, found, finding.remedy))];
-}
-
-function groupedByNode(checks: readonly Check[]): Check[] {
-  const nodes = checks.map((check) => check.node);
-  return checks.toSorted((one, other) => nodes.indexOf(one.node) - nodes.indexOf(other.node));
+  return [checkOf(self, fault(TRIAL, found, finding.remedy))];
 }
 
 type Findings = Finding | readonly Finding[] | null | Promise<Finding | readonly Finding[] | null>;
@@ -169,19 +172,13 @@ const runnerFinding = ({ runner, earlier_runner: earlier }: DoctorReport): Findi
     : fault('runner', runner, commandIn(runner));
 
 const doubleChecks = ({ doubles = [] }: DoctorReport): readonly Check[] =>
-  doubles.map(({ name, found, remedy }) => checkOf(name, fault('identity', found, remedy)));
+  doubles.map(({ name, found, remedy }) => checkOf({ name }, fault('identity', found, remedy)));
 
 function fullQuotaCheck(node: string): Check {
   const found =
     'had no room for the last files from here (workspaces.quota_bytes), so commands run elsewhere. The next command that gets there clears this';
-  return checkOf(node, fault('quota', found, `on ${node}: meshwork workspaces rm`));
+  return checkOf({ name: node }, fault('quota', found, `on ${node}: meshwork workspaces rm`));
 }
-
-/** Reports nodes that share a name, since the user can't choose between them by name. */
-const nameFindings = ({ id, name, peers }: DoctorReport): readonly Finding[] =>
-  sameNameNotices([{ id, name }, ...peers.filter(({ state }) => state !== 'left')]).map((text) =>
-    fault('names', text, commandIn(text)),
-  );
 
 /** A mesh without an admin is a fault. A single admin is not, since every mesh begins with one. */
 export function adminFinding({

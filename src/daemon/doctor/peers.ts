@@ -14,6 +14,7 @@ import type { OwnNetwork } from '../../protocol/mesh/link-causes.ts';
 import { explainCause, explainDenialOf } from '../../mesh/rules/missing-links/cause-texts.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { checkOf, commandIn, fault, type Finding, pass } from './check.ts';
+import { withReinstallAdvice } from './namesakes.ts';
 
 /**
  * The tolerated clock difference: tools such as make compare file times, and invitations expire
@@ -37,7 +38,8 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
   const { peers, network } = report;
   const present = peers.filter(({ state }) => state !== 'left');
   const each = present.map(async (peer) => {
-    const findings = [linkFinding(peer, network), ...denialFindings(peer, network)];
+    const link = withReinstallAdvice(linkFinding(peer, network), peer, report);
+    const findings = [link, ...denialFindings(peer, network)];
     if (peer.reachable)
       findings.push(
         versionFinding(peer),
@@ -45,7 +47,7 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
         loadFinding(peer),
         await jobsFinding(api, peer),
       );
-    return findings.map((finding) => checkOf(peer.name, finding));
+    return findings.map((finding) => checkOf(peer, finding));
   });
   return (await Promise.all(each)).flat();
 }

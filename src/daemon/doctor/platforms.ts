@@ -10,6 +10,6 @@ export async function platformChecks(api: ApiClient, configFile: string): Promis
   const remedy = `to send it tests and checks, write [route] os = "any" into ${configFile}`;
   return leftOut.map((node) => {
     const found = `is ${platformOf(node)}, so it gets no commands of this machine, unless a project or the command allows another platform`;
-    return checkOf(node.name, advice('platform', found, remedy));
+    return checkOf(node, advice('platform', found, remedy));
   });
 }

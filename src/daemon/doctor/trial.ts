@@ -157,7 +157,7 @@ export async function trialChecks(
   const each = nodes.map(async (node) => {
     const trial = { api, node: node.id as NodeId, root: null, interrupted };
     const findings = await tryNode(trial, node, node === self ? execUser : '');
-    return findings.map((finding) => checkOf(node.name, finding));
+    return findings.map((finding) => checkOf(node, finding));
   });
   return (await Promise.all(each)).flat();
 }

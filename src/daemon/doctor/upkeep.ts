@@ -23,7 +23,7 @@ export async function upkeepChecks(api: ApiClient, report: DoctorReport): Promis
       (upkeep) => (id === report.id ? upkeepFindings(upkeep) : peerFindings(upkeep, name)),
       (error: unknown) => [untoldFinding(error)],
     );
-    return findings.map((finding) => checkOf(name, finding));
+    return findings.map((finding) => checkOf({ id, name }, finding));
   });
   return (await Promise.all(each)).flat();
 }
