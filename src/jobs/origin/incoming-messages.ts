@@ -98,10 +98,11 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
   if (active.streams === null) return tellScheduler(shared, from, ended);
 
   const attempt = connectedAttemptOf(active);
-  active.streams.whenOutputsClosed(() => {
+  const tellEnd = (): void => {
     // If the link was lost, the output is read over the next one, and the executor repeats the end.
     if (isStillConnected(shared, active, attempt)) tellScheduler(shared, from, ended);
-  });
+  };
+  active.streams.whenOutputsClosed(tellEnd, { isCancelled: ended.outcome.kind === 'cancelled' });
 }
 
 function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: AttemptKey): boolean {

@@ -8,6 +8,13 @@ import { HeadAndTail } from '../../util/index.ts';
 import { StdinBuffer, type StdinSource, type StreamRelease } from './stdin-buffer.ts';
 
 /**
+ * How long the end of a cancelled job waits for output that is still on its way, which on a slow link
+ * may take minutes. It is less than `Timings.cancelMs` leaves after SIGKILL. The log keeps what is
+ * cut off.
+ */
+const CANCELLED_OUTPUT_MS_MAX = 4000;
+
+/**
  * The client's streams of a job on the control socket. The client opened them when it submitted the
  * job.
  */
@@ -251,9 +258,16 @@ export class OriginStreams {
   }
 
   /** Calls back once both outputs have ended or were lost, or at once if they have. */
-  whenOutputsClosed(callback: () => void): void {
-    if (this.#expectsMoreOutput) this.#onOutputsClosed = callback;
-    else callback();
+  whenOutputsClosed(callback: () => void, { isCancelled = false } = {}): void {
+    if (!this.#expectsMoreOutput) return callback();
+    this.#onOutputsClosed = callback;
+    if (!isCancelled) return;
+
+    const stopWaiting = (): void => {
+      if (this.#onOutputsClosed !== callback) return;
+      for (const output of this.#outputs) this.#expectNoMore(output);
+    };
+    setTimeout(stopWaiting, CANCELLED_OUTPUT_MS_MAX).unref();
   }
 
   #expectNoMore(output: Output): void {
