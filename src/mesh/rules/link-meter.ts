@@ -15,6 +15,11 @@ const SAMPLES_MAX = 15;
  * again.
  */
 const RATE_AGE_MS_MAX = 30 * 60 * MS_PER_SECOND;
+/** Shorter round trips fit into every limit on silence, also if a packet must be sent again. */
+const LAG_MS_MIN = 500;
+/** TCP needs about so many round trips to get over the loss of a packet, and of its repetition. */
+const RECOVERY_ROUND_TRIPS = 3;
+const EXTRA_SILENCE_MS_MAX = 6 * MS_PER_SECOND;
 
 /** What is known of a link's speed. A figure is absent until it has been measured. */
 export interface LinkSpeed {
@@ -24,7 +29,16 @@ export interface LinkSpeed {
    * queue up.
    */
   readonly bytesPerS?: number;
+  /**
+   * The round trip as it is now, present only while it is long. That happens beside a download,
+   * which fills the queue of a slow hop.
+   */
+  readonly lagMs?: number;
 }
+
+/** What a limit on silence must add for this link, on which a live node can't answer sooner. */
+export const extraSilenceMs = ({ lagMs = 0 }: LinkSpeed = {}): number =>
+  Math.min(EXTRA_SILENCE_MS_MAX, RECOVERY_ROUND_TRIPS * lagMs);
 
 export class LinkMeter {
   #rttsMs: number[] = [];
@@ -41,9 +55,12 @@ export class LinkMeter {
     const rates = this.#rates
       .filter(({ atMs }) => nowMs - atMs < RATE_AGE_MS_MAX)
       .map(({ bytesPerS }) => bytesPerS);
+    const lagMs =
+      this.#rttsMs.length < SAMPLES_MIN ? 0 : Math.min(...this.#rttsMs.slice(-SAMPLES_MIN));
     return {
       ...(this.#rttsMs.length < SAMPLES_MIN ? {} : { rttMs: Math.min(...this.#rttsMs) }),
       ...(rates.length < SAMPLES_MIN ? {} : { bytesPerS: median(rates) }),
+      ...(lagMs < LAG_MS_MIN ? {} : { lagMs }),
     };
   }
 

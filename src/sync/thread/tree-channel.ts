@@ -14,7 +14,7 @@ import {
   ok,
   RecentMap,
 } from '../../util/index.ts';
-import type { LinkSpeed } from '../../mesh/rules/link-meter.ts';
+import { extraSilenceMs, type LinkSpeed } from '../../mesh/rules/link-meter.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import { STREAM_LARGE_CHUNK_BYTES_MAX } from '../../protocol/streams/stream-frame.ts';
 import {
@@ -224,10 +224,12 @@ export class TreeChannel {
   }
 
   #failTimedOut(): void {
+    const extraMs = extraSilenceMs(this.#link.speed?.());
     for (const [number, call] of this.#calls.entries()) {
-      const isSilent = this.#quietMs(call.sentAtMs) > call.patienceMs;
+      const patienceMs = call.patienceMs + extraMs;
+      const isSilent = this.#quietMs(call.sentAtMs) > patienceMs;
       if (isSilent) this.#foundSilentAtMs = nowMs();
-      const limitMs = isSilent ? call.patienceMs : this.#passedLimitMs(call);
+      const limitMs = isSilent ? patienceMs : this.#passedLimitMs(call);
       if (limitMs !== null)
         this.#calls.settle(number, err(`it has not answered for ${formatDuration(limitMs)}`));
     }

@@ -1,4 +1,5 @@
 import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
+import { extraSilenceMs } from '../../../mesh/rules/link-meter.ts';
 import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
 import { SLEPT_MS } from '../../../protocol/timings.ts';
 import type { NodeView } from './candidate.ts';
@@ -158,9 +159,7 @@ export class ReachWatch {
     const nodes = new Set(jobs.map(({ node }) => node));
     for (const node of this.#contacts.keys()) if (!nodes.has(node)) this.#contacts.delete(node);
     for (const node of nodes) {
-      const probesMax = isCrowded(views.find(({ id }) => id === node))
-        ? CROWDED_PROBES_MAX
-        : PROBES_MAX;
+      const probesMax = probesMaxFor(views.find(({ id }) => id === node));
       this.#check(node, probesMax, hasStalled, nowMs);
     }
     this.#notifyClients(jobs, views, nowMs);
@@ -213,6 +212,9 @@ export class ReachWatch {
     }
   }
 }
+
+const probesMaxFor = (view: NodeView | undefined): number =>
+  (isCrowded(view) ? CROWDED_PROBES_MAX : PROBES_MAX) + Math.ceil(extraSilenceMs(view) / CHECK_MS);
 
 const isCrowded = (view: NodeView | undefined): boolean =>
   view?.load != null && view.load.load_1m > CROWDED_LOAD_PER_CORE * view.facts.cores;

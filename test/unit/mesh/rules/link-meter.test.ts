@@ -21,6 +21,15 @@ test.each([
   expect(meterWith(rttsMs).speedAt(0)).toEqual(speed);
 });
 
+test.each([
+  { link: 'is quick', rttsMs: [60, 60, 400], lagMs: undefined },
+  { link: 'has had one late pong', rttsMs: [60, 60, 3000], lagMs: undefined },
+  { link: 'has a long queue', rttsMs: [60, 2500, 2000, 2400], lagMs: 2000 },
+  { link: 'is quick again', rttsMs: [2500, 2500, 2500, 60], lagMs: undefined },
+])('a link that $link lags by $lagMs ms', ({ rttsMs, lagMs }) => {
+  expect(meterWith(rttsMs).speedAt(0).lagMs).toBe(lagMs);
+});
+
 test('a new link is pinged on after its first answers, which busy daemons have delayed', () => {
   const meter = meterWith([9, 7, 5]);
   for (let pings = 0; pings < 100 && meter.needsMorePings; pings++) meter.onControlPong(0, 1);

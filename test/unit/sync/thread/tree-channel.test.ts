@@ -14,7 +14,7 @@ import { thorough } from '../../../fixtures/soak.ts';
 
 const PATIENCE_MS = 60_000;
 
-function opened(signsOfLife: Pick<TreeLink, 'heardAtMs' | 'ping'> = {}) {
+function opened(signsOfLife: Pick<TreeLink, 'heardAtMs' | 'ping' | 'speed'> = {}) {
   const wire = new JoinedMuxes();
   let asked!: TreeMessageOf<'ws.channel'>;
   const channel = new TreeChannel({
@@ -109,6 +109,14 @@ describe('on a link that delivers no whole frame', () => {
     expect(outcome()).toBe('open');
     await vi.advanceTimersByTimeAsync(500);
     expect(outcome()).toBe('it has not answered for 2.0 s');
+  });
+
+  it('a call waits three round trips longer on a link with a long queue', async () => {
+    const outcome = call(opened({ speed: () => ({ lagMs: 2000 }) }).channel);
+    await vi.advanceTimersByTimeAsync(7900);
+    expect(outcome()).toBe('open');
+    await vi.advanceTimersByTimeAsync(500);
+    expect(outcome()).toBe('it has not answered for 8.0 s');
   });
 
   it('a node is no longer silent once a byte has come from it', async () => {

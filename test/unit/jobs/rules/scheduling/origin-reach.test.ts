@@ -152,6 +152,15 @@ describe('a node with a job that falls silent', () => {
     expect(endedAtMs()).toBe(told[1]?.endsAtMs);
   });
 
+  test('a node behind a long queue may be silent for three round trips longer before its job is told', () => {
+    const { link, told, pass } = running({ beta: { node: { lagMs: 2000 } } });
+    link.isCut = true;
+    pass(7500);
+    expect(told).toEqual([]);
+    pass(500);
+    expect(told).toHaveLength(1);
+  });
+
   test('a node on a crowded machine may be silent for longer before its job is told', () => {
     const { link, told, pass } = running({ beta: { load: { load_1m: 1000 } } });
     link.isCut = true;
