@@ -1,5 +1,5 @@
 import type { NodeId } from '../util/index.ts';
-import { lookupNode, nodeNamed } from '../mesh/rules/node-lookup.ts';
+import { lookupNode, nodeNamed, onlyMemberNamed } from '../mesh/rules/node-lookup.ts';
 import type { NodeReport, StatusReport } from '../protocol/control-reports.ts';
 
 type Members = readonly (NodeReport & { readonly id: NodeId })[];
@@ -10,6 +10,9 @@ export const resolveNode = (typed: string, { nodes }: StatusReport) =>
 
 export const requireNode = (typed: string, { nodes }: StatusReport, state?: string): NodeReport =>
   nodeNamed(typed, nodes as Members, state);
+
+export const requireOnlyMember = (typed: string, { nodes }: StatusReport): NodeReport =>
+  onlyMemberNamed(typed, nodes as Members);
 
 export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>
   nodes.some(({ id, roles }) => id === own && roles.includes('admin'));

@@ -7,14 +7,14 @@ import { requireDiskSpace } from '../settings/ensure-home.ts';
 import { signGrant, signRevoke } from './identity/signatures.ts';
 import type { Mesh } from './mesh.ts';
 import { requireAdmin } from './require-admin.ts';
-import { nodeNamed } from './rules/node-lookup.ts';
+import { type Named, onlyMemberNamed } from './rules/node-lookup.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 import type { TrustedNode } from './rules/trust/trust-set.ts';
 import type { ThisNode } from './this-node.ts';
 import type { Address } from './transport/link-interface.ts';
 
 type ActingNode = Pick<ThisNode, 'mesh' | 'self' | 'home' | 'audit'>;
-type Nodes = Parameters<typeof nodeNamed>[1];
+type Nodes = readonly Named[];
 
 /**
  * Revokes another member for good. Its jobs here end at once; other nodes learn of the revocation
@@ -24,7 +24,7 @@ type Nodes = Parameters<typeof nodeNamed>[1];
  */
 export function revokeMember(here: ActingNode, nameOrId: string, nodes: Nodes): RevokeReport {
   const mesh = here.mesh();
-  const { id: node, name } = nodeNamed(nameOrId, nodes, 'nothing was changed');
+  const { id: node, name } = onlyMemberNamed(nameOrId, nodes);
   if (node === here.self()) {
     const text = `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`;
     throw new MeshError('refused', text);
@@ -64,7 +64,7 @@ function keptGrantNotices({ kept = [] }: Revoke): string[] {
  */
 export function promoteMember(here: ActingNode, nameOrId: string, nodes: Nodes): PromoteReport {
   const mesh = here.mesh();
-  const { id: node, name } = nodeNamed(nameOrId, nodes, 'nothing was changed');
+  const { id: node, name } = onlyMemberNamed(nameOrId, nodes);
   requireAdmin(mesh, here.self(), 'promote');
   const member = mesh.trust.members.get(node);
   if (member === undefined)

@@ -14,7 +14,7 @@ import {
   saveName,
   mergedFlags,
 } from '../../client/daemon-control.ts';
-import { isAdminHere, requireNode } from '../../client/nodes.ts';
+import { isAdminHere, requireOnlyMember } from '../../client/nodes.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -146,7 +146,7 @@ async function revokeCommand(
  */
 async function confirmRevoke(context: CliContext, typed: string): Promise<string> {
   const status = await askDaemon(context.connect, 'status', {});
-  const { id, name } = requireNode(typed, status, 'nothing was changed');
+  const { id, name } = requireOnlyMember(typed, status);
 
   if (isAdminHere(status) && id !== status.local_node) {
     const effect =

@@ -11,7 +11,7 @@ import {
   type Result,
 } from '../../util/index.ts';
 
-interface Named {
+export interface Named {
   readonly id: NodeId;
   readonly name: string;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
@@ -41,7 +41,7 @@ export function lookupNode<T extends Named>(
   typed: string,
   nodes: readonly T[],
 ): Result<T, LookupRefusal> {
-  const matches = nodesMeantBy(typed, nodes);
+  const matches = nodesMeantBy(typed, nodes, presentOrAll);
   const [match] = matches;
   if (match !== undefined && matches.length === 1) return ok(match);
 
@@ -66,17 +66,44 @@ export function nodeNamed<T extends Named>(typed: string, nodes: readonly T[], s
   throw new MeshError(code, state === undefined ? message : `${message}; ${state}`);
 }
 
-function nodesMeantBy<T extends Named>(typed: string, nodes: readonly T[]): T[] {
+/**
+ * As `nodeNamed`, for a change that holds for good. It does not prefer the living one of two
+ * namesakes: after a machine was reinstalled, the user means the other one.
+ * @throws MeshError `unknown_node`, `ambiguous_node`
+ */
+export function onlyMemberNamed<T extends Named>(typed: string, nodes: readonly T[]): T {
+  const unchanged = 'nothing was changed';
+  const members = nodesMeantBy(typed, nodes, withoutLeft);
+  if (members.length <= 1) return nodeNamed(typed, nodes, unchanged);
+
+  const described = members.map(({ id, name, state }) => {
+    const shownState = state === 'alive' ? state : 'unreachable';
+    return `${name} (${id.slice(0, ID_CHARS_SHOWN)}, ${shownState})`;
+  });
+  const list = namesOf(described, described.length, NAMES_SHOWN_MAX);
+  const text = `${JSON.stringify(typed)} means more than one node: ${list}; ${unchanged}`;
+  throw new MeshError('ambiguous_node', `${text}. Give the id of the one that you mean`);
+}
+
+/** @param narrow picks those that count among the nodes of one name */
+function nodesMeantBy<T extends Named>(
+  typed: string,
+  nodes: readonly T[],
+  narrow: (namesakes: T[]) => T[],
+): T[] {
   const byWholeId = nodes.find(({ id }) => id === typed);
   if (byWholeId !== undefined) return [byWholeId];
 
   const mayBeIdPrefix = typed.length >= NODE_ID_PREFIX_CHARS_MIN;
   const byId = mayBeIdPrefix ? nodes.filter(({ id }) => id.startsWith(typed)) : [];
   const byName = nodes.filter(({ name }) => name === typed);
-  if (byId.length > 0 || byName.length > 0) return [...new Set([...presentOrAll(byName), ...byId])];
+  if (byId.length > 0 || byName.length > 0) return [...new Set([...narrow(byName), ...byId])];
 
-  return presentOrAll(nodes.filter(({ name }) => name.toLowerCase() === typed.toLowerCase()));
+  return narrow(nodes.filter(({ name }) => name.toLowerCase() === typed.toLowerCase()));
 }
+
+const withoutLeft = <T extends Named>(nodes: T[]): T[] =>
+  nodes.filter(({ state }) => state !== 'left');
 
 function presentOrAll<T extends Named>(nodes: T[]): T[] {
   const present = nodes.filter(({ state }) => state === 'alive' || state === 'suspect');
