@@ -20,7 +20,10 @@ import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import { secondAdminAdvice } from './require-admin.ts';
 import type { Mesh, MeshOptions } from './mesh.ts';
 import { expiryText } from './mesh-notices.ts';
-import { sameNameNotices } from './same-names.ts';
+import { freeNameIn, sameNameNotices } from './same-names.ts';
+import { isSameName } from './rules/free-name.ts';
+import { givenName } from '../settings/host-name.ts';
+import { replaceFile } from '../platform/files/replace-file.ts';
 import { Inviter, type Joined, joinMesh, readToken } from './pairing.ts';
 import { STOPPED_ON_REQUEST } from './peer-diagnostics.ts';
 import { requireDiskSpace } from '../settings/ensure-home.ts';
@@ -36,6 +39,8 @@ const LINK_POLL_MS = 20;
  * without them.
  */
 const NAMES_MS_MAX = 1000;
+/** How long `join` waits to learn whether members that joined under its name are alive. */
+const NAMESAKES_MS_MAX = 3000;
 const FIRST_LINK_MS_MAX = 3000;
 
 /** The options of `Mesh` that change when this node joins or leaves a mesh. */
@@ -176,7 +181,8 @@ export class JoinAndLeave {
       if (isMemberThere) return this.#joinAgain(token, submitOnly);
       this.#requireFreeToJoin(token, jobsOpen);
 
-      const request = { name, submitOnly, addresses: peerAddresses };
+      const mayNumber = params.name === undefined && this.#isNamedAfterHost();
+      const request = { name, mayNumber, submitOnly, addresses: peerAddresses };
       const joined = await joinMesh(this.mesh.transport, this.#identity.identity, token, request);
       await this.#moveTo({ meshId: token.mesh, statements: joined.statements, submitOnly });
       this.#dialNewMembers(token, joined, peerAddresses);
@@ -185,8 +191,37 @@ export class JoinAndLeave {
 
       await this.#waitForLink(token.inviter);
       if (temporaryAddresses.length > 0) this.mesh.links.forget(token.inviter, temporaryAddresses);
-      return this.#joinReport(token.inviter, name, this.#whoMayRunHere());
+
+      const freeName = mayNumber ? await this.#findFreeName() : name;
+      const report = this.#joinReport(token.inviter, freeName, this.#whoMayRunHere());
+      return freeName === name ? report : this.#keepNumberedName(freeName, report);
     });
+  }
+
+  #isNamedAfterHost(): boolean {
+    const { config, home } = this.#options;
+    return config.name === '' && givenName(home) === null;
+  }
+
+  /** The name in this node's grant. Inviters before protocol 13 number none, so it is done here. */
+  async #findFreeName(): Promise<string> {
+    const { mesh } = this;
+    const name = mesh.trust.members.get(this.id)?.name ?? this.#options.name;
+    const isUnheardNamesake = (id: NodeId): boolean =>
+      id !== this.id && mesh.member(id) === null && isSameName(mesh.nameOf(id), name);
+    const knowsNamesakes = (): boolean => ![...mesh.trust.members.keys()].some(isUnheardNamesake);
+
+    await waitUntil(knowsNamesakes, LINK_POLL_MS, NAMESAKES_MS_MAX);
+    return freeNameIn(mesh, this.id, name);
+  }
+
+  /** The name does not go into config.toml, since both machines may share that file. */
+  #keepNumberedName(name: string, report: JoinReport): JoinReport {
+    const { home, name: hostName } = this.#options;
+    replaceFile(home.givenName, `${name}\n`);
+
+    const notice = `another node is called ${hostName}, so this one is called ${name}: \`${cliCommand('rename NAME')}\` gives it another name`;
+    return { ...report, numbered_name: name, notices: [...report.notices, notice] };
   }
 
   /**

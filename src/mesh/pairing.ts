@@ -20,7 +20,8 @@ import {
   type PairRequest,
 } from '../protocol/mesh/pairing.ts';
 import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
-import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
+import { NUMBERED_NAMES_PROTOCOL, PROTOCOLS, protocolsText } from '../protocol/version.ts';
+import { freeNameIn } from './same-names.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
 import { DEFAULT_PORT, formatHostPort } from '../settings/config-schema.ts';
@@ -150,12 +151,15 @@ export class Inviter {
     { roles: offered, termMs }: Redemption,
   ) {
     const at = Date.now();
+    // Others show the name in the grant while the node is off, so that one gets the number, too.
+    const name =
+      request.may_number === true ? freeNameIn(mesh, context.peer, request.name) : request.name;
     return signGrant(this.#identity, {
       kind: 'grant',
       mesh: mesh.id,
       node: context.peer,
       spki: Buffer.from(context.peerSpki).toString('base64'),
-      name: request.name,
+      name,
       roles: rolesGranted(offered, request.wants),
       by: this.#identity.nodeId,
       at,
@@ -179,6 +183,8 @@ export function readToken(text: string): InviteToken {
 
 interface JoinRequest {
   readonly name: string;
+  /** Nobody chose the name, so the inviter may give it a number. */
+  readonly mayNumber?: boolean;
   readonly submitOnly: boolean;
   /** These are tried before the addresses in the token. */
   readonly addresses: readonly Address[];
@@ -203,7 +209,7 @@ export async function joinMesh(
   transport: Pick<Mesh['transport'], 'pair'>,
   identity: Identity,
   token: InviteToken,
-  { name, submitOnly, addresses }: JoinRequest,
+  { name, mayNumber = false, submitOnly, addresses }: JoinRequest,
 ): Promise<Joined> {
   const { inviter, invite, secret } = token;
   const joiner = identity.nodeId;
@@ -216,6 +222,7 @@ export async function joinMesh(
     invite,
     node: joiner,
     name,
+    ...(mayNumber && (protocol ?? 0) >= NUMBERED_NAMES_PROTOCOL ? { may_number: true } : {}),
     wants: [...wants],
     mac: makePairProof(secret, { inviter, joiner, invite, exporter }),
   });

@@ -301,6 +301,8 @@ export interface JoinReport {
   readonly mesh_id: string;
   readonly inviter: string;
   readonly inviter_id: string;
+  /** The node's new name, if a member has that of its host. Its daemon bears it after a restart. */
+  readonly numbered_name?: string;
   readonly roles: readonly string[];
   readonly notices: readonly string[];
   readonly already?: true;

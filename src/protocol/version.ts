@@ -54,6 +54,8 @@ export const SIGHTINGS_PROTOCOL = 6;
 export const CHECK_CODES_PROTOCOL = 7;
 /** The first version whose nodes leave the unlinked packages of `.pnpm` out of a comparison. */
 export const PNPM_LINKS_PROTOCOL = 11;
+/** The first version whose inviters know `may_number`. */
+export const NUMBERED_NAMES_PROTOCOL = 13;
 const FIRST_RELEASE: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';
@@ -214,6 +216,7 @@ export const LATER_FIELDS: LaterFields = {
     'query.answer': ['answer.records.notice_facts.explained_before'],
   },
   13: {
+    'pair.request': ['may_number'],
     'query.answer': [
       'answer.records.away.silent_ms',
       'answer.records.away.runs_here',

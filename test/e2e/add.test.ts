@@ -343,6 +343,59 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   });
 });
 
+describe.skipIf(lacks('sshd'))('add, where the name of the host is taken', () => {
+  const made = machineAndNode({ alone: false });
+  const step = stepsInOrder();
+
+  const addWith = (files: Record<string, string>) => {
+    writeTree(join(made.box.home, '.local/share/meshwork'), files);
+    return made.desk.run(['add', '--no-service', 'box']);
+  };
+
+  const wipe = async (): Promise<void> => {
+    const env = { PATH: made.box.path };
+    await startProgram('ssh', ['box', '~/.local/bin/meshwork down'], { env }).done;
+    rmSync(join(made.box.home, '.local'), { recursive: true });
+  };
+
+  const withChosenName = step(async () => {
+    const ran = await addWith({ 'config.toml': 'name = "desk"\n' });
+    const { nodes } = await made.desk.status();
+    await wipe();
+    return { said: ran.stderr.toString(), nodes };
+  });
+
+  it('`add` refuses a machine whose settings give it the name of a living member', async () => {
+    const { said, nodes } = await withChosenName();
+    expect(said).toMatch(/has a node of the name desk already.*--name/);
+    expect(nodes).toHaveLength(1);
+  });
+
+  const numbered = step(async () => {
+    const ran = await addWith({ 'host-name': 'desk\n' });
+    return { ran, nodes: (await made.desk.status()).nodes };
+  });
+
+  it('`add` numbers the name of a host if a living member has it, and says so', async () => {
+    const { ran, nodes } = await numbered();
+    expect(`${ran.stdout}${ran.stderr}`).toContain('so this one is called desk-2');
+    expect(ran.stdout.toString()).toContain('added desk-2');
+    expect(nodes.map(({ name }) => name)).toEqual(['desk', 'desk-2']);
+  });
+
+  const afterWipe = step(async () => {
+    await wipe();
+    const { nodes } = await made.desk.sees('the box go', (now) => now.nodes[1]?.state !== 'alive');
+    const ran = await addWith({ 'host-name': 'desk-2\n' });
+    return { said: ran.stderr.toString(), oldId: nodes[1]?.id.slice(0, 8) };
+  });
+
+  it('`add` names `revoke` with the id of a namesake that is not alive', async () => {
+    const { said, oldId } = await afterWipe();
+    expect(said).toMatch(new RegExp(`was reinstalled, run .meshwork revoke ${oldId}`));
+  });
+});
+
 describe.skipIf(lacks('sshd'))('add, at a terminal', () => {
   const made = machineAndNode({ alone: false });
   const step = stepsInOrder();

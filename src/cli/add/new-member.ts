@@ -1,7 +1,7 @@
 // What `meshwork add` does with a machine that is no member of this mesh yet.
-import { MeshError, ID_CHARS_SHOWN } from '../../util/index.ts';
+import { cliCommand, MeshError, ID_CHARS_SHOWN } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
-import type { JoinReport, StatusReport } from '../../client/types.ts';
+import type { JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
 import { nullIfDown } from '../command-context.ts';
 import type { RemoteNode } from './remote-node.ts';
 import { linksWithoutAgent } from './ssh-session.ts';
@@ -24,11 +24,19 @@ export async function addNewMember(
   addition: Addition,
 ): Promise<StepsResult> {
   const { api, to, host, options, before, sshKey, stop } = addition;
-  requireFreeName(options.name, before, host);
+  if (options.name !== undefined) requireFreeName(options.name, before, host);
 
   const remote = await install(survey, addition);
-  const { id, name } = await startNode(remote, survey, addition);
-  const joined = await joinMesh(remote, { id, name }, token, addition);
+  const { id, name: firstName } = await startNode(remote, survey, addition);
+
+  // Only the machine knows whether somebody chose its name. If nobody did, its `join` numbers it.
+  const isBorneByLiving = namesakesOf(firstName, before).some(({ state }) => state === 'alive');
+  if (!isBorneByLiving) requireFreeName(firstName, before, host);
+  const nameFlags = isBorneByLiving ? [] : ['--name', firstName];
+  const joined = await joinMesh(remote, { id, nameFlags }, token, addition);
+  const name = joined.numbered_name ?? firstName;
+  requireFreeName(name, before, host);
+
   if (options.linkKey === true) await allowLinkKey(addition);
   await remote.noteMadeFolders();
 
@@ -45,10 +53,20 @@ export async function addNewMember(
   return { remote, change: 'added', node: id, name, host, address, notices };
 }
 
-function requireFreeName(name: string | undefined, { nodes }: StatusReport, host: string): void {
-  const other = nodes.find((node) => node.name === name && node.state !== 'left');
+const namesakesOf = (name: string, { nodes }: StatusReport): NodeReport[] =>
+  nodes.filter((node) => node.name === name && node.state !== 'left');
+
+function requireFreeName(name: string, status: StatusReport, host: string): void {
+  const namesakes = namesakesOf(name, status);
+  const other = namesakes.find(({ state }) => state === 'alive') ?? namesakes[0];
   if (other === undefined) return;
-  const text = `this mesh has a node of the name ${name} already (${other.id.slice(0, ID_CHARS_SHOWN)}); nothing was changed at ${host}. Give another one with --name`;
+
+  const id = other.id.slice(0, ID_CHARS_SHOWN);
+  const taken = `this mesh has a node of the name ${name} already (${id})`;
+  const text =
+    other.state === 'alive'
+      ? `${taken}; nothing was changed at ${host}. Give another one with --name`
+      : `${taken}, which is unreachable; nothing was changed at ${host}. If that is this machine before it was reinstalled, run \`${cliCommand(`revoke ${id}`)}\` first. Otherwise give another name with --name`;
   throw new MeshError('refused', text);
 }
 
@@ -60,7 +78,7 @@ async function startNode(
   { hasHome }: MachineSurvey,
   addition: Addition,
 ): Promise<NewNode> {
-  const { host, options, before, say, undo } = addition;
+  const { host, options, say, undo } = addition;
   const { name } = options;
 
   const runningStatus = hasHome ? await remote.status().catch(nullIfDown) : null;
@@ -77,7 +95,6 @@ async function startNode(
 
   const status = await remote.status();
   const nodeName = name ?? ownNameIn(status) ?? host;
-  requireFreeName(nodeName, before, host);
   say(`started its node, ${nodeName}`);
   return { id: status.local_node, name: nodeName };
 }
@@ -87,7 +104,7 @@ async function startNode(
  */
 async function joinMesh(
   remote: RemoteNode,
-  { id, name }: NewNode,
+  { id, nameFlags }: { readonly id: string; readonly nameFlags: readonly string[] },
   token: string,
   addition: Addition,
 ): Promise<JoinReport> {
@@ -97,7 +114,7 @@ async function joinMesh(
   undo.add('its membership', () => undoJoin(remote, id, addition));
 
   const peerFlags = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
-  const words = ['join', '-', '--name', name, ...peerFlags];
+  const words = ['join', '-', ...nameFlags, ...peerFlags];
   const joined = (await remote.command(words, `${token}\n`)) as JoinReport;
   await ssh.endForward(ownAddress);
 

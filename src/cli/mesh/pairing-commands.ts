@@ -87,8 +87,8 @@ interface JoinOptions {
 }
 
 /**
- * `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if `--name`
- * is a new name.
+ * `join`: without `word`, reads the token from stdin. Starts the daemon, or restarts it if the node
+ * gets a new name.
  */
 export async function joinCommand(
   context: CliContext,
@@ -113,7 +113,8 @@ export async function joinCommand(
 
   if (name !== undefined) await takeName(context, name);
   const done = `joined the mesh of ${nameAndId(joined.inviter, joined.inviter_id)}`;
-  printAnswer(context, joined, [done, ...joined.notices]);
+  const notices = [...joined.notices, ...(await takeNumberedName(context, joined.numbered_name))];
+  printAnswer(context, { ...joined, notices }, [done, ...notices]);
   await offerOtherPlatforms(context, null);
 }
 
@@ -124,6 +125,24 @@ function checkPeers(peers: readonly string[]): void {
   const what = bad === '' ? 'is empty' : `has ${bad.length} characters`;
   const text = `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`;
   throw new MeshError('bad_argument', text);
+}
+
+/**
+ * Restarts the daemon, which has stored its numbered name already.
+ * @returns a notice if only the user can restart it. The node has joined, so that is no failure
+ */
+async function takeNumberedName(context: CliContext, name: string | undefined): Promise<string[]> {
+  if (name === undefined) return [];
+  try {
+    const { api } = await restartDaemon(context, { name });
+    api.close();
+    return [];
+  } catch (error) {
+    if (!(error instanceof MeshError) || error.code !== 'refused') throw error;
+    return [
+      `something else has started this node's daemon, so it is called ${name} only from its next start on: restart it`,
+    ];
+  }
 }
 
 /** Stores the name, and restarts a daemon that has another. */
