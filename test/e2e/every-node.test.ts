@@ -1,6 +1,6 @@
 /** `run --on all`: the input of its jobs, and members of one name. */
 import { createHash } from 'node:crypto';
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
@@ -81,6 +81,19 @@ describe('with --stdin', () => {
 });
 
 describe('without --stdin', () => {
+  it.each([
+    "echo new | meshwork run --on all -- 'cat > conf'",
+    'meshwork run --on=ALL -- tee conf < conf',
+  ])('`%s` is refused, names --stdin, and leaves the file alone', async (line) => {
+    writeFileSync(join(cwd, 'conf'), 'old');
+    const { code, err } = await typed(line);
+    expect({ code, conf: readFileSync(join(cwd, 'conf'), 'utf8') }).toEqual({
+      code: 125,
+      conf: 'old',
+    });
+    expect(err).toMatch(/--stdin.* -n/);
+  });
+
   it.each(['echo new | meshwork run --on all -n', 'meshwork run --on all'])(
     '`%s` gives `cat` an empty input',
     async (start) => {

@@ -53,6 +53,7 @@ it('the build for the quick commands lacks only what other commands import late'
   const ofMain = readFileSync(new URL('../../src/main.ts', import.meta.url), 'utf8');
   const notOfMain = leftOut.filter((path) => !ofMain.includes(`import('${path}')`));
   expect(notOfMain.toSorted()).toEqual([
+    '../../commands/rules/input-readers.ts',
     './map/map-command.ts',
     './other-commands.ts',
     './split-host.ts',

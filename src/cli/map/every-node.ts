@@ -33,7 +33,7 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 import { clash } from '../bad-arguments.ts';
 import { jobSpecOf } from '../job-spec.ts';
-import { readSharedInput } from './shared-input.ts';
+import { readSharedInput, refuseDroppedInput } from './shared-input.ts';
 
 const ALL = 'all';
 
@@ -66,6 +66,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
   const spec = jobSpecOf(words, options, options.stdin === true);
+  if (!spec.stdin && options.n !== true) await refuseDroppedInput(spec.command);
 
   const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));

@@ -1,7 +1,11 @@
 // The stdin of `run --on all`. With `--stdin` it is read to its end before any job starts, so each
 // node gets all of it at its own pace, and an input that breaks off reaches none.
+import { fstatSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { cliCommand, messageOf, MIB, nothingRun } from '../../util/index.ts';
+import type { Command } from '../../protocol/jobs/job-spec.ts';
+import { isPipeOrSocket } from '../../platform/shared-streams.ts';
+import { badArgument } from '../bad-arguments.ts';
 import { printDimError } from '../output/print.ts';
 
 /** The input is kept in memory, once for all nodes. */
@@ -31,5 +35,21 @@ export async function readSharedInput(): Promise<() => Readable> {
   throw nothingRun(
     'limit',
     `the input has more than ${INPUT_MIB_MAX} MiB, which is the most for --on all: send it to one node at a time, with \`${cliCommand('run --on NODE')}\``,
+  );
+}
+
+/**
+ * Without `--stdin` the input is left alone, since it may be that of a `while read` loop.
+ * @throws MeshError `bad_argument` if there is an input, and it is plainly meant for the command
+ */
+export async function refuseDroppedInput(command: Command): Promise<void> {
+  if (!isPipeOrSocket(0) && !fstatSync(0).isFile()) return;
+
+  // The bundle of the quick commands lacks the shell parser, so src/cli.ts chooses another one.
+  const { readerOfInput } = await import('../../commands/rules/input-readers.ts');
+  const reader = readerOfInput(command);
+  if (reader === null) return;
+  throw badArgument(
+    `\`${reader}\` would read an empty input, since --on all does not pass stdin on: add --stdin to give it to each node, or -n if an empty one is meant`,
   );
 }
