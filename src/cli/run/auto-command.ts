@@ -37,6 +37,7 @@ const OPTIONS_IN_PLACE: readonly string[] = [
   'priority',
   'return',
   'shim',
+  'stdin',
   'trace',
 ] satisfies (keyof JobOptions)[];
 

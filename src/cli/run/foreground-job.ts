@@ -204,9 +204,10 @@ function foregroundSpecOf({ words, options }: JobCall, { stdin, terminal }: JobI
  * The stdin for a job without a terminal. Null means /dev/null, which it also gets if stdin here is
  * a terminal.
  */
-function pipedStdin({ n: isWithoutStdin, isShell }: JobOptions): Readable | null {
+function pipedStdin({ n: isWithoutStdin, isShell, stdin }: JobOptions): Readable | null {
   if (isWithoutStdin === true || isNullDevice(0)) return null;
   // A shell without a terminal still reads its commands from the terminal here, as in
   // `meshwork shell | tee log`.
-  return process.stdin.isTTY && isShell !== true ? null : process.stdin;
+  const readsTerminal = isShell === true || stdin === true;
+  return process.stdin.isTTY && !readsTerminal ? null : process.stdin;
 }
