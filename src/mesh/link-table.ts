@@ -38,8 +38,10 @@ export interface Peer {
    */
   readonly isHere: boolean;
   readonly remoteAddress: string;
-  /** When the last message, ping or pong came, on the monotonic clock. */
+  /** When the last byte came, on the monotonic clock. */
   heardAtMs(): number;
+  /** Asks for a sign of life, which moves `heardAtMs`. */
+  ping(): void;
   /**
    * Sends a message on the control socket, without fields too new for the peer. False if nothing
    * was sent: the link is gone or too slow.
@@ -523,6 +525,7 @@ function peerOver(link: PeerLink, number: number): Peer {
     isHere: remote.ok && isOwnHost(remote.value.host),
     remoteAddress,
     heardAtMs: () => link.heardAtMs,
+    ping: () => link.ping(),
     speed: () => link.speed,
     send: (message) => link.sendControl(JSON.stringify(messageFor(protocol, message))),
   };

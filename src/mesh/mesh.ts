@@ -148,6 +148,7 @@ export class Mesh {
       random,
       sign: (text) => signText(this.identity, text),
       isSignedBy: (id, text, sig) => isSignedBy(this.trust.members.get(id), text, sig),
+      heardAtMs: (id) => this.links.get(id)?.heardAtMs() ?? null,
     });
     this.#membershipLoop = loop.add(this.#membership, { kind: 'timer' }, (effect) =>
       this.#carryOutMembership(effect),

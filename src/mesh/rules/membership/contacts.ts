@@ -1,7 +1,7 @@
 import type { NodeId } from '../../../util/index.ts';
 import type { Load } from '../../../protocol/mesh/facts.ts';
 import type { MemberMessageOf } from '../../../protocol/mesh/membership.ts';
-import { MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
+import { HEARTBEAT_MS, MEMBER_SILENCE_MS } from '../../../protocol/timings.ts';
 
 /**
  * What a peer sent over its own link. Kept after the link closes, so that its last load stays
@@ -80,6 +80,19 @@ export class Contacts {
     if (contact === undefined || contact.link === null) return false;
     contact.heardMs = nowMs;
     return true;
+  }
+
+  /**
+   * On a slow link a heartbeat may wait behind a long message. So once it is overdue, any byte
+   * counts in its place.
+   */
+  noteBytes(lastByteAtMs: (peer: NodeId) => number | null, nowMs: number): void {
+    for (const [peer, contact] of this.#contacts) {
+      const dueAtMs = contact.heardMs + HEARTBEAT_MS;
+      if (contact.link === null || nowMs <= dueAtMs) continue;
+      const byteAtMs = lastByteAtMs(peer);
+      if (byteAtMs !== null && byteAtMs > dueAtMs) contact.heardMs = byteAtMs;
+    }
   }
 
   /** Stores the load of a heartbeat, unless a later heartbeat arrived first. */

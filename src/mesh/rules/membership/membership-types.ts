@@ -20,6 +20,8 @@ export interface MembershipOptions {
   readonly sign: (text: string) => string;
   /** Checks such a signature against the key of `id`. */
   readonly isSignedBy: (id: NodeId, text: string, sig: string) => boolean;
+  /** When the last byte came over the link to a peer; null without a link. */
+  readonly heardAtMs?: (peer: NodeId) => number | null;
 }
 
 export type MembershipInput =

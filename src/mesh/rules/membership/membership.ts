@@ -113,6 +113,9 @@ export class Membership {
     const lateMs = this.#timerDueMs === null ? 0 : this.#nowMs - this.#timerDueMs;
     if (lateMs > FREEZE_LATE_MS) this.#afterFreeze();
 
+    const { heardAtMs } = this.#options;
+    if (heardAtMs !== undefined) this.#contacts.noteBytes(heardAtMs, this.#nowMs);
+
     const ownBefore = this.#self.announced;
     this.#handle(input);
     this.#announceIfChanged(ownBefore);

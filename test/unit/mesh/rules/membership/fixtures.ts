@@ -85,6 +85,8 @@ export class Rig {
   /** The subjects of the records whose signatures were checked. */
   readonly checked: NodeId[] = [];
   nextLink = 1;
+  /** When the last byte of any kind came over a link. */
+  lastByteAtMs: () => number | null = () => null;
 
   constructor(trusted: readonly NodeId[] = [B, C], incarnation = 1, self: NodeId = A) {
     this.core = new Membership({
@@ -92,6 +94,7 @@ export class Rig {
       mesh: MESH,
       incarnation,
       random: seededRandom(1),
+      heardAtMs: () => this.lastByteAtMs(),
       sign: () => 'c2VsZg==',
       isSignedBy: (id) => {
         this.checked.push(id);

@@ -59,6 +59,22 @@ describe('a peer that goes', () => {
     expect(rig.state(B)).toBe('dead');
   });
 
+  test('a peer whose heartbeats are held up stays alive while other bytes come from it', () => {
+    const { rig } = linkedRig();
+    rig.lastByteAtMs = () => rig.nowMs;
+    rig.pass(60_000);
+    expect(rig.state(B)).toBe('alive');
+    expect(rig.kinds('close_link')).toEqual([]);
+  });
+
+  test('bytes that came before a heartbeat was due do not delay the suspicion', () => {
+    const { rig } = linkedRig();
+    const frozenAtMs = rig.nowMs + 1900;
+    rig.lastByteAtMs = () => Math.min(rig.nowMs, frozenAtMs);
+    rig.pass(5001);
+    expect(rig.state(B)).toBe('suspect');
+  });
+
   test('the link of a peer that has died of silence is closed', () => {
     const { rig } = linkedRig();
     rig.pass(9001);
