@@ -34,7 +34,8 @@ interface DialRace extends Lanes {
  * @returns once all dials have ended: the address that answered first, or null if none did
  */
 export async function raceDials(race: DialRace): Promise<Address | null> {
-  const [firstOver, detoursOver] = [new AbortController(), new AbortController()];
+  const firstOver = new AbortController();
+  const detoursOver = new AbortController();
   let winner: Address | null = null;
 
   const dialAt = async (address: Address, signal: AbortSignal): Promise<void> => {

@@ -17,7 +17,9 @@ const reinstall = sharedRun(async () => {
   const mesh = await TestMesh.start(Object.keys(hosts), { hosts });
   onTestFinished(() => mesh.stop());
 
-  const [desk, old, fresh] = [mesh.node('desk'), mesh.node('tower'), mesh.node('fresh')];
+  const desk = mesh.node('desk');
+  const old = mesh.node('tower');
+  const fresh = mesh.node('fresh');
   const type = async (name: keyof typeof hosts, ...words: string[]): Promise<string> => {
     const env = { MESHWORK_HOME: mesh.node(name).home };
     return (await lan.exec(hosts[name], [process.execPath, CLI, ...words], { env })).stdout;
