@@ -272,7 +272,7 @@ describe('what is learned', () => {
     return { firstRed, nodesWhileRed, firstGreen, secondGreen, redAgain: await made.run() };
   });
 
-  it('a check that fails here too, with other output, stays here until it has passed', async () => {
+  it('a check that fails here too stays here until it has passed', async () => {
     const { firstRed, nodesWhileRed, firstGreen, secondGreen } = await redThenGreenThenRed();
     expect(firstRed).toMatchObject({
       return_code: 2,
@@ -320,91 +320,13 @@ describe('what is learned', () => {
   });
 });
 
-describe('a check that fails alike on both machines', () => {
-  /** These lines push the one that names the node out of the compared end. */
-  const FAILS = "{ fs.writeSync(1, 'a wrong sum\\n'.repeat(20)); fail(); }";
-
-  it('each failure of a check that fails alike says why it counts', async () => {
-    const { call } = project(FAILS);
-    expect([await call('make check'), await call('make check')]).toMatchObject([
-      { attempts: 2, notices: [expect.stringContaining('and in the same way here')] },
-      {
-        attempts: 1,
-        notices: [expect.stringMatching(/^it failed on tower, .*proved real.* auto_route=false/)],
-      },
-    ]);
-  });
-
-  it('the trust from an alike failure ends with a pass here on the same files', async () => {
-    const made = project(`if (node === 'tower' || !fs.existsSync('fixed')) ${FAILS}`);
-    await made.call('make check');
-    writeTree(made.cwd, { fixed: '' });
-    expect(await made.call('make check')).toMatchObject({ return_code: 2, attempts: 1 });
-    await desk.must(['run', '--local', '--', 'make check'], made.options);
-    expect(await made.call('make check')).toMatchObject({ return_code: 0 });
-  });
-
-  it('an alike failure that has ended early, and blames no file, keeps its check here', async () => {
-    const made = project(`console.error('error: could not compile'); ${FAILS}`);
-    await made.call('make check');
-    await made.call('make check');
-    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
-  });
-
-  it('a package script of one step earns the trust from an alike failure', async () => {
-    const made = project(FAILS, { 'package.json': '{"scripts": {"test": "node check.cjs"}}' });
-    await made.call('npm test');
-    await made.call('npm test');
-    expect(made.ran()).toEqual(['tower', 'desk', 'tower']);
-  });
-
-  it('after an alike failure, one that names an unsent secret gets its second try', async () => {
-    const needsKey = "if (!process.env.API_TOKEN) { console.log('no API_TOKEN'); fail(); }";
-    const { cwd } = project(`if (!fs.existsSync('fixed')) ${FAILS} ${needsKey}`);
-    const check = () =>
-      desk.run(['run', '--', 'make check'], { cwd, env: { ...env, API_TOKEN: 'x' } });
-    await check();
-    writeTree(cwd, { fixed: '' });
-    expect((await check()).code).toBe(0);
-  });
-
-  it('an alike failure earns no trust while a secret file is skipped', async () => {
-    const program = `if (!fs.existsSync('fixed') || !fs.existsSync('.env')) ${FAILS}`;
-    const made = project(program, { '.gitignore': '.env\n', '.env': 'API_TOKEN=x\n' });
-    await desk.must(['secrets', 'skip', '.env'], made.options);
-    await made.call('make check');
-    writeTree(made.cwd, { fixed: '' });
-    expect(await made.call('make check')).toMatchObject({ return_code: 0 });
-  });
-
-  it('the trust from an alike failure ends with a changed lockfile', async () => {
-    const made = project(FAILS, { 'Cargo.lock': 'one' });
-    await made.call('make check');
-    writeTree(made.cwd, { 'Cargo.lock': 'two' });
-    await made.call('make check');
-    expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'desk']);
-  });
-
-  it.each([
-    { what: 'a build', line: 'make build', program: FAILS, files: BUILDS },
-    {
-      what: 'a check whose later steps may not have run',
-      line: 'make check',
-      program: FAILS,
-      files: { Makefile: 'check:\n\t@node check.cjs\n\t@node --test\n' },
-    },
-    { what: 'a check behind a short tail', line: 'make check 2>&1 | tail -3', program: FAILS },
-    {
-      what: 'a check with a sign of lack',
-      line: 'make check',
-      program: `console.log('Connection refused'); ${FAILS}`,
-    },
-  ])('$what stays here although it has failed alike', async ({ line, program, files }) => {
-    const made = project(program, files);
-    await made.call(line);
-    await made.call(line);
-    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
-  });
+it('a check that fails with the same output on both machines stays here', async () => {
+  // These lines push the one that names the node far from the end.
+  const made = project("fs.writeSync(1, 'a wrong sum\\n'.repeat(20)); fail();");
+  await made.call('make check');
+  writeTree(made.cwd, { edited: '' });
+  await made.call('make check');
+  expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
 });
 
 describe('a part of a line that a node has passed', () => {

@@ -154,8 +154,6 @@ export interface WorkspaceTerms {
    * @param hasNeededBuild the node's own build serves the command, so it needs none from here
    */
   readonly whyAvoided: (node: NodeId, hasNeededBuild?: boolean) => WhyAvoided | null;
-  /** Whether the node is not sent a secret file, or a build that the command's tests may start. */
-  readonly withholdsFiles?: (node: NodeId) => boolean;
   /** Whether build folders can't pass between this machine and the node. */
   readonly keepsOwnBuild?: (node: NodeId) => boolean;
   /**

@@ -71,25 +71,6 @@ export const onlyChecks = (line: Line): boolean =>
 export const isRunToBuild = (line: Line): boolean =>
   line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
 
-/**
- * Whether a command runs several checks or builds, so that one's failure may keep others from running.
- * @param calls those of the command, with all that its makefiles and scripts run
- */
-export function hasSeveralSteps(
-  calls: readonly {
-    readonly invocation: Invocation;
-    readonly caller?: { readonly invocation: Invocation } | undefined;
-  }[],
-  lists: ClassLists,
-): boolean {
-  const callers = new Set(calls.map(({ caller }) => caller?.invocation));
-  const invocations = calls
-    .map(({ invocation }) => invocation)
-    .filter((one) => !callers.has(one) && !one.onlyRunsOthers);
-  const steps = workingCommandsOf({ invocations }, lists).filter((one) => one.class === 'heavy');
-  return steps.length > 1;
-}
-
 const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
 const USES_FRONT_END = /\.env|dotenv|direnv|env-cmd|np[mx]|\b(?:yarn|bun|vite)\b/;
 

@@ -17,7 +17,6 @@ import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import type { PathInOutput } from './tree-path-notice.ts';
-import type { WatchedTry } from './watched-try.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
 export interface ConnectedAttempt {
@@ -71,12 +70,7 @@ interface FirstTry {
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
   /** Null unless a failure without signs of lack is to count. */
-  readonly trust: {
-    readonly reason: TrustReason;
-    readonly signsOfLack: SignsOfLack;
-    /** If set, the failure has to blame such a file, too. */
-    readonly isKnownFile?: ((name: string) => boolean) | undefined;
-  } | null;
+  readonly trust: { readonly reason: TrustReason; readonly signsOfLack: SignsOfLack } | null;
 }
 
 /** A client has cancelled the job, or this node ends it of its own accord. */
@@ -144,12 +138,8 @@ export interface ActiveJob {
   prepared: PreparedJob | null;
   /** Null unless the present attempt is a first try. */
   firstTry: FirstTry | null;
-  /** The first try and then the second, if they are to be compared. The last is the present attempt. */
-  watchedTries?: readonly WatchedTry[];
   /** Its first try would have counted but for a missing module, which may not be written yet. */
   mayAwaitOwnModule?: boolean;
-  /** The node of its first try was trusted, but only with failures of certain files. */
-  hadTrustForFiles?: boolean;
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */

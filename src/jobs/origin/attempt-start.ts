@@ -31,7 +31,6 @@ import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
 import { beginPortAdvice } from './port-advice.ts';
-import { watchTry } from './compared-tries.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
 import {
   lostVariablePhrases,
@@ -97,7 +96,6 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
 
   journalStart(shared, linked);
   beginFirstTry(shared, active, place.node);
-  watchTry(shared, active, place, otherPath?.there);
   const connected = connectAttempt(shared, linked, 'start');
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
@@ -159,14 +157,13 @@ function nodeNotices(
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
   if (active.streams === null) return;
 
-  active.streams.onOutput = (bytes, stream) => {
+  active.streams.onOutput = (bytes) => {
     sentEnvironment?.onOutput?.(bytes);
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
     active.treePathInOutput?.read(bytes);
     for (const sign of active.signsOfCtest ?? []) sign.read(bytes);
     active.firstTry?.trust?.signsOfLack.read(Buffer.from(bytes).toString('latin1'));
-    active.watchedTries?.at(-1)?.read(bytes, stream);
   };
 }
 

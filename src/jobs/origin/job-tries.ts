@@ -1,6 +1,5 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
-import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
@@ -10,7 +9,6 @@ import type { HeldFact, ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { blameOf, MIN_FILTERED_LINES } from '../rules/tries/alike-failures.ts';
 import {
   type EndedTry,
   ENDING_BYTES_MAX,
@@ -32,7 +30,6 @@ import {
   countedFailureText,
   cutShortText,
   dialogFailureText,
-  failsAlikeText,
   failsHereTooText,
   fullDiskFailureText,
   noVerdictText,
@@ -49,7 +46,6 @@ import {
   isTakenOver,
   newScheduledStage,
 } from './active-job.ts';
-import { firstTryIfAlike, goesBeyondAlikeFailure, withheldSecretsOf } from './compared-tries.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
@@ -118,12 +114,7 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
   // Despite any trust its stdout waits, since a sign of lack in its output still brings a second try.
   const reason = reasonToTrust(shared, active, node);
-  const isAlike = reason === 'alike';
-  const linesMin = isAlike && mayFilterOutput(spec.command) ? MIN_FILTERED_LINES : 0;
-  const isKnownFile = isAlike
-    ? shared.track.filesOfAlikeFailure(tracked, node, prepared?.lockfiles)
-    : undefined;
-  const trust = reason && { reason, signsOfLack: new SignsOfLack(linesMin), isKnownFile };
+  const trust = reason && { reason, signsOfLack: new SignsOfLack() };
   const firstTry = { holdsStdout: true, timer, trust };
   active.firstTry = firstTry;
 
@@ -144,18 +135,10 @@ function reasonToTrust(
 
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
-  const isPart = track.hasPassedWholeOn(tracked, node, lockfiles);
-  const lacksFiles = prepared.placement.workspace?.withholdsFiles?.(node) === true;
-  const secrets = withheldSecretsOf(active);
-  const areHarmless = (names: readonly string[]): boolean =>
-    names.every((name) => harmlessVariables.includes(name));
-  const getsAllInputs = !lacksFiles && areHarmless(secrets);
-  const isAlike = getsAllInputs && track.hasFailedAlikeOn(tracked, node, lockfiles, secrets);
-  if (isPart || isAlike) {
+  if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
-    const newVariables = track.variablesNewToTrust(tracked, node, lockfiles, sentVariables);
-    if (!areHarmless(newVariables)) return null;
-    return isPart ? 'part' : 'alike';
+    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, sentVariables);
+    return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
 }
@@ -166,7 +149,6 @@ function reasonToTrust(
  */
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
   const trust = active.streams === null ? null : active.firstTry?.trust;
-  if (trust?.reason === 'alike' && goesBeyondAlikeFailure(active)) return null;
   return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
 }
 
@@ -407,10 +389,7 @@ function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
 export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
-  const trust = active.firstTry?.trust;
-  active.hadTrustForFiles = trust?.isKnownFile !== undefined;
-  active.mayAwaitOwnModule =
-    trust != null && trust.reason !== 'alike' && trust.signsOfLack.areOnlyOfModules;
+  active.mayAwaitOwnModule = active.firstTry?.trust?.signsOfLack.areOnlyOfModules === true;
   endFirstTry(active);
   streams?.dropAttempt();
 
@@ -505,21 +484,11 @@ export function learnFromTries(
       }
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
-    case 'fails here too': {
+    case 'fails here too':
       if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
       if (active.mayAwaitOwnModule === true) return [noVerdictText(failed)];
-      const alike = firstTryIfAlike(active, failed, outcome);
-      const blame = alike && blameOf(alike.output);
-      const onlyFiles = blame?.hasEndedEarly === true ? blame.files : undefined;
-      // Trust for no file, or for one file after another, would make each red run happen twice.
-      const hasMoved = onlyFiles !== undefined && active.hadTrustForFiles === true;
-      if (alike === null || onlyFiles?.length === 0 || hasMoved) {
-        track.noteFailureHere(tracked);
-        return [failsHereTooText(failed)];
-      }
-      track.noteAlikeFailure(tracked, failed.node, failed.lockfiles, alike.variables, onlyFiles);
-      return [failsAlikeText(failed, onlyFiles !== undefined)];
-    }
+      track.noteFailureHere(tracked);
+      return [failsHereTooText(failed)];
     case 'cut short':
       return [
         active.streams?.sendEndings() === true ? cutShortText(failed) : noVerdictText(failed),

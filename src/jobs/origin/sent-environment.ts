@@ -71,19 +71,12 @@ export interface SentEnvironment {
   /** The names of all variables that are sent. */
   readonly names: readonly string[];
   /**
-   * The names of the secret variables that are not sent. Each is also listed in lower case, since
-   * libraries such as pydantic-settings read `API_KEY` into a field `api_key`.
-   */
-  readonly secrets?: readonly string[];
-  /**
    * Notices about withheld variables. They name those that the command, its output or its project
    * mention so far.
    */
   readonly notices: (job: { readonly hasFailed: boolean }) => readonly string[];
   /** Searches a chunk of the command's output for the names of withheld variables. */
   readonly onOutput?: (bytes: Uint8Array) => void;
-  /** Whether the command or its output so far names a secret that was withheld. */
-  readonly namesSecret?: () => boolean;
   /** Searches the project's sources for those names. */
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
   /** The variables that name no path in the project, and so are the same on every node. */
@@ -227,16 +220,14 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     root: string,
     filtered: PassedOn,
-  ): Pick<SentEnvironment, 'secrets' | 'notices' | 'onOutput' | 'namesSecret' | 'searchProject'> {
+  ): Pick<SentEnvironment, 'notices' | 'onOutput' | 'searchProject'> {
     const { job, spec } = submitted;
     const { command, batch } = spec;
     // The notices of a failed command name more variables, and this one may yet fail.
     const mayFail = true;
-    const secrets = filtered.allSecrets.flatMap((name) => [name, name.toLowerCase()]);
-    const mentions = mentionsIn(command, [...withheldNames(filtered, mayFail), ...secrets]);
+    const mentions = mentionsIn(command, withheldNames(filtered, mayFail));
 
     return {
-      secrets,
       notices: ({ hasFailed }) => {
         const { notices, aboutSecrets, onFailure } = noticesOf(filtered, mentions.has);
         if (hasFailed) return [...notices, ...onFailure];
@@ -246,7 +237,6 @@ export class EnvironmentFilter {
         return notices.filter((notice) => notice === repeated || due.includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
-      namesSecret: () => secrets.some(mentions.has),
       searchProject: async (hasFailed) => {
         if (filtered.secrets.length > 0) {
           const inUse = await this.#undecidedInUse(submitted, [root]);

@@ -60,7 +60,6 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
   const isBuildWantedHere =
     (purpose === 'build' && survey.compiles && sync.returns && sync.outputs.length === 0) ||
     (scanned.wantsBuildHere && survey.builds.length > 0);
-  const mayTestBuild = scanned.programUse === 'tests' && survey.builds.length > 0;
   const ofCoverage =
     scanned.coverage === 'coverage' && facts.canRunHere
       ? `the data of coverage names sources by their paths (${RELATIVE_FILES_REMEDY})`
@@ -74,8 +73,6 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node, hasNeededBuild = false) =>
       whyAvoided(facts, node, hasNeededBuild ? undefined : neededBuild),
-    withholdsFiles: (node) =>
-      survey.withheld.length > 0 || (mayTestBuild && facts.placeDifference(node) !== null),
     keepsOwnBuild: (node) => facts.placeDifference(node) !== null,
     productsAt,
     imagesAt,

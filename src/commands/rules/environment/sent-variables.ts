@@ -73,11 +73,6 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
-  /**
-   * All variables that are not sent, and that are named like secrets or were skipped by the user.
-   * Notices use `secrets` instead, because this list includes the keys of agents.
-   */
-  readonly allSecrets: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -128,17 +123,15 @@ export function filterEnv(given: Submitter): PassedOn {
   const submitter = { ...given, variables: withoutServers(given.variables), login: loginOf(given) };
   const { named, roots } = submitter;
 
-  const toJudge = variablesToJudge(submitter);
-  const beforeLimits = toJudge.map((variable) => verdictOn(variable, submitter));
+  const beforeLimits = variablesToJudge(submitter).map((variable) =>
+    verdictOn(variable, submitter),
+  );
   const verdicts = withinLimits(beforeLimits, ENV_NAMES_MAX - Object.keys(named).length);
 
   const withFate = (fate: Verdict['fate']) => verdicts.filter((verdict) => verdict.fate === fate);
   const sentAs = (fate: SentAs): Variables =>
     Object.fromEntries(withFate(fate).map(({ name, value }) => [name, value]));
   const withheldAs = (fate: WithheldAs): string[] => withFate(fate).map(({ name }) => name);
-  const sent = new Set(SENT_AS.flatMap(withFate).map(({ name }) => name));
-  const isWithheldSecret = ({ name, value, decision }: Variable): boolean =>
-    !sent.has(name) && (decision === 'skip' || looksSecret(name, value));
   return {
     roots,
     everywhere: { ...named, ...sentAs('everywhere') },
@@ -147,7 +140,6 @@ export function filterEnv(given: Submitter): PassedOn {
     path: Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter),
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
-    allSecrets: toJudge.filter(isWithheldSecret).map(({ name }) => name),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),

@@ -19,7 +19,6 @@ import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../.
 import {
   type CommandId,
   commandIdOf,
-  fileHashOf,
   type PartsKey,
   partsKeyOf,
   variableHashOf,
@@ -81,12 +80,6 @@ interface TrackStoreOptions extends Pick<
 type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
   Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
 
-/** The names of the variables that were sent with one run of a command, and of the withheld secrets. */
-export interface TryVariables {
-  readonly sent: readonly string[];
-  readonly secrets: readonly string[];
-}
-
 export class TrackStore {
   readonly #options: TrackStoreOptions;
   readonly #path: string;
@@ -118,11 +111,6 @@ export class TrackStore {
     return this.#options.config.jobs.second_try !== false;
   }
 
-  /** If not, a node is trusted only with the very lines that it has passed. */
-  get trustsBeyondPasses(): boolean {
-    return this.#options.config.jobs.second_try !== 'exact';
-  }
-
   /** Undefined if there are none, or if the user has chosen another rule than the default. */
   get confirmingTries(): ConfirmingTries | undefined {
     const isDefault = this.#options.config.jobs.second_try === true && !this.#isIfLacking();
@@ -142,48 +130,19 @@ export class TrackStore {
 
   /** Whether the node has passed a line of which this one is a part. */
   hasPassedWholeOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
-    if (!this.trustsBeyondPasses) return false;
+    if (this.#options.config.jobs.second_try === 'exact') return false;
     return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
-  /**
-   * Whether this command line has failed on the node, and then in the same way on this machine.
-   * @param secrets the secret variables that are withheld now. The answer is false if one of them
-   * was set after that failure, since it may be the fix.
-   */
-  hasFailedAlikeOn(
-    spec: CommandInFolder,
-    node: NodeId,
-    lockfiles = '',
-    secrets: readonly string[] = [],
-  ): boolean {
-    const failure = this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles);
-    if (failure === undefined || !this.trustsBeyondPasses) return false;
-    return secrets.every((name) => failure.secrets?.includes(variableHashOf(name)));
-  }
-
-  /** A test for the files of which that failure says anything; undefined if it holds for all. */
-  filesOfAlikeFailure(
-    spec: CommandInFolder,
-    node: NodeId,
-    lockfiles = '',
-  ): ((name: string) => boolean) | undefined {
-    const hashes = this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles)?.only_files;
-    return hashes && ((name) => hashes.includes(fileHashOf(name)));
-  }
-
-  /** Those of the variables that none of these runs was sent: all, for the passes of 1.6.0. */
-  variablesNewToTrust(
+  /** Those of the variables that none of these passes was sent: all, for the passes of 1.6.0. */
+  variablesNewToWholes(
     spec: CommandInFolder,
     node: NodeId,
     lockfiles: string,
     names: readonly string[],
   ): string[] {
     const ids = this.#partsKeys(spec, spec.tests?.wholes);
-    const sent = new Set([
-      ...ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)),
-      ...(this.#record.alikeFailureOn(this.idOf(spec), node, lockfiles)?.variables ?? []),
-    ]);
+    const sent = new Set(ids.flatMap((id) => this.#record.variablesOfPass(id, node, lockfiles)));
     return names.filter((name) => !sent.has(variableHashOf(name)));
   }
 
@@ -344,22 +303,6 @@ export class TrackStore {
 
   noteFailureHere(spec: CommandInFolder): void {
     this.#record.noteFailureHere(this.idOf(spec));
-    this.#write();
-  }
-
-  /** @param onlyFiles the files that the failure blames, if it has kept tests from running */
-  noteAlikeFailure(
-    spec: CommandInFolder,
-    node: NodeId,
-    lockfiles: string,
-    { sent, secrets }: TryVariables,
-    onlyFiles?: readonly string[],
-  ): void {
-    this.#record.noteAlikeFailure(this.idOf(spec), node, lockfiles, {
-      variables: sent.map(variableHashOf),
-      secrets: secrets.map(variableHashOf),
-      only_files: onlyFiles?.map(fileHashOf),
-    });
     this.#write();
   }
 

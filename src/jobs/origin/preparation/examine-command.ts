@@ -73,10 +73,8 @@ export interface PreparationContext
     | 'leftOutNodes'
     | 'nodesUnfitForFirstTry'
     | 'nodesUnfitForGroup'
-    | 'hasPassedOn'
     | 'hasPassedWholeOn'
-    | 'hasFailedAlikeOn'
-    | 'variablesNewToTrust'
+    | 'variablesNewToWholes'
   >;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;

@@ -13,7 +13,7 @@ import type { Classification } from '../../../commands/rules/classify.ts';
 import { isSlotless } from '../../../commands/rules/lasting-jobs.ts';
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { hasSeveralSteps, isRunToBuild } from '../../../commands/rules/purpose.ts';
+import { isRunToBuild } from '../../../commands/rules/purpose.ts';
 import {
   effectsOf,
   firstReason,
@@ -62,11 +62,10 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
-  readonly hasSeveralSteps?: boolean;
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
-  /** The newly sent variables and withheld secrets that no source names. They cost a node no trust. */
+  /** For a part of a line: variables that the line's pass was not sent, but that no source names. */
   readonly harmlessVariables?: readonly string[];
   readonly states?: ExaminedCommand['states'];
   readonly workForm?: ExaminedCommand['workForm'];
@@ -129,10 +128,7 @@ export async function prepareJob(
     ...sentContext,
     ...(command.mayRunTwice && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
-    ...(command.classified.purpose === 'check' && {
-      isRunToCheck: true,
-      hasSeveralSteps: hasSeveralSteps(command.caller.calls, command.projectLists),
-    }),
+    ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(harmlessVariables.length > 0 && { harmlessVariables }),
     ...(command.states.length > 0 && { states: command.states }),
@@ -235,25 +231,19 @@ async function leftOutNodes(
   return new Map([...onTrial, ...failedWrongly]);
 }
 
-/**
- * Searches the sources only if a trusted node is sent a new variable, or lacks a secret for a check
- * that has failed alike there.
- */
+/** Mostly a part is sent the same variables as its suite was, and nothing has to be searched. */
 async function harmlessVariablesOf(
   { command, project: { roots, lockfiles }, reasonsToStay }: Findings,
   { track, origin, environments }: PreparationContext,
 ): Promise<string[]> {
   const mayLeave = command.routing.isFreeToChoose && firstReason(reasonsToStay) === null;
-  if (!mayLeave || command.checks === undefined || roots === null) return [];
+  if (!mayLeave || command.checks?.tests === undefined || roots === null) return [];
 
   const part = trackedSpecOf(command.spec, command.checks);
   const names = origin.candidates().flatMap(({ id }) => {
-    const hasFailedAlike =
-      track.hasFailedAlikeOn(part, id, lockfiles) && !track.hasPassedOn(part, id, lockfiles);
-    if (!hasFailedAlike && !track.hasPassedWholeOn(part, id, lockfiles)) return [];
-    const { names: sent = [], secrets = [] } = environments.forNode(id, command) ?? {};
-    const newVariables = track.variablesNewToTrust(part, id, lockfiles, sent);
-    return hasFailedAlike ? [...newVariables, ...secrets] : newVariables;
+    if (!track.hasPassedWholeOn(part, id, lockfiles)) return [];
+    const sent = environments.forNode(id, command)?.names ?? [];
+    return track.variablesNewToWholes(part, id, lockfiles, sent);
   });
   return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
 }

@@ -61,8 +61,6 @@ export function partsKeyOf(place: ProjectLocation, words: readonly string[]): Pa
 /** Stands for the name of a variable beside a pass. */
 export const variableHashOf = (name: string): string => fingerprint(`variable ${name}`);
 
-export const fileHashOf = (name: string): string => fingerprint(`file ${name}`);
-
 const OUTPUT_FILTER = / ?(?:2>&1|\|&? ?(?:tail|head|grep|tee)\b).*?(?= ?(?:&&|\|\||;|$))/g;
 /** After these words comes the name of some tests, or of a package. */
 const SELECTS = /^(?:-[kpt]|-run|--(?:filter|grep|package|tests|testNamePattern))$/;

@@ -1,9 +1,8 @@
 // Decides whether a job that has ended on another node runs here again, and what the two runs show.
 //
 // A failure elsewhere counts only if that node has passed the command before, or a line of which it
-// is a part (see `signs-of-lack.ts`), or has failed it just as this machine (`alike-failures.ts`).
-// Until then, the origin answers a failure by running the job here, and only that result counts.
-// It does the same for a failure on a disk that is nearly full,
+// is a part (see `signs-of-lack.ts`). Until then, the origin answers a failure by running the job
+// here, and only that result counts. It does the same for a failure on a disk that is nearly full,
 // for a build on any node that passes, but whose products don't become the ones here, and for
 // a command that left unasked, and whose changes are held. With `jobs.second_try = "if_lacking"`,
 // every check is treated like a part.

@@ -51,12 +51,6 @@ export class SignsOfLack {
   #hasSignOfModule = false;
   #hasSummaryOfModule = false;
   #hasNamedModule = false;
-  #linesWanted: number;
-
-  /** @param linesMin an output with fewer lines may have lost its signs to a filter */
-  constructor(linesMin = 0) {
-    this.#linesWanted = linesMin;
-  }
 
   /** @param chunk the next piece of the attempt's output */
   read(chunk: string): void {
@@ -67,7 +61,6 @@ export class SignsOfLack {
     this.#hasSignOfModule ||= SIGNS_OF_MODULES.some((sign) => sign.test(text));
     this.#hasSummaryOfModule ||= SUMMARY_OF_MISSING_MODULE.test(text);
     this.#hasNamedModule ||= NAMED_MODULE.test(text);
-    if (this.#linesWanted > 0) this.#linesWanted -= chunk.split('\n').length - 1;
   }
 
   get areOnlyOfModules(): boolean {
@@ -77,7 +70,7 @@ export class SignsOfLack {
 
   /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */
   isPlainFailure(outcome: Outcome): boolean {
-    const mayHaveSigns = this.#hasOtherSign || this.areOnlyOfModules || this.#linesWanted > 0;
+    const mayHaveSigns = this.#hasOtherSign || this.areOnlyOfModules;
     if (outcome.kind !== 'exited' || mayHaveSigns) return false;
     return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
   }

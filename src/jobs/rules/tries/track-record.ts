@@ -1,6 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
-// or just as this machine, whether it fails here, and whether it is marked to stay here. A command is
-// known by a key, which may also stand for a unit of a suite, or for all parts of a line.
+// whether it fails here, and whether it is marked to stay here. A command is known by a key, which
+// may also stand for a unit of a suite, or for all parts of a line.
 import { z } from 'zod';
 import { append, RecentMap } from '../../../util/index.ts';
 
@@ -8,7 +8,6 @@ import { append, RecentMap } from '../../../util/index.ts';
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
-const ALIKE_FAILURES_MAX = 1024;
 const MARKS_MAX = 1024;
 const PASSES_PER_KEY_MAX = 32;
 /** Work trees may have different lockfiles, so a node's passes are kept for several. */
@@ -26,20 +25,6 @@ function passOf(node: string, lockfiles: string): string {
   const hash = lockfiles.slice(0, HASH_CHARS);
   return hash === '' || hash === NO_LOCKFILES ? node : `${node} ${hash}`;
 }
-
-/** It holds only hashes of names. */
-const alikeFailureSchema = z.object({
-  /** The variables that were sent to the node with the failed try. */
-  variables: z.array(z.string()),
-  /** The secret variables that were not sent to the node with the failed try. */
-  secrets: z.array(z.string()).optional(),
-  /** Set if the failure kept tests from running. It then says nothing of tests in other files. */
-  only_files: z.array(z.string()).optional(),
-});
-export type AlikeFailure = z.infer<typeof alikeFailureSchema>;
-
-const alikeIdOf = (key: string, node: string, lockfiles: string): string =>
-  `${key} ${passOf(node, lockfiles)}`;
 
 /** What a wrong failure on a node may be due to, as far as the origin can see it. */
 const circumstancesSchema = z.object({
@@ -67,8 +52,6 @@ export const trackSnapshotSchema = z.object({
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
   /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
-  /** By `alikeIdOf`. Releases up to 1.7.0 drop this list. */
-  alike_failures: z.array(z.tuple([z.string(), alikeFailureSchema])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -86,8 +69,6 @@ export class TrackRecord {
   readonly #passed = new RecentMap<string, readonly Pass[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
-  /** By `alikeIdOf`, the failures of nodes that this machine has then repeated. */
-  readonly #failedAlike = new RecentMap<string, AlikeFailure>(ALIKE_FAILURES_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
@@ -98,7 +79,6 @@ export class TrackRecord {
     failing,
     marks = [],
     sent = [],
-    alike_failures: failedAlike = [],
   }: TrackSnapshot = NO_TRACK) {
     const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
     for (const [key, ids] of passed) {
@@ -106,7 +86,6 @@ export class TrackRecord {
       this.#passed.set(key, passes);
     }
     for (const key of failing) this.#failing.set(key, true);
-    for (const [id, failure] of failedAlike) this.#failedAlike.set(id, failure);
     for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
@@ -122,10 +101,6 @@ export class TrackRecord {
   /** The hashes that `notePassThere` was last given. */
   variablesOfPass(key: string, node: string, lockfiles: string): string[] {
     return this.#passOn(key, node, lockfiles)?.sent.split(' ') ?? [];
-  }
-
-  alikeFailureOn(key: string, node: string, lockfiles: string): AlikeFailure | undefined {
-    return this.#failedAlike.get(alikeIdOf(key, node, lockfiles));
   }
 
   /** Makes the key's passes the last to be pushed out. */
@@ -192,7 +167,6 @@ export class TrackRecord {
 
   /** The command has failed on the node, and then passed here. All trust in that node ends. */
   noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
-    this.#failedAlike.delete(alikeIdOf(key, node, lockfiles));
     this.voidPass(key, node, lockfiles);
     this.#leaveOut({ key, node, tools, lockfiles });
   }
@@ -210,11 +184,6 @@ export class TrackRecord {
   /** The command has failed on another node, and then here too. */
   noteFailureHere(key: string): void {
     this.#failing.set(key, true);
-  }
-
-  /** The command has failed on the node, and then here in the same way. That is no pass. */
-  noteAlikeFailure(key: string, node: string, lockfiles: string, failure: AlikeFailure): void {
-    this.#failedAlike.set(alikeIdOf(key, node, lockfiles), failure);
   }
 
   mark(key: string, why: string): void {
@@ -245,7 +214,6 @@ export class TrackRecord {
       failing: [...this.#failing.keys()],
       marks: [...this.#marks],
       sent: [...passesBySent],
-      ...(this.#failedAlike.size > 0 && { alike_failures: [...this.#failedAlike] }),
     };
   }
 

@@ -52,24 +52,15 @@ export const wrongFailureText = (failed: FailedTry): string =>
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes${keptText(failed)}`;
 
-export function failsAlikeText(failed: FailedTry, isOnlyOfFiles: boolean): string {
-  const later = isOnlyOfFiles ? 'Later failures of the same files' : 'Later failures';
-  return `${failureText(failed)} and in the same way here, so the failure is real. ${later} on ${failed.name} are not rechecked here${keptText(failed)}`;
-}
-
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
   part: 'where the whole suite has passed before',
-  alike: 'where an earlier failure proved real',
   setting: 'and second_try is "if_lacking"',
 };
 export type TrustReason = keyof typeof WHY_TRUSTED;
 
-export function countedFailureText(name: string, reason: TrustReason): string {
-  // A remedy outside of the project, such as a download into the home, does not reach that node.
-  const when = reason === 'alike' ? 'If you fixed something outside the project' : 'To run it here';
-  return `it failed on ${name}, ${WHY_TRUSTED[reason]}, so it was not rechecked here. ${when}, use --local`;
-}
+export const countedFailureText = (name: string, reason: TrustReason): string =>
+  `it failed on ${name}, ${WHY_TRUSTED[reason]}, so it was not rechecked here. To run it here, use --local`;
 
 export const countedFailureTexts = (name: string): string[] =>
   (Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason));

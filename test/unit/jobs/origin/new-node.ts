@@ -23,9 +23,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
   },
   track: {
     hasPassedWholeOn: () => false,
-    hasPassedOn: () => false,
-    hasFailedAlikeOn: () => false,
-    variablesNewToTrust: () => [],
+    variablesNewToWholes: () => [],
     statesElsewhere: () => [],
     whyHere: () => null,
     leftOutNodes: async () => new Map(),

@@ -1,6 +1,6 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { describe, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { lineChecksOf } from '../../../../src/commands/rules/line-checks.ts';
 import { TrackStore } from '../../../../src/jobs/origin/history/track-store.ts';
 import { commandIdOf } from '../../../../src/jobs/rules/history/command-key.ts';
@@ -149,7 +149,7 @@ function afterSuiteWasSent(...runs: string[][]): string {
 
 it("the next daemon knows which variables a node's last pass of the suite was not sent", () => {
   const store = storeIn(afterSuiteWasSent([], ['EDITOR']));
-  expect(store.variablesNewToTrust(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
+  expect(store.variablesNewToWholes(PART, TOWER, '', ['EDITOR', 'RUN_E2E'])).toEqual(['RUN_E2E']);
 });
 
 it('the track record holds no name of a variable', () => {
@@ -313,57 +313,29 @@ it('the node with the newest build is still known after a restart', () => {
   expect(storeIn(jobs).statesElsewhere('/')).toEqual([expect.objectContaining({ key: 'dev' })]);
 });
 
-describe('a line that has failed alike on a node and here', () => {
-  function withAlikeFailure(secondTry: Setting = true, jobs = folder()): TrackStore {
-    const store = storeIn(jobs, secondTry);
-    store.noteAlikeFailure(SUITE, TOWER, 'lockfiles', { sent: ['EDITOR'], secrets: ['GH_TOKEN'] });
-    return store;
-  }
+/** The record of 1.8.0 after a pass of `CHECK`, and a failure of `SUITE` that was the same here. */
+function storeAfter180(): TrackStore {
+  const jobs = folder();
+  const idOf = (spec: Parameters<TrackStore['idOf']>[0]): string => storeIn(jobs).idOf(spec);
+  const record = {
+    passed: [[idOf(CHECK), [TOWER]]],
+    left_out: [],
+    failing: [],
+    marks: [],
+    sent: [],
+    alike_failures: [[`${idOf(SUITE)} ${TOWER}`, { variables: [], secrets: [] }]],
+  };
+  writeFileSync(join(jobs, 'track-record.json'), JSON.stringify(record));
+  return storeIn(jobs);
+}
 
-  it('is trusted to that node, also by the next daemon', () => {
-    const jobs = folder();
-    withAlikeFailure(true, jobs);
-    expect(storeIn(jobs).hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(true);
-  });
+it('a record of 1.8.0 with an alike failure keeps its passes', () => {
+  expect(storeAfter180().hasPassedOn(CHECK, TOWER)).toBe(true);
+});
 
-  it('does not stay here', () => {
-    expect(withAlikeFailure().whyHere(SUITE)).toBeNull();
-  });
-
-  it.each([
-    { what: 'another node', line: SUITE, node: ATTIC, lockfiles: 'lockfiles' },
-    { what: 'other lockfiles', line: SUITE, node: TOWER, lockfiles: 'other' },
-    { what: 'a part of it', line: PART, node: TOWER, lockfiles: 'lockfiles' },
-  ])('earns no trust for $what', ({ line, node, lockfiles }) => {
-    const store = withAlikeFailure();
-    expect(store.hasFailedAlikeOn(line, node, lockfiles)).toBe(false);
-    expect(store.hasPassedWholeOn(line, node, lockfiles)).toBe(false);
-  });
-
-  it.each([
-    { secrets: ['GH_TOKEN'], isTrusted: true },
-    { secrets: ['GH_TOKEN', 'STRIPE_API_KEY'], isTrusted: false },
-  ])('is trusted only without a further withheld secret, as in %j', ({ secrets, isTrusted }) => {
-    expect(withAlikeFailure().hasFailedAlikeOn(SUITE, TOWER, 'lockfiles', secrets)).toBe(isTrusted);
-  });
-
-  it('has not passed, so it joins no group', () => {
-    expect(withAlikeFailure().nodesUnfitForGroup([SUITE], 'lockfiles')).toBeNull();
-  });
-
-  it('earns no trust with second_try = "exact"', () => {
-    expect(withAlikeFailure('exact').hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(false);
-  });
-
-  it('loses its trust by a wrong failure there', () => {
-    const store = withAlikeFailure();
-    store.noteWrongFailure(SUITE, TOWER, 'lockfiles');
-    expect(store.hasFailedAlikeOn(SUITE, TOWER, 'lockfiles')).toBe(false);
-  });
-
-  it('tells the variables that it was not sent', () => {
-    const names = ['EDITOR', 'RUN_E2E'];
-    const news = withAlikeFailure().variablesNewToTrust(SUITE, TOWER, 'lockfiles', names);
-    expect(news).toEqual(['RUN_E2E']);
-  });
+it('an alike failure of 1.8.0 earns its node no trust', () => {
+  const store = storeAfter180();
+  expect(store.hasPassedOn(SUITE, TOWER)).toBe(false);
+  expect(store.hasPassedWholeOn(SUITE, TOWER)).toBe(false);
+  expect(store.trustsWithoutPass(SUITE, TOWER)).toBe(false);
 });

@@ -117,12 +117,3 @@ it("a failure does not count if only pytest's shortened summary tells of a missi
 it('such a summary is no sign if the output names the module, and that is one of a package', () => {
   expect(isPlainFailure(["E   No module named 'shop.cart'\n", CUT_SUMMARY])).toBe(true);
 });
-
-it.each([
-  { lines: 7, counts: false },
-  { lines: 8, counts: true },
-])('that a failure with $lines of 8 required lines counts is $counts', ({ lines, counts }) => {
-  const signs = new SignsOfLack(8);
-  for (let line = 0; line < lines; line++) signs.read('1 failed\n');
-  expect(signs.isPlainFailure({ kind: 'exited', code: 1 })).toBe(counts);
-});
