@@ -70,7 +70,7 @@ export class Installs {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;
   readonly #secrets: Pick<SecretDecisions, 'variablesOf'>;
   readonly #pastComparisons = new RecentMap<string, Map<NodeId, PastComparison>>(PROJECTS_MAX);
-  /** By `#failureKey`, so that two shells with different variables do not try in turns. */
+  /** By `#failureKeys`, so that two shells with different variables do not try in turns. */
   readonly #failures = new RecentMap<string, { text: string; untilMs: number }>(FAILURES_MAX);
 
   constructor(
@@ -103,8 +103,8 @@ export class Installs {
     }));
 
     const changeStamp = changeStampOf(installs);
-    // The key is made now, since the user may decide on a secret while the install runs.
-    const failureKey = await this.#failureKey(job, node, changeStamp);
+    // The keys are made now, since the user may decide on a secret while the install runs.
+    const keys = await this.#failureKeys(job, node, changeStamp);
     const beganMs = nowMs();
     const noteAnswer = (answer: Answer): void => {
       const comparison = {
@@ -123,8 +123,9 @@ export class Installs {
       noteDifference: (difference: string) => noteAnswer({ kind: 'differed', difference }),
       noteFailure: (text: string) => {
         noteAnswer({ kind: 'failed' });
-        const holdsMs = nowMs() - beganMs < QUICK_FAILURE_MS ? QUICK_RECHECK_MS : RECHECK_MS;
-        this.#failures.set(failureKey, { text, untilMs: nowMs() + holdsMs });
+        if (nowMs() - beganMs < QUICK_FAILURE_MS)
+          this.#failures.set(keys.quick, { text, untilMs: nowMs() + QUICK_RECHECK_MS });
+        else this.#failures.set(keys.slow, { text, untilMs: nowMs() + RECHECK_MS });
       },
       noteAccepted: () => noteAnswer({ kind: 'accepted' }),
     };
@@ -155,21 +156,31 @@ export class Installs {
       if (answer.kind === 'differed') {
         if (stampNow === changeStamp) found.set(node, answer.difference);
       } else {
-        const failure = this.#failures.get(await this.#failureKey(job, node, stampNow));
-        if (failure !== undefined && nowMs() <= failure.untilMs) found.set(node, failure.text);
+        for (const key of Object.values(await this.#failureKeys(job, node, stampNow))) {
+          const failure = this.#failures.get(key);
+          if (failure !== undefined && nowMs() <= failure.untilMs) found.set(node, failure.text);
+        }
       }
     }
     return found;
   }
 
-  /** A hash of what the job gives to an install on that node. With another, it may succeed. */
-  async #failureKey(job: JobProject, node: NodeId, changeStamp: string): Promise<string> {
+  /**
+   * Hashes of what the job gives to an install on that node. With something else, it may succeed.
+   * Variables differ between commands for many other reasons, so they are worth only a quick try.
+   */
+  async #failureKeys(
+    job: JobProject,
+    node: NodeId,
+    changeStamp: string,
+  ): Promise<{ quick: string; slow: string }> {
     const { project, installPlan, sync, scan } = job;
     const steps = stepsBeforeCommand(job, installPlan.ok ? installPlan.value : []);
     const variables = job.sentVariables?.();
     const secrets = [scan.secrets, scan.typedInclude, this.#secrets.variablesOf(project.root)];
     const files = [changeStamp, await scriptsOfInstall(project.root, steps)];
-    return fingerprintOf([project.key, node, files, steps, sync.clean, variables, secrets]);
+    const slow = fingerprintOf([project.key, node, files, steps, sync.clean, secrets]);
+    return { quick: fingerprintOf([slow, variables]), slow };
   }
 
   #read(

@@ -821,6 +821,22 @@ describe('failed installs', () => {
     },
   );
 
+  test.each([
+    { what: 'other variables', change: (rig: Rig) => setVariable(rig, 'other'), why: FAILURE },
+    {
+      what: 'a decision on a variable',
+      change: ({ secrets, root }: Rig) => secrets.decide(root, [variableKey('NPM_TOKEN')], 'send'),
+      why: undefined,
+    },
+  ])('after a slow failure and $what, the node is avoided for: $why', async ({ change, why }) => {
+    const rig = npmProject();
+    const { noteFailure } = await install(rig);
+    vi.advanceTimersByTime(21_000);
+    noteFailure(FAILURE);
+    await change(rig);
+    expect(await whyAvoided(rig)).toBe(why);
+  });
+
   test('two shells with different variables do not try a failed install in turns', async () => {
     const rig = npmProject();
     for (const value of ['first', 'second']) {
