@@ -130,7 +130,6 @@ export class ExecutorOperations {
     let tree: Tree | null;
     try {
       await this.room.makeRoomForBuilds(request.origin, request.project);
-      await this.#removeSeedAt(request);
       tree = await this.#lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
@@ -145,13 +144,6 @@ export class ExecutorOperations {
     const remedy = 'it needs chmod o+x, or another MESHWORK_HOME';
     const message = `the user that jobs run as there cannot pass through ${blockingFolder}: ${remedy}`;
     return err({ code: 'refused', message });
-  }
-
-  /** A new work tree at the path of a seed would inherit all that was built there, not only `target`. */
-  async #removeSeedAt({ origin, project }: OpenRequest): Promise<void> {
-    const tree = this.trees.find(`${origin}/${project}/${SHARED_TREE}`);
-    if (tree !== null && (await this.room.seeds.includes(tree)))
-      await this.spare.removeIfProved(tree);
   }
 
   /**
@@ -474,21 +466,11 @@ export class ExecutorOperations {
     }
   }
 
-  /** A seed stays, and takes the place of the repository's earlier one. */
-  async #removeAbandoned(tree: Tree): Promise<void> {
-    await this.#judgeAbandoned(tree);
-    if (!(await this.room.seeds.includes(tree))) return;
-    for (const rival of this.room.seeds.rivalsOf(tree))
-      if (rival !== tree && rival.record.kept === undefined) await this.#judgeAbandoned(rival);
-  }
-
   /** This waits in the tree's queue, since the last calls of a round may still be under way. */
-  #judgeAbandoned(tree: Tree): Promise<void> {
+  #removeAbandoned(tree: Tree): Promise<void> {
     return this.queue.run(tree.id, async () => {
-      if (tree.removal === null || this.trees.find(tree.id) !== tree) return;
-      // The proof of a seed only finds the only copies that `workspaces` names.
-      if (await this.room.seeds.includes(tree)) await this.spare.prove(tree);
-      else await this.spare.removeIfProved(tree);
+      const isDue = tree.removal !== null && this.trees.find(tree.id) === tree;
+      if (isDue) await this.spare.removeIfProved(tree);
     });
   }
 

@@ -1,14 +1,12 @@
 // Notes the secrets that were sent into a tree. If a command there runs `meshwork run` itself, they
-// may travel on. A tree that holds one is not kept as a seed.
+// may travel on.
 import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
-import { bytesOfText, holdsPath, textOfBytes } from '../../util/index.ts';
+import { holdsPath, textOfBytes } from '../../util/index.ts';
 import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { lstatOrNull } from '../files/byte-files.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import { ProjectFolders } from './project-folders.ts';
-import { ScanRequestFile } from './scan-request-file.ts';
 import type { Tree } from './tree.ts';
 import { TreeRegistry } from './tree-registry.ts';
 
@@ -22,19 +20,6 @@ export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
 
   const all = [...new Set([...notedBytePaths(tree), ...secrets])];
   tree.writeNote(NOTE, all.slice(-SECRETS_MAX).join('\0'));
-}
-
-/**
- * The origin's last rules name the secrets that it sends, whatever they are called. The note also has
- * those of earlier rounds. Without the rules, nothing can be ruled out.
- */
-export function mayHoldSentSecret(tree: Tree): boolean {
-  const request = new ScanRequestFile(tree.meta).last;
-  if (request === null) return true;
-
-  const root = bytesOfText(tree.root);
-  const paths = [...request.rules.sent, ...notedBytePaths(tree)];
-  return paths.some((path) => lstatOrNull(`${root}/${path}`) !== null);
 }
 
 /**

@@ -4,7 +4,6 @@ import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
-import { Seeds } from './seeds.ts';
 import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -25,7 +24,6 @@ const UNCOUNTED_BYTES_MAX = 64 * MIB;
  * trees: those that are unused and hold nothing unique.
  */
 export class TreeQuota {
-  readonly seeds: Seeds;
   readonly #trees: TreeRegistry;
   readonly #spare: SpareTrees;
   readonly #quotaBytes: number;
@@ -35,7 +33,6 @@ export class TreeQuota {
   constructor(trees: TreeRegistry, spare: SpareTrees, quotaBytes: number) {
     this.#trees = trees;
     this.#spare = spare;
-    this.seeds = new Seeds(trees);
     this.#quotaBytes = quotaBytes;
   }
 
@@ -89,13 +86,13 @@ export class TreeQuota {
   }
 
   /**
-   * Removes spare trees that were not used for `keepDays`, and those of work trees that are gone
-   * except seeds. Then it removes more until each origin fits into its quota.
+   * Removes spare trees that were not used for `keepDays`, and those of work trees that are gone.
+   * Then it removes more until each origin fits into its quota.
    */
   async sweep(keepDays: number): Promise<void> {
     for (const tree of this.#trees.all()) {
       const isOld = Date.now() - tree.record.usedMs > keepDays * DAY_MS;
-      const isDue = isOld || (tree.removal !== null && !(await this.seeds.includes(tree)));
+      const isDue = isOld || tree.removal !== null;
       if (isDue && (await this.#spare.removeIfSpare(tree))) continue;
       // Measuring updates the recorded size, by which `#shrink` decides below.
       if (tree.leases.size === 0) await this.bytesOf(tree);
@@ -136,7 +133,7 @@ export class TreeQuota {
     if (bytesLeft() < 0) for (const tree of this.#trees.all([origin])) await this.bytesOf(tree);
     if (bytesLeft() >= 0) return bytesLeft();
 
-    for (const tree of await this.#inOrderOfRemoval(origin)) {
+    for (const tree of this.#inOrderOfRemoval(origin)) {
       if (bytesLeft() >= 0 || tree === exempt) continue;
       if (isStillFull()) await this.#spare.removeForRoom(tree);
       else await this.#spare.removeIfSpare(tree);
@@ -144,14 +141,12 @@ export class TreeQuota {
     return bytesLeft();
   }
 
-  /** Seeds, then the trees of removed, of missing and of live work trees, each the oldest first. */
-  async #inOrderOfRemoval(origin: NodeId): Promise<Set<Tree>> {
+  /** The trees of removed, of missing and of live work trees, each the oldest first. */
+  #inOrderOfRemoval(origin: NodeId): Set<Tree> {
     const oldestFirst = this.#trees.all([origin]).sort((a, b) => a.record.usedMs - b.record.usedMs);
     const removed = oldestFirst.filter(({ removal }) => removal?.isCertain === true);
     const missing = oldestFirst.filter(({ removal }) => removal?.isCertain === false);
-    const seeds: Tree[] = [];
-    for (const tree of removed) if (await this.seeds.includes(tree)) seeds.push(tree);
-    return new Set([...seeds, ...removed, ...missing, ...oldestFirst]);
+    return new Set([...removed, ...missing, ...oldestFirst]);
   }
 }
 

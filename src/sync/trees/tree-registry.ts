@@ -118,26 +118,23 @@ export class TreeRegistry {
     );
   }
 
-  /** Lists the shared trees of all work trees of the same repository, the last used first. */
-  ofRepository({ origin, project }: Tree): Tree[] {
+  /**
+   * Lists the shared trees of other work trees of the same repository, the last used first. A tree
+   * that only waits for its missing work tree is left out, since its build may refer to that path.
+   */
+  siblings({ origin, project }: Tree): Tree[] {
     const repository = this.recordOf(origin, project)?.repository;
     if (repository === undefined) return [];
 
-    return this.projects(origin)
-      .filter((other) => this.recordOf(origin, other)?.repository === repository)
-      .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
-      .toSorted((a, b) => b.record.usedMs - a.record.usedMs);
-  }
-
-  /**
-   * Lists the last used of those that belong to other work trees. A tree that only waits for its
-   * missing work tree is left out, since its build has not passed the checks of a seed.
-   */
-  siblings(tree: Tree): Tree[] {
-    const others = this.ofRepository(tree).filter(({ project }) => project !== tree.project);
     const isKeptForItsOwner = ({ removal, record }: Tree): boolean =>
       removal?.isCertain === false && record.kept !== undefined;
-    return others.filter((other) => !isKeptForItsOwner(other)).slice(0, SIBLINGS_MAX);
+    const others = this.projects(origin).filter((other) => other !== project);
+    return others
+      .filter((other) => this.recordOf(origin, other)?.repository === repository)
+      .flatMap((other) => this.find(`${origin}/${other}/${SHARED_TREE}`) ?? [])
+      .filter((other) => !isKeptForItsOwner(other))
+      .toSorted((a, b) => b.record.usedMs - a.record.usedMs)
+      .slice(0, SIBLINGS_MAX);
   }
 
   /**

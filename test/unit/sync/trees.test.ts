@@ -208,6 +208,7 @@ describe('a tree whose changes no round has fetched', () => {
 describe('trees with a large build', () => {
   const KEEP_DAYS = 7;
   const BUILD_BYTES = 100 * KIB;
+  const REPOSITORY = 'a'.repeat(32);
   const RULES = {
     parts: [{ folder: '', kind: 'git' as const }],
     git: true,
@@ -225,28 +226,27 @@ describe('trees with a large build', () => {
   }
 
   /** Each tree is used later than the one before. Its only copies are in its `target`. */
-  async function built({
-    bytes = BUILD_BYTES,
-    repository = 'a',
-    at = '.',
-    lock = 'Cargo.lock',
-    sent = [] as string[],
-  } = {}): Promise<Built> {
+  async function built(bytes = BUILD_BYTES): Promise<Built> {
     const key = String(jobs).padStart(32, 'f');
-    const opened = await open('shared', key, repository.repeat(32));
+    const opened = await open('shared', key, REPOSITORY);
     new ScanRequestFile(`${dirname(opened.tree)}.slot`).save({
-      rules: { ...RULES, sent },
+      rules: RULES,
       outputs: [],
       prepared: [],
     });
-    writeTree(join(opened.tree, at), { 'target/CACHEDIR.TAG': '', 'target/baseline': '' });
-    truncateSync(join(opened.tree, at, 'target/baseline'), bytes);
-    // A link to a path of this machine is no only copy.
-    symlinkSync('/dev/null', join(opened.tree, at, lock));
+    writeTree(opened.tree, { 'target/CACHEDIR.TAG': '', 'target/baseline': '' });
+    truncateSync(join(opened.tree, 'target/baseline'), bytes);
     await executor.close(opened.id);
     const closedMs = Date.now();
     await until('the clock has moved on', () => Date.now() > closedMs);
     return { ...opened, key };
+  }
+
+  async function builtByCargo(): Promise<Built> {
+    const made = await built();
+    // A link to a path of this machine is no only copy.
+    symlinkSync('/dev/null', join(made.tree, 'Cargo.lock'));
+    return made;
   }
 
   async function report(removal: typeof REMOVED, ...trees: readonly Built[]): Promise<void> {
@@ -258,7 +258,7 @@ describe('trees with a large build', () => {
     Object.entries(trees).flatMap(([name, { tree }]) => (existsSync(tree) ? [name] : []));
 
   it('the build of a missing work tree outlives keep_days and workspaces rm', async () => {
-    const missing = await built({ lock: 'other' });
+    const missing = await built();
     await report(MISSING, missing);
     await sweepAsIfAllHadExpired();
     await executor.remove(null);
@@ -272,10 +272,10 @@ describe('trees with a large build', () => {
     'the build of a missing work tree goes $when if the disk has no room for its like',
     async ({ act }) => {
       restart(Number.MAX_SAFE_INTEGER);
-      const small = await built({ lock: 'other' });
+      const small = await built();
       const { bavail, bsize } = statfsSync(small.tree);
       // These files are sparse.
-      const huge = { lock: 'other', bytes: bavail * bsize + 16 * GIB };
+      const huge = bavail * bsize + 16 * GIB;
       const trees = { small, missing: await built(huge), live: await built(huge) };
       await report(MISSING, small, trees.missing);
       await act();
@@ -284,14 +284,14 @@ describe('trees with a large build', () => {
   );
 
   it('the build of a missing work tree goes once git has dropped that', async () => {
-    const pruned = await built({ lock: 'other' });
+    const pruned = await built();
     await report(MISSING, pruned);
     await report(REMOVED, pruned);
     expect(staying({ pruned })).toEqual([]);
   });
 
   it('a removal that 1.7.0 has noted costs the build only if room is needed', async () => {
-    const noted = await built({ lock: 'other' });
+    const noted = await built();
     const file = `${dirname(noted.tree)}.slot/slot.json`;
     const record = JSON.parse(readFileSync(file, 'utf8')) as { usedMs: number };
     const removal = { budget: BUDGET, usedMs: record.usedMs };
@@ -305,14 +305,14 @@ describe('trees with a large build', () => {
   });
 
   it('a missing work tree is not noted where 1.7.0 would take it for a removed one', async () => {
-    const missing = await built({ lock: 'other' });
+    const missing = await built();
     await report(MISSING, missing);
     const record = readFileSync(`${dirname(missing.tree)}.slot/slot.json`, 'utf8');
     expect(JSON.parse(record)).not.toHaveProperty('removal');
   });
 
   it('a full quota does not take the tree of a missing work tree that has other only copies', async () => {
-    const missing = await built({ lock: 'other' });
+    const missing = await built();
     writeTree(missing.tree, { result: '42' });
     await report(MISSING, missing);
     restart(0);
@@ -321,18 +321,13 @@ describe('trees with a large build', () => {
   });
 
   it.each([
-    { roomFor: 3, left: ['missing', 'removed', 'seed'] },
     { roomFor: 2, left: ['missing', 'removed'] },
     { roomFor: 1, left: ['missing'] },
     { roomFor: 0, left: [] },
   ])('a quota with room for $roomFor builds leaves $left', async ({ roomFor, left }) => {
-    const trees = {
-      missing: await built({ lock: 'other' }),
-      removed: await built(),
-      seed: await built(),
-    };
+    const trees = { missing: await built(), removed: await built() };
     await report(MISSING, trees.missing);
-    await executor.noteGone(origin, [trees.removed.key, trees.seed.key], REMOVED);
+    await executor.noteGone(origin, [trees.removed.key], REMOVED);
     await executor.list();
     restart((roomFor + 0.5) * BUILD_BYTES);
     const { id } = await open('shared');
@@ -345,158 +340,46 @@ describe('trees with a large build', () => {
     expect(staying(trees)).toEqual(left);
   });
 
-  it('of the removed work trees of each repository, the newest with a Cargo target of at most 2 GiB stays', async () => {
-    const trees = {
-      ofOtherRepository: await built({ repository: 'b', at: 'src-tauri' }),
-      older: await built(),
-      seed: await built(),
-      tooLarge: await built({ bytes: 2 * GIB + 1 }),
-      notCargos: await built({ lock: 'other' }),
-    };
-    await report(REMOVED, ...Object.values(trees));
-    expect(staying(trees)).toEqual(['ofOtherRepository', 'seed']);
+  it("the tree of a removed work tree goes with Cargo's target", async () => {
+    const removed = await builtByCargo();
+    await report(REMOVED, removed);
+    expect(staying({ removed })).toEqual([]);
   });
 
-  /** A link to a path of this machine is no only copy, so it does not keep the tree by itself. */
-  const putCopy = ({ tree }: Built, path: string): void =>
-    symlinkSync('/dev/null', join(tree, path));
-
-  it.each(['.env', 'any-name'])(
-    'a tree that holds the sent secret %s goes, and leaves the earlier seed in place',
-    async (path) => {
-      const trees = { earlier: await built(), withSecret: await built({ sent: [path] }) };
-      putCopy(trees.withSecret, path);
-      await report(REMOVED, trees.earlier, trees.withSecret);
-      expect(staying(trees)).toEqual(['earlier']);
-    },
-  );
-
-  it('a tree that holds a sent secret which its last rules do not name is no seed', async () => {
-    const withSecret = await built();
-    putCopy(withSecret, '.env');
-    for (const tree of new TreeRegistry(folder, null).all()) noteSentSecrets(tree, ['.env']);
-    await report(REMOVED, withSecret);
-    expect(staying({ withSecret })).toEqual([]);
-  });
-
-  it('a tree whose last rules are lost does not take the place of a seed', async () => {
-    const trees = { earlier: await built(), unknown: await built() };
-    rmSync(`${dirname(trees.unknown.tree)}.slot/scan-request.json`);
-    await report(REMOVED, trees.earlier, trees.unknown);
-    expect(staying(trees)).toContain('earlier');
-  });
-
-  it.each([{ sent: [] }, { sent: ['.env'] }])(
-    'a tree with only a .env.example is a seed if $sent may be sent',
-    async ({ sent }) => {
-      const seed = await built({ sent });
-      putCopy(seed, '.env.example');
-      await report(REMOVED, seed);
-      expect(staying({ seed })).toEqual(['seed']);
-    },
-  );
-
-  /** The script may have run in an earlier tree, of whose `target` this one has a copy. */
-  const OUT_DIR = '/trees/earlier/target/debug/build/tool-1/out';
-
-  it.each([
-    { file: 'output', text: `cargo:rustc-env=INSTALL_DIR=${OUT_DIR}`, stays: 'earlier' },
-    { file: 'output', text: `a\ncargo::rustc-env=TOOL=${OUT_DIR}/bin\n`, stays: 'earlier' },
-    { file: 'out/a/paths.rs', text: `const DIR: &str = "${OUT_DIR}";`, stays: 'earlier' },
-    { file: 'out/bindings.rs', text: 'pub fn tool();', stays: 'later' },
-    { file: 'out/CMakeCache.txt', text: `CMAKE_CACHEFILE_DIR=${OUT_DIR}`, stays: 'earlier' },
-    // Some releases of proc-macro2 and anyhow leave this behind when they try out the compiler.
-    { file: 'out/probe.d', text: `${OUT_DIR}/probe.d: build/probe.rs`, stays: 'later' },
-    {
-      file: 'output',
-      text: `cargo:rustc-env=A=1\ncargo:rustc-link-search=native=${OUT_DIR}`,
-      stays: 'later',
-    },
-  ])('the $stays tree is the seed if the later has $text in $file', async (script) => {
-    const trees = { earlier: await built(), later: await built() };
-    writeTree(join(trees.later.tree, 'target/debug/build/tool-1'), {
-      'root-output': OUT_DIR,
-      [script.file]: script.text,
-    });
-    await report(REMOVED, trees.earlier, trees.later);
-    expect(staying(trees)).toEqual([script.stays]);
-  });
-
-  it('a tree in which a failed build script has left its OUT_DIR is no seed', async () => {
-    const failed = await built();
-    writeTree(failed.tree, { 'target/debug/build/tool-1/out/config.status': OUT_DIR });
-    await report(REMOVED, failed);
-    expect(staying({ failed })).toEqual([]);
-  });
-
-  it('a tree in which a build script has made a link into its OUT_DIR is no seed', async () => {
-    const linked = await built();
-    const out = join(linked.tree, 'target/debug/build/tool-1/out');
-    writeTree(out, { 'tool.1': '' });
-    symlinkSync(`${OUT_DIR}/tool.1`, join(out, 'tool'));
-    await report(REMOVED, linked);
-    expect(staying({ linked })).toEqual([]);
-  });
-
-  it.each([
-    { input: 'src/data.rs', left: [] },
-    { input: `/my\\ disk${OUT_DIR}/private.rs`, left: ['tree'] },
-  ])('a crate that took its OUT_DIR and read $input leaves $left', async ({ input, left }) => {
-    const tree = await built();
-    const depInfo = `tool.d: ${input}\n\n${input}:\n\n# env-dep:OUT_DIR=/my disk${OUT_DIR}\n`;
-    writeTree(tree.tree, { 'target/debug/deps/tool-2.d': depInfo });
-    await report(REMOVED, tree);
-    expect(staying({ tree })).toEqual(left);
-  });
-
-  it('a new work tree at the path of a seed does not inherit its builds', async () => {
-    const seed = await built();
-    writeTree(seed.tree, { 'build/CMakeCache.txt': 'a'.repeat(BUILD_BYTES) });
-    await report(REMOVED, seed);
-    const { tree } = await open('shared', seed.key);
-    expect(readdirSync(tree)).toEqual([]);
-  });
-
-  it('a new work tree at the path of a seed does not cost it an only copy', async () => {
-    const seed = await built();
-    writeTree(seed.tree, { result: '42' });
-    await report(REMOVED, seed);
-    const { tree } = await open('shared', seed.key);
-    expect(readdirSync(tree)).toContain('result');
-  });
-
-  it('the next work tree gets the build of a seed, but not one that is kept for its owner', async () => {
-    const seed = await built();
-    const missing = await built({ lock: 'other' });
-    await report(REMOVED, seed);
-    await report(MISSING, missing);
-    const { id } = await open('shared', 'e'.repeat(32), 'a'.repeat(32));
-    expect(await executor.siblings(id)).toMatchObject([{ tree: seed.tree }]);
+  it('the next work tree does not get a build that is kept for its missing owner', async () => {
+    await report(MISSING, await built());
+    const { id } = await open('shared', 'e'.repeat(32), REPOSITORY);
+    expect(await executor.siblings(id)).toEqual([]);
   });
 
   it('the work tree that follows a missing one at once gets its build', async () => {
-    const missing = await built({ lock: 'other' });
+    const missing = await built();
     await executor.noteGone(origin, [missing.key], MISSING);
-    const { id } = await open('shared', 'e'.repeat(32), 'a'.repeat(32));
+    const { id } = await open('shared', 'e'.repeat(32), REPOSITORY);
     expect(await executor.siblings(id)).toMatchObject([{ tree: missing.tree }]);
   });
 
-  it('a seed outlives a restart and a sweep', async () => {
-    const seed = await built();
-    await report(REMOVED, seed);
+  /** Leaves the record with which 1.8.0 kept the tree of a removed work tree for the next one. */
+  function storeAsSeed({ tree }: Built): void {
+    const file = `${dirname(tree)}.slot/slot.json`;
+    const record = JSON.parse(readFileSync(file, 'utf8')) as { usedMs: number };
+    writeFileSync(file, JSON.stringify({ ...record, gone: { ...REMOVED, usedMs: record.usedMs } }));
     restart();
+  }
+
+  it('a seed that 1.8.0 has kept goes with the first cleanup', async () => {
+    const seed = await builtByCargo();
+    storeAsSeed(seed);
     await executor.sweep(KEEP_DAYS);
-    expect(staying({ seed })).toEqual(['seed']);
+    expect(staying({ seed })).toEqual([]);
   });
 
-  it.each([
-    { what: 'keep_days', end: sweepAsIfAllHadExpired },
-    { what: 'workspaces rm', end: () => executor.remove(null) },
-  ])('a seed goes with $what', async ({ end }) => {
-    const seed = await built();
-    await report(REMOVED, seed);
-    await end();
-    expect(staying({ seed })).toEqual([]);
+  it('a seed that 1.8.0 has kept stays for an only copy', async () => {
+    const seed = await builtByCargo();
+    writeTree(seed.tree, { result: '42' });
+    storeAsSeed(seed);
+    await executor.sweep(KEEP_DAYS);
+    expect(readdirSync(seed.tree)).toContain('result');
   });
 });
 
