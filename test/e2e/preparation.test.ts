@@ -12,7 +12,6 @@ import {
   type StatusJson,
 } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { treeAt } from '../fixtures/tree-places.ts';
 import { until } from '../fixtures/until.ts';
 
 /**
@@ -249,23 +248,13 @@ describe.skipIf(isLacking('Rust', rust === '' ? 'install the package cargo' : nu
       expect(second.stdout).not.toContain('Compiling word');
     });
 
-    it('a new work tree of a Rust project builds on the target of the last one that was removed', async () => {
-      const root = rustProject('tasks');
-      const first = addWorkTree(root, 'first');
-      const witness = addWorkTree(root, 'witness');
-      await build(first);
-      await onPeer(witness, 'true');
-      for (const done of [first, witness]) git(root, 'worktree', 'remove', '--force', done);
-      // Each start reports the removed work trees.
-      await onPeer(root, 'true');
-      await until(
-        'the tree without a target is gone',
-        () => treeAt(mesh.node('peer'), witness) === null,
-      );
-
-      const { stdout } = await build(addWorkTree(root, 'next'));
-      expect(stdout).toMatch(/Compiling app.*1 next/s);
-      expect(stdout).not.toContain('Compiling word');
+    it("a new work tree of a Rust project does not get another one's programs", async () => {
+      const root = rustProject('programs');
+      const cargo = `PATH='${rust}/bin':$PATH cargo build --offline`;
+      await onPeer(root, `${cargo} --release`);
+      const next = await onPeer(addWorkTree(root, 'next'), `${cargo} && ls target/release`);
+      expect(next.stdout.split('\n')).toContain('deps');
+      expect(next.stdout.split('\n')).not.toContain('app');
     });
   },
 );

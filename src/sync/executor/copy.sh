@@ -26,6 +26,26 @@ empty() {
 same() {
   cmp -s -- "$1" "$2" || { [ ! -e "$1" ] && [ ! -e "$2" ]; }
 }
+# Lists the files in the folders of Cargo's profiles in $1, also those for other platforms, and in their examples.
+profile_files() {
+  find "$1" -maxdepth 3 -name .cargo-lock | while IFS= read -r lock; do
+    for folder in "${lock%/*}" "${lock%/*}/examples"; do
+      [ ! -d "$folder" ] || find "$folder" -maxdepth 1 -type f
+    done
+  done
+}
+# Removes the programs and libraries that Cargo has made of another work tree's sources, since a test would pass on them.
+# Cargo links them again. Other files stay: a dependency's build script may have put them there, and will not run again.
+remove_products() {
+  profile_files "$1" | while IFS= read -r file; do
+    case ${file##*/} in
+      *.d) continue ;;
+      *.*) [ -f "${file%.*}.d" ] || continue ;;
+      *) [ -f "$file.d" ] || [ -x "$file" ] || continue ;;
+    esac
+    rm -f -- "$file" || return
+  done
+}
 # Replaces the build folder $1 by the first of the further ones that Cargo has marked (bford.info/cachedir), and that has
 # at most 2 GiB: to copy more may take longer than to build.
 copy_build() {
@@ -33,7 +53,7 @@ copy_build() {
   rm -rf -- "$to"
   for from do
     [ -e "$from/CACHEDIR.TAG" ] && [ "$(du -sk "$from" | cut -f1)" -le $((2 * 1024 * 1024)) ] || continue
-    copy "$from" "$to" && find "$to" -exec touch -h -t 197001020000 {} + && return
+    copy "$from" "$to" && remove_products "$to" && find "$to" -exec touch -h -t 197001020000 {} + && return
     rm -rf -- "$to"
   done
   return 1
