@@ -389,6 +389,7 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
     heardAtMs: (id) => link(id)?.heardAtMs() ?? null,
     rerunObstacle: (job) => later().originJobs.rerunObstacle(job),
     endsWithClient: (job) => later().originJobs.endsWithClient(job),
+    isGoingDownForGood: () => later().originJobs.isGoingDownForGood,
     longWaitMs: (job) => later().originJobs.longWaitMs(job),
     mayRunHereIfSilent: (...asked) => later().originJobs.mayRunHereIfSilent(...asked),
     gotNetworkAtMs: () => mesh().gotNetworkAtMs,

@@ -221,6 +221,7 @@ export const LATER_FIELDS: LaterFields = {
       'answer.records.away.silent_ms',
       'answer.records.away.runs_here',
       'answer.records.awaits_node',
+      'answer.records.subfolder',
     ],
   },
 };

@@ -1,5 +1,5 @@
 /** What becomes of the changes of jobs whose link is cut for longer than their origin waits. */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
@@ -45,12 +45,29 @@ async function begin(root: string, file: string, flags = '') {
   return { job, root, line, end, wait };
 }
 
+type Begun = Awaited<ReturnType<typeof begin>>;
+
+/** Runs the job's line here, where it ends at once. */
+async function runHere({ root, line }: Begun, folder = '.'): Promise<void> {
+  const words = `mkdir -p ${folder}; cd ${folder}; touch stop; meshwork run --local -- '${line}'; rm stop`;
+  await peer.type('desk', root, words);
+}
+
+const beginProduct = (): Promise<Begun> =>
+  begin(peer.project({ '.gitignore': 'out\n' }), 'out/made', "--out 'out/**'");
+
 async function throughGap({ restarts }: { readonly restarts: boolean }) {
   const rootOfTwo = peer.project({});
   const rootOfTwoUnwanted = peer.project({});
+  const ofSweep = await begin(peer.project({}), 'made');
+  await runHere(ofSweep);
   const jobs = {
+    ofSweep,
+    inOtherFolder: await begin(peer.project({}), 'made'),
+    productAfter: await beginProduct(),
+    productDuring: await beginProduct(),
     after: await begin(peer.project({}), 'out/made', "--out 'out/**'"),
-    during: await begin(peer.project({ '.gitignore': 'out\n' }), 'out/made', "--out 'out/**'"),
+    during: await beginProduct(),
     first: await begin(rootOfTwo, 'first'),
     second: await begin(rootOfTwo, 'second'),
     edited: await begin(peer.project({ made: 'old\n' }), 'made'),
@@ -59,7 +76,7 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     firstCancelled: await begin(rootOfTwoUnwanted, 'first'),
     secondCancelled: await begin(rootOfTwoUnwanted, 'second'),
   };
-  const { after, ...endingInGap } = jobs;
+  const { after, productAfter, ...endingInGap } = jobs;
   const all = Object.values(jobs);
   const holdsForAll = async (isSo: (record?: JobRecord) => boolean): Promise<boolean> =>
     (await Promise.all(all.map(({ job }) => recordOf(job)))).every(isSo);
@@ -73,8 +90,13 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
   await until('all are given up', () => holdsForAll((record) => record?.reason === 'unknown'));
 
   writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
-  const again = `touch stop; meshwork run --local -- '${jobs.repeated.line}'; rm stop`;
-  await peer.type('desk', jobs.repeated.root, again);
+  const products = [productAfter, jobs.productDuring];
+  await Promise.all([jobs.repeated, ...products].map((one) => runHere(one)));
+  await runHere(jobs.inOtherFolder, 'other');
+  for (const { root } of products) {
+    mkdirSync(join(root, 'out'));
+    writeFileSync(join(root, 'out/made'), 'here\n');
+  }
   if (restarts) {
     await peer.node('desk').crash();
     await peer.node('desk').up();
@@ -86,6 +108,7 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     Object.entries(jobs).map(async ([name, { wait }]) => [name, await wait()] as const),
   );
   await after.end();
+  await productAfter.end();
   type Waited = Awaited<ReturnType<typeof after.wait>>;
   return { jobs, ...(Object.fromEntries(await waiting) as Record<keyof typeof jobs, Waited>) };
 }
@@ -130,6 +153,28 @@ describe.each([
 
     await peer.type('desk', jobs.repeated.root, `meshwork apply ${jobs.repeated.job}`);
     expect(await jobs.repeated.wait()).toMatchObject({ code: 0, text: 'there\n' });
+  });
+
+  it.each([
+    { name: 'productAfter', what: 'ends after' },
+    { name: 'productDuring', what: 'ends during' },
+  ] as const)(
+    `the products of a job that was started again, and $what ${gap}, are held on the shelf`,
+    async ({ name }) => {
+      const { jobs, [name]: waited } = await results();
+      expect(waited).toMatchObject({ code: 125, text: 'here\n' });
+      expect(waited.stderr).toContain('is held, since the same command was started again');
+
+      const onShelf = await peer.type('desk', jobs[name].root, `meshwork diff ${jobs[name].job}`);
+      expect(onShelf.stdout).toContain('+there');
+    },
+  );
+
+  it.each([
+    { name: 'ofSweep', where: 'before' },
+    { name: 'inOtherFolder', where: 'in another folder during' },
+  ] as const)(`the same line, run $where ${gap}, holds no changes`, async ({ name }) => {
+    expect((await results())[name]).toMatchObject({ code: 0, text: 'there\n' });
   });
 
   it(`the changes of a job that was cancelled during ${gap} are held`, async () => {

@@ -21,7 +21,15 @@ export const asReported = (record: JobRecord): JobRecord => ({ ...record, untold
 
 export interface LateEndsOptions {
   readonly projects: {
-    readonly returns: Pick<JobEnds, 'expectEnd' | 'resultOfHolding' | 'finished'>;
+    readonly returns: Pick<
+      JobEnds,
+      | 'noteContactLost'
+      | 'contactLostMs'
+      | 'noteRepeated'
+      | 'expectEnd'
+      | 'resultOfHolding'
+      | 'finished'
+    >;
   };
 }
 
@@ -33,10 +41,11 @@ interface LateEnd {
 export class LateEnds {
   readonly #shared: SharedState;
   readonly #returns: LateEndsOptions['projects']['returns'];
-  /** The jobs whose changes are to come home, with the linked nodes that were asked for the ends. */
+  /** The jobs whose changes are to come home or be held, with the linked nodes that were asked for the ends. */
   readonly #expected = new Map<JobId, NodeId>();
   /** The ends that wait for a round, by the names of their attempts. */
   readonly #returning = new Map<string, LateEnd>();
+  readonly #daemonStartMs = Date.now();
 
   constructor(shared: SharedState, { projects }: LateEndsOptions) {
     this.#shared = shared;
@@ -73,13 +82,16 @@ export class LateEnds {
   /** The attempt's node is back, and is being asked what became of the attempt. */
   onAsked(key: AttemptKey, node: NodeId): void {
     const record = this.#recordIfWanted(key);
-    if (record === null || this.#wasStartedAgain(record)) return;
+    if (record === null) return;
 
     this.#expected.set(key.job, node);
-    this.#returns.expectEnd(key);
+    if (this.#wasStartedAgain(record)) this.#returns.noteRepeated(key);
+    else this.#returns.expectEnd(key);
   }
 
-  onLinkDown(node: NodeId): void {
+  /** @param heardMs when the node was last heard, by the wall clock */
+  onLinkDown(node: NodeId, heardMs: number): void {
+    this.#returns.noteContactLost(node, heardMs);
     for (const [job, askedNode] of this.#expected) if (askedNode === node) this.stopExpecting(job);
   }
 
@@ -124,6 +136,7 @@ export class LateEnds {
       return (record) => withChanges(withLateOutcome(record, end), returned);
     }
 
+    if (wasStartedAgain) this.#returns.noteRepeated(ended);
     const notice = returns.holdLateChanges(ended);
     const holding: Holding = { notice, returned: await this.#returns.resultOfHolding(ended) };
     return (record) =>
@@ -157,18 +170,30 @@ export class LateEnds {
     return isWanted && record !== undefined && awaitsOutcome(record, key) ? record : null;
   }
 
-  /** Whoever has taken a job for lost and repeated it, does not expect its files any more. */
-  #wasStartedAgain({ command, project, submitted_ms: submittedMs }: JobRecord): boolean {
+  /**
+   * Whoever has taken a job for lost and repeated it, does not expect its files any more. The same
+   * words from before the gap are no repeat, but other jobs of a sweep.
+   */
+  #wasStartedAgain(record: JobRecord): boolean {
     const { jobs, store } = this.#shared;
+    const { command, project, subfolder } = record;
+    const sinceMs = Math.max(record.submitted_ms, this.#contactLostMs(record));
     const active = [...jobs.values()].map((job) => recordOfActive(this.#shared, job));
     return [...active, ...store.finished.values()].some(
       (other) =>
         other.command === command &&
         other.project === project &&
-        other.submitted_ms > submittedMs &&
+        other.subfolder === subfolder &&
+        other.submitted_ms > sinceMs &&
         other.attempts > 0 &&
         other.reason !== 'refused',
     );
+  }
+
+  /** If no link was seen to break, the contact has ended with an earlier daemon. */
+  #contactLostMs(record: JobRecord): number {
+    const givenUpMs = record.finished_ms ?? this.#daemonStartMs;
+    return this.#returns.contactLostMs(record) ?? Math.min(givenUpMs, this.#daemonStartMs);
   }
 }
 

@@ -84,6 +84,7 @@ export class OriginService {
   readonly #restore: OriginRestore;
   readonly #compaction = setInterval(() => this.compact(), COMPACTION_MS).unref();
   #isDaemonEnding = false;
+  #isGoingDownForGood = false;
 
   constructor(options: OriginServiceOptions & LateEndsOptions) {
     const { post } = options.loop.add<OriginInput, OriginEffect>(
@@ -151,6 +152,7 @@ export class OriginService {
 
   /** Ends every job of this origin for `down`. Nobody cancelled them, so their result is `lost`. */
   cancelAll(jobs = this.openJobs): void {
+    this.#isGoingDownForGood = true;
     this.followed.stop();
     for (const job of jobs) endJob(this.#shared, this.#restore, job, { kind: 'shutdown' });
   }
@@ -447,6 +449,11 @@ export class OriginService {
     return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
   }
 
+  /** True from `down` or `down --drain` on. A restart leaves the jobs to the next daemon. */
+  get isGoingDownForGood(): boolean {
+    return this.#isGoingDownForGood;
+  }
+
   endsWithClient(job: JobId): boolean {
     const active = this.#jobs.get(job);
     return active !== undefined && !runsInBackground(active.spec);
@@ -562,9 +569,9 @@ export class OriginService {
     this.followed.linkUp(node);
   }
 
-  linkDown(node: NodeId): void {
+  linkDown(node: NodeId, heardAtMs = nowMs()): void {
     this.post({ kind: 'link_down', node });
-    this.#shared.lateEnds.onLinkDown(node);
+    this.#shared.lateEnds.onLinkDown(node, Date.now() - (nowMs() - heardAtMs));
 
     // The changes of jobs that the node has ended on going down are not waited for: it won't be
     // back soon, and the changes of an interrupted job are held anyway.

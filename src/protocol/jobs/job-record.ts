@@ -195,6 +195,8 @@ export const jobRecordSchema = z.object({
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
   /** The work tree, or the directory, in which it was submitted. */
   project: z.string().max(PATH_CHARS_MAX).optional(),
+  /** The directory in which it was submitted, unless that is `project` itself. */
+  subfolder: z.string().max(PATH_CHARS_MAX).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
   /** The queued job waits for a node that is drained or away, which `detail` names. */

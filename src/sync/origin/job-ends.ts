@@ -5,6 +5,7 @@ import {
   cliCommand,
   type JobId,
   MeshError,
+  namesOf,
   type NodeId,
   textOfBytes,
 } from '../../util/index.ts';
@@ -234,6 +235,25 @@ export class JobEnds {
     return job === null ? null : { changes: job.changes, notices: [], missing: null };
   }
 
+  /** Notes the time, by the wall clock, for all attempts that run on the node. */
+  noteContactLost(node: NodeId, contactLostMs: number): void {
+    for (const job of this.#jobs.all)
+      if (job.terms.node === node && job.stage === 'running')
+        this.#jobs.update(job, { contactLostMs });
+  }
+
+  contactLostMs(key: AttemptKey): number | null {
+    return this.#jobs.get(key)?.contactLostMs ?? null;
+  }
+
+  /**
+   * Has rounds hold the attempt's products, too, since they would replace those of the newer run.
+   * The changes of a live job are never held.
+   */
+  noteRepeated(key: AttemptKey): void {
+    if (this.#jobs.get(key)?.isLive === false) this.#jobs.update(key, { isRepeated: true });
+  }
+
   /**
    * Has rounds treat a lost attempt as running, until its end comes or `finished` is called.
    * Otherwise a round that is quicker than that end would hold its changes as those of a job that
@@ -281,7 +301,8 @@ export class JobEnds {
   async resultOfHolding({ outcome, ...key }: JobEnd): Promise<ReturnResult | null> {
     await this.#holdingRounds.get(attemptName(key));
     const job = this.#jobs.get(key);
-    return job !== null && hadFinalRound(job.stage) ? resultSoFar(job, outcome) : null;
+    if (job === null || !hadFinalRound(job.stage)) return null;
+    return { ...resultSoFar(job, outcome), ...outputsLeftByRepeatOf(job) };
   }
 
   /**
@@ -423,6 +444,19 @@ function lostProductsOf({
     : `${whyLeft}: run it with --local, fetch files with --out, or do without them by --no-return`;
   const missing = `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here, since ${why}`;
   return { missing, lacksProducts: true };
+}
+
+/** What is too large for a round can't be held, and `--out` does not fetch it for a repeated job. */
+function outputsLeftByRepeatOf(job: TreeJob): Partial<ReturnResult> {
+  const left = job.changes.left_there.map(({ path }) => path);
+  if (job.isRepeated !== true || job.outputs.length === 0 || left.length === 0) return {};
+
+  const why = 'the same command was started again before its end was known';
+  const { nodeName } = job.terms;
+  const remedy = `\`${cliCommand(`cp ${nodeName}:PATH TARGET`)}\` fetches it`;
+  return {
+    missing: `what it made of ${namesOf(left)} stays on ${nodeName}, since ${why}: ${remedy}`,
+  };
 }
 
 /** Says in a result where the job's changes are, after the round for them has failed. */

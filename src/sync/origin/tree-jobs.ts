@@ -37,6 +37,10 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly stage: TreeJobStage;
   /** The job only follows containers. */
   readonly isFollower?: boolean;
+  /** When its node was last heard before the latest loss of the link, by the wall clock. */
+  readonly contactLostMs?: number;
+  /** Its command was started again while it was lost, so rounds treat it as a failed try. */
+  readonly isRepeated?: boolean;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   readonly asked: readonly string[];

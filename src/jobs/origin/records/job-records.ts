@@ -176,6 +176,7 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
     signal: null,
     reason: null,
     error: null,
+    untold: undefined,
   };
 }
 
@@ -203,6 +204,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
   // A job that does the work of a meshwork command, such as `cp`, is shown as that command.
   const shownText = bounded(spec.serves ?? text, SHOWN_COMMAND_CHARS_MAX);
   const isOneWholeCommand = spec.group === undefined && text.length <= SHOWN_COMMAND_CHARS_MAX;
+  const project = projectOf(spec.cwd);
 
   return {
     job,
@@ -217,7 +219,8 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
     again: isOneWholeCommand ? repeatInfoOf(facts) : undefined,
-    project: projectOf(spec.cwd),
+    project,
+    ...(spec.cwd === project ? {} : { subfolder: spec.cwd }),
   };
 }
 

@@ -32,11 +32,11 @@ export function withHolding(
   const { returned } = holding;
   const complete =
     returned === null ? withNoticeIfHeld(record, holding) : withChanges(record, returned);
-  if (!wasStartedAgain || !isAnythingHeld(holding)) return complete;
+  if (!wasStartedAgain || !isAnythingHeld(holding) || complete.error !== null) return complete;
 
   const { job, executed_on: node } = record;
   const remedy = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
   const message = `what it changed on ${node} is held, since the same command was started again before its end was known: ${remedy}`;
-  const error = complete.error ?? { code: 'incomplete', kind: 'changes_wait', message };
+  const error = { code: 'incomplete', kind: 'changes_wait', message } as const;
   return { ...withoutApplyAdvice(complete), error };
 }

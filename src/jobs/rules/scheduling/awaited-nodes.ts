@@ -64,6 +64,8 @@ export class AwaitedNodes {
   }
 
   #patienceOf(job: OriginJob): Patience | null {
+    // Somebody waits for the end of this daemon, and so for that of its jobs.
+    if (this.#shared.options.isGoingDownForGood?.() === true) return null;
     if (this.#shared.options.endsWithClient?.(job.submission.job) === false)
       return OF_BACKGROUND_JOB;
     const mayHaveBegun = this.#shared.nodesOfMap(job).size > 0 || isRestored(job);

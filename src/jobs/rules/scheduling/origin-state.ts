@@ -57,6 +57,8 @@ export interface OriginOptions {
    * is unwanted.
    */
   readonly endsWithClient?: (job: JobId) => boolean;
+  /** This daemon stops once its jobs have ended, and no other follows. Default: false. */
+  readonly isGoingDownForGood?: () => boolean;
   /**
    * How long a job's executor waits for this node, if that is not `timings.reconnectMs`. This node
    * waits as long.

@@ -9,6 +9,7 @@ import {
   lateRecordOf,
   liveRecordOf,
   recordOf,
+  returningRecordOf,
 } from '../../../../src/jobs/origin/records/job-records.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
 import { runObjectOf } from '../../../../src/jobs/rules/run-object.ts';
@@ -466,4 +467,9 @@ test('only a notice on differing packages gets the remedy of installing anew', (
   const { notices } = recordOf(ended({ kind: 'exited', code: 0 }), context);
 
   expect(notices).toEqual([expect.stringMatching(/^left-pad differs\. To make them alike/), other]);
+});
+
+test('a late result is not up for telling while its changes are on their way', () => {
+  const record = recordOf(ended({ kind: 'exited', code: 0 }), CONTEXT);
+  expect(returningRecordOf({ ...record, untold: true }, 'brings changes').untold).toBeUndefined();
 });

@@ -10,7 +10,11 @@ const GONE = { reachable: false, state: 'dead' } as const;
 /** `tower` is the only node with a slot, and runs a first job. `laptop` is off. */
 function busyTower(kind: 'background' | 'map' | 'foreground') {
   const nodes = [slotless, one('tower'), one('laptop', { node: GONE })];
-  const world = new OriginWorld(nodes, { endsWithClient: () => kind !== 'background' });
+  const daemon = { isGoingDown: false };
+  const world = new OriginWorld(nodes, {
+    endsWithClient: () => kind !== 'background',
+    isGoingDownForGood: () => daemon.isGoingDown,
+  });
   const terms = kind === 'map' ? OF_MAP : {};
   world.run('tower', world.submit(1, terms));
 
@@ -28,7 +32,8 @@ function busyTower(kind: 'background' | 'map' | 'foreground') {
     world.nowMs += Math.max(0, ms - MINUTE_MS);
     world.waitFor(world.nowMs + Math.min(ms, MINUTE_MS));
   };
-  return { world, submit: (number: number) => world.submit(number, terms), goAway, comeBack, pass };
+  const submit = (number: number) => world.submit(number, terms);
+  return { world, daemon, submit, goAway, comeBack, pass };
 }
 
 describe.each([
@@ -67,6 +72,14 @@ describe.each([
       code: 'node_unreachable',
       message: `tower has been away for ${limit}, and no other node can take it; nothing ran`,
     });
+  });
+
+  test('the job is refused once this daemon goes down for good', () => {
+    const { world, daemon, job, pass } = queued();
+    pass(2 * MINUTE_MS);
+    daemon.isGoingDown = true;
+    pass(2000);
+    expect(world.result(job)).toMatchObject({ kind: 'refused' });
   });
 
   test('the time counts anew after the node was back', () => {
