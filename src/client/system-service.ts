@@ -3,16 +3,11 @@ import { hash } from 'node:crypto';
 import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { delimiter, dirname } from 'node:path';
 import { isShimFolder, KIB, MeshError, messageOf, cliCommand } from '../util/index.ts';
-import { startWithAccepted } from '../platform/service/accepted-flags.ts';
+import { acceptedFlags, startWithAccepted } from '../platform/service/accepted-flags.ts';
 import { lastingNode, sameNode } from '../platform/service/lasting-node.ts';
 import { isVersionedPath, stablePath } from '../platform/service/lasting-path.ts';
 import { Launchd } from '../platform/service/launchd.ts';
-import type {
-  ServiceCommand,
-  ServiceHost,
-  ServiceScope,
-  ServiceState,
-} from '../platform/service/service-host.ts';
+import type { ServiceHost, ServiceScope, ServiceState } from '../platform/service/service-host.ts';
 import { Systemd } from '../platform/service/systemd.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
 import { NO_ACCESS, textIn } from '../platform/files/if-there.ts';
@@ -179,16 +174,17 @@ export class SystemService {
   }
 
   /** Whether the file has exactly this content already. */
-  isCurrent(start: ServiceStart): boolean {
-    const command = this.#commandOf(this.#recordOf(start), start.cliPath);
-    return this.#fileText() === this.host.textOf(command);
+  async isCurrent(start: ServiceStart): Promise<boolean> {
+    return this.#fileText() === this.#textOf(start, await this.#nodeWords(start.cliPath));
   }
 
-  /** Whether the file starts this program, be it in the words of 1.7.0, which has no probe. */
-  startsProgram(cliPath: string): boolean {
-    const earlierNode = [...this.#nodeWords(cliPath), ...V8_FLAGS];
-    const earlier = this.#commandOf(this.#recordOf({ cliPath }), cliPath, earlierNode);
-    return this.isCurrent({ cliPath }) || this.#fileText() === this.host.textOf(earlier);
+  /** Whether the file starts this program, be it in the words of an earlier release. */
+  async startsProgram(cliPath: string): Promise<boolean> {
+    const node = this.#looksForNode ? lastingNode(stablePath(cliPath)) : sameNode();
+    const of170 = [...node, ...V8_FLAGS];
+    const of180 = sameNode(startWithAccepted(V8_FLAGS));
+    const known = [await this.#nodeWords(cliPath), of170, of180];
+    return known.some((words) => this.#fileText() === this.#textOf({ cliPath }, words));
   }
 
   /**
@@ -197,7 +193,7 @@ export class SystemService {
    */
   async write(start: ServiceStart): Promise<void> {
     const record = this.#recordOf(start);
-    const text = this.host.textOf(this.#commandOf(record, start.cliPath));
+    const text = this.#textOf(start, await this.#nodeWords(start.cliPath));
     await this.#writeAndLoad(text, { ...record, sum: hash('sha256', text, 'hex') });
   }
 
@@ -228,7 +224,7 @@ export class SystemService {
 
   /** Writes the file if it would change, unless somebody changed it by hand. */
   async renew(start: ServiceStart): Promise<void> {
-    if (!this.hasForeignFile && !this.isCurrent(start)) await this.write(start);
+    if (!this.hasForeignFile && !(await this.isCurrent(start))) await this.write(start);
   }
 
   /** Call this only while the daemon does not run. */
@@ -251,8 +247,11 @@ export class SystemService {
     return this.host.manager === 'systemd';
   }
 
-  #nodeWords(cliPath: string, start?: string): string[] {
-    return this.#looksForNode ? lastingNode(stablePath(cliPath), start) : sameNode(start);
+  /** Under launchd no shell may come first, since macOS would take `sh` for the service. */
+  async #nodeWords(cliPath: string): Promise<string[]> {
+    if (this.#looksForNode) return lastingNode(stablePath(cliPath), startWithAccepted(V8_FLAGS));
+    const [node] = sameNode();
+    return [node, ...(await acceptedFlags(node, V8_FLAGS))];
   }
 
   async #writeAndLoad(text: string, record: ServiceRecord): Promise<void> {
@@ -286,12 +285,9 @@ export class SystemService {
   }
 
   /** @throws MeshError `bad_argument` if a word or variable has a control character */
-  #commandOf(
-    { flags, env, path }: ServiceRecord,
-    cliPath: string,
-    node = this.#nodeWords(cliPath, startWithAccepted(V8_FLAGS)),
-  ): ServiceCommand {
-    const words = [...node, ...daemonArguments(stablePath(cliPath), this.#home, flags)];
+  #textOf(start: ServiceStart, node: readonly string[]): string {
+    const { flags, env, path } = this.#recordOf(start);
+    const words = [...node, ...daemonArguments(stablePath(start.cliPath), this.#home, flags)];
     const variables = {
       PATH: stableSearchPath(path),
       [MALLOC_ARENAS.name]: MALLOC_ARENAS.value,
@@ -305,6 +301,6 @@ export class SystemService {
       const text = `${JSON.stringify(badText)} has a control character, which no file of ${this.host.manager} can hold`;
       throw new MeshError('bad_argument', `${text}; nothing was installed`);
     }
-    return { words, env: variables, home: this.#home.path };
+    return this.host.textOf({ words, env: variables, home: this.#home.path });
   }
 }

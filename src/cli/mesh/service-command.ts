@@ -117,7 +117,7 @@ async function installCommand(
 
   const wasInstalled = service.isInstalled;
   const isCurrent =
-    wasInstalled && service.isCurrent({ cliPath: context.cliPath, path: searchPath() });
+    wasInstalled && (await service.isCurrent({ cliPath: context.cliPath, path: searchPath() }));
   if (isCurrent && startedBy === 'the service' && (await service.host.state()).enabled) {
     const summary = 'the service is installed already, and nothing had to change';
     return finishInstall(context, service, summary, { changed: false, jobs: 0 });
@@ -347,7 +347,7 @@ async function statusCommand(context: CliContext): Promise<void> {
     : { enabled: false, pid: null };
   const startsAt = enabled ? await service.startsAt() : null;
   const hasOwnFile = service.isInstalled && !service.hasForeignFile;
-  const runsThisProgram = hasOwnFile ? service.startsProgram(context.cliPath) : null;
+  const runsThisProgram = hasOwnFile ? await service.startsProgram(context.cliPath) : null;
 
   const document = {
     ...serviceFacts(service),

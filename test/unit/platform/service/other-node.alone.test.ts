@@ -132,7 +132,7 @@ function reportingDaemon() {
   return { home: resolveHome(join(root, 'home'), {}), cliPath: join(root, 'cli.js') };
 }
 
-function serviceOf(serviceManager: 'launchd' | 'systemd') {
+async function serviceOf(serviceManager: 'launchd' | 'systemd') {
   imitate({ serviceManager });
   const { home, cliPath } = reportingDaemon();
   const file = join(dirname(cliPath), 'service-file');
@@ -145,19 +145,12 @@ function serviceOf(serviceManager: 'launchd' | 'systemd') {
   };
   const service = withFile('');
   const textOf = vi.spyOn(service.host, 'textOf');
-  service.isCurrent({ cliPath });
+  await service.isCurrent({ cliPath });
   const command = textOf.mock.calls[0]?.[0] as ServiceCommand;
-  const wordsOf170 = [
-    process.execPath,
-    ...FLAGS,
-    cliPath,
-    '--home',
-    home.path,
-    'up',
-    '--foreground',
-  ];
-  const textOf170 = service.host.textOf({ ...command, words: wordsOf170 });
-  return { cliPath, command, asOf170: () => withFile(textOf170) };
+  const daemon = [cliPath, '--home', home.path, 'up', '--foreground'];
+  const writtenWith = (node: readonly string[]): SystemService =>
+    withFile(service.host.textOf({ ...command, words: [...node, ...daemon] }));
+  return { cliPath, command, writtenWith };
 }
 
 describe.each([
@@ -174,9 +167,9 @@ describe.each([
 
   it.each(['launchd', 'systemd'] as const)(
     `the process that %s starts becomes the daemon, with ${which}`,
-    (manager) => {
+    async (manager) => {
       refuse(refused);
-      const [program = '', ...args] = serviceOf(manager).command.words;
+      const [program = '', ...args] = (await serviceOf(manager)).command.words;
       const { pid, stderr } = spawnSync(program, args, { encoding: 'utf8' });
       expect(stderr).toContain(JSON.stringify({ code: 'refused', message, pid }));
     },
@@ -188,21 +181,39 @@ it('a runner starts with a Node.js that refuses its flag', async () => {
   expect(await outputOfNewRunner()).toBe('ran\n');
 });
 
-describe.each(['launchd', 'systemd'] as const)('a file that 1.7.0 wrote for %s', (manager) => {
-  it(`a file of 1.7.0 for ${manager} is unedited, and starts this program but no other`, () => {
+it('launchd starts Node.js itself, which macOS then takes for the service', async () => {
+  refuse('--none');
+  expect((await serviceOf('launchd')).command.words[0]).toBe(process.execPath);
+});
+
+const SCRIPT_OF_180 = `node=$0; flags='${FLAGS.join(' ')}'; "$node" $flags --version >/dev/null || flags=$(for flag in $flags; do "$node" $flag --version >/dev/null && echo $flag; done); exec "$node" $flags "$@"`;
+const wordsOf170 = (): string[] => [process.execPath, ...FLAGS];
+const wordsOf180 = (): string[] => ['/bin/sh', '-c', SCRIPT_OF_180, process.execPath];
+
+describe.each([
+  { release: '1.7.0', manager: 'launchd', words: wordsOf170, isDue: false },
+  { release: '1.7.0', manager: 'systemd', words: wordsOf170, isDue: true },
+  { release: '1.8.0', manager: 'launchd', words: wordsOf180, isDue: true },
+  { release: '1.8.0', manager: 'systemd', words: wordsOf180, isDue: false },
+] as const)('a file that $release wrote for $manager', ({ release, manager, words, isDue }) => {
+  it(`a file of ${release} for ${manager} is unedited, and starts this program but no other`, async () => {
     refuse('--none');
-    const { cliPath, asOf170 } = serviceOf(manager);
-    const service = asOf170();
+    const { cliPath, writtenWith } = await serviceOf(manager);
+    const service = writtenWith(words());
     expect({
       isEdited: service.hasForeignFile,
-      startsThis: service.startsProgram(cliPath),
-      startsOther: service.startsProgram('/other/cli.js'),
+      startsThis: await service.startsProgram(cliPath),
+      startsOther: await service.startsProgram('/other/cli.js'),
     }).toEqual({ isEdited: false, startsThis: true, startsOther: false });
   });
 
-  it(`a file of 1.7.0 for ${manager} is due to be written anew`, () => {
+  it(`a file of ${release} for ${manager} ${isDue ? 'is written anew' : 'stays'} at the next start`, async () => {
     refuse('--none');
-    const { cliPath, asOf170 } = serviceOf(manager);
-    expect(asOf170().isCurrent({ cliPath })).toBe(false);
+    const { cliPath, command, writtenWith } = await serviceOf(manager);
+    const service = writtenWith(words());
+    const enable = vi.spyOn(service.host, 'enable').mockResolvedValue();
+    await service.renew({ cliPath });
+    expect(readFileSync(service.file, 'utf8')).toBe(service.host.textOf(command));
+    expect(enable).toHaveBeenCalledTimes(isDue ? 1 : 0);
   });
 });
