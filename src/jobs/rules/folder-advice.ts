@@ -4,15 +4,20 @@ import { mayAdviseHome } from '../../commands/rules/machine-questions.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { holdsPath } from '../../util/index.ts';
 
-type Call = Pick<JobSpec, 'command' | 'cwd' | 'sync' | 'from_mcp'>;
+type Call = Pick<JobSpec, 'command' | 'cwd' | 'sync' | 'from_mcp' | 'keeps_leftovers'>;
 
 /** A model is to ask first, since the folder may be large, or hold what its user would not send. */
-export function howToSendFolder({ cwd, sync, from_mcp: isModel }: Call, home: string): string {
+export function howToSendFolder(call: Call, home: string): string {
+  const { cwd, sync, from_mcp: isModel, keeps_leftovers: isShimOrHook } = call;
   if (holdsPath(cwd, home)) return "A home folder is never sent, so work in a project's folder";
   if (sync === null)
     return `Only a project's files are sent, and none with ${isModel ? 'sync=false' : '--no-sync'}`;
-  return isModel
-    ? 'An empty .meshwork.toml here would send this whole folder: ask your user first'
+
+  const byFile = 'An empty .meshwork.toml here would send this whole folder';
+  if (isModel) return `${byFile}: ask your user first`;
+  // Shims and hooks have no flags, and either a person or a model may read this.
+  return isShimOrHook
+    ? `${byFile}, which its owner should decide`
     : '`--sync .` sends this whole folder';
 }
 
