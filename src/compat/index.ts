@@ -24,6 +24,7 @@ export {
 export { AllJobEnds } from './executors/old-ends.ts';
 export { OldStarts } from './executors/old-starts.ts';
 export { ShippedJobs } from './executors/shipped-jobs.ts';
+export { decoderRefusal } from './flawed-decoder.ts';
 export { OldOrigins } from './origins/old-origins.ts';
 
 /** What the sync thread does for these nodes. */

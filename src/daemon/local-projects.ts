@@ -42,11 +42,17 @@ import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.t
 import {
   AllJobEnds,
   type CompatFiles,
+  decoderRefusal,
   OldOrigins,
   OldStarts,
   ShippedJobs,
 } from '../compat/index.ts';
-import type { ExecutorService, OriginService, ProjectSync } from '../jobs/index.ts';
+import {
+  type ExecutorService,
+  type OriginService,
+  type ProjectSync,
+  steeringRefusal,
+} from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
@@ -127,6 +133,8 @@ export class LocalProjects implements ProjectSync {
       announce: (job: JobId, notice: string, when?: 'if placed again') =>
         options.originJobs().announce(job, notice, when),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
+      decoderRefusal: (node: NodeId) =>
+        decoderRefusal(options, node, steeringRefusal(options, node, options.self()) === null),
     };
 
     const projects = new ProjectService(shared);
@@ -148,7 +156,10 @@ export class LocalProjects implements ProjectSync {
 
     const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
     const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
-    this.#oldStarts = new OldStarts(mirrors);
+    this.#oldStarts = new OldStarts({
+      ...mirrors,
+      refuse: (...failure) => this.sync.receive(...failure),
+    });
     this.returns = new AllJobEnds({ ...mirrors, rounds, starts: this.#oldStarts, projects });
 
     this.sync = new JobStarts({

@@ -36,6 +36,7 @@ export interface Mirrors {
   readonly conflictsFolder: string;
   readonly log: Logger;
   readonly link: (node: NodeId) => TreeLink | null;
+  readonly decoderRefusal: (node: NodeId) => string | null;
 }
 
 /**

@@ -317,6 +317,8 @@ export class AllJobEnds extends JobEnds {
     const { files, config, projects } = this.#options;
     const { job, attempt, node, base, manifest } = shipped;
     const { pack_bytes: bytes = 0, pack_sha256: sha256 = '' } = shipped.held ?? {};
+    const why = this.#options.decoderRefusal(node);
+    if (why !== null) return { code: 'bad', why };
     if (bytes > config.workspaces.quota_bytes)
       return {
         code: 'bad',

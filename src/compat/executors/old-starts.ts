@@ -23,16 +23,28 @@ import type { Offer } from '../thread-interface.ts';
  */
 const STALL_MS_MAX = 10 * 60_000;
 
+interface OldStartsOptions extends Mirrors {
+  /** Ends a start as if its executor had refused it. */
+  readonly refuse: (node: NodeId, message: TreeMessageOf<'ws.failed'>) => void;
+}
+
 export class OldStarts implements OldStarter {
   readonly isOld = isOldExecutor;
-  readonly #mirrors: Mirrors;
+  readonly #mirrors: OldStartsOptions;
   readonly #sessions = new Map<string, Session>();
 
-  constructor(mirrors: Mirrors) {
+  constructor(mirrors: OldStartsOptions) {
     this.#mirrors = mirrors;
   }
 
   async send(start: OldStart): Promise<void> {
+    const { node } = start.terms;
+    const message = this.#mirrors.decoderRefusal(node);
+    if (message !== null) {
+      const key = attemptKey(start.wish);
+      return this.#mirrors.refuse(node, { t: 'ws.failed', ...key, code: 'refused', message });
+    }
+
     const session = this.#beginSession(start);
 
     // The scheduler abandons a start that reports no progress, and the executor sends none before

@@ -20,6 +20,7 @@ interface OldOriginsOptions {
   readonly files: OldOriginFiles;
   readonly link: (node: NodeId) => TreeLink | null;
   readonly log: Logger;
+  readonly decoderRefusal: (node: NodeId) => string | null;
 }
 
 /**
@@ -53,6 +54,10 @@ export class OldOrigins {
    * tree from it.
    */
   filler(from: NodeId, open: WsOpen, link: TreeLink): Filler {
+    const message = this.#options.decoderRefusal(from);
+    if (message !== null)
+      return { fill: async () => err({ code: 'refused', message }), close: () => undefined };
+
     const inbox = new FrameInbox(link.mux, open.up, from, this.#manifests);
     const fill: Filler['fill'] = async (id, onProgress) => {
       let reports = 0;
