@@ -39,8 +39,6 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly isFollower?: boolean;
   /** When its node was last heard before the latest loss of the link, by the wall clock. */
   readonly contactLostMs?: number;
-  /** Its command was started again while it was lost, so rounds treat it as a failed try. */
-  readonly isRepeated?: boolean;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   readonly asked: readonly string[];

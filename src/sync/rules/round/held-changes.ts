@@ -25,6 +25,7 @@ export type HoldReason =
   | 'no job'
   | 'cut off'
   | 'failed try'
+  | 'repeated'
   | 'rebase'
   | 'another branch'
   | 'runs things'
@@ -50,16 +51,24 @@ export interface JobInTree {
   readonly isLive: boolean;
   /** The job has failed, and runs again at its origin, which is to be as it was before. */
   readonly isFailedTry?: boolean | undefined;
+  /**
+   * Its command was started again while it was lost. Rounds treat it as a failed try, but the shelf
+   * keeps its work as any that its user has yet to decide on.
+   */
+  readonly isRepeated?: boolean | undefined;
 }
 
 /**
  * Why all changes in a tree are held; null if they come home. A `--live` job is never held as cut
  * off.
  */
-export function whyAllHeld(jobs: readonly JobInTree[]): 'no job' | 'cut off' | 'failed try' | null {
+export function whyAllHeld(
+  jobs: readonly JobInTree[],
+): 'no job' | 'cut off' | 'failed try' | 'repeated' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
-  if (jobs.every(({ isFailedTry }) => isFailedTry === true)) return 'failed try';
+  if (jobs.every(({ isFailedTry }) => isFailedTry === true))
+    return jobs.some(({ isRepeated }) => isRepeated === true) ? 'repeated' : 'failed try';
   return others.length === 0 && only.stage === 'interrupted' && !only.isLive ? 'cut off' : null;
 }
 
@@ -152,7 +161,7 @@ function doubtAboutCause(states: States, rules: HoldRules, path: string): HoldRe
 
   if (reasonToHoldAll !== null && !isWithin(path, rules.pending)) {
     // A build tool here would take the products of a failed try for up to date.
-    const coversProducts = reasonToHoldAll === 'no job' || reasonToHoldAll === 'failed try';
+    const coversProducts = ['no job', 'failed try', 'repeated'].includes(reasonToHoldAll);
     if (coversProducts || isSource(states, path)) return reasonToHoldAll;
   }
   return rules.isOnOtherBranch && isSource(states, path) ? 'another branch' : null;
