@@ -100,4 +100,36 @@ describe.skipIf(PYTHON === null).each([
       ]);
     },
   );
+
+  it(`between ${between}, the repeat is green once a new test's folder is made only in this home`, async () => {
+    const cwd = newProject();
+    const needsFolder = 'import os; assert os.path.isdir(os.path.expanduser("~/samples"))';
+    const earlier = await runAfterEach([pytestWith(5), pytestWith(5, needsFolder)], 'pytest', cwd);
+    await machines.mesh.node('desk').must(['run', '--local', '--', 'mkdir ~/samples']);
+    expect([...earlier, ...(await runAfterEach([{}], 'pytest | tail', cwd))]).toMatchObject([
+      { executed_on: 'laptop', return_code: 0 },
+      { executed_on: 'laptop', return_code: 1 },
+      { executed_on: 'desk', attempts: 1, stdout: expect.stringContaining('2 passed') },
+    ]);
+  });
+
+  it(`between ${between}, another filter makes a repeat only if the check's build is here too`, async () => {
+    const cwd = newProject();
+    const programWith = (code: number): Files => ({
+      Makefile:
+        'check:\n\tmkdir -p target\n\tcc -o target/sum sum.c\n\tsleep 1\n\tgrep -q "return 0" sum.c\n',
+      '.gitignore': 'target\n',
+      'sum.c': `int main(void) { return ${code}; }\n`,
+    });
+    const edits = [programWith(0), programWith(1)];
+    const earlier = await runAfterEach(edits, 'make check | tail -1', cwd);
+    const repeats = await runAfterEach([{}, {}], 'make check | tail -9', cwd);
+    const runs = [...earlier, ...repeats];
+    expect(runs, JSON.stringify(runs, null, 1)).toMatchObject([
+      { executed_on: 'laptop' },
+      { executed_on: 'laptop' },
+      { executed_on: between === 'Macs' ? 'laptop' : 'desk', attempts: 1 },
+      { executed_on: 'desk', attempts: 1 },
+    ]);
+  });
 });

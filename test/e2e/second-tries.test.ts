@@ -35,6 +35,7 @@ const TOWER = { cpu_percent: 1 };
 const LISTED = { MESHWORK_CLASSES_HEAVY: 'node check.cjs,own-linter' };
 const LEFT_OUT =
   "it failed on tower (exit 2) and passed here, which counts. tower does not get this command until its tools or the project's lockfiles change";
+const ON_REPEAT = 'it failed on tower; if that machine is in doubt, an unchanged repeat runs here';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -329,6 +330,114 @@ it('a check that fails with the same output on both machines stays here', async 
   expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
 });
 
+describe('a repeat of a check whose failure has counted', () => {
+  const PYTEST = { 'bin/pytest': '#!/bin/sh\nexec node check.cjs\n' };
+  /** The note `fixed` stands for a fix in the home of the desk. */
+  const NEEDS_FIX = `const isFixed = node === 'desk' && fs.existsSync(notes + '/fixed');
+if (fs.existsSync('red') && !isFixed) fail();`;
+
+  /** The line has passed on tower, and then an edit has made it red. */
+  async function afterRedEdit(line = 'make check'): Promise<Project> {
+    const made = project(NEEDS_FIX, PYTEST);
+    chmodSync(join(made.cwd, 'bin/pytest'), 0o755);
+    await made.call(line);
+    writeTree(made.cwd, { red: '' });
+    return made;
+  }
+
+  async function afterCountedFailure(): Promise<Project> {
+    const made = await afterRedEdit();
+    await made.call('make check');
+    return made;
+  }
+
+  const auto = ({ options }: Project, line: string) =>
+    desk.run(['run', '--auto', '--', line], options);
+
+  it.each(Object.entries(WAYS))('a repeat by %s runs here', async (_, way) => {
+    const made = await afterRedEdit();
+    await way(made);
+    made.signal('fixed');
+    expect(await way(made)).toEqual({ code: 0, stdout: 'on desk\n' });
+  });
+
+  it('a repeat by `run --auto` runs here, whatever filters follow it', async () => {
+    const made = await afterRedEdit();
+    await auto(made, 'make check 2>&1 | tail -3');
+    await auto(made, 'make check | grep on');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
+  });
+
+  it('`explain` tells that a repeat would run here', async () => {
+    const made = await afterCountedFailure();
+    expect((await made.explain()).route).toMatch(
+      /^Runs locally: it has failed on tower, and no file has changed since/,
+    );
+  });
+
+  it('repeats that fail stay here until an edit', async () => {
+    const made = await afterCountedFailure();
+    await made.call('make check');
+    await made.call('make check');
+    writeTree(made.cwd, { edited: '' });
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'desk', 'tower']);
+  });
+
+  it('a repeat that passes gives the node a first try again, and does not leave it out', async () => {
+    const made = await afterCountedFailure();
+    made.signal('fixed');
+    await made.call('make check');
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'tower', 'desk']);
+  });
+
+  it.each(['bin/pytest -q', 'bin/pytest -k other'])(
+    'after the repeat of a part has passed, `%s` gets a second try',
+    async (line) => {
+      const made = await afterRedEdit('bin/pytest -q');
+      made.signal('fixed');
+      await made.call('bin/pytest tests/test_new.py');
+      await made.call('bin/pytest tests/test_new.py');
+      expect(await made.call(line)).toMatchObject({ return_code: 0, attempts: 2 });
+    },
+  );
+
+  it('a repeat with --no-return does not run here', async () => {
+    const made = await afterCountedFailure();
+    expect(await made.run('--no-return')).toMatchObject({ executed_on: 'tower' });
+  });
+
+  it('a repeat as an item of a batch does not run here', async () => {
+    const made = await afterCountedFailure();
+    await agent.call('parallel_execute', { commands: ['make check'], cwd: made.cwd });
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('a repeat of a build does not run here', async () => {
+    const program = "if (fs.existsSync('app')) fail(); fs.writeFileSync('app', '');";
+    const made = project(program, { ...BUILDS, '.gitignore': 'app\n' });
+    for (let run = 0; run < 3; run++) await made.call('make build');
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it.each(['make check', 'make check 2>&1 | tail -3'])(
+    'cluster_bash tells of the repeat after a failure of `%s`',
+    async (line) => {
+      expect(await (await afterRedEdit()).call(line)).toMatchObject({ notices: [ON_REPEAT] });
+    },
+  );
+
+  it('`run --auto` tells of the repeat in one sentence, also behind a pipe', async () => {
+    const { stderr } = await auto(await afterRedEdit(), 'make check 2>&1 | tail -3');
+    expect(stderr.toString()).toBe(`meshwork: ${ON_REPEAT}\n`);
+  });
+
+  it('a failure with --no-return tells of no repeat', async () => {
+    expect((await (await afterRedEdit()).run('--no-return')).notices).not.toContain(ON_REPEAT);
+  });
+});
+
 describe('a part of a line that a node has passed', () => {
   const PART = 'bin/pytest tests/test_new.py -x';
   const RED = "if (fs.existsSync('red')) fail();";
@@ -347,16 +456,14 @@ describe('a part of a line that a node has passed', () => {
     expect(await call(PART)).toMatchObject({
       return_code: 1,
       stdout: 'on tower\n',
-      notices: [expect.stringMatching(/^it failed on tower, .* use auto_route=false/)],
+      notices: [ON_REPEAT],
     });
   });
 
   it('a red part of `run --auto` says only once how to run it here', async () => {
     const { options } = await afterGreenSuite(RED);
     const { stderr } = await desk.run(['run', '--auto', '--', PART], options);
-    expect(stderr.toString()).toBe(
-      `meshwork: this ran on tower; \`MESHWORK=off ${PART}\` runs it here\n`,
-    );
+    expect(stderr.toString()).toBe(`meshwork: ${ON_REPEAT}\n`);
   });
 
   it.each([
@@ -955,9 +1062,15 @@ describe('second_try = "if_lacking"', () => {
     expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
   });
 
+  it('with "if_lacking", a repeat that passes leaves the node out', async () => {
+    const made = project(FAILS_ON_TOWER);
+    for (let run = 0; run < 3; run++) await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'desk', 'desk']);
+  });
+
   it('with "if_lacking", one line says where a red check ran', async () => {
     expect(await project('fail();').call('make check')).toMatchObject({
-      notices: [expect.stringMatching(/^it failed on tower, .*if_lacking.*use auto_route=false/)],
+      notices: [ON_REPEAT],
     });
   });
 

@@ -51,7 +51,7 @@ function start(cwd: string, line: string, env: Readonly<Record<string, string>> 
 const typed = async (...words: Parameters<typeof start>): Promise<string> =>
   (await start(...words).done).stdout.toString().replaceAll(/^make: .*\n| --home [^`]*/gm, '');
 
-const FAILED = 'this ran on tower; `MESHWORK=off make check` runs it here';
+const FAILED = 'it failed on tower; if that machine is in doubt, an unchanged repeat runs here';
 
 const failedOnTowerOnly = sharedRun(async () => {
   const cwd = project(

@@ -1,7 +1,7 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { lastRemedyOf } from '../../jobs/rules/node-away-text.ts';
-import { countedFailureTexts } from '../../jobs/rules/tries/try-texts.ts';
+import { countedFailureTexts, repeatRunsHereText } from '../../jobs/rules/tries/try-texts.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../split/split-facts.ts';
 import type { ApiClient, JobSpec, RunObject } from '../../client/types.ts';
@@ -158,6 +158,9 @@ async function hintToRunHere(
   result: RunObject,
   { spec, options, wasEndedHere }: ReportContext,
 ): Promise<string | null> {
+  // Only the daemon knows of a check that has failed behind a pipe.
+  const onRepeat = repeatRunsHereText(result.executed_on ?? '');
+  if (result.notices.includes(onRepeat)) return onRepeat;
   if (options.auto !== true || wasEndedHere) return null;
 
   const node = await otherNodeThatFailed(api, result);

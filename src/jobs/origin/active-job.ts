@@ -140,6 +140,8 @@ export interface ActiveJob {
   firstTry: FirstTry | null;
   /** Its first try would have counted but for a missing module, which may not be written yet. */
   mayAwaitOwnModule?: boolean;
+  /** It has failed on another node, and an unchanged repeat of it will run here. */
+  repeatRunsHere?: boolean;
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */

@@ -110,7 +110,8 @@ function learnWhetherToStay(
     const seconds = ended.duration_ms / MS_PER_SECOND;
     if (isPass && !wasTypedInto && spec.group === undefined)
       history.recordWork(spec.cwd, tracked.command, seconds, busyShareOf(job), prepared?.workForm);
-    return triesByHand.onEndedHere(tracked, { hasPassed: isPass });
+    const lockfilesOfRepeat = prepared?.isRepeat === true ? (prepared.lockfiles ?? '') : undefined;
+    return triesByHand.onEndedHere(tracked, { hasPassed: isPass }, lockfilesOfRepeat);
   }
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;

@@ -1,7 +1,7 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
+import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry, Mishap } from '../../protocol/jobs/journal-entries.ts';
 import { isUnchanged, NONE_OMITTED } from '../../protocol/sync/changes.ts';
@@ -35,6 +35,7 @@ import {
   noVerdictText,
   ranAgainAndStaysText,
   ranAgainText,
+  repeatRunsHereText,
   type TrustReason,
   whyHeldStays,
   wrongFailureText,
@@ -47,6 +48,7 @@ import {
   newScheduledStage,
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
+import type { Repeats } from './history/tries-by-hand.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
@@ -150,6 +152,23 @@ function reasonToTrust(
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
   const trust = active.streams === null ? null : active.firstTry?.trust;
   return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
+}
+
+/** Which repeats of a job run here once its failure on that node has counted; null if none does. */
+export function repeatsToRunHere(
+  shared: SharedState,
+  active: ActiveJob,
+  node: NodeId,
+  { changes }: ReturnResult,
+): Repeats | null {
+  const { spec, prepared } = active;
+  if (prepared?.isRunToCheck !== true || isItemOfBatch(spec)) return null;
+  if (!mayRunHereAgain(shared, active, node)) return null;
+
+  // Another filter mostly asks for other lines of the output, which is not worth a whole build here.
+  const hasBuild = prepared.compiles === true || changes.left_there.length > 0;
+  const isBuildOnlyThere = hasBuild && prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
+  return isBuildOnlyThere ? { onlyLine: spec.command } : {};
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
@@ -461,6 +480,7 @@ export function learnFromTries(
   if (failed === undefined) {
     if (result.kind !== 'ended') return [];
     learnFromOnlyTry(shared, active, result, record);
+    if (active.repeatRunsHere === true) return [repeatRunsHereText(result.place.name)];
     const reason = whyFailureCounts(active, result.ended);
     return reason === null ? [] : [countedFailureText(result.place.name, reason)];
   }

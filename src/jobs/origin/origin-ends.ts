@@ -31,6 +31,7 @@ import {
   outcomeOfTry,
   type PastTry,
   queueSecondTry,
+  repeatsToRunHere,
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
@@ -293,17 +294,14 @@ export class OriginEnds {
     drafts: DraftRecords,
     returned: ReturnResult,
   ): Promise<void> {
-    const { triesByHand, projects, isDaemonEnding } = this.#shared;
+    const { projects, isDaemonEnding } = this.#shared;
     const draft = withNotices(drafts.job, [
       ...this.#olderProgramsNotices(active, result, returned),
       ...this.#treePathNotices(active, result),
     ]);
 
-    const checks = active.prepared?.checks;
-    const hasExitedWithError =
-      draft.reason === 'exited' && hasFailedByItself(outcomeOfTry(active, result.ended));
-    if (hasExitedWithError && mayBeRepeatedByHand(active, result.place.node))
-      await triesByHand.onFailedThere(trackedSpecOf(active.spec, checks), result.place);
+    if (hasFailedByItself(outcomeOfTry(active, result.ended)))
+      await this.#noteCountedFailure(active, result.place, draft, returned);
     if (isDaemonEnding()) return;
 
     const items = drafts.items.map((item) => this.#withChanges(active, item, returned));
@@ -316,6 +314,20 @@ export class OriginEnds {
       : [];
     const record = withRemedies(this.#withChanges(active, draft, returned), advice);
     closeJob(this.#shared, active, record, result);
+  }
+
+  async #noteCountedFailure(
+    active: ActiveJob,
+    place: AttemptPlace,
+    { reason }: JobRecord,
+    returned: ReturnResult,
+  ): Promise<void> {
+    const repeats = repeatsToRunHere(this.#shared, active, place.node, returned);
+    const mayBeTriedByHand = reason === 'exited' && mayBeRepeatedByHand(active, place.node);
+    if (repeats === null && !mayBeTriedByHand) return;
+
+    const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
+    active.repeatRunsHere = await this.#shared.triesByHand.onFailedThere(tracked, place, repeats);
   }
 
   /** Each session is told only once why a build stays on a node. `left_there` names it each time. */

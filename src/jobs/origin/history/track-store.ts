@@ -113,11 +113,11 @@ export class TrackStore {
 
   /** Undefined if there are none, or if the user has chosen another rule than the default. */
   get confirmingTries(): ConfirmingTries | undefined {
-    const isDefault = this.#options.config.jobs.second_try === true && !this.#isIfLacking();
+    const isDefault = this.#options.config.jobs.second_try === true && !this.isIfLacking;
     return isDefault ? this.#confirmingTries : undefined;
   }
 
-  #isIfLacking(): boolean {
+  get isIfLacking(): boolean {
     return isIfLacking(this.#options.home.config, this.#options.config);
   }
 
@@ -125,7 +125,8 @@ export class TrackStore {
   hasPassedOn(spec: CommandInFolder, node: NodeId, lockfiles = ''): boolean {
     const id = this.idOf(spec);
     this.#record.renew(id);
-    return this.#record.hasPassedOn(id, node, lockfiles);
+    const isInDoubt = this.#ownPartsKeys(spec).some((key) => this.#record.isInDoubt(key, node));
+    return !isInDoubt && this.#record.hasPassedOn(id, node, lockfiles);
   }
 
   /** Whether the node has passed a line of which this one is a part. */
@@ -151,7 +152,7 @@ export class TrackStore {
    * If it has with others, the new dependencies may well be why it fails.
    */
   trustsWithoutPass(spec: CommandInFolder, node: NodeId): boolean {
-    if (!this.#isIfLacking()) return false;
+    if (!this.isIfLacking) return false;
     return !this.#record.hasPassedWithAnyLockfiles(this.idOf(spec), node);
   }
 
@@ -262,7 +263,7 @@ export class TrackStore {
     this.#renewWholes(spec);
     const hashes = variables.map(variableHashOf);
     const id = this.idOf(spec);
-    const forParts = this.#partsKeys(spec, spec.tests && [spec.tests.own]);
+    const forParts = this.#ownPartsKeys(spec);
     const news =
       node === this.#options.self()
         ? [this.#record.notePassHere(id)]
@@ -283,6 +284,19 @@ export class TrackStore {
     for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
     this.#confirmingTries = undefined;
+    this.#write();
+  }
+
+  /**
+   * The node gets a first try again for the command, and for each suite that holds it. A suite has
+   * many spellings, whose ids are not known here, so the doubt is noted for the key that they share.
+   */
+  endTrust(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
+    this.#record.voidPass(this.idOf(spec), node, lockfiles);
+    for (const key of this.#partsKeys(spec, spec.tests?.wholes)) {
+      this.#record.voidPass(key, node, lockfiles);
+      this.#record.noteDoubt(key, node);
+    }
     this.#write();
   }
 
@@ -380,6 +394,10 @@ export class TrackStore {
     );
     const place = this.#options.history.placeOf(cwd);
     return lines.flatMap((words) => partsKeyOf(place, [...given.flat(), ...words]) ?? []);
+  }
+
+  #ownPartsKeys(spec: CommandInFolder): PartsKey[] {
+    return this.#partsKeys(spec, spec.tests && [spec.tests.own]);
   }
 
   /** @returns the keys of the lines of which this one is a part */

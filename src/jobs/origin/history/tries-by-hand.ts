@@ -1,15 +1,18 @@
-// If a failure on another node has counted, and the user then runs the command here on the same
-// files and it passes, the track record takes that for a second try.
+// If a failure on another node has counted, and the command then passes here on the same files, the
+// track record takes that for a second try. The user may ask for that run, or may just repeat a
+// check: a repeat without an edit means doubt, or a fix outside the project, so it runs here.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { type Logger, RecentMap, tryOrWarn } from '../../../util/index.ts';
-import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { type Logger, type NodeId, RecentMap, tryOrWarn } from '../../../util/index.ts';
+import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
+import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Home } from '../../../settings/home-paths.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { textOf } from '../../rules/history/command-key.ts';
 import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
 import type { TrackedSpec } from '../../rules/tries/first-try.ts';
-import { leftOutText } from '../../rules/tries/try-texts.ts';
+import { leftOutByHandText, trustEndsText, whyRepeatStays } from '../../rules/tries/try-texts.ts';
+import type { HistoryStore } from './history-store.ts';
 import type { TrackStore } from './track-store.ts';
 
 const FAILURES_MAX = 64;
@@ -18,7 +21,17 @@ interface TriesByHandOptions {
   readonly home: Pick<Home, 'shims'>;
   readonly log: Logger;
   readonly projects: Pick<ProjectService, 'scanForStamp'>;
-  readonly track: Pick<TrackStore, 'idOf' | 'isRuleOn' | 'hashOfLockfiles' | 'noteWrongFailure'>;
+  readonly history: Pick<HistoryStore, 'placeOf'>;
+  readonly track: Pick<
+    TrackStore,
+    'idOf' | 'isRuleOn' | 'isIfLacking' | 'hashOfLockfiles' | 'noteWrongFailure' | 'endTrust'
+  >;
+}
+
+/** Which repeats of a check run here. */
+export interface Repeats {
+  /** If set, only this very line does. Otherwise any filters may follow the check. */
+  readonly onlyLine?: Command;
 }
 
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
@@ -26,6 +39,8 @@ interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   readonly spec: TrackedSpec;
   /** A fingerprint of the project's sources after the failure. */
   readonly fingerprint: string | null;
+  /** Null if a repeat is placed like any other command. */
+  readonly repeats: Repeats | null;
   /** A hash of the project's lockfiles, once the command has been started here on the same files. */
   lockfilesOfRetry: string | null;
 }
@@ -39,18 +54,38 @@ export class TriesByHand {
     this.#writeFailedList();
   }
 
-  async onFailedThere(spec: TrackedSpec, { node, name }: AttemptPlace): Promise<void> {
-    if (!this.#options.track.isRuleOn) return;
+  /** @returns whether a repeat will run here */
+  async onFailedThere(
+    spec: TrackedSpec,
+    { node, name }: Pick<AttemptPlace, 'node' | 'name'>,
+    repeats: Repeats | null,
+  ): Promise<boolean> {
+    if (!this.#options.track.isRuleOn) return false;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec);
-    this.#failures.set(this.#options.track.idOf(spec), {
-      node,
-      name,
-      spec,
-      fingerprint,
-      lockfilesOfRetry: null,
-    });
+    const failure = { node, name, spec, fingerprint, repeats, lockfilesOfRetry: null };
+    this.#failures.set(this.#keyOf(spec), failure);
     this.#writeFailedList();
+    return repeats !== null && fingerprint !== null;
+  }
+
+  /**
+   * Why a check stays here as a repeat; null if it is none. Only a check with a counted failure costs
+   * a scan.
+   * @param line the command as it was given, with its filters
+   * @param mayReplace whether a run here could stand for one on that node
+   */
+  async whyHere(
+    spec: TrackedSpec,
+    line: Command,
+    mayReplace: (node: NodeId) => boolean,
+  ): Promise<ReasonToStay | null> {
+    const failure = this.#failures.get(this.#keyOf(spec));
+    if (failure?.repeats == null || !mayReplace(failure.node)) return null;
+
+    const { onlyLine = line } = failure.repeats;
+    const isRepeat = textOf(onlyLine) === textOf(line) && (await this.#isOnSameFiles(failure));
+    return isRepeat ? { kind: 'earlier run', text: whyRepeatStays(failure.name) } : null;
   }
 
   /**
@@ -58,39 +93,65 @@ export class TriesByHand {
    * them itself.
    */
   async onBeginsHere(spec: JobSpec): Promise<void> {
-    const failure = this.#failures.get(this.#options.track.idOf(spec));
-    if (failure === undefined || failure.fingerprint === null) return;
+    const failure = this.#failures.get(this.#keyOf(spec));
+    if (failure === undefined) return;
 
-    const fingerprint = await this.#options.projects.scanForStamp(spec);
-    const isOnSameFiles = fingerprint === failure.fingerprint;
-    failure.lockfilesOfRetry = isOnSameFiles
+    failure.lockfilesOfRetry = (await this.#isOnSameFiles(failure))
       ? await this.#options.track.hashOfLockfiles(spec)
       : null;
   }
 
-  /** @returns a notice if a node is left out from now on */
-  onEndedHere(spec: JobSpec, { hasPassed }: { readonly hasPassed: boolean }): string[] {
-    const failure = this.#takeFailure(spec);
-    if (failure === undefined || failure.lockfilesOfRetry === null || !hasPassed) return [];
+  /**
+   * @param lockfilesOfRepeat their hash, if `whyHere` has kept the command here
+   * @returns a notice if a node is left out, or has lost its trust
+   */
+  onEndedHere(
+    spec: JobSpec,
+    { hasPassed }: { readonly hasPassed: boolean },
+    lockfilesOfRepeat?: string,
+  ): string[] {
+    const { track } = this.#options;
+    const failure = this.#failures.get(this.#keyOf(spec));
+    if (failure === undefined) return [];
 
-    const { node, name, lockfilesOfRetry } = failure;
-    this.#options.track.noteWrongFailure(failure.spec, node, lockfilesOfRetry);
-    return [`it failed on ${name} and passed here on the same files, so ${leftOutText(name)}`];
+    const { node, name, repeats, lockfilesOfRetry } = failure;
+    failure.lockfilesOfRetry = null;
+    // The repeats of a check that fails here too stay here until an edit.
+    if (hasPassed || repeats === null) this.#forget(spec);
+
+    const lockfiles = lockfilesOfRepeat ?? lockfilesOfRetry;
+    if (!hasPassed || lockfiles === null) return [];
+
+    // The test may be flaky. But with "if_lacking", a node without trust would get no first try.
+    if (lockfilesOfRepeat !== undefined && !track.isIfLacking) {
+      track.endTrust(failure.spec, node, lockfiles);
+      return [trustEndsText(name)];
+    }
+    track.noteWrongFailure(failure.spec, node, lockfiles);
+    return [leftOutByHandText(name)];
   }
 
   onPassedThere(spec: JobSpec): void {
-    this.#takeFailure(spec);
+    this.#forget(spec);
   }
 
-  /** Forgets the command's last failure on another node, and returns it. */
-  #takeFailure(spec: JobSpec): Failure | undefined {
-    const id = this.#options.track.idOf(spec);
-    const failure = this.#failures.get(id);
-    if (failure === undefined) return undefined;
+  /** The work trees of a repository share the ids of commands, but not their files. */
+  #keyOf(spec: JobSpec): string {
+    const { track, history } = this.#options;
+    return `${track.idOf(spec)} ${history.placeOf(spec.cwd).root}`;
+  }
 
-    this.#failures.delete(id);
+  async #isOnSameFiles({ spec, fingerprint }: Failure): Promise<boolean> {
+    if (fingerprint === null) return false;
+    return fingerprint === (await this.#options.projects.scanForStamp(spec));
+  }
+
+  #forget(spec: JobSpec): void {
+    const key = this.#keyOf(spec);
+    if (!this.#failures.has(key)) return;
+
+    this.#failures.delete(key);
     this.#writeFailedList();
-    return failure;
   }
 
   /**

@@ -39,6 +39,7 @@ import { isAutomatic } from '../../rules/scheduling/node-objections.ts';
 import type { Origin } from '../../rules/scheduling/origin.ts';
 import type { HistoryStore } from '../history/history-store.ts';
 import type { TrackStore } from '../history/track-store.ts';
+import type { TriesByHand } from '../history/tries-by-hand.ts';
 import type { EnvironmentFilter } from '../sent-environment.ts';
 import { type CommandInProject, readCommand, workFormIn } from './command-in-project.ts';
 import { bareClientsOf, toolsMissingHere, whyItMustLeave } from './missing-here.ts';
@@ -76,6 +77,7 @@ export interface PreparationContext
     | 'hasPassedWholeOn'
     | 'variablesNewToWholes'
   >;
+  readonly triesByHand: Pick<TriesByHand, 'whyHere'>;
   readonly origin: Pick<Origin, 'canRunHere' | 'candidates'>;
   readonly servers: ServerAccess;
   readonly environments: Pick<

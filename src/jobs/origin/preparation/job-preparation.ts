@@ -4,6 +4,7 @@ import {
   captureContext,
   type EnvironmentNeeds,
   noticesThere,
+  programUseOf,
   RELATIVE_FILES_REMEDY,
   toolSettings,
 } from '../../../commands/index.ts';
@@ -19,11 +20,13 @@ import {
   firstReason,
   type FoundReasons,
   getsNotice,
+  type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
   type Command,
+  isItemOfBatch,
   type JobSpec,
   runsInBackground,
   spreadsToHomes,
@@ -62,6 +65,10 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
+  /** It is a check that compiles. */
+  readonly compiles?: boolean;
+  /** It stays here since it has failed on another node, and no file has changed since. */
+  readonly isRepeat?: boolean;
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
   readonly lockfiles?: string;
   readonly checks?: ExaminedCommand['checks'];
@@ -105,8 +112,12 @@ export async function prepareJob(
     : null;
   const reasonsToStay = [...project.reasonsToStay, ofEarlierRuns, environments.reasonToStay];
 
-  const findings = { command, project, environments, reasonsToStay };
-  const { placement, settingsFault } = await requestForPlacement(findings, context);
+  const asNew = { command, project, environments, reasonsToStay };
+  const { placement: placementAsNew, settingsFault } = await requestForPlacement(asNew, context);
+  const asRepeat = await whyRepeatStays(command, placementAsNew, context);
+  const findings = { ...asNew, reasonsToStay: [...reasonsToStay, asRepeat] };
+  const placement = { ...placementAsNew, ...(asRepeat !== null && { reasonToStay: asRepeat }) };
+
   const leftOut = await leftOutNodes(findings, placement, checksOfGroup, context);
   const harmlessVariables = await harmlessVariablesOf(findings, context);
   const cwd = await describeDirectory(findings, context);
@@ -129,6 +140,8 @@ export async function prepareJob(
     ...(command.mayRunTwice && { isCheckOrBuild: true }),
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
+    ...(isCheckThatCompiles(command) && { compiles: true }),
+    ...(asRepeat !== null && { isRepeat: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(harmlessVariables.length > 0 && { harmlessVariables }),
     ...(command.states.length > 0 && { states: command.states }),
@@ -140,6 +153,25 @@ export async function prepareJob(
     silentPorts: project.servers?.silentPorts,
     ...(group !== undefined && { group }),
   };
+}
+
+const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedCommand): boolean =>
+  classified.purpose === 'check' &&
+  programUseOf('check', caller.calls, projectLists) === 'compiles';
+
+/** A repeat stands for a second try, so it stays here only where one could follow. */
+async function whyRepeatStays(
+  { spec, routing, checks, states, mayRunTwice: isCheckOrBuild }: ExaminedCommand,
+  placement: PlacementRequest,
+  { triesByHand, origin }: PreparationContext,
+): Promise<ReasonToStay | null> {
+  const mayLeave = routing.isFreeToChoose && placement.reasonToStay === undefined;
+  if (!mayLeave || isItemOfBatch(spec)) return null;
+  if (!mayGetSecondTry(spec, placement, { isCheckOrBuild })) return null;
+
+  const mayReplace = (node: NodeId): boolean =>
+    !readsStateOn(node, states) && origin.canRunHere(placement);
+  return triesByHand.whyHere(trackedSpecOf(spec, checks), spec.command, mayReplace);
 }
 
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */

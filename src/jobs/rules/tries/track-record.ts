@@ -8,6 +8,7 @@ import { append, RecentMap } from '../../../util/index.ts';
 export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
+const DOUBTS_MAX = 1024;
 const MARKS_MAX = 1024;
 const PASSES_PER_KEY_MAX = 32;
 /** Work trees may have different lockfiles, so a node's passes are kept for several. */
@@ -52,6 +53,8 @@ export const trackSnapshotSchema = z.object({
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
   /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
+  /** Each is a key and a node. Releases up to 1.8.0 drop this list. */
+  doubts: z.array(z.string()).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -69,6 +72,8 @@ export class TrackRecord {
   readonly #passed = new RecentMap<string, readonly Pass[]>(PASSED_KEYS_MAX);
   /** The commands that have failed both on another node and here, and have not passed since. */
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
+  /** The keys and nodes that are in doubt until the next pass there. */
+  readonly #doubts = new RecentMap<string, true>(DOUBTS_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   #leftOut: readonly LeftOut[];
@@ -79,6 +84,7 @@ export class TrackRecord {
     failing,
     marks = [],
     sent = [],
+    doubts = [],
   }: TrackSnapshot = NO_TRACK) {
     const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
     for (const [key, ids] of passed) {
@@ -86,6 +92,7 @@ export class TrackRecord {
       this.#passed.set(key, passes);
     }
     for (const key of failing) this.#failing.set(key, true);
+    for (const doubt of doubts) this.#doubts.set(doubt, true);
     for (const [key, why] of marks) this.#marks.set(key, why);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
@@ -101,6 +108,10 @@ export class TrackRecord {
   /** The hashes that `notePassThere` was last given. */
   variablesOfPass(key: string, node: string, lockfiles: string): string[] {
     return this.#passOn(key, node, lockfiles)?.sent.split(' ') ?? [];
+  }
+
+  isInDoubt(key: string, node: string): boolean {
+    return this.#doubts.has(`${key} ${node}`);
   }
 
   /** Makes the key's passes the last to be pushed out. */
@@ -157,7 +168,8 @@ export class TrackRecord {
 
     const isNews = earlier?.sent !== pass.sent || this.isLeftOutUntilRoom(key, node);
     if (isNews) this.#removeLeftOut(key, node);
-    return this.#failing.delete(key) || isNews;
+    const wasInDoubt = this.#doubts.delete(`${key} ${node}`);
+    return this.#failing.delete(key) || isNews || wasInDoubt;
   }
 
   /** @returns whether that was news */
@@ -179,6 +191,10 @@ export class TrackRecord {
   voidPass(key: string, node: string, lockfiles: string): void {
     if (this.hasPassedOn(key, node, lockfiles))
       this.#passed.set(key, this.#otherPasses(key, node, lockfiles));
+  }
+
+  noteDoubt(key: string, node: string): void {
+    this.#doubts.set(`${key} ${node}`, true);
   }
 
   /** The command has failed on another node, and then here too. */
@@ -214,6 +230,7 @@ export class TrackRecord {
       failing: [...this.#failing.keys()],
       marks: [...this.#marks],
       sent: [...passesBySent],
+      ...(this.#doubts.size > 0 && { doubts: [...this.#doubts.keys()] }),
     };
   }
 

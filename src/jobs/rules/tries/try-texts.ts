@@ -62,8 +62,14 @@ export type TrustReason = keyof typeof WHY_TRUSTED;
 export const countedFailureText = (name: string, reason: TrustReason): string =>
   `it failed on ${name}, ${WHY_TRUSTED[reason]}, so it was not rechecked here. To run it here, use --local`;
 
-export const countedFailureTexts = (name: string): string[] =>
-  (Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason));
+/** It only tells what would happen, since most failures are real, and want an edit. */
+export const repeatRunsHereText = (name: string): string =>
+  `it failed on ${name}; if that machine is in doubt, an unchanged repeat runs here`;
+
+export const countedFailureTexts = (name: string): string[] => [
+  repeatRunsHereText(name),
+  ...(Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason)),
+];
 
 export const fullDiskFailureText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, and passed here. ${failed.name} does not get this command until it has room${keptText(failed)}`;
@@ -85,8 +91,20 @@ function keptText({ name, kept }: FailedTry): string {
   return `. Some files that were copied back from ${name} meanwhile remain, such as logs and the work of other commands: ${kept}`;
 }
 
-export const leftOutText = (name: string): string =>
-  `${name} does not get this command ${UNTIL_CHANGE}`;
+const leftOutText = (name: string): string => `${name} does not get this command ${UNTIL_CHANGE}`;
+
+const passedOnSameFilesText = (name: string): string =>
+  `it failed on ${name} and passed here on the same files`;
+
+export const leftOutByHandText = (name: string): string =>
+  `${passedOnSameFilesText(name)}, so ${leftOutText(name)}`;
+
+export const trustEndsText = (name: string): string =>
+  `${passedOnSameFilesText(name)}, so its next failure there is rechecked here`;
+
+/** Follows "Runs locally:". */
+export const whyRepeatStays = (name: string): string =>
+  `it has failed on ${name}, and no file has changed since (after an edit it may run elsewhere again)`;
 
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>

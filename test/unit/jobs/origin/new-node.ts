@@ -21,6 +21,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     longestS: () => null,
     worksLong: () => false,
   },
+  triesByHand: { whyHere: async () => null },
   track: {
     hasPassedWholeOn: () => false,
     variablesNewToWholes: () => [],

@@ -339,3 +339,23 @@ it('an alike failure of 1.8.0 earns its node no trust', () => {
   expect(store.hasPassedWholeOn(SUITE, TOWER)).toBe(false);
   expect(store.trustsWithoutPass(SUITE, TOWER)).toBe(false);
 });
+
+function afterPassedRepeatOfPart(): string {
+  const jobs = folder();
+  const store = storeIn(jobs);
+  store.notePass(SUITE, TOWER);
+  store.endTrust(PART, TOWER, '');
+  store.close();
+  return jobs;
+}
+
+it('the next daemon knows that a suite has lost its trust by the repeat of a part', () => {
+  expect(storeIn(afterPassedRepeatOfPart()).hasPassedOn(SUITE, TOWER)).toBe(false);
+});
+
+it('a suite that has lost its trust by a repeat earns it again by a pass', () => {
+  const store = storeIn(afterPassedRepeatOfPart());
+  store.notePass(SUITE, TOWER);
+  store.close();
+  expect(store.hasPassedOn(SUITE, TOWER)).toBe(true);
+});
