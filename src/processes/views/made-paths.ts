@@ -1,6 +1,6 @@
 import { appendFileSync, realpathSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { holdsPath, KeyedQueue, parseJson, systemCodeOf } from '../../util/index.ts';
+import { holdsPath, KeyedQueue, systemCodeOf } from '../../util/index.ts';
 import {
   ifThere,
   NO_ACCESS,
@@ -13,6 +13,7 @@ import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import { system } from '../../platform/system/this-system.ts';
+import { fieldOf, type MadePath, parseLine } from '../rules/made-path.ts';
 
 /** With these errors, no link can be made at a path. */
 const NOT_LINKABLE = [...NO_ACCESS, 'EEXIST', 'EROFS', 'EOPNOTSUPP'];
@@ -21,31 +22,6 @@ const WRITE_MS_MAX = 2000;
 
 /** A `pending` link was not made in time, and may still appear. */
 export type LinkOutcome = 'linked' | 'impossible' | 'pending';
-
-/** A folder or symlink that was made. */
-interface MadePath {
-  /** The topmost folder or link that was made for it. */
-  readonly topmostMade: string;
-  readonly path: string;
-  /** Where it leads if it is a link. Earlier releases did not note that. */
-  readonly target?: string | undefined;
-}
-
-/**
- * Tabs and newlines separate the fields, so a path that has one is written as a string of JSON. No
- * other field begins with a quote, since the paths are absolute.
- */
-const fieldOf = (path: string): string => (/[\t\n]/.test(path) ? JSON.stringify(path) : path);
-
-function parseField(field: string): string {
-  const quoted = field.startsWith('"') ? parseJson(field) : null;
-  return typeof quoted === 'string' ? quoted : field;
-}
-
-function parseLine(line: string): MadePath {
-  const [topmostMade = '', path = '', target] = line.split('\t').map(parseField);
-  return { topmostMade, path, target };
-}
 
 /**
  * Tracks and removes the folders and symlinks made outside MESHWORK_HOME to show trees at their

@@ -355,6 +355,8 @@ export const TREE_ANSWERS = {
      * travel, by the installer or by a command.
      */
     recordedDependencies: longList(anyPath).optional(),
+    /** Since version 13: the links that the node has made for projects that lie in this one. */
+    ownLinks: longList(filePathSchema).optional(),
     /**
      * Only in a scan sent at a job's end: a hash of the request that it answers, see
      * `TreeList.requestHashOf`.

@@ -1,8 +1,10 @@
 import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, relative } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { MADE_LIST, parseLine } from '../../processes/rules/made-path.ts';
+import type { Entries } from '../../protocol/sync/file-entry.ts';
 import type { OpenRequest } from '../thread/executor-interface.ts';
 import { projectKeySchema, SHARED_TREE, treeNameSchema } from '../../protocol/sync/tree-session.ts';
 import { isLocked, OWNER_ALL } from '../files/folder-modes.ts';
@@ -11,7 +13,7 @@ import { chownAll, ownerFor, type TreeOwner } from '../files/tree-folders.ts';
 import { ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 import type { EngineAccount } from '../../platform/container-engines.ts';
-import { ifThere, namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 
 /** This is more than any machine has job slots. */
@@ -35,6 +37,7 @@ export class TreeRegistry {
   /** Called when a tree is about to be removed. */
   onRemove: (tree: Tree) => void = () => undefined;
   readonly #folders: ProjectFolders;
+  readonly #madeList: string;
   readonly #loaded = new Map<string, Tree>();
   /** A project's trash is emptied by one caller at a time. */
   readonly #emptying = new KeyedQueue();
@@ -47,6 +50,7 @@ export class TreeRegistry {
   constructor(workspaces: string, owner: TreeOwner, account: EngineAccount | null = null) {
     this.#account = account;
     this.#folders = new ProjectFolders(workspaces);
+    this.#madeList = join(workspaces, MADE_LIST);
     this.owner = owner;
   }
 
@@ -135,6 +139,23 @@ export class TreeRegistry {
       .filter((other) => !isKeptForItsOwner(other))
       .toSorted((a, b) => b.record.usedMs - a.record.usedMs)
       .slice(0, SIBLINGS_MAX);
+  }
+
+  /**
+   * Finds the links that this node has made among a tree's entries. Without views, it links each
+   * project's path to its tree. So the link of a project that lies in another lands in that one's tree.
+   */
+  ownLinksIn({ origin, project }: Tree, entries: Entries): string[] {
+    const root = this.recordOf(origin, project)?.root;
+    if (root === undefined) return [];
+
+    const recorded = (textIn(this.#madeList) ?? '').split('\n').map(parseLine);
+    return recorded.flatMap(({ path, target }) => {
+      if (target === undefined) return [];
+      const inTree = bytesOfText(relative(root, path));
+      const entry = entries.get(inTree);
+      return entry?.kind === 'link' && entry.target === bytesOfText(target) ? [inTree] : [];
+    });
   }
 
   /**

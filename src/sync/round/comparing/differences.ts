@@ -15,6 +15,7 @@ import {
   type EndpointName,
   fileOf,
   filesOf,
+  foldersAboveAll,
   isSame,
   isSource,
 } from '../../rules/round/path-states.ts';
@@ -76,7 +77,8 @@ export async function compareAndMendAgreedState(
   };
 
   // The version there counts as agreed, so the one here is sent like any edit.
-  for (const path of [...(loan?.toSend ?? []), ...changedInJjFolders(compared)]) {
+  const leftByNode = leftOverLinks(scans.there, changed);
+  for (const path of [...(loan?.toSend ?? []), ...changedInJjFolders(compared), ...leftByNode]) {
     syncState.agreed.set(path, compared.there.get(path) ?? NOT_AGREED);
     for (const { grew } of [hashed.here, hashed.there]) grew.delete(path);
   }
@@ -91,6 +93,12 @@ export async function compareAndMendAgreedState(
     for (const paths of [unsteady, hashed.here.grew, hashed.there.grew]) paths.delete(path);
   }
   return compared;
+}
+
+/** The node's own links, with their folders. They count as changed once their work trees are gone here. */
+function leftOverLinks({ ownLinks = [] }: ScanThere, changed: ReadonlySet<string>): string[] {
+  const links = ownLinks.filter((path) => changed.has(path));
+  return [...links, ...foldersAboveAll(links)].filter((path) => changed.has(path));
 }
 
 /** Those over the budget are among them, or a later round would try to bring them home. */
