@@ -1,8 +1,16 @@
 // If `node_modules` or the like can't be sent, the node installs it from the lockfile, and may get
 // other packages than those here. So the origin adds its own list of packages to each install step,
 // for the node to compare. A node whose install differed or failed is avoided for a while.
-import { escapeControls, MIB, type NodeId, quoteWord, RecentMap } from '../../../util/index.ts';
+import {
+  cliCommand,
+  escapeControls,
+  MIB,
+  type NodeId,
+  quoteWord,
+  RecentMap,
+} from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { fingerprintOf } from '../../packages/package-source.ts';
 import type { InstallRequest, Project, ScannedInstall } from '../../thread/executor-interface.ts';
@@ -194,9 +202,22 @@ export class Installs {
   }
 }
 
+type Caller = Pick<JobSpec, 'from_mcp' | 'keeps_leftovers'>;
+
+/** Shims and hooks have no flags, so they are told of a whole command. */
+function wayToName(
+  node: string,
+  { from_mcp: isModel, keeps_leftovers: isShimOrHook }: Caller,
+): string {
+  if (isModel) return `offload_to with node_id ${JSON.stringify(node)}`;
+  const flag = `--on ${quoteWord(node)}`;
+  const words = isShimOrHook ? cliCommand(`run ${flag} -- COMMAND`) : flag;
+  return `\`${words}\``;
+}
+
 /** If the command then runs elsewhere, no error tells of the failure. */
-export const failedInstallNotice = (node: string, failure: string): string =>
-  `${node} could not install the dependencies: ${escapeControls(failure)}. \`--on ${quoteWord(node)}\` tries again, and shows the output`;
+export const failedInstallNotice = (node: string, failure: string, caller: Caller): string =>
+  `${node} could not install the dependencies: ${escapeControls(failure)}. ${wayToName(node, caller)} tries again, and shows the output`;
 
 const changeStampOf = (installs: readonly ScannedInstall[]): string =>
   installs.map(({ changed }) => changed).join();

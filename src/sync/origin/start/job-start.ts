@@ -487,7 +487,8 @@ export class JobStart {
     const [firstLine = ''] = message.split('\n');
     this.#comparison?.noteFailure(firstLine);
     // A job that has no other node fails, and its error says why.
-    this.#options.announce(key.job, failedInstallNotice(nodeName, firstLine), 'if placed again');
+    const notice = failedInstallNotice(nodeName, firstLine, spec);
+    this.#options.announce(key.job, notice, 'if placed again');
     this.#fail({ code: 'prepare_failed', message });
   }
 
