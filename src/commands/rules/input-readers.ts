@@ -5,10 +5,13 @@ import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, type Step, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
+import { itemsBefore } from './word-lists.ts';
 
 const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0'];
 /** Long options alone count, since `cat -v` and `bash -h` read their input. */
-const ONLY_PRINTS: readonly string[] = ['--help', '--version'];
+const ONLY_PRINTS: readonly string[] = ['--help', '--version', '-help', '-version'];
+/** With these options of its own, fish prints a text or runs a line. */
+const FISH_READS_NOTHING = /^-[hv]$|^--command=/;
 /** No word of a command holds a NUL, so this text can't be the line after `-c`. */
 const NO_WORD = '\0';
 
@@ -23,8 +26,16 @@ export function readerOfInput(command: Command): string | null {
 /** The calls within a step that get the step's own stdin. */
 function callsWithOuterInput({ node, calls, steps }: Step): Invocation[] {
   if (node !== null && hasOtherInput(node)) return [];
-  const withSameInput = node?.type === 'Pipeline' ? steps.slice(0, 1) : steps;
+  const withSameInput =
+    node?.type === 'Pipeline' ? steps.slice(0, 1) : itemsBefore(steps, replacesShellsInput);
   return [...calls, ...withSameInput.flatMap(callsWithOuterInput)];
+}
+
+/** `exec < file` gives the steps after it another input. */
+function replacesShellsInput({ node, steps }: Step): boolean {
+  if (node?.type === 'Statement')
+    return node.background !== true && steps.some(replacesShellsInput);
+  return node?.type === 'Command' && node.name?.value === 'exec' && hasOtherInput(node);
 }
 
 function hasOtherInput(node: SyntaxNode): boolean {
@@ -66,6 +77,10 @@ function readsInput(call: Invocation): boolean {
 
 /** Such a shell is the one that would run a here-document. */
 function isShellWithoutScript({ name, args }: Invocation): boolean {
-  const { argvs, lines } = seeThroughWrappers(name, args, { isPiped: false, hereDoc: NO_WORD });
+  if (name === 'fish' && args.some(({ text }) => FISH_READS_NOTHING.test(text))) return false;
+
+  // A lone `-` only ends the options, so a script may follow it.
+  const words = args.filter(({ text }) => text !== '-');
+  const { argvs, lines } = seeThroughWrappers(name, words, { isPiped: false, hereDoc: NO_WORD });
   return lines.includes(NO_WORD) || STDIN_FILES.includes(argvs[0]?.[0]?.text ?? '');
 }

@@ -22,6 +22,15 @@ it.each([
   ['bash -euo pipefail', 'bash'],
   ['bash /dev/stdin', 'bash'],
   ['sudo env A=1 sh -', 'sh'],
+  ['bash -s - one', 'bash'],
+  ['bash -v', 'bash'],
+  ['fish', 'fish'],
+  ['cat > f; exec </dev/null', 'cat'],
+  ['(exec </dev/null); cat', 'cat'],
+  ['exec </dev/null & cat', 'cat'],
+  ['exec 3< f; cat', 'cat'],
+  ['exec > log; cat', 'cat'],
+  ['sort < f; cat', 'cat'],
 ])('`%s` reads the input of its line by %s', (line, reader) => {
   expect(readerOfInput({ kind: 'line', line })).toBe(reader);
 });
@@ -56,6 +65,13 @@ it.each([
   'bash < script',
   'bash <<EOF\ncat\nEOF',
   'bash --version',
+  'bash -version',
+  'bash - x.sh',
+  'fish -v',
+  'fish --command=ls',
+  'exec </dev/null; cat',
+  'cd d; exec < f; cd e && tee g',
+  'exec < f && cat',
   'command -v bash',
   '$PYTHON -V',
 ])('`%s` does not read the input of its line', (line) => {
