@@ -320,13 +320,14 @@ export class LocalNode {
   }
 
   #status(): StatusReport {
-    const { loadReporter, origin, mesh } = this.#services;
+    const { loadReporter, origin, mesh, joinAndLeave } = this.#services;
     const own = {
       facts: loadReporter.facts(),
       load: loadReporter.load(),
       away: origin.awayNodes(nowMs()),
     };
-    return statusReport(mesh(), this.id, own, this.#statusNotices(), nowMs());
+    const report = statusReport(mesh(), this.id, own, this.#statusNotices(), nowMs());
+    return joinAndLeave.isNamedAfterHost() ? { ...report, named_after_host: true } : report;
   }
 
   #statusNotices(): string[] {

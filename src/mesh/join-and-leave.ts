@@ -181,7 +181,7 @@ export class JoinAndLeave {
       if (isMemberThere) return this.#joinAgain(token, submitOnly);
       this.#requireFreeToJoin(token, jobsOpen);
 
-      const mayNumber = params.name === undefined && this.#isNamedAfterHost();
+      const mayNumber = params.name === undefined && this.isNamedAfterHost();
       const request = { name, mayNumber, submitOnly, addresses: peerAddresses };
       const joined = await joinMesh(this.mesh.transport, this.#identity.identity, token, request);
       await this.#moveTo({ meshId: token.mesh, statements: joined.statements, submitOnly });
@@ -198,7 +198,8 @@ export class JoinAndLeave {
     });
   }
 
-  #isNamedAfterHost(): boolean {
+  /** Nobody chose this node's name, so `join` may number it. */
+  isNamedAfterHost(): boolean {
     const { config, home } = this.#options;
     return config.name === '' && givenName(home) === null;
   }

@@ -212,6 +212,8 @@ export interface StatusReport {
   readonly notices: readonly string[];
   readonly nodes: readonly NodeReport[];
   readonly nearby: readonly { readonly name: string; readonly address: string }[];
+  /** Present only if nobody chose this node's name. A daemon of 1.8.0 or earlier does not say. */
+  readonly named_after_host?: true;
 }
 
 export interface ExplainCandidate extends ReportedSpeed {

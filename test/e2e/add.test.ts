@@ -371,6 +371,28 @@ describe.skipIf(lacks('sshd'))('add, where the name of the host is taken', () =>
     expect(nodes).toHaveLength(1);
   });
 
+  /** Starts and stops the node of the box, and returns its id. */
+  const idAfterUp = async (...flags: string[]): Promise<string> => {
+    const meshwork = `'${process.execPath}' '${CLI}'`;
+    const line = `${meshwork} up --json ${flags.join(' ')} && ${meshwork} down >&2`;
+    const ran = await startProgram('ssh', ['box', line], { env: { PATH: made.box.path } }).done;
+    return (JSON.parse(ran.stdout.toString()) as { local_node: string }).local_node;
+  };
+
+  const withGivenName = step(async () => {
+    const idBefore = await idAfterUp('--name', 'desk');
+    const ran = await addWith({});
+    const idAfter = await idAfterUp();
+    await wipe();
+    return { said: ran.stderr.toString(), idBefore, idAfter };
+  });
+
+  it('a machine keeps its key where `add` refuses the name that it got by `up --name`', async () => {
+    const { said, idBefore, idAfter } = await withGivenName();
+    expect(said).toMatch(/has a node of the name desk already.*nothing was changed at box/);
+    expect(idAfter).toBe(idBefore);
+  });
+
   const numbered = step(async () => {
     const ran = await addWith({ 'host-name': 'desk\n' });
     return { ran, nodes: (await made.desk.status()).nodes };

@@ -27,15 +27,10 @@ export async function addNewMember(
   if (options.name !== undefined) requireFreeName(options.name, before, host);
 
   const remote = await install(survey, addition);
-  const { id, name: firstName } = await startNode(remote, survey, addition);
-
-  // Only the machine knows whether somebody chose its name. If nobody did, its `join` numbers it.
-  const isBorneByLiving = namesakesOf(firstName, before).some(({ state }) => state === 'alive');
-  if (!isBorneByLiving) requireFreeName(firstName, before, host);
-  const nameFlags = isBorneByLiving ? [] : ['--name', firstName];
-  const joined = await joinMesh(remote, { id, nameFlags }, token, addition);
-  const name = joined.numbered_name ?? firstName;
-  requireFreeName(name, before, host);
+  const node = await startNode(remote, survey, addition);
+  const joined = await joinMesh(remote, node, token, addition);
+  const { id } = node;
+  const name = joined.numbered_name ?? node.name;
 
   if (options.linkKey === true) await allowLinkKey(addition);
   await remote.noteMadeFolders();
@@ -70,7 +65,12 @@ function requireFreeName(name: string, status: StatusReport, host: string): void
   throw new MeshError('refused', text);
 }
 
-type NewNode = Readonly<Record<'id' | 'name', string>>;
+interface NewNode {
+  readonly id: string;
+  readonly name: string;
+  /** A living member has the name and nobody chose it, so the node's `join` numbers it. */
+  readonly getsNumber: boolean;
+}
 
 /** Starts the node, or restarts it with the meshwork that was just installed. */
 async function startNode(
@@ -78,7 +78,7 @@ async function startNode(
   { hasHome }: MachineSurvey,
   addition: Addition,
 ): Promise<NewNode> {
-  const { host, options, say, undo } = addition;
+  const { host, options, before, say, undo } = addition;
   const { name } = options;
 
   const runningStatus = hasHome ? await remote.status().catch(nullIfDown) : null;
@@ -95,8 +95,13 @@ async function startNode(
 
   const status = await remote.status();
   const nodeName = name ?? ownNameIn(status) ?? host;
+  const isBorneByLiving = namesakesOf(nodeName, before).some(({ state }) => state === 'alive');
+  const getsNumber = isBorneByLiving && status.named_after_host === true;
+  // The refusal must come before the join, since undoing a join costs the machine its key.
+  if (!getsNumber) requireFreeName(nodeName, before, host);
+
   say(`started its node, ${nodeName}`);
-  return { id: status.local_node, name: nodeName };
+  return { id: status.local_node, name: nodeName, getsNumber };
 }
 
 /**
@@ -104,7 +109,7 @@ async function startNode(
  */
 async function joinMesh(
   remote: RemoteNode,
-  { id, nameFlags }: { readonly id: string; readonly nameFlags: readonly string[] },
+  { id, name, getsNumber }: NewNode,
   token: string,
   addition: Addition,
 ): Promise<JoinReport> {
@@ -113,6 +118,7 @@ async function joinMesh(
   const port = await ssh.forward(ownAddress);
   undo.add('its membership', () => undoJoin(remote, id, addition));
 
+  const nameFlags = getsNumber ? [] : ['--name', name];
   const peerFlags = port === null ? [] : ['--passing-peer', `127.0.0.1:${port}`];
   const words = ['join', '-', ...nameFlags, ...peerFlags];
   const joined = (await remote.command(words, `${token}\n`)) as JoinReport;
