@@ -76,6 +76,7 @@ interface OutgoingJob {
   readonly variables: ClientEnvironment;
   readonly calls: readonly ToolCall[];
   readonly cannotRunHere?: boolean;
+  readonly hasNoSlots?: boolean;
   readonly classified: { readonly servesOrWatches: boolean };
   readonly projectLists: ClassLists;
   /**
@@ -347,10 +348,10 @@ export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess,
 ): Promise<ServerNeeds> {
-  const { terms, isNamed } = outgoing;
+  const { terms, isNamed, hasNoSlots = false } = outgoing;
   const inFiles = await addressesInFiles(outgoing);
   const databases = await databasesInUse(outgoing, inFiles, access);
-  const ofSocket = await stayForSocket(outgoing, inFiles, databases);
+  const ofSocket = await stayForSocket(outgoing, inFiles, hasNoSlots ? [] : databases);
 
   const inherited = await inheritedPorts(outgoing, access);
   const ofCommand = portsOfCommand(outgoing, inFiles);
@@ -364,43 +365,45 @@ export async function findLocalServers(
   const listening = await access.serversAmong(numbers, outgoing);
   const needed = named.filter(({ port }) => listening.has(port));
   const silentPorts = named.filter(({ port }) => !listening.has(port));
-  const [firstNeeded] = needed;
-  if (firstNeeded === undefined)
+  if (needed.length === 0)
     return { workspace: terms, reasonToStay: ofSocket, ports: undefined, silentPorts };
+
+  const writtenOut = [...inherited, ...ofCommand, ...portsBeforeFilling(inFiles)];
+  const isGuess = (port: number): boolean => !writtenOut.some((one) => one.port === port);
+  // A guess must not get a command refused that has no slot here.
+  const isOptional = (port: number): boolean => hasNoSlots && isGuess(port);
+  const binding = needed.filter(({ port }) => !isOptional(port));
 
   const sentVariables = access.sentToAnyNode(outgoing);
   const knownThere = [...localPortsNamedBy(sentVariables), ...portsWith(sentVariables)];
-  const { back, reasonToStay } = mayLeadBack(outgoing)
-    ? chooseTunnels(needed, knownThere, outgoing.variables)
-    : { back: [], reasonToStay: stayForListener(firstNeeded) };
-  const required = !isNamed && !canDoWithout(back, outgoing, inFiles, [...inherited, ...ofCommand]);
+  const back = mayLeadBack(outgoing) ? chooseTunnels(needed, knownThere) : [];
+  const leftOut = binding.find(({ port }) => !back.includes(port));
+  const canDoWithout = back.every(isGuess) && (hasNoSlots || runsNoJavaTests(outgoing));
+  const required = !isNamed && !canDoWithout;
+  const optional = required ? back.filter(isOptional) : [];
   return {
-    reasonToStay: reasonToStay ?? ofSocket,
+    reasonToStay: leftOut ? stayForListener(leftOut, knownThere, outgoing) : ofSocket,
     silentPorts,
-    ports: back.length === 0 ? undefined : { back, required },
+    ports:
+      back.length === 0 ? undefined : { back, required, ...(optional.length > 0 && { optional }) },
     workspace: terms && {
       ...terms,
-      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, firstNeeded, access),
+      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, binding, access),
     },
   };
 }
 
-/** A build that runs no tests hardly uses the ports that only filled placeholders name. */
-function canDoWithout(
-  back: readonly number[],
-  { calls, projectLists }: OutgoingJob,
-  inFiles: readonly Addresses[],
-  namedElsewhere: readonly NamedPort[],
-): boolean {
-  const unfilled = inFiles
+const portsBeforeFilling = (inFiles: readonly Addresses[]): NamedPort[] =>
+  inFiles
     .flatMap(({ templates }) => templates)
     .flatMap(({ name, text }) => localPortsInFile(name, text));
-  if ([...namedElsewhere, ...unfilled].some(({ port }) => back.includes(port))) return false;
-  return buildsJavaWithoutTests(
+
+/** A build that runs no tests hardly uses the ports that only filled placeholders name. */
+const runsNoJavaTests = ({ calls, projectLists }: OutgoingJob): boolean =>
+  buildsJavaWithoutTests(
     calls.map(({ invocation }) => invocation),
     projectLists,
   );
-}
 
 /** The ports that the line's own variables, its words and the project's files name. */
 function portsOfCommand(
@@ -424,38 +427,36 @@ const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
   spec.ports !== 'none' && (terms !== null || isNamed);
 
 /**
- * Picks the ports to lead back, and says why the command stays if a needed one is not among them.
+ * Picks the ports to lead back.
  * @param knownThere the ports whose addresses the command would also have on another node
  */
-function chooseTunnels(
-  needed: readonly NamedPort[],
-  knownThere: readonly NamedPort[],
-  variables: Variables,
-): { readonly back: number[]; readonly reasonToStay: ReasonToStay | null } {
+function chooseTunnels(needed: readonly NamedPort[], knownThere: readonly NamedPort[]): number[] {
   const usable = knownThere.filter(
     ({ port, isUsual }) => isUsual && needed.some((one) => one.port === port),
   );
-  const back = [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
-
-  const leftOut = needed.find(({ port }) => !back.includes(port));
-  if (leftOut === undefined) return { back, reasonToStay: null };
-
-  const isSent = knownThere.some(({ port }) => port === leftOut.port);
-  const isOfVariable = Object.hasOwn(variables, leftOut.by);
-  const remedy =
-    isSent || !isOfVariable
-      ? ''
-      : `, and that variable is not sent (\`--env ${leftOut.by}\` sends it)`;
-  return { back, reasonToStay: stayForListener(leftOut, remedy) };
+  return [...new Set(usable.map(({ port }) => port))].slice(0, PORTS_MAX);
 }
 
-const stayForListener = (listener: NamedPort, remedy = ''): ReasonToStay => ({
-  kind: 'local server',
-  text: `${listenerText(listener)}${remedy}`,
-});
+function stayForListener(
+  leftOut: NamedPort,
+  knownThere: readonly NamedPort[],
+  outgoing: OutgoingJob,
+): ReasonToStay {
+  const isSent = knownThere.some(({ port }) => port === leftOut.port);
+  const isOfVariable = Object.hasOwn(outgoing.variables, leftOut.by);
+  const remedy =
+    !isSent && isOfVariable && mayLeadBack(outgoing)
+      ? `, and that variable is not sent (\`--env ${leftOut.by}\` sends it)`
+      : '';
+  return { kind: 'local server', text: `${listenerText(leftOut)}${remedy}` };
+}
 
-function whyTooOld(node: NodeId, needed: NamedPort, access: ServerAccess): WhyAvoided | null {
-  if (!access.isOlder(node)) return null;
+function whyTooOld(
+  node: NodeId,
+  [needed]: readonly NamedPort[],
+  access: ServerAccess,
+): WhyAvoided | null {
+  if (needed === undefined || !access.isOlder(node)) return null;
   const text = `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
   return { text, grammar: 'predicate' };
 }

@@ -217,6 +217,8 @@ export const LATER_FIELDS: LaterFields = {
   },
   13: {
     'pair.request': ['may_number'],
+    'job.reserve': ['context.ports.optional'],
+    'job.start': ['spec.context.ports.optional'],
     'query.answer': [
       'answer.records.away.silent_ms',
       'answer.records.away.runs_here',

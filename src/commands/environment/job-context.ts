@@ -164,19 +164,20 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   // one refuses.
   ports: {
     capture: ({ ports }) => ports,
-    async check({ back, required }, { openBackPorts }) {
+    async check({ back, required, optional }, { openBackPorts }) {
       if (openBackPorts === undefined) return {};
       const failed = await openBackPorts(back);
-      if (required && failed.length > 0) return { refusals: [notLedBack(failed)] };
+      const missed = withoutPorts(failed, optional);
+      if (required && missed.length > 0) return { refusals: [notLedBack(missed)] };
       const opened = back.filter((port) => !failed.map(numberOf).includes(port));
       const tunnelPhrase =
         opened.length === 0 ? undefined : `leads its ${onLocalhost(opened)} ${LED_BACK}`;
       const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
       return { notices: [...notices, ...missedServerNotices(failed)], tunnelPhrase };
     },
-    async apply({ back, required }, { openBackPorts }) {
-      const failed = (await openBackPorts?.(back)) ?? [];
-      if (required && failed.length > 0) throw new Error(`it ${notLedBack(failed)}`);
+    async apply({ back, required, optional }, { openBackPorts }) {
+      const missed = withoutPorts((await openBackPorts?.(back)) ?? [], optional);
+      if (required && missed.length > 0) throw new Error(`it ${notLedBack(missed)}`);
       return {};
     },
     lacking: ({ back }) => back.map((port) => `server at localhost:${port}`),
@@ -228,6 +229,11 @@ export const earlyTunnelNotice = (ports: readonly number[]): string =>
 const onLocalhost = (ports: readonly number[]): string =>
   namesOf(ports.map((port) => `localhost:${port}`));
 const numberOf = (one: UnopenedPort): number => (typeof one === 'number' ? one : one.port);
+const withoutPorts = (
+  ports: readonly UnopenedPort[],
+  numbers: readonly number[] = [],
+): UnopenedPort[] => ports.filter((one) => !numbers.includes(numberOf(one)));
+
 const notLedBack = (ports: readonly UnopenedPort[]): string =>
   `can't lead its ${onLocalhost(ports.map(numberOf))} back to this machine, since that is taken or not allowed there`;
 

@@ -71,6 +71,8 @@ export interface Caller {
   readonly toolsOfOthers?: readonly string[] | undefined;
   /** No node is named, and this machine lacks a tool or an engine that the command needs. */
   readonly cannotRunHere?: boolean;
+  /** No node is named, and this machine takes no jobs. */
+  readonly hasNoSlots?: boolean;
 }
 
 const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--project)$/;

@@ -79,7 +79,7 @@ function toolFoldersOutside(job: JobFolders, calls: readonly ToolCall[]): Promis
 type Check = Promise<OutsideNeed | null>;
 
 async function needsOfTools(
-  { calls, toolsOfOthers = [], cannotRunHere }: Caller,
+  { calls, toolsOfOthers = [], cannotRunHere, hasNoSlots }: Caller,
   search: NeedSearch,
 ): Promise<OutsideNeed[]> {
   const manifests = new ManifestWalk(search);
@@ -96,7 +96,7 @@ async function needsOfTools(
       checks.push(...checksOf(reads, call, manifests, search));
   }
 
-  const ofDirenv = cannotRunHere ? null : await direnvApprovalOf(calls, search);
+  const ofDirenv = cannotRunHere || hasNoSlots ? null : await direnvApprovalOf(calls, search);
   const needs = [ofDirenv, ...(await Promise.all(checks))].filter((need) => need !== null);
   return distinct(needs).slice(0, NEEDS_SHOWN_MAX);
 }

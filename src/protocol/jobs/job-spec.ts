@@ -189,9 +189,13 @@ const contextSchema = z
     identity: identitySchema,
     /**
      * Ports of localhost that are to lead back to the origin. If `required`, a node that can't open
-     * one refuses.
+     * one refuses, unless that one is `optional`.
      */
-    ports: z.object({ back: z.array(portSchema).max(PORTS_MAX), required: z.boolean() }),
+    ports: z.object({
+      back: z.array(portSchema).max(PORTS_MAX),
+      required: z.boolean(),
+      optional: z.array(portSchema).max(PORTS_MAX).optional(),
+    }),
     /** A node gives the command equal ones. If `required`, a node that lacks one refuses. */
     environments: z.object({
       used: z.array(outsideEnvironmentSchema).max(ENVIRONMENTS_MAX),

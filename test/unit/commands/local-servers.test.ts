@@ -18,13 +18,14 @@ interface Desk {
   readonly sent?: Variables;
   readonly listening?: readonly number[];
   readonly cannotRunHere?: boolean;
+  readonly hasNoSlots?: boolean;
   /** By default the user has chosen the node. */
   readonly isNamed?: boolean;
 }
 
 async function serversOf(files: Record<string, string>, desk: Desk) {
   const { line = 'bundle exec rspec', env = {}, sent = env, listening = [5432, 5433] } = desk;
-  const { isNamed = true, cannotRunHere = false } = desk;
+  const { isNamed = true, cannotRunHere = false, hasNoSlots = false } = desk;
   const root = newFolder();
   writeTree(root, files);
   const spec = lineSpec(line, { cwd: root });
@@ -41,6 +42,7 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     terms: isNamed ? null : ({} as WorkspaceTerms),
     isNamed,
     cannotRunHere,
+    hasNoSlots,
   };
   const { ports, reasonToStay, silentPorts } = await findLocalServers(outgoing, {
     sentToAnyNode: () => sent,
@@ -51,6 +53,7 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
   return {
     back: ports?.back ?? [],
     required: ports?.required,
+    optional: ports?.optional,
     stays: reasonToStay?.text,
     silentPorts,
   };
@@ -249,5 +252,30 @@ describe("Rails's database.yml", () => {
   ])('names no server with %j', async ({ setting = '', dotenv = '', ...desk }) => {
     const servers = await serversOf({ ...railsWith(setting), '.env.test': dotenv }, desk);
     expect(servers).toEqual({ back: [], stays: undefined, silentPorts: [] });
+  });
+});
+
+describe('a machine without slots', () => {
+  const desk = { isNamed: false, hasNoSlots: true, listening: [5432, 6379] };
+  const spring = { 'app.properties': 'url=postgresql://${DB_HOST:localhost}:${DB_PORT:5432}/app' };
+
+  test.each([
+    { line: 'mvn test', files: spring },
+    { line: 'bundle exec rspec', files: railsWith('host: localhost') },
+  ])('leads a guessed port back for `$line`, but also takes a node that has it', async (one) => {
+    const servers = await serversOf(one.files, { ...desk, line: one.line });
+    expect(servers).toMatchObject({ back: [5432], required: false, stays: undefined });
+  });
+
+  test('still needs a port that a variable names, too', async () => {
+    const env = { DATABASE_URL: 'postgres://localhost/app' };
+    const servers = await serversOf(spring, { ...desk, line: 'mvn test', env });
+    expect(servers).toMatchObject({ back: [5432], required: true, optional: undefined });
+  });
+
+  test('needs only the named port beside a guessed one', async () => {
+    const env = { REDIS_URL: 'redis://localhost:6379' };
+    const servers = await serversOf(spring, { ...desk, line: 'mvn test', env });
+    expect(servers).toMatchObject({ back: [6379, 5432], required: true, optional: [5432] });
   });
 });

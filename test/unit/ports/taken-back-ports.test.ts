@@ -49,3 +49,19 @@ it('a command is told that a port of its node leads to a third node', async () =
     `leads its localhost:${port} to another node, for a job of that node: the command will reach the server there, not yours`,
   ]);
 });
+
+it.each([
+  { taken: 5432, refusals: 0 },
+  { taken: 6379, refusals: 1 },
+])('a node refuses only for a port that is not optional: $taken', async ({ taken, refusals }) => {
+  const target = {
+    command: { kind: 'line', line: 'make test' } as const,
+    env: {},
+    exec: { mode: 'shell' as const, deny: [], env_allow: [] },
+    reader: new SmallFileReader(),
+    openBackPorts: async () => [taken],
+  };
+  const isHere = false;
+  const context = { ports: { back: [5432, 6379], required: true, optional: [5432] } };
+  expect((await checkContext(context, target, isHere)).refusals).toHaveLength(refusals);
+});

@@ -243,8 +243,12 @@ async function followCalls(
   const toolsOfOthers = await findToolsOfOthers(command, calls, context);
   const lacksTool = routing.mustLeave === 'containers' || toolsOfOthers.length > 0;
   const cannotRunHere = lacksTool && !routing.isPlacedByUser;
-  return { ...caller, cwd, calls, toolsOfOthers, cannotRunHere };
+  const hasNoSlots = !hasSlotsHere(context) && !routing.isPlacedByUser;
+  return { ...caller, cwd, calls, toolsOfOthers, cannotRunHere, hasNoSlots };
 }
+
+const hasSlotsHere = ({ origin }: PreparationContext): boolean =>
+  origin.candidates().find(({ isSelf }) => isSelf)?.facts.slots !== 0;
 
 function findToolsOfOthers(
   command: CommandInProject,
@@ -322,13 +326,12 @@ const hasSeveralWorkers = ({ classified, projectLists }: CommandInProject): bool
 /** Whether this machine has slots, and the programs of some command that needs evidence. */
 async function canGatherEvidence(
   command: FollowedCommand,
-  { probe, origin }: PreparationContext,
+  context: PreparationContext,
 ): Promise<boolean> {
-  const self = origin.candidates().find(({ isSelf }) => isSelf);
-  if (self?.facts.slots === 0) return false;
+  if (!hasSlotsHere(context)) return false;
 
   const { classified, caller, projectLists } = command;
-  const missing = await toolsMissingHere(classified.tools, command, probe);
+  const missing = await toolsMissingHere(classified.tools, command, context.probe);
   if (missing.length === 0) return true;
 
   const invocations = runnableCallsOf(classified, missing);

@@ -93,8 +93,16 @@ export async function examineProject(
 
   const sent = projects.placeOf(job);
   const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
-  const { calls, cannotRunHere = false } = caller;
-  const outgoing = { ...command, calls, cannotRunHere, sent, terms, isNamed: isPlacedByUser };
+  const { calls, cannotRunHere = false, hasNoSlots = false } = caller;
+  const outgoing = {
+    ...command,
+    calls,
+    cannotRunHere,
+    hasNoSlots,
+    sent,
+    terms,
+    isNamed: isPlacedByUser,
+  };
   const servers = mayUseServersHere(command)
     ? await findLocalServers(outgoing, context.servers)
     : null;
