@@ -11,7 +11,13 @@ import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/jobs/job-spec.ts';
-import { type Project, type ProjectFiles, settingsOf, variableKey } from '../sync/index.ts';
+import {
+  type Project,
+  type ProjectFiles,
+  settingsOf,
+  variableKey,
+  variablesOfSkippedFiles,
+} from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';
 
@@ -67,11 +73,12 @@ export async function answerSecrets(
   if (decision === 'skip' && stillSending.length > 0) notices.push(stillSentNotice(stillSending));
   if (decision === 'send' && stillSkipping.length > 0)
     notices.push(stillSkippedNotice(stillSkipping));
+  const ofSkippedFiles = await variablesOfSkippedFiles(secrets, cwd, environment ?? {});
   return {
     root: project.root,
     notices,
     files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
-    variables: listVariables(secrets.variablesOf(project.root), environment ?? {}),
+    variables: listVariables(secrets.variablesOf(project.root), environment ?? {}, ofSkippedFiles),
   };
 }
 
@@ -167,14 +174,15 @@ function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/** Lists the variables with a decision, and the submitter's that look secret. */
+/** Lists the variables with a decision, and the submitter's that look secret or are of a skipped file. */
 function listVariables(
   decided: Readonly<Record<string, SecretDecision>>,
   environment: ClientEnvironment,
+  ofSkippedFiles: readonly string[],
 ): NonNullable<SecretsReport['variables']> {
   const isSecret = (name: string): boolean =>
     ENV_NAME.test(name) &&
-    looksSecret(name, environment[name] ?? '') &&
+    (looksSecret(name, environment[name] ?? '') || ofSkippedFiles.includes(name)) &&
     !describesMachine(name) &&
     !isAgentCredential(name, environment);
   const names = new Set([...Object.keys(decided), ...Object.keys(environment).filter(isSecret)]);

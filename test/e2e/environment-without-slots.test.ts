@@ -29,7 +29,7 @@ it('a machine without slots sends a test whose guessed port is taken on the node
   const ran = await mesh.node('laptop').run(words, { cwd });
   expect(JSON.parse(ran.stdout.toString())).toMatchObject({
     success: true,
-    node: 'tower',
+    executed_on: 'tower',
     notices: [expect.stringContaining(`has a server of its own at localhost:${port}`)],
   });
 });

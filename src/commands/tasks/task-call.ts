@@ -10,6 +10,7 @@ import { parse as parseToml, TomlError } from 'smol-toml';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { holdsPath, isTable, quoteWord, RecentMap, type Variables } from '../../util/index.ts';
+import { DOTENV_LINE } from '../rules/environment/dotenv.ts';
 import { choosesEngine } from '../rules/environment/variable-tables.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { itemsBefore } from '../rules/word-lists.ts';
@@ -169,8 +170,6 @@ function tomlOf(text: string): Table {
     throw error;
   }
 }
-
-const DOTENV_LINE = /^\uFEFF?[ \t]*(?:export[ \t]+)?(\w+)[ \t]*[=:](.*)/gm;
 
 /**
  * The variables of dotenv files. Null if a file can't go along to another node, or if it chooses an

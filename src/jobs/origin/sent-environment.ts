@@ -9,6 +9,7 @@ import {
   variablesThere,
 } from '../../commands/rules/environment/sent-variables.ts';
 import {
+  stayForSkipped,
   stayForVariables,
   undecidedVariables,
 } from '../../commands/rules/environment/undecided-variables.ts';
@@ -18,7 +19,12 @@ import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import { isBeforeProtocol4 } from '../../protocol/version.ts';
-import { type ProjectService, RepeatedNotices, type SecretDecisions } from '../../sync/index.ts';
+import {
+  type ProjectService,
+  RepeatedNotices,
+  type SecretDecisions,
+  variablesOfSkippedFiles,
+} from '../../sync/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import {
@@ -44,7 +50,7 @@ const ANY_SUCCESSFUL_JOB = '';
 
 export interface EnvironmentFilterOptions extends ThisNode {
   readonly projects: Pick<ProjectService, 'placeOf'>;
-  readonly secrets: Pick<SecretDecisions, 'variablesOf'>;
+  readonly secrets: Pick<SecretDecisions, 'variablesOf' | 'skippingAround'>;
 }
 
 interface SubmittedJob {
@@ -114,6 +120,8 @@ export class EnvironmentFilter {
   readonly #currentSources = new CurrentSources();
   /** The variables that each node's login sets, as its last grant of a slot has named them. */
   readonly #logins = new RecentMap<NodeId, Submitter['loginThere']>(LOGINS_KEPT_MAX);
+  /** What `readSkippedFiles` has found, by directory. It lasts as long as a job has that environment. */
+  readonly #ofSkippedFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
@@ -121,6 +129,15 @@ export class EnvironmentFilter {
 
   noteLogin(node: NodeId, names: Submitter['loginThere']): void {
     this.#logins.set(node, names);
+  }
+
+  /** Call this before a job's variables are picked. */
+  async readSkippedFiles({ spec: { cwd }, environment }: SubmittedJob): Promise<void> {
+    // While the decisions can't be read, no variables are sent.
+    if (environment === null || this.#decisionsOf(cwd) instanceof MeshError) return;
+    const names = await variablesOfSkippedFiles(this.#options.secrets, cwd, environment);
+    const byDirectory = this.#ofSkippedFiles.get(environment) ?? new Map();
+    this.#ofSkippedFiles.set(environment, byDirectory.set(cwd, names));
   }
 
   /**
@@ -139,7 +156,7 @@ export class EnvironmentFilter {
     if (decisions instanceof MeshError) return onlyNamedVariables(spec, decisions);
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
-    const filtered = this.#filter([root, shownRoot ?? root], {
+    const filtered = this.#filter(spec, [root, shownRoot ?? root], {
       variables: environment,
       named: spec.env,
       decisions,
@@ -164,12 +181,17 @@ export class EnvironmentFilter {
    * and about which the user has not decided. Null if there is none.
    * @param roots the folders that are sent, the job's own first
    * @param onlyChecks it stays only for variables of bundles, since a failure gets a second try
+   * @param canRunHere false lets it go without the variables of skipped files
    */
   async whyStay(
     submitted: SubmittedJob,
     roots: readonly string[],
     onlyChecks = false,
+    canRunHere = true,
   ): Promise<ReasonToStay | null> {
+    const ofSkipped = canRunHere ? this.#forAnyNode(submitted, roots[0])?.ofSkippedFiles : [];
+    if (ofSkipped?.length) return stayForSkipped(ofSkipped);
+
     const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, onlyChecks);
     return stayForVariables(names, submitted.environment ?? {}, wasSearched);
   }
@@ -185,7 +207,11 @@ export class EnvironmentFilter {
     const decisions = decided instanceof MeshError ? {} : decided;
     const submitter = { variables: environment ?? {}, named: spec.env, decisions };
     const undecided = undecidedVariables(submitter, (name) => {
-      const sent = this.#filter([root], { ...submitter, loginThere: [], isOtherPlatform: false });
+      const sent = this.#filter(spec, [root], {
+        ...submitter,
+        loginThere: [],
+        isOtherPlatform: false,
+      });
       return name in sent.everywhere || name in sent.inProject || name in sent.ifFound;
     });
     if (undecided.length === 0 || onlyChecks)
@@ -260,17 +286,21 @@ export class EnvironmentFilter {
    * The variables that any node of this platform would get, except those whose values have a path in
    * the project.
    */
-  sentToAnyNode({ job, spec, environment }: SubmittedJob): ClientEnvironment {
-    const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
+  sentToAnyNode(submitted: SubmittedJob): ClientEnvironment {
+    const root = this.#options.projects.placeOf(submitted.job)?.root;
+    return this.#forAnyNode(submitted, root)?.everywhere ?? submitted.spec.env;
+  }
+
+  #forAnyNode({ spec, environment }: SubmittedJob, root = spec.cwd): PassedOn | null {
     const decisions = this.#decisionsOf(root);
-    if (environment === null || decisions instanceof MeshError) return spec.env;
-    return this.#filter([root], {
+    if (environment === null || decisions instanceof MeshError) return null;
+    return this.#filter(spec, [root], {
       variables: environment,
       named: spec.env,
       decisions,
       loginThere: Object.keys(this.#options.login.env),
       isOtherPlatform: false,
-    }).everywhere;
+    });
   }
 
   /** False only if a recent search has shown that no source of the project has this text. */
@@ -318,13 +348,15 @@ export class EnvironmentFilter {
   }
 
   #filter(
+    { cwd }: JobSpec,
     projectPaths: readonly string[],
     request: Omit<Submitter, 'login' | 'ofPam' | 'roots' | 'topNames'>,
   ): PassedOn {
     const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
     const topNames = new Set(readdirSync('/'));
     const { env: login, ofPam } = this.#options.login;
-    return filterEnv({ ...request, roots, login, ofPam, topNames });
+    const ofSkippedFiles = this.#ofSkippedFiles.get(request.variables)?.get(cwd);
+    return filterEnv({ ...request, roots, login, ofPam, topNames, ofSkippedFiles });
   }
 
   /** Which secrets the user lets travel with this project, or why that can't be read. */

@@ -31,6 +31,13 @@ const VARIABLE_KEY = /^\$[A-Za-z_]\w*$/;
 type Decisions = Readonly<Record<string, SecretDecision>>;
 type StoredDecisions = z.infer<typeof fileSchema>;
 
+export interface SkippingProject {
+  readonly root: string;
+  readonly otherWorkTrees: readonly string[];
+  /** Those about files, of which at least one is a `skip`. */
+  readonly decisions: Decisions;
+}
+
 /**
  * The user's decisions about untracked secrets in `MESHWORK_HOME/secrets.json`: by project, then by
  * path below it (as bytes; folders end in a slash) or by variable (`$NAME`). People may edit the
@@ -92,8 +99,20 @@ export class SecretDecisions {
    * @throws MeshError `bad_config`: guessing could send a secret
    */
   of(root: string): Decisions {
-    const decided = Object.entries(this.#holdingAt(root, this.#read()));
-    return Object.fromEntries(decided.filter(([key]) => !VARIABLE_KEY.test(key)));
+    return aboutFiles(this.#holdingAt(root, this.#read()));
+  }
+
+  /**
+   * The projects at or above a folder in which a file is skipped.
+   * @throws MeshError `bad_config`
+   */
+  skippingAround(folder: string): SkippingProject[] {
+    const all = this.#read();
+    return withParents(folder).flatMap((root) => {
+      const decisions = aboutFiles(this.#holdingAt(root, all));
+      if (!Object.values(decisions).includes('skip')) return [];
+      return { root, otherWorkTrees: this.#workTrees.counterpartsOf(root).others, decisions };
+    });
   }
 
   /**
@@ -236,6 +255,9 @@ export class SecretDecisions {
   }
 }
 
+const aboutFiles = (decisions: Decisions): Decisions =>
+  Object.fromEntries(Object.entries(decisions).filter(([key]) => !VARIABLE_KEY.test(key)));
+
 function withoutForeign(all: StoredDecisions, notes: readonly CommitNote[]): StoredDecisions {
   const kept = { ...all };
   for (const { project, file } of notes.filter(({ isMissing }) => isMissing)) {
@@ -288,7 +310,7 @@ function withSkipWinning(all: readonly Decisions[]): Decisions {
   return Object.fromEntries(all.flatMap((one) => Object.entries(withoutSending(one, decided))));
 }
 
-const skips = (decided: DecidedSecrets, key: string): boolean =>
+export const skips = (decided: DecidedSecrets, key: string): boolean =>
   (decided.ofName(key) ?? decided.ofFolders(key)) === 'skip';
 
 /** The decisions, except those that would send what one of the others skips. */

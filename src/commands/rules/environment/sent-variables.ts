@@ -51,6 +51,8 @@ export interface Submitter extends PathContext {
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Variables;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
+  /** The variables that have their values from a file which the user has skipped. */
+  readonly ofSkippedFiles?: readonly string[] | undefined;
   /** The executor has another operating system or architecture. */
   readonly isOtherPlatform: boolean;
 }
@@ -73,6 +75,8 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
+  /** Not sent, because a skipped file has their values and nobody has decided about them. */
+  readonly ofSkippedFiles: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -91,6 +95,7 @@ type SentAs = (typeof SENT_AS)[number];
 /** The field of `PassedOn` that names a variable which is not sent. */
 type WithheldAs =
   | 'secrets'
+  | 'ofSkippedFiles'
   | 'tooMuch'
   | 'ofMachine'
   | 'ofPlatform'
@@ -140,6 +145,7 @@ export function filterEnv(given: Submitter): PassedOn {
     path: Object.hasOwn(named, 'PATH') ? [] : pathFirst(submitter),
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
+    ofSkippedFiles: withheldAs('ofSkippedFiles'),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
@@ -182,10 +188,18 @@ const hasOwnProxy = ({ variables, named, login }: Submitter): boolean =>
     ([name, value]) => isProxy(name) && login[name] !== value && !isProxyOnThisMachine(name, value),
   );
 
+const isSent = ({ fate }: Verdict): boolean => SENT_AS.some((sentAs) => sentAs === fate);
+
 function verdictOn(variable: Variable, submitter: Submitter): Verdict {
+  const { name, value, decision } = variable;
   const fate = whyWithheld(variable, submitter);
-  if (fate === null) return verdictByPaths(variable, submitter);
-  return { name: variable.name, value: variable.value, fate, outside: null };
+  const verdict: Verdict =
+    fate === null ? verdictByPaths(variable, submitter) : { name, value, fate, outside: null };
+
+  // A variable that stays for another reason, such as a path outside the project, needs no decision.
+  const needsDecision = fate === 'secrets' || (isSent(verdict) && decision === undefined);
+  if (!needsDecision || !submitter.ofSkippedFiles?.includes(name)) return verdict;
+  return { name, value, fate: 'ofSkippedFiles', outside: null };
 }
 
 /** Null if nothing but the paths in its value could keep the variable here. */
@@ -239,7 +253,7 @@ function withinLimits(verdicts: readonly Verdict[], namesMax: number): Verdict[]
   let namesLeft = namesMax;
   let charsLeft = PASSED_CHARS_MAX;
   return verdicts.map((verdict) => {
-    if (!SENT_AS.some((fate) => fate === verdict.fate)) return verdict;
+    if (!isSent(verdict)) return verdict;
 
     const chars = verdict.name.length + verdict.value.length;
     if (namesLeft <= 0 || chars > charsLeft) return { ...verdict, fate: 'tooMuch' };

@@ -1,5 +1,6 @@
 // A build that lacks a variable may end with 0 all the same. So a command that may use a withheld
 // secret stays here until the user has decided, as for a file such as `.env`.
+import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-requests.ts';
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
@@ -63,6 +64,22 @@ export function stayForVariables(
       ? `sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`
       : 'lets it run elsewhere without';
   return { kind: 'secret variable', text: `${cause} (\`${command}\` ${effect}). ${ASK_YOUR_USER}` };
+}
+
+/** One command for all these variables of skipped files, or for as many as it takes. */
+export function choiceForSkipped(names: readonly string[]): string {
+  const words = names.slice(0, REQUEST_NAMES_MAX).map(wordFor);
+  const command = cliCommand(`secrets skip ${words.join(' ')}`);
+  return `\`${command}\` lets commands run elsewhere without them, \`secrets send\` sends them`;
+}
+
+/**
+ * Even a check stays, whatever its sources name: a library may read such a variable, and without it
+ * turn to another database.
+ */
+export function stayForSkipped(names: readonly string[]): ReasonToStay {
+  const text = `variables have their values from a skipped file (${choiceForSkipped(names)}). ${ASK_YOUR_USER}`;
+  return { kind: 'secret variable', text };
 }
 
 /** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */

@@ -3,6 +3,7 @@ import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, namesOf } from '../../../util/index.ts';
 import { isProxy } from './local-ports.ts';
 import type { PassedOn } from './sent-variables.ts';
+import { choiceForSkipped } from './undecided-variables.ts';
 import { mayBeUserSet } from './variable-tables.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -69,6 +70,9 @@ export function noticesOf(
     notSent('they are too long or too many', tooMuch, ''),
     notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
     aboutSecrets,
+    passed.ofSkippedFiles.length === 0
+      ? null
+      : `variables not sent, since a skipped file has their values: ${choiceForSkipped(passed.ofSkippedFiles)}`,
   ];
   const onFailure = [
     notSent(

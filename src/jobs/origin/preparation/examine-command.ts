@@ -82,7 +82,7 @@ export interface PreparationContext
   readonly servers: ServerAccess;
   readonly environments: Pick<
     EnvironmentFilter,
-    'mayStart' | 'whyStay' | 'forNode' | 'sentToAnyNode' | 'unnamedIn'
+    'readSkippedFiles' | 'mayStart' | 'whyStay' | 'forNode' | 'sentToAnyNode' | 'unnamedIn'
   >;
 }
 

@@ -57,6 +57,8 @@ export async function examineProject(
   const { job, spec, classified, routing, viewNeeds, caller } = command;
   const { projects, environments } = context;
   const { mustLeave, isPlacedByUser, isTooShortToSend } = routing;
+  const { calls, cannotRunHere = false, hasNoSlots = false } = caller;
+  await environments.readSkippedFiles(command);
   const coverage = await coverageWithAbsolutePaths(caller);
   const cargo = caller.calls.find(({ program }) => program === 'cargo');
   const buildRs = cargo && (await caller.reader.text(`${cargo.folder}/build.rs`));
@@ -83,7 +85,9 @@ export async function examineProject(
     reasonOfCommand = await whyCommandStays(command, roots);
     // The search for variables runs beside the scan.
     const getsSecondTry = onlyChecks(classified) && mustLeave === undefined;
-    if (reasonOfCommand === null) ofVariables = environments.whyStay(command, roots, getsSecondTry);
+    const canRunHere = mustLeave === undefined && !cannotRunHere && !hasNoSlots;
+    if (reasonOfCommand === null)
+      ofVariables = environments.whyStay(command, roots, getsSecondTry, canRunHere);
     return reasonOfCommand === null || isPlacedByUser;
   };
   const scan = isTooShortToSend
@@ -93,7 +97,6 @@ export async function examineProject(
 
   const sent = projects.placeOf(job);
   const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
-  const { calls, cannotRunHere = false, hasNoSlots = false } = caller;
   const outgoing = {
     ...command,
     calls,

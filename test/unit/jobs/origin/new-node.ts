@@ -39,6 +39,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     isOlder: () => false,
   },
   environments: {
+    readSkippedFiles: async () => undefined,
     mayStart: async () => true,
     whyStay: async () => null,
     forNode: () => null,

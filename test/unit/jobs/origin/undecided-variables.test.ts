@@ -45,7 +45,7 @@ function projectWith(setting: Setting) {
     ...node,
     login: { ...node.login, env: { PATH: process.env['PATH'] ?? '', ...login } },
     projects: { placeOf: () => null },
-    secrets: { variablesOf: () => decisions },
+    secrets: { variablesOf: () => decisions, skippingAround: () => [] },
   });
   let jobs = 0;
   const nextJob = () => ({
