@@ -18,6 +18,7 @@ const isShortTime = (value: unknown): boolean => Number(value) < SHOWN_MS_MIN;
 const OMITTED_IN_TEXT: Omissions = {
   mesh_id: always,
   daemon_pid: always,
+  named_after_host: always,
   addresses: always,
   age_ms: always,
   executed_on_id: always,
