@@ -414,13 +414,6 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
   });
 
-  it('a repeat of a build does not run here', async () => {
-    const program = "if (fs.existsSync('app')) fail(); fs.writeFileSync('app', '');";
-    const made = project(program, { ...BUILDS, '.gitignore': 'app\n' });
-    for (let run = 0; run < 3; run++) await made.call('make build');
-    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
-  });
-
   it.each(['make check', 'make check 2>&1 | tail -3'])(
     'cluster_bash tells of the repeat after a failure of `%s`',
     async (line) => {
@@ -431,6 +424,33 @@ if (fs.existsSync('red') && !isFixed) fail();`;
   it('`run --auto` tells of the repeat in one sentence, also behind a pipe', async () => {
     const { stderr } = await auto(await afterRedEdit(), 'make check 2>&1 | tail -3');
     expect(stderr.toString()).toBe(`meshwork: ${ON_REPEAT}\n`);
+  });
+
+  async function afterGreenBuild(): Promise<Project> {
+    const program = "if (fs.existsSync('app')) fail(); fs.writeFileSync('app', '');";
+    const made = project(program, { ...BUILDS, '.gitignore': 'app\n' });
+    await made.call('make build');
+    return made;
+  }
+
+  it('a repeat of a build does not run here', async () => {
+    const made = await afterGreenBuild();
+    await made.call('make build');
+    await made.call('make build');
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('cluster_bash says how a build that has failed runs here', async () => {
+    expect(await (await afterGreenBuild()).call('make build')).toMatchObject({
+      notices: ['this ran on tower; auto_route false runs it here'],
+    });
+  });
+
+  it('`run --auto` says how a build that has failed runs here', async () => {
+    const { stderr } = await auto(await afterGreenBuild(), 'make build');
+    expect(stderr.toString()).toContain(
+      'this ran on tower; `MESHWORK=off make build` runs it here',
+    );
   });
 
   it('a failure with --no-return tells of no repeat', async () => {
@@ -1056,6 +1076,7 @@ describe('second_try = "if_lacking"', () => {
   it('with "if_lacking", a check that is red twice and then green never runs here', async () => {
     const made = project("if (!fs.existsSync('green')) fail();");
     await made.call('make check');
+    writeTree(made.cwd, { edited: '' });
     await made.call('make check 2>&1 | tail');
     writeTree(made.cwd, { green: '' });
     await made.call('make check');

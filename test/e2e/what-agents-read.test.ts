@@ -343,7 +343,7 @@ it('job_output knows the id that job_diff gives for a batch', async () => {
 
 it('cluster_bash says how a command that failed elsewhere runs here', async () => {
   expect((await sessionOfAgent()).failed).toMatchObject({
-    notices: ['this ran on tower; auto_route false runs it here'],
+    notices: [FAILED],
   });
 });
 
