@@ -20,6 +20,7 @@ import {
   Mesh,
 } from '../mesh/index.ts';
 import { PathViews } from '../processes/index.ts';
+import { MADE_LIST } from '../processes/rules/made-path.ts';
 import { KNOWN_TOOLS } from '../platform/machine/version-questions.ts';
 import { compatible, pinSatisfied } from '../commands/rules/tools/compatible-versions.ts';
 import { Executor } from '../jobs/rules/executor/executor.ts';
@@ -173,7 +174,7 @@ export function buildServices(
 
   const syncThread = newSyncThread(setup);
   const { files } = syncThread;
-  const madeList = join(home.workspaces, 'folders-made');
+  const madeList = join(home.workspaces, MADE_LIST);
   const views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
   const projects = new LocalProjects({
     ...node,

@@ -6,6 +6,7 @@ import { resolveExecUser } from '../../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../../platform/machine/login-environment.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { cgroupsProblem } from '../../processes/control-groups.ts';
+import { MADE_LIST } from '../../processes/rules/made-path.ts';
 import { PathViews } from '../../processes/views/path-views.ts';
 import { cliCommand, silentLogger, sumOf } from '../../util/index.ts';
 import { NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
@@ -84,7 +85,7 @@ export async function noViewsFinding(
 async function whyNoOwnPaths(home: Home): Promise<string | null> {
   const views = new PathViews({
     user: null,
-    madeList: join(home.workspaces, 'folders-made'),
+    madeList: join(home.workspaces, MADE_LIST),
     log: silentLogger,
   });
   await views.probe();
