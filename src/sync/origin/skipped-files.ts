@@ -6,6 +6,7 @@ import {
   bytesOfText,
   holdsPath,
   isUtf8,
+  KIB,
   namesOf,
   textOfBytes,
   type Variables,
@@ -30,6 +31,8 @@ const FILES_MAX = 64;
 const NAMES_SHOWN_MAX = 4;
 /** A shorter value is a switch, a port or a plain word. */
 const SECRET_CHARS_MIN = 8;
+/** A larger file is no list of variables, and would slow each command. */
+const DOTENV_BYTES_MAX = 256 * KIB;
 
 /** The skipped files, if the job is a build. */
 export function skippedFromBuild({ purpose, survey }: JobProject): string[] {
@@ -81,7 +84,7 @@ export async function variablesOfSkippedFiles(
   const files = await Promise.all(
     secrets.skippingAround(folder).map((project) => skippedFilesOf(project, folder, reader)),
   );
-  const texts = await Promise.all(files.flat().map((path) => reader.text(path)));
+  const texts = await Promise.all(files.flat().map((path) => reader.text(path, DOTENV_BYTES_MAX)));
   const mayBeSecret = (name: string): boolean =>
     (env[name] ?? '').length >= SECRET_CHARS_MIN &&
     !name.endsWith('_ENV') &&

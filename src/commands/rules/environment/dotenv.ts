@@ -17,8 +17,10 @@ export function variablesGivenBy(text: string, variables: Variables): string[] {
     const written = [inDouble ?? inSingle ?? rest, rest.split('#')[0], rest.split(/\s#/)[0]];
     // A shell that sources a file with CRLF keeps the CR.
     const value = variables[name]?.trim();
+    // `A=${A}` only passes on what the shell had.
+    const others = { ...variables, [name]: '' };
     return written.some((one = '') =>
-      [one, expanded(one, variables)].some((it) => it.trim() === value),
+      [one, expanded(one, others)].some((it) => it.trim() === value),
     );
   };
   return [...text.matchAll(DOTENV_LINE)].filter(givesValue).map(([, name = '']) => name);

@@ -197,7 +197,9 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
     fate === null ? verdictByPaths(variable, submitter) : { name, value, fate, outside: null };
 
   // A variable that stays for another reason, such as a path outside the project, needs no decision.
-  const needsDecision = fate === 'secrets' || (isSent(verdict) && decision === undefined);
+  // Nor does one of the login, which has its value without the file.
+  const isOfSession = decision === undefined && !variable.isOfLogin;
+  const needsDecision = fate === 'secrets' || (isSent(verdict) && isOfSession);
   if (!needsDecision || !submitter.ofSkippedFiles?.includes(name)) return verdict;
   return { name, value, fate: 'ofSkippedFiles', outside: null };
 }

@@ -54,6 +54,11 @@ describe('what goes to another node', () => {
     expect(sent(variables)).toEqual(variables);
   });
 
+  test('a variable of the login here is sent, although a skipped file has the same line', () => {
+    const region = { REGION: 'eu-central-1' };
+    expect(sent(region, { login: region, ofSkippedFiles: ['REGION'] })).toEqual(region);
+  });
+
   test('the variables that are sent are those that the session has beyond the logins of both nodes', () => {
     expect(sent({ MODE: 'fast', LANG: 'C', EDITOR: 'emacs', EMPTY: '' })).toEqual({
       MODE: 'fast',
