@@ -105,7 +105,9 @@ describe('status', () => {
       // The figures of a link are there only once they are measured.
       const { rtt_ms: _trip, link_bytes_per_s: _rate, ...always } = types;
       expect(always).toEqual(
-        node.name === 'peer' ? { ...NODE_KEYS, protocol: 'number' } : NODE_KEYS,
+        node.name === 'peer'
+          ? { ...NODE_KEYS, protocol: 'number', linked_at: 'string' }
+          : NODE_KEYS,
       );
     }
   });
