@@ -113,6 +113,16 @@ describe.skipIf(PYTHON === null).each([
     ]);
   });
 
+  it(`between ${between}, a check that may start a compiled program is repeated here only if builds come home`, async () => {
+    const source = { 'sum.c': 'int main(void) { return 0; }\n' };
+    const edits = [{ ...source, ...pytestWith(5) }, pytestWith(4), {}];
+    expect(await runAfterEach(edits, 'pytest')).toMatchObject([
+      { executed_on: 'laptop', return_code: 0 },
+      { executed_on: 'laptop', return_code: 1 },
+      { executed_on: between === 'Macs' ? 'laptop' : 'desk', attempts: 1 },
+    ]);
+  });
+
   it(`between ${between}, another filter makes a repeat only if the check's build is here too`, async () => {
     const cwd = newProject();
     const programWith = (code: number): Files => ({

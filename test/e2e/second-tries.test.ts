@@ -384,6 +384,22 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'desk', 'tower']);
   });
 
+  it('repeats that fail stay here although each rewrites a report', async () => {
+    const made = project(`fs.writeFileSync('report.xml', String(process.pid));\n${NEEDS_FIX}`);
+    await made.call('make check');
+    writeTree(made.cwd, { red: '' });
+    for (let run = 0; run < 3; run++) await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'desk']);
+  });
+
+  it('a check without a variable that the failed one was sent is no repeat', async () => {
+    const made = await afterRedEdit();
+    const words = ['run', '--auto', '--', 'make check'];
+    await desk.run(words, { cwd: made.cwd, env: { ...env, RUN_E2E: '1' } });
+    await desk.run(words, made.options);
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
   it('a repeat that passes gives the node a first try again, and does not leave it out', async () => {
     const made = await afterCountedFailure();
     made.signal('fixed');

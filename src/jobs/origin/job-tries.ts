@@ -161,14 +161,17 @@ export function repeatsToRunHere(
   node: NodeId,
   { changes }: ReturnResult,
 ): Repeats | null {
-  const { spec, prepared } = active;
+  const { spec, prepared, sentVariables: variables } = active;
   if (prepared?.isRunToCheck !== true || isItemOfBatch(spec)) return null;
   if (!mayRunHereAgain(shared, active, node)) return null;
 
+  const keepsOwnBuild = prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
+  // An earlier command may have built only there, and a repeat here might pass on an older program.
+  if (keepsOwnBuild && prepared.isInCompiledProject && !prepared.compiles) return null;
+
   // Another filter mostly asks for other lines of the output, which is not worth a whole build here.
   const hasBuild = prepared.compiles === true || changes.left_there.length > 0;
-  const isBuildOnlyThere = hasBuild && prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
-  return isBuildOnlyThere ? { onlyLine: spec.command } : {};
+  return { variables, ...(hasBuild && keepsOwnBuild && { onlyLine: spec.command }) };
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */

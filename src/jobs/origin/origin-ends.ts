@@ -100,8 +100,24 @@ export class OriginEnds {
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
     const onContainers = followContainers(this.#shared, active, result);
     if (returns !== null) this.#bringChangesBack(active, result, drafts, returns, onContainers);
-    else if (onContainers === null) this.#closeWithoutChanges(active, result, drafts);
-    else void this.#closeAfterContainers(active, result, drafts, onContainers);
+    else if (onContainers !== null)
+      void this.#closeAfterContainers(active, result, drafts, onContainers);
+    else if (active.prepared?.isRepeat && hasFailedByItself(outcomeOfTry(active, result.ended)))
+      void this.#closeFailedRepeat(active, result, drafts);
+    else this.#closeWithoutChanges(active, result, drafts);
+  }
+
+  /** The client waits for the scan, so that its next edit comes after it. */
+  async #closeFailedRepeat(
+    active: ActiveJob,
+    result: EndedResult,
+    drafts: DraftRecords,
+  ): Promise<void> {
+    const { triesByHand, isDaemonEnding } = this.#shared;
+    const shownRecord = returningRecordOf(drafts.job, 'scans the project');
+    active.stage = { at: 'returning', shownRecord, isNodeDown: endedByShutdown(drafts.job) };
+    await triesByHand.onRepeatFailed(trackedSpecOf(active.spec, active.prepared?.checks));
+    if (!isDaemonEnding()) this.#closeWithoutChanges(active, result, drafts);
   }
 
   async #closeAfterContainers(

@@ -32,17 +32,20 @@ interface TriesByHandOptions {
 export interface Repeats {
   /** If set, only this very line does. Otherwise any filters may follow the check. */
   readonly onlyLine?: Command;
+  /** The names of the variables that the failed job was sent. */
+  readonly variables?: readonly string[] | undefined;
 }
 
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   /** A run here that is no job is not examined, so only this tells of which lines it is a part. */
   readonly spec: TrackedSpec;
-  /** A fingerprint of the project's sources after the failure. */
-  readonly fingerprint: string | null;
+  /** A fingerprint of the project's sources after the failure, or after its last failed repeat. */
+  fingerprint: string | null;
   /** Null if a repeat is placed like any other command. */
   readonly repeats: Repeats | null;
   /** A hash of the project's lockfiles, once the command has been started here on the same files. */
   lockfilesOfRetry: string | null;
+  hasFailedHere?: true;
 }
 
 export class TriesByHand {
@@ -63,6 +66,9 @@ export class TriesByHand {
     if (!this.#options.track.isRuleOn) return false;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec);
+    const earlier = this.#failures.get(this.#keyOf(spec));
+    if (repeats === null && earlier?.repeats && earlier.fingerprint === fingerprint) return false;
+
     const failure = { node, name, spec, fingerprint, repeats, lockfilesOfRetry: null };
     this.#failures.set(this.#keyOf(spec), failure);
     this.#writeFailedList();
@@ -73,15 +79,16 @@ export class TriesByHand {
    * Why a check stays here as a repeat; null if it is none. Only a check with a counted failure costs
    * a scan.
    * @param line the command as it was given, with its filters
-   * @param mayReplace whether a run here could stand for one on that node
+   * @param mayReplace whether a run here could stand for one on that node, with those variables
    */
   async whyHere(
     spec: TrackedSpec,
     line: Command,
-    mayReplace: (node: NodeId) => boolean,
+    mayReplace: (node: NodeId, variables?: readonly string[]) => boolean,
   ): Promise<ReasonToStay | null> {
     const failure = this.#failures.get(this.#keyOf(spec));
-    if (failure?.repeats == null || !mayReplace(failure.node)) return null;
+    if (failure?.repeats == null || !mayReplace(failure.node, failure.repeats.variables))
+      return null;
 
     const { onlyLine = line } = failure.repeats;
     const isRepeat = textOf(onlyLine) === textOf(line) && (await this.#isOnSameFiles(failure));
@@ -101,6 +108,12 @@ export class TriesByHand {
       : null;
   }
 
+  /** A report that the repeat has rewritten is no edit. */
+  async onRepeatFailed(spec: JobSpec): Promise<void> {
+    const failure = this.#failures.get(this.#keyOf(spec));
+    if (failure) failure.fingerprint = await this.#options.projects.scanForStamp(failure.spec);
+  }
+
   /**
    * @param lockfilesOfRepeat their hash, if `whyHere` has kept the command here
    * @returns a notice if a node is left out, or has lost its trust
@@ -114,8 +127,9 @@ export class TriesByHand {
     const failure = this.#failures.get(this.#keyOf(spec));
     if (failure === undefined) return [];
 
-    const { node, name, repeats, lockfilesOfRetry } = failure;
+    const { node, name, repeats, lockfilesOfRetry, hasFailedHere } = failure;
     failure.lockfilesOfRetry = null;
+    if (!hasPassed) failure.hasFailedHere = true;
     // The repeats of a check that fails here too stay here until an edit.
     if (hasPassed || repeats === null) this.#forget(spec);
 
@@ -123,10 +137,12 @@ export class TriesByHand {
     if (!hasPassed || lockfiles === null) return [];
 
     // The test may be flaky. But with "if_lacking", a node without trust would get no first try.
-    if (lockfilesOfRepeat !== undefined && !track.isIfLacking) {
-      track.endTrust(failure.spec, node, lockfiles);
-      return [trustEndsText(name)];
-    }
+    const endsTrust = lockfilesOfRepeat !== undefined && !track.isIfLacking;
+    if (endsTrust) track.endTrust(failure.spec, node, lockfiles);
+    // Both machines have failed, so the fix may have been one for both.
+    if (hasFailedHere) return [];
+    if (endsTrust) return [trustEndsText(name)];
+
     track.noteWrongFailure(failure.spec, node, lockfiles);
     return [leftOutByHandText(name)];
   }

@@ -60,6 +60,7 @@ export interface PreparationContext
     | 'mayLeave'
     | 'staleNotice'
     | 'placeOf'
+    | 'scannedFor'
     | 'noteVersions'
     | 'hasProductsElsewhere'
   >;

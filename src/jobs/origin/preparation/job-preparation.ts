@@ -67,6 +67,8 @@ export interface PreparedJob extends Submission {
   readonly isRunToCheck?: boolean;
   /** It is a check that compiles. */
   readonly compiles?: boolean;
+  /** Its project has builds, or sources that are compiled. */
+  readonly isInCompiledProject?: boolean;
   /** It stays here since it has failed on another node, and no file has changed since. */
   readonly isRepeat?: boolean;
   /** The hash of the project's lockfiles, for which a pass on another node counts. */
@@ -141,6 +143,7 @@ export async function prepareJob(
     ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
     ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
     ...(isCheckThatCompiles(command) && { compiles: true }),
+    ...(context.projects.scannedFor(job)?.survey.compiles && { isInCompiledProject: true }),
     ...(asRepeat !== null && { isRepeat: true }),
     ...(command.checks !== undefined && { checks: command.checks }),
     ...(harmlessVariables.length > 0 && { harmlessVariables }),
@@ -161,16 +164,21 @@ const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedComma
 
 /** A repeat stands for a second try, so it stays here only where one could follow. */
 async function whyRepeatStays(
-  { spec, routing, checks, states, mayRunTwice: isCheckOrBuild }: ExaminedCommand,
+  command: ExaminedCommand,
   placement: PlacementRequest,
-  { triesByHand, origin }: PreparationContext,
+  { triesByHand, origin, environments }: PreparationContext,
 ): Promise<ReasonToStay | null> {
+  const { spec, routing, checks, states, mayRunTwice: isCheckOrBuild } = command;
   const mayLeave = routing.isFreeToChoose && placement.reasonToStay === undefined;
   if (!mayLeave || isItemOfBatch(spec)) return null;
   if (!mayGetSecondTry(spec, placement, { isCheckOrBuild })) return null;
 
-  const mayReplace = (node: NodeId): boolean =>
-    !readsStateOn(node, states) && origin.canRunHere(placement);
+  const mayReplace = (node: NodeId, variables: readonly string[] = []): boolean => {
+    // Behind a shim, `RUN_E2E=1` is not on the line.
+    const names = environments.forNode(node, command)?.names ?? [];
+    if (names.toSorted().join() !== variables.toSorted().join()) return false;
+    return !readsStateOn(node, states) && origin.canRunHere(placement);
+  };
   return triesByHand.whyHere(trackedSpecOf(spec, checks), spec.command, mayReplace);
 }
 

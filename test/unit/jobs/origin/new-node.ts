@@ -11,6 +11,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     mayLeave: () => false,
     staleNotice: () => null,
     placeOf: () => null,
+    scannedFor: () => null,
     noteVersions: () => undefined,
     hasProductsElsewhere: () => false,
   },

@@ -12,9 +12,10 @@ const IN_OTHER_TREE = { ...CHECK, cwd: '/other-tree' };
 const FILTERED = { kind: 'line', line: 'cargo test | tail' } as const;
 
 /** Each directory is a work tree of one repository, and no file ever changes. */
-async function afterFailure(repeats: Repeats) {
+async function afterFailure(repeats: Repeats, isIfLacking = false) {
   const placeOf = (root: string) => ({ id: 'app', root, prefix: '' });
   let scans = 0;
+  const verdicts: string[] = [];
   const tries = new TriesByHand({
     home: { shims: folder() },
     log: silentLogger,
@@ -28,10 +29,10 @@ async function afterFailure(repeats: Repeats) {
     track: {
       idOf: ({ cwd, command }) => commandIdOf(placeOf(cwd), command),
       isRuleOn: true,
-      isIfLacking: false,
+      isIfLacking,
       hashOfLockfiles: async () => '',
-      noteWrongFailure: () => undefined,
-      endTrust: () => undefined,
+      noteWrongFailure: () => void verdicts.push('left out'),
+      endTrust: () => void verdicts.push('trust ends'),
     },
   });
   await tries.onFailedThere(CHECK, TOWER, repeats);
@@ -39,7 +40,7 @@ async function afterFailure(repeats: Repeats) {
 
   const isRepeat = async (spec = CHECK, line = spec.command): Promise<boolean> =>
     (await tries.whyHere(spec, line, () => true)) !== null;
-  return { tries, isRepeat, scans: () => scans };
+  return { tries, isRepeat, verdicts, scans: () => scans };
 }
 
 it('a check without a counted failure costs no scan', async () => {
@@ -65,3 +66,28 @@ it.each([
   const { isRepeat } = await afterFailure({ onlyLine: FILTERED });
   expect(await isRepeat(CHECK, given.line)).toBe(given.isRepeated);
 });
+
+it('a failure that no repeat can follow does not keep the next repeat from running here', async () => {
+  const { tries, isRepeat } = await afterFailure({});
+  await tries.onFailedThere(CHECK, TOWER, null);
+  expect(await isRepeat()).toBe(true);
+});
+
+it.each([
+  { way: '--local', isIfLacking: false, verdicts: [] },
+  { way: 'a repeat', isIfLacking: false, verdicts: ['trust ends'] },
+  { way: 'a repeat', isIfLacking: true, verdicts: [] },
+])(
+  'a pass by $way after a failure here does not blame the node (if_lacking: $isIfLacking)',
+  async (given) => {
+    const { tries, verdicts } = await afterFailure({}, given.isIfLacking);
+    const runHere = async (hasPassed: boolean): Promise<string[]> => {
+      if (given.way === 'a repeat') return tries.onEndedHere(CHECK, { hasPassed }, '');
+      await tries.onBeginsHere(CHECK);
+      return tries.onEndedHere(CHECK, { hasPassed });
+    };
+    await runHere(false);
+    const notices = await runHere(true);
+    expect({ notices, verdicts }).toEqual({ notices: [], verdicts: given.verdicts });
+  },
+);
