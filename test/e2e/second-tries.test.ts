@@ -400,6 +400,25 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
   });
 
+  it('a check is no repeat if a source was edited while the failed one ran', async () => {
+    const made = project("if (fs.existsSync('red')) { waitFor('edited'); fail(); }");
+    await made.call('make check');
+    writeTree(made.cwd, { red: '' });
+    const failing = made.call('make check');
+    await made.untilRan(2);
+    writeTree(made.cwd, { fix: '' });
+    made.signal('edited');
+    await failing;
+    await made.call('make check');
+    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('an untracked log that is rewritten before the repeat is no edit', async () => {
+    const made = await afterCountedFailure();
+    writeTree(made.cwd, { 'out.log': '' });
+    expect(await made.call('make check')).toMatchObject({ executed_on: 'desk' });
+  });
+
   it('a repeat that passes gives the node a first try again, and does not leave it out', async () => {
     const made = await afterCountedFailure();
     made.signal('fixed');

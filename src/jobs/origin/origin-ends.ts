@@ -335,7 +335,7 @@ export class OriginEnds {
   async #noteCountedFailure(
     active: ActiveJob,
     place: AttemptPlace,
-    { reason }: JobRecord,
+    { reason, submitted_ms: sinceMs }: JobRecord,
     returned: ReturnResult,
   ): Promise<void> {
     const repeats = repeatsToRunHere(this.#shared, active, place.node, returned);
@@ -343,7 +343,14 @@ export class OriginEnds {
     if (repeats === null && !mayBeTriedByHand) return;
 
     const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
-    active.repeatRunsHere = await this.#shared.triesByHand.onFailedThere(tracked, place, repeats);
+    const { returned: except } = returned.changes.summary ?? returned.changes;
+    const terms = { unlessEdited: { sinceMs, except } };
+    active.repeatRunsHere = await this.#shared.triesByHand.onFailedThere(
+      tracked,
+      place,
+      repeats,
+      terms,
+    );
   }
 
   /** Each session is told only once why a build stays on a node. `left_there` names it each time. */

@@ -337,8 +337,11 @@ export class ProjectService {
    * A hash that changes whenever a source of the command's project does; null if no project can be
    * scanned.
    */
-  async scanForStamp(spec: JobSpec): Promise<string | null> {
-    const surveyed = await this.#surveyAround(spec, { isBusy: false, wantsStamp: true });
+  async scanForStamp(
+    spec: JobSpec,
+    terms?: Pick<SurveyRequest, 'unlessEdited'>,
+  ): Promise<string | null> {
+    const surveyed = await this.#surveyAround(spec, { ...terms, isBusy: false, wantsStamp: true });
     return surveyed?.stamp ?? null;
   }
 

@@ -94,7 +94,7 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
   return {
     ...scan.facts,
     ...summary,
-    ...(request.wantsStamp && { stamp: stampOf(scan.entries) }),
+    ...(request.wantsStamp && { stamp: stampOf(scan, request) }),
     lockfileHash: hashOfLockfiles(bytesOfText(project.root), scan),
     sharedGit: sharedGitOf(project),
     home: homeOf(project.root),
@@ -118,10 +118,18 @@ function isInBuild({ entries }: ScanHere, { builds }: ScanSummary, path: string)
 }
 
 /** A hash that changes whenever a source does. No file is read for it. */
-function stampOf(entries: Entries): string {
+function stampOf(scan: ScanHere, { unlessEdited }: SurveyRequest): string | null {
+  const { sinceMs = Infinity, except = [] } = unlessEdited ?? {};
+  const scannedMs = Date.now();
   const lines: string[] = [];
-  for (const [path, entry] of entries) {
+  for (const [path, entry] of scan.entries) {
     if (isProductEntry(entry) || entry.kind === 'folder') continue;
+    // Behind a shim, `| tee out.log` writes its file before the command is examined.
+    if (path.endsWith('.log') && !scan.isTracked(path)) continue;
+
+    const timeMs = entry.kind === 'file' ? Math.floor(entry.timeUs / 1000) : 0;
+    if (timeMs > sinceMs && timeMs <= scannedMs && !except.includes(textOfBytes(path))) return null;
+
     const state =
       entry.kind === 'link' ? entry.target : `${entry.size} ${entry.mode} ${entry.timeUs}`;
     lines.push(`${path}\0${state}`);

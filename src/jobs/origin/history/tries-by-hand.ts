@@ -57,15 +57,19 @@ export class TriesByHand {
     this.#writeFailedList();
   }
 
-  /** @returns whether a repeat will run here */
+  /**
+   * @param terms rule out a fingerprint with edits that the failed run may not have seen
+   * @returns whether a repeat will run here
+   */
   async onFailedThere(
     spec: TrackedSpec,
     { node, name }: Pick<AttemptPlace, 'node' | 'name'>,
     repeats: Repeats | null,
+    terms?: Parameters<ProjectService['scanForStamp']>[1],
   ): Promise<boolean> {
     if (!this.#options.track.isRuleOn) return false;
 
-    const fingerprint = await this.#options.projects.scanForStamp(spec);
+    const fingerprint = await this.#options.projects.scanForStamp(spec, terms);
     const earlier = this.#failures.get(this.#keyOf(spec));
     if (repeats === null && earlier?.repeats && earlier.fingerprint === fingerprint) return false;
 
