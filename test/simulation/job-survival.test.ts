@@ -418,7 +418,8 @@ describe('background jobs that only one node can take', () => {
       const { clock, ledger, random } = world;
       clock.run(5000);
       const job = { durationMs: 30_000, durable: true, retries: 0, cpus: null, locks: ['gpu'] };
-      for (let count = 0; count < 8; count++) world.submit(0, { ...job, files: count % 2 === 0 });
+      // They have no files, since a simulated transfer may fail for good, which is a reason to refuse.
+      for (let count = 0; count < 8; count++) world.submit(0, job);
 
       const outages = [
         () => world.cut(0, 1),
