@@ -67,6 +67,9 @@ describe.skipIf(lacks('make', 'gcc', 'cmake'))('ctest after a build on the other
 
     ranOn('desk', await here(BUILD));
     const afterJobHere = await routed(CTEST);
+    // Without an edit, the next `make test` would be a repeat, and run here.
+    await nextSecondBegins();
+    writeFileSync(join(root, 'main.c'), 'int main(void) { return 2; }\n');
     await failsThere();
     execSync('cmake --build build', { cwd: root });
     const afterBuildByHand = await routed(CTEST);
