@@ -23,7 +23,10 @@ export const dialableAddresses = () =>
 export const dialableHosts = (): string[] | null =>
   ifThere(() => dialableAddresses().map(({ address }) => address), ['ERR_SYSTEM_ERROR']);
 
-/** Whether there is a further address than these. One for containers leads to no other machine. */
+/**
+ * Whether this machine has an address that is not among `known`. Addresses on a bridge for containers
+ * don't count, since they lead to no other machine.
+ */
 export function hasNetworkBeyond(known: readonly string[]): boolean {
   const addresses = ifThere(dialableAddresses, ['ERR_SYSTEM_ERROR']) ?? [];
   return addresses.some(({ address, kind }) => kind !== 'guests' && !known.includes(address));

@@ -8,7 +8,7 @@ const RETURNS_KEPT_MAX = 10;
 /** How much of an unfinished line is held. If no redraw can be dropped, it is given out in parts. */
 const HELD_BYTES_MAX = 64 * KIB;
 /** Colours, erasing, and the choice of ASCII with which `tput sgr0` ends a colour. */
-// oxlint-disable-next-line no-control-regex
+// oxlint-disable-next-line no-control-regex -- escape sequences are what it finds
 const COLOUR_OR_ERASING = /\u001b(?:\[[\d;:]*[mKJ]|\(B)/g;
 /** In a line that a diff adds or removes, escapes are the file's. git's colour precedes the sign. */
 const LINE_OF_DIFF = /^[+-]/;

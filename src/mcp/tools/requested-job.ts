@@ -55,7 +55,8 @@ export function allowedCommand(
   if (settings.allow_destructive === true) return command;
 
   const variables = { ...process.env, ...env };
-  // This machine's home stands for that of the node on which the command may start.
+  // The command may start in another node's home folder. That path is not known here, so the guard
+  // judges the command as if it started in this machine's home folder.
   const home = homedir();
   const folders = isInHome === true ? [home, cwd] : [cwd];
   const [destruction] = folders.flatMap(

@@ -146,7 +146,7 @@ export class RoundQueue {
     return this.#reusable.get(treeIdOf(terms))?.beganMs ?? Number.NEGATIVE_INFINITY;
   }
 
-  /** The node with which the project has a round now. Its rounds with all others wait for that. */
+  /** The node of the project's present round, which its other rounds wait for; null if none runs. */
   nodeInRound(project: Project): RoundNode | null {
     return this.#busyProjects.get(project.key) ?? null;
   }

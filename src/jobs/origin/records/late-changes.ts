@@ -6,7 +6,7 @@ import { withChanges } from './job-records.ts';
 import { withoutApplyAdvice, withRemedies } from './record-notices.ts';
 
 export interface Holding {
-  /** What the user is told if the changes are held; null if that is nothing. */
+  /** The notice for the case that the job's changes are held; null if that case needs none. */
   readonly notice: string | null;
   /** Null if no round has settled the changes. */
   readonly returned: ReturnResult | null;
