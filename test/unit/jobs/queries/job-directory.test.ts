@@ -585,7 +585,7 @@ describe('a member that floods', () => {
     b.asOrigin = [jobRecord({ job: J1, ...ofOrigin('b') })];
     b.log = 'x';
     // Every read pauses, not only the first.
-    Object.defineProperty(b, 'pauseAt', { get: () => 1, set: () => undefined });
+    Object.defineProperty(b, 'pauseAt', { get: () => 1, set: () => {} });
     const client = new AbortController();
     setMaxListeners(40, client.signal);
     const mux = net.peer(a.id, b.id)?.mux;
