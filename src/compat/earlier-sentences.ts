@@ -3,14 +3,13 @@
 // to the records that their releases have stored, and to what their daemons answer a newer client.
 // The texts here are theirs, and never change. Clients load this file, so it imports nothing else of
 // `compat`, and nothing of `sync`.
+import { hasFeature } from '../protocol/features.ts';
 import type { ApiErrorBody, ApiResponse, ApiResults } from '../protocol/control-reports.ts';
 import type { ApiMethod } from '../protocol/control-requests.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
 import type { JobError, JobRecord } from '../protocol/jobs/job-record.ts';
 import type { JobMessage, Reason } from '../protocol/jobs/jobs.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
-
-const FIRST_PROTOCOL_WITH_KINDS = 6;
 
 const ORIGIN_DOWN =
   'the daemon of this node went down: what had been started of the command was ended';
@@ -61,7 +60,7 @@ function withRemedies(record: JobRecord): JobRecord {
 }
 
 export function queryMessageWithKinds(message: QueryMessage, protocol: number): QueryMessage {
-  if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'query.answer') return message;
+  if (hasFeature(protocol, 'sentenceKinds') || message.t !== 'query.answer') return message;
 
   const { answer } = message;
   if (answer.kind === 'error') return { ...message, answer: { ...answer, ...logSizeIn(answer) } };
@@ -104,7 +103,7 @@ function withPortNotice(record: JobRecord): JobRecord {
 }
 
 export function jobMessageWithKinds(message: JobMessage, protocol: number): JobMessage {
-  const hasKinds = protocol >= FIRST_PROTOCOL_WITH_KINDS;
+  const hasKinds = hasFeature(protocol, 'sentenceKinds');
   if (message.t === 'job.refused') {
     const reasons = message.reasons.map(withoutFolderAdvice);
     return { ...message, reasons: hasKinds ? reasons : reasons.map(reasonWithKinds) };
@@ -132,7 +131,7 @@ function reasonWithKinds(reason: Reason): Reason {
 }
 
 export function treeMessageWithKinds(message: TreeMessage, protocol: number): TreeMessage {
-  if (protocol >= FIRST_PROTOCOL_WITH_KINDS || message.t !== 'ws.ready') return message;
+  if (hasFeature(protocol, 'sentenceKinds') || message.t !== 'ws.ready') return message;
 
   const onPackages = message.notices.filter((text) => text.startsWith(DIFFERING_PACKAGES_START));
   return { ...message, package_notices: onPackages };

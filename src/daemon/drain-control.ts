@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { MeshError, type NodeId, cliCommand, quoteWord } from '../util/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';
 import { flushPath, replaceFile } from '../platform/files/replace-file.ts';
+import { hasFeature } from '../protocol/features.ts';
 import type { DrainReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/jobs/job-query.ts';
@@ -12,8 +13,6 @@ import type { Origin } from '../jobs/rules/scheduling/origin.ts';
 import { nodesWithNames } from './node-views.ts';
 import type { OwnLoad } from './own-load.ts';
 
-/** The protocol version since which nodes understand `DrainQuestion`. */
-const DRAIN_PROTOCOL = 2;
 const REQUEST_MS_MAX = 10_000;
 const STRANDED_MS_MAX = 2000;
 const drainedFileContent = (): string =>
@@ -104,7 +103,7 @@ export class DrainControl {
       const text = `${name} is not linked to this node; nothing was changed. Try again once \`${cliCommand('status')}\` shows it alive, or run \`meshwork ${command}\` there`;
       throw new MeshError('node_unreachable', text);
     }
-    if (link.protocol < DRAIN_PROTOCOL) {
+    if (!hasFeature(link.protocol, 'drain')) {
       const text = `${name} runs a release that knows no \`${command}\`; nothing was changed. Install the newest meshwork there and run \`meshwork restart\``;
       throw new MeshError('protocol_mismatch', text);
     }
@@ -131,7 +130,7 @@ export class DrainControl {
   async #countStranded(id: NodeId): Promise<number> {
     const { mesh, ask, origin } = this.#options;
     const others = mesh().links.peers.filter(
-      (peer) => peer.id !== id && peer.protocol >= DRAIN_PROTOCOL,
+      (peer) => peer.id !== id && hasFeature(peer.protocol, 'drain'),
     );
     const answers = await Promise.all(
       others.map((peer) => ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),

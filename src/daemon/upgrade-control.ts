@@ -18,6 +18,7 @@ import {
   whyFailed,
 } from '../platform/run-program.ts';
 import { lastingNode } from '../platform/service/lasting-node.ts';
+import { hasFeature } from '../protocol/features.ts';
 import type { JobAnswer } from '../protocol/jobs/job-query.ts';
 import {
   type UpgradeEnd,
@@ -31,8 +32,6 @@ import { errorAnswer, errorOf, type PeerQuestions, type RunnerHost } from '../jo
 import * as program from '../client/program-folder.ts';
 import { limitsOn } from './upgrade-limits.ts';
 
-/** The protocol version since which nodes take upgrades. */
-const UPGRADE_PROTOCOL = 4;
 const STEP_MS_MAX = 30_000;
 const TRANSFER_STALL_MS_MAX = 2 * STEP_MS_MAX;
 const PROOF_CLEANUP_MS_MAX = 30_000;
@@ -81,7 +80,7 @@ export class UpgradeControl {
    */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
     const { link, ask, audit, self, mesh } = this.#node;
-    if ((link(to)?.protocol ?? 0) < UPGRADE_PROTOCOL)
+    if (!hasFeature(link(to)?.protocol, 'upgrade'))
       throw new MeshError('node_unreachable', 'it is not linked');
     if (step.step === 'install')
       audit.append({

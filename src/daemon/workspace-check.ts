@@ -3,8 +3,9 @@
 import { cliCommand, err, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';
+import { hasFeature } from '../protocol/features.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
-import { CHECK_PROTOCOL, type CheckReport, type TreeCheck } from '../protocol/sync/check.ts';
+import type { CheckReport, TreeCheck } from '../protocol/sync/check.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { nodesWithNames } from './node-views.ts';
@@ -59,7 +60,7 @@ async function checkTreeOn(
 ): Promise<Result<TreeCheck | null, string>> {
   const link = linkTo(node);
   if (link === null) return err('it is not linked to this node now');
-  if (link.protocol < CHECK_PROTOCOL)
+  if (!hasFeature(link.protocol, 'workspacesCheck'))
     return err(
       `its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`,
     );

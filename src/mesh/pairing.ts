@@ -7,6 +7,7 @@ import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
+import { hasFeature } from '../protocol/features.ts';
 import {
   decodeToken,
   encodeToken,
@@ -20,7 +21,7 @@ import {
   type PairRequest,
 } from '../protocol/mesh/pairing.ts';
 import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
-import { NUMBERED_NAMES_PROTOCOL, PROTOCOLS, protocolsText } from '../protocol/version.ts';
+import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
 import { freeNameIn } from './same-names.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
@@ -222,7 +223,7 @@ export async function joinMesh(
     invite,
     node: joiner,
     name,
-    ...(mayNumber && (protocol ?? 0) >= NUMBERED_NAMES_PROTOCOL ? { may_number: true } : {}),
+    ...(mayNumber && hasFeature(protocol ?? 1, 'numberedNames') ? { may_number: true } : {}),
     wants: [...wants],
     mac: makePairProof(secret, { inviter, joiner, invite, exporter }),
   });

@@ -1,14 +1,13 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { addCount, type JobId, type Logger, type NodeId } from '../util/index.ts';
+import { hasFeature, isTooOldFor } from '../protocol/features.ts';
 import { STREAMS_MAX } from '../protocol/streams/stream-mux.ts';
 import {
   type TunnelMessageOf,
   TUNNEL_WINDOW_BYTES,
-  TUNNELS_PROTOCOL,
   WIDE_TUNNEL_WINDOW_BYTES,
 } from '../protocol/ports.ts';
-import { isBeforeProtocol4 } from '../protocol/version.ts';
 import type { Peer } from '../mesh/index.ts';
 import { dialLoopback, type LoopbackHost } from './loopback.ts';
 import { Tunnel } from './tunnel.ts';
@@ -64,7 +63,7 @@ export class Tunnels {
   /** Null if there is no link, or the node has a release that knows no ports. */
   linkTo(node: NodeId): TunnelLink | null {
     const link = this.#options.link(node);
-    return link !== null && link.protocol >= TUNNELS_PROTOCOL ? link : null;
+    return link !== null && hasFeature(link.protocol, 'tunnels') ? link : null;
   }
 
   /**
@@ -76,7 +75,7 @@ export class Tunnels {
 
     const link = this.linkTo(node);
     const areFewOpen = (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
-    const wide = link !== null && !isBeforeProtocol4(link) && areFewOpen;
+    const wide = link !== null && !isTooOldFor(link, 'wideTunnels') && areFewOpen;
 
     const id = randomUUID();
     const entry = this.#add(node, id, socket, { port, wide, offeredFor: job });
@@ -178,7 +177,7 @@ export class Tunnels {
     if (link === null || job === null) return;
 
     const hasRoomForBothStreams = link.mux.size + 2 <= STREAMS_MAX;
-    const isTooWideForNode = wide && isBeforeProtocol4(link);
+    const isTooWideForNode = wide && isTooOldFor(link, 'wideTunnels');
     if (!hasRoomForBothStreams || isTooWideForNode) return tunnel.reset();
 
     link.send({ t: 'port.connect', id, job, port, wide, ...tunnel.offer(link.mux) });

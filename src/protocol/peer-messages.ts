@@ -9,7 +9,7 @@ import { tunnelMessageSchema } from './ports.ts';
 import { treeMessageSchema } from './sync/tree-session.ts';
 
 /** The schema of each family of messages. A message's type begins with its family and a dot. */
-const FAMILIES = {
+export const FAMILIES = {
   member: memberMessageSchema,
   doubles: doublesMessageSchema,
   trust: trustMessageSchema,

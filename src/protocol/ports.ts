@@ -5,8 +5,6 @@ import { containerSearchSchema } from './jobs/containers.ts';
 import { PORTS_MAX, portSchema } from './jobs/job-spec.ts';
 import { attemptShape, jobIdSchema, streamIdSchema } from './jobs/jobs.ts';
 
-/** The first protocol version that has these messages. */
-export const TUNNELS_PROTOCOL = 3;
 /**
  * The limit for jobs in one `port.ask`. The ports of further jobs stay closed until earlier jobs
  * have ended.

@@ -5,6 +5,7 @@
 import { getPriority } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
+import { type Feature, isTooOldFor } from '../../protocol/features.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
 import {
   type Command,
@@ -12,7 +13,6 @@ import {
   type JobContext,
   type JobSpec,
 } from '../../protocol/jobs/job-spec.ts';
-import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { fitLimits, type JobId, namesOf, quoted, type Variables } from '../../util/index.ts';
 import { namedFunctions } from '../rules/environment/shell-functions.ts';
@@ -89,10 +89,8 @@ interface Item<T> {
    * environment.
    */
   readonly isNeededHere?: true;
-  /**
-   * The first protocol version whose nodes know the item, if that is later than CONTEXT_PROTOCOL.
-   */
-  readonly since?: number;
+  /** The feature that brought the item, if that is later than `jobContext`. */
+  readonly feature?: Feature;
   /**
    * Reads the item at the origin.
    * @returns undefined if there is nothing to carry
@@ -105,15 +103,13 @@ interface Item<T> {
   lacking?(value: T, command: Command): readonly string[];
 }
 
-/** The first protocol version whose nodes understand `JobContext`. */
-const CONTEXT_PROTOCOL = 3;
 const GIT_CONFIG_GLOBAL_CALL = /\bconfig\b.*--global\b/s;
 
 const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K]>> } = {
   // This comes before the limits, which may leave the shell no further process.
   niceness: {
     isNeededHere: true,
-    since: 5,
+    feature: 'niceness',
     capture: ({ spec }) => spec.context?.niceness,
     // A node whose owner has made it nicer than that stays so.
     apply: (niceness) => (niceness > getPriority() ? { lines: [reniceLine(niceness)] } : {}),
@@ -183,7 +179,7 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
     lacking: ({ back }) => back.map((port) => `server at localhost:${port}`),
   },
   environments: {
-    since: ENVIRONMENTS_PROTOCOL,
+    feature: 'environments',
     capture: ({ environments }) => environments,
     async check({ used, required }, at) {
       const { unmatched } = await matchEnvironments(used, accountOf(at));
@@ -302,7 +298,7 @@ export async function applyContext(
 }
 
 export const knowsContext = (link: { readonly protocol?: number } | null): boolean =>
-  (link?.protocol ?? CONTEXT_PROTOCOL) >= CONTEXT_PROTOCOL;
+  !isTooOldFor(link, 'jobContext');
 
 /**
  * The notice that lists what the command does not get, because the node at the end of `link` is too
@@ -315,7 +311,7 @@ export function lostContextPhrases(
 ): string[] {
   const isHere = false;
   const missing = itemsIn(context, isHere)
-    .filter(([{ since = CONTEXT_PROTOCOL }]) => (link.protocol ?? since) < since)
+    .filter(([{ feature = 'jobContext' }]) => isTooOldFor(link, feature))
     .flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
   if (missing.length === 0) return [];
   return [

@@ -1,6 +1,7 @@
 // Connects a job to its executor: starts an attempt there, or goes on with one over a new link.
 import { knowsContext, lostContextPhrases, withZoneVariable } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
+import { isTooOldFor } from '../../protocol/features.ts';
 import {
   type AttemptSpec,
   executionOf,
@@ -9,7 +10,6 @@ import {
   runsInBackground,
 } from '../../protocol/jobs/job-spec.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import { type AttemptKey, messageOf } from '../../util/index.ts';
 import { FOLLOWER_WAIT_MS } from '../containers/followed-containers.ts';
 import type { JobLink } from '../job-links.ts';
@@ -121,7 +121,8 @@ function reportNotSent({ post }: SharedState, { job, attempt }: AttemptKey, reas
 
 function whyReleaseIsTooOld({ group, unrecorded }: JobSpec, link: JobLink): string | null {
   if (group !== undefined && !knowsContext(link)) return 'its release takes no groups of commands';
-  if (unrecorded === true && isBeforeProtocol4(link)) return 'its release records every shell';
+  if (unrecorded === true && isTooOldFor(link, 'unrecordedOutput'))
+    return 'its release records every shell';
   return null;
 }
 

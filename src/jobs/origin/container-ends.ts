@@ -2,9 +2,9 @@
 // has them followed, and says so in the command's result.
 import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUntil } from '../../platform/pause.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import {
   CONTAINER_NAME_CHARS_MAX,
-  CONTAINERS_PROTOCOL,
   type ContainerSearch,
   ENGINES,
   type FoundContainer,
@@ -42,7 +42,7 @@ export function containerSearchOf(
   { job, prepared }: ActiveJob,
   node: NodeId,
 ): ContainerSearch | null {
-  if (node !== self() && (link(node)?.protocol ?? 0) < CONTAINERS_PROTOCOL) return null;
+  if (node !== self() && !hasFeature(link(node)?.protocol, 'containers')) return null;
 
   const record = followed.of(job);
   if (record !== undefined)

@@ -1,7 +1,7 @@
 // The executor of a shell, or of a command typed at a terminal, waits longer for a lost origin,
 // such as a sleeping laptop. A shell also survives the closing of its terminal.
+import { isTooOldFor } from '../../protocol/features.ts';
 import { type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { cliCommand, MS_PER_SECOND } from '../../util/index.ts';
 import { limitAdvice, waitsLong } from '../rules/node-away-text.ts';
@@ -22,7 +22,7 @@ export function longWaitMsAt(
   spec: JobSpec,
   { jobs }: Config,
 ): number | undefined {
-  return waitsLong(spec) && !isBeforeProtocol4(link)
+  return waitsLong(spec) && !isTooOldFor(link, 'lastingShells')
     ? jobs.terminal_reconnect_s * MS_PER_SECOND
     : undefined;
 }

@@ -1,6 +1,7 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
 import { knowsContext, neededOf } from '../../commands/index.ts';
 import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
+import { isTooOldFor } from '../../protocol/features.ts';
 import type { JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
   type JobMessage,
@@ -9,7 +10,6 @@ import {
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
 } from '../../protocol/jobs/jobs.ts';
-import { ENVIRONMENTS_PROTOCOL } from '../../protocol/version.ts';
 import { type JobId, type NodeId, RecentMap } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
 import type { SharedState } from './shared-state.ts';
@@ -71,7 +71,7 @@ function adaptedToRelease(
     : Object.keys(namedFunctions(command, context?.functions ?? {}));
   // An older node does not look for an environment equal to the caller's, so the programs of that
   // environment must be in its own PATH.
-  const ignoresEnvironments = (link.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL;
+  const ignoresEnvironments = isTooOldFor(link, 'environments');
   const environmentPrograms = ignoresEnvironments
     ? neededOf(context?.environments?.used).flatMap(({ programs }) => programs)
     : [];

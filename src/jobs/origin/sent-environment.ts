@@ -17,8 +17,8 @@ import { noticesOf, withheldNames } from '../../commands/rules/environment/varia
 import { isForBundles } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import { isTooOldFor } from '../../protocol/features.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
-import { isBeforeProtocol4 } from '../../protocol/version.ts';
 import {
   type ProjectService,
   RepeatedNotices,
@@ -102,7 +102,7 @@ export function lostVariablePhrases(
   link: { readonly protocol?: number },
   oddVariables: AttemptSpec['odd_env'],
 ): string[] {
-  if (oddVariables === undefined || !isBeforeProtocol4(link)) return [];
+  if (oddVariables === undefined || !isTooOldFor(link, 'oddVariables')) return [];
   const names = namesOf(Object.keys(oddVariables));
   return [
     `runs an older meshwork, so the command did not get your ${names}: install the newest there`,

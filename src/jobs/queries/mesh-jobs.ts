@@ -8,11 +8,12 @@ import {
   ok,
   type Result,
 } from '../../util/index.ts';
+import { hasFeature, isTooOldFor } from '../../protocol/features.ts';
 import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
 import { findContainers } from '../containers/container-finder.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import { type Upkeep, UPKEEP_PROTOCOL } from '../../protocol/mesh/upkeep.ts';
+import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import type { PlainQuestion, QueryMessage } from '../../protocol/jobs/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
@@ -22,7 +23,7 @@ import type { RunnerHost } from '../executor/runner-host.ts';
 import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
 import { errorOf, PeerQuestions } from './peer-questions.ts';
 import { LocalSteering } from './own-steering.ts';
-import { ONLY_COPIES_PROTOCOL, type OnlyCopies } from '../../protocol/sync/only-copies.ts';
+import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { JobSteering } from './steering.ts';
 
 /**
@@ -33,12 +34,8 @@ const FORGET_MS_MAX = 20_000;
 /** How long a member may take to read all trees of this node's projects. */
 const ONLY_COPIES_MS_MAX = 120_000;
 const WATCH_MS_MAX = 10_000;
-/** The first protocol version that has the `watch` question. */
-const WATCH_PROTOCOL = 3;
 const CONTAINERS_MS_MAX = 20_000;
 const TREE_ROOT_MS_MAX = 10_000;
-/** The first protocol version that has the `tree_root` question. */
-const TREE_ROOT_PROTOCOL = 5;
 const UPKEEP_MS_MAX = 20_000;
 
 type MeshJobsOptions = Omit<
@@ -92,7 +89,7 @@ export class MeshJobs {
     const { link, self } = this.#options;
     // Without a link the node's release is unknown, and an older node would close its next link
     // if it got the question `watch`.
-    const isOlder = node !== self() && (link(node as NodeId)?.protocol ?? 1) < WATCH_PROTOCOL;
+    const isOlder = node !== self() && !hasFeature(link(node as NodeId)?.protocol, 'watchQuestion');
     const question: PlainQuestion = isOlder
       ? { kind: 'list', all: asked.since_ms === 0 }
       : { kind: 'watch', ...asked };
@@ -137,7 +134,7 @@ export class MeshJobs {
    * @returns null, or why it did not
    */
   async askToForget(node: NodeId, givesUpOnlyCopies: boolean): Promise<string | null> {
-    if (this.#options.link(node)?.protocol === 1) return 'its release cannot be asked';
+    if (isTooOldFor(this.#options.link(node), 'forgetting')) return 'its release cannot be asked';
     const answer = await this.questions.ask(
       node,
       { kind: 'forget', gives_up: givesUpOnlyCopies },
@@ -151,7 +148,7 @@ export class MeshJobs {
    * say gives none.
    */
   async askForOnlyCopies(node: NodeId): Promise<readonly OnlyCopies[]> {
-    if ((this.#options.link(node)?.protocol ?? 0) < ONLY_COPIES_PROTOCOL) return [];
+    if (!hasFeature(this.#options.link(node)?.protocol, 'onlyCopies')) return [];
     const answer = await this.questions.ask(node, { kind: 'only_copies' }, ONLY_COPIES_MS_MAX);
     return answer.kind === 'only_copies' ? answer.trees : [];
   }
@@ -161,7 +158,7 @@ export class MeshJobs {
    * @returns null if it has none, or does not say
    */
   async askForTreeRoot(node: NodeId, project: string): Promise<string | null> {
-    if ((this.#options.link(node)?.protocol ?? 0) < TREE_ROOT_PROTOCOL) return null;
+    if (!hasFeature(this.#options.link(node)?.protocol, 'treeRootQuestion')) return null;
     const answer = await this.questions.ask(node, { kind: 'tree_root', project }, TREE_ROOT_MS_MAX);
     return answer.kind === 'tree_root' ? answer.root : null;
   }
@@ -186,7 +183,7 @@ export class MeshJobs {
     if (node === self()) return upkeep();
     const protocol = link(node)?.protocol;
     if (protocol === undefined) throw new MeshError('job_unreachable', 'it has no link');
-    if (protocol < UPKEEP_PROTOCOL)
+    if (!hasFeature(protocol, 'upkeepQuestion'))
       throw new MeshError('protocol_mismatch', 'its release cannot be asked');
 
     const answer = await this.questions.ask(node, { kind: 'upkeep' }, UPKEEP_MS_MAX);

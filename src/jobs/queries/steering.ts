@@ -1,12 +1,8 @@
 import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import {
-  type Steered,
-  type Steering,
-  STEERING_PROTOCOL,
-  WITHDRAW_PROTOCOL,
-} from '../../protocol/jobs/steering.ts';
+import { hasFeature } from '../../protocol/features.ts';
+import type { Steered, Steering } from '../../protocol/jobs/steering.ts';
 import { errorOf } from './peer-questions.ts';
 import { endText } from './merge-lists.ts';
 import type { LocalSteering } from './own-steering.ts';
@@ -102,11 +98,11 @@ export class JobSteering {
     const { self, localSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
     const isHere = node === self();
-    const needed = steering.act === 'withdraw' ? WITHDRAW_PROTOCOL : STEERING_PROTOCOL;
-    const protocol = isHere ? needed : (link(node)?.protocol ?? null);
-    if (protocol === null)
+    const needed = steering.act === 'withdraw' ? 'withdrawing' : 'steering';
+    const protocol = link(node)?.protocol;
+    if (!isHere && protocol === undefined)
       throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
-    if (protocol < needed) {
+    if (!isHere && !hasFeature(protocol, needed)) {
       const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
       throw new MeshError('protocol_mismatch', text);
     }

@@ -4,7 +4,7 @@ import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';
 import { nodeIdOf } from '../identity/signatures.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
-import { DOUBLES_PROTOCOL } from '../../protocol/mesh/doubles.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/mesh/hello.ts';
 
 /**
@@ -29,7 +29,7 @@ export interface LocalPeer {
 export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hello {
   const { mesh, incarnation, name, ownPaths, homes, daemon } = local.hello();
   const ofPaths = protocol === 1 ? {} : { own_paths: ownPaths, homes };
-  const ofDaemon = protocol < DOUBLES_PROTOCOL || daemon === undefined ? {} : { daemon };
+  const ofDaemon = !hasFeature(protocol, 'doubles') || daemon === undefined ? {} : { daemon };
   return {
     type: 'hello',
     protocol,
@@ -43,7 +43,7 @@ export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hel
 }
 
 export const avoidsProtocol = (local: LocalPeer, protocol: number): boolean =>
-  protocol < DOUBLES_PROTOCOL && local.avoidsEarlierReleases?.() === true;
+  !hasFeature(protocol, 'doubles') && local.avoidsEarlierReleases?.() === true;
 
 /** A key that the other side has proved to own, by TLS. */
 export interface PeerKey {

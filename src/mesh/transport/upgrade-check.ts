@@ -1,7 +1,7 @@
 // Decides whether a connection may become a WebSocket, and of which kind.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { err, ok, type Result } from '../../util/index.ts';
-import { DOUBLES_PROTOCOL } from '../../protocol/mesh/doubles.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -74,7 +74,7 @@ function checkPeer(
 ): Checked<Upgrade> {
   const { newest } = protocolsOf(headers[PROTOCOLS_HEADER]);
   // A double of this node may link, so that both learn of each other, if its release knows of that.
-  if (key.peer === local.nodeId && newest < DOUBLES_PROTOCOL) return refuse(403, 'self');
+  if (key.peer === local.nodeId && !hasFeature(newest, 'doubles')) return refuse(403, 'self');
 
   const trust = local.authorize(key.peer);
   if (trust === 'revoked') return refuse(403, 'revoked');

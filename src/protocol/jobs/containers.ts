@@ -3,8 +3,6 @@ import { z } from 'zod';
 import { projectKeySchema } from '../sync/tree-session.ts';
 import { PORTS_MAX, portSchema } from './job-spec.ts';
 
-/** The first protocol version whose executors tell of containers. */
-export const CONTAINERS_PROTOCOL = 8;
 /** Further containers of one attempt are not followed. */
 export const CONTAINERS_MAX = 256;
 export const CONTAINER_NAME_CHARS_MAX = 255;

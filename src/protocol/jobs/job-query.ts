@@ -21,8 +21,6 @@ import { upgradeAnswerSchema, upgradeStepSchema } from '../mesh/upgrade.ts';
 import { upkeepSchema } from '../mesh/upkeep.ts';
 
 export const JOBS_LISTED_MAX = 500;
-/** The first protocol version that has the question `tools`. */
-export const TOOLS_QUESTION_PROTOCOL = 5;
 const prefix = z.string().regex(/^[0-9A-HJKMNP-TV-Z]{4,26}$/);
 /** `merged`: both, in the order in which they were read from the pipes. */
 export const LOG_STREAMS = ['stdout', 'stderr', 'merged'] as const;

@@ -207,8 +207,8 @@ export type JobContext = z.infer<typeof contextSchema>;
 export const contextField = { context: contextSchema.optional() };
 
 /**
- * Options of every attempt of a job. A new one must be `.optional()` and needs an entry in
- * LATER_FIELDS.
+ * Options of every attempt of a job. A new one must be `.optional()` and needs a feature in
+ * ../features.ts.
  */
 export const executionSchema = z.object({
   command: commandSchema,

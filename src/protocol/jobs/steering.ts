@@ -3,8 +3,6 @@
 import { z } from 'zod';
 import { terminalSizeSchema } from './job-spec.ts';
 
-export const STEERING_PROTOCOL = 3;
-export const WITHDRAW_PROTOCOL = 7;
 const KEYS_CHARS_MAX = 32_768;
 const NAME_CHARS_MAX = 64;
 const MODES_MAX = 32;

@@ -3,9 +3,6 @@ import { z } from 'zod';
 import { memberAddressSchema } from './membership.ts';
 import { nodeIdSchema } from './trust.ts';
 
-/** The first version whose nodes describe their daemon in the hello, and know `doubles.seen`. */
-export const DOUBLES_PROTOCOL = 6;
-
 // A daemon at all of these limits still fits into a hello.
 export const HOMES_MAX = 16;
 export const DAEMON_ADDRESSES_MAX = 4;

@@ -76,7 +76,7 @@ export const helloSchema = z.object({
   own_paths: z.boolean().optional(),
   /** Those of the account that runs commands there. Release 1.2.0 and earlier ones don't tell. */
   homes: homesSchema.optional(),
-  /** Since DOUBLES_PROTOCOL. */
+  /** Since version 6. */
   daemon: daemonSchema.optional(),
   /** Chosen by the side that dials, repeated by the other. */
   link_id: z.string().regex(LINK_ID),

@@ -21,8 +21,8 @@ interface LoadField {
 export const LOAD_TEXT_CHARS_MAX = 600;
 
 /**
- * A node's load, sampled at most once a second. A new field must be `later`, and be listed in
- * LATER_FIELDS.
+ * A node's load, sampled at most once a second. A new field must be `later`, and have a feature in
+ * ../features.ts.
  */
 export const LOAD_FIELDS = {
   jobs_running: { kind: 'count', reported: true },

@@ -1,8 +1,6 @@
 // What keeps a node working when nobody attends to its machine. A node finds it out when it is asked.
 import { z } from 'zod';
 
-/** The first protocol version that has the question `upkeep`. */
-export const UPKEEP_PROTOCOL = 9;
 export const UPKEEP_TEXT_CHARS_MAX = 500;
 export const MISSING_GROUPS_MAX = 16;
 

@@ -4,11 +4,6 @@ import type { NodeId } from '../../util/index.ts';
 import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
-/** Since this version, nodes answer the call of a check, which is named `audit` on the wire. */
-export const CHECK_PROTOCOL = 5;
-/** Since this version, they also have git list a repository afresh. */
-export const GIT_LISTING_PROTOCOL = 6;
-
 const permissions = z.int().min(0).max(0o7777);
 
 export const diskStateSchema = z.discriminatedUnion('kind', [

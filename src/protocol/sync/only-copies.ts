@@ -5,11 +5,6 @@ import { cliCommand, escapeControls, namesOf, quoteWord } from '../../util/index
 import { leftThereSchema } from './changes.ts';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 
-/**
- * Since this version of the protocol, nodes prove that a tree holds no only copy before they remove
- * it.
- */
-export const ONLY_COPIES_PROTOCOL = 5;
 export const ONLY_COPY_PATHS_MAX = 20;
 export const TREES_REPORTED_MAX = 16;
 

@@ -35,8 +35,6 @@ export const AHEAD_BYTES_MAX = 4 * MIB;
 export const AHEAD_FILE_BYTES_MAX = MIB;
 /** A file list is compared in this many sections, see `sync/endpoint/list-sections.ts`. */
 export const LIST_SECTIONS = 64;
-/** From this protocol on, a node answers `siblings`, and takes offers in `place`. */
-export const SIBLINGS_PROTOCOL = 6;
 const REPOSITORIES_MAX = 4096;
 export const FAULT_CHARS_MAX = 2000;
 

@@ -1,5 +1,5 @@
 // Compares each repository that travels with its twin in the tree, by asking git on both sides.
-import { GIT_LISTING_PROTOCOL, type ReportedDifference } from '../../protocol/sync/check.ts';
+import type { ReportedDifference } from '../../protocol/sync/check.ts';
 import { gitDeltaSchema, OBJECT_BYTES, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
@@ -92,7 +92,7 @@ async function listBothSides(
   repository: Repository,
 ): Promise<Listings> {
   const link = new GitLink(tree.git, request.nodeName, NO_PACK_BYTES);
-  if (!tree.speaks(GIT_LISTING_PROTOCOL)) {
+  if (!tree.speaks('gitListing')) {
     const wholeState = { kind: 'read', repository: folder, known: null } as const;
     const { delta } = await link.ask(wholeState, null, readAnswerSchema);
     return { here: (await repository.read()).state, there: withDelta(NO_STATE, delta) };

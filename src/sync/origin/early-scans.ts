@@ -4,13 +4,13 @@
 import { holdsPath, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { nodesWithTreeOf, type ProjectRegistry } from './project-registry.ts';
 
 /** With automatic routing, this many of the nodes that ran the project last are told. */
 const LIKELY_NODES_MAX = 2;
-const FIRST_PROTOCOL_WITH_EARLY_SCANS = 5;
 
 export interface EarlyScanOptions extends Pick<ThisNode, 'link' | 'mesh'> {
   readonly registry: Pick<ProjectRegistry, 'all'>;
@@ -40,7 +40,7 @@ export function requestScanThere(
   options: Pick<ThisNode, 'link'>,
 ): void {
   const link = options.link(node);
-  if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_EARLY_SCANS)
+  if (link !== null && hasFeature(link.protocol, 'earlyScans'))
     link.send({ t: 'ws.expect', project: key });
 }
 

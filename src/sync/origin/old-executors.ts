@@ -1,11 +1,8 @@
 // Tells apart the nodes of earlier releases, which know no rounds.
-
-/** From this protocol on, a node understands `ws.gone`. */
-export const FIRST_PROTOCOL_WITH_GONE = 2;
-const FIRST_PROTOCOL_WITH_ROUNDS = 3;
+import { hasFeature } from '../../protocol/features.ts';
 
 export const isOldExecutor = ({ protocol }: { readonly protocol: number }): boolean =>
-  protocol < FIRST_PROTOCOL_WITH_ROUNDS;
+  !hasFeature(protocol, 'rounds');
 
 /**
  * The message for a job whose changes can't come home, since its node was downgraded to a release

@@ -6,15 +6,11 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { blockedPaths, userFiles } from '../../platform/files/user-files.ts';
 import { MISSING, whenThere } from '../../platform/files/if-there.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import type { TreeMessage } from '../../protocol/sync/tree-session.ts';
-import { FIRST_PROTOCOL_WITH_GONE } from './old-executors.ts';
 import { nodesWithTreeOf, type ProjectRegistry, type WorkTree } from './project-registry.ts';
 import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
 
-/** From this protocol on, a node remembers which work trees were removed. */
-const REMOVALS_PROTOCOL = 11;
-/** From this protocol on, a node tells a missing work tree from a removed one. */
-const MISSING_PROTOCOL = 12;
 /** The times of files may be coarse, or come from a server's clock. */
 const SLACK_MS = 60_000;
 
@@ -53,7 +49,7 @@ export async function reportRemovedAhead(
   registry: ProjectRegistry,
   thisNode: Reporter,
 ): Promise<void> {
-  if ((thisNode.link(node)?.protocol ?? 0) < REMOVALS_PROTOCOL) return;
+  if (!hasFeature(thisNode.link(node)?.protocol, 'removedWorkTrees')) return;
   const withTree = registry.workTrees.filter((one) => nodesToTell(one, registry).has(node));
   for await (const found of fatesOf(withTree, thisNode, registry))
     if (isNewsTo(node, found, registry))
@@ -66,7 +62,7 @@ export async function reportRemovedAgain(
   registry: ProjectRegistry,
   thisNode: Reporter,
 ): Promise<void> {
-  if ((thisNode.link(node)?.protocol ?? 0) < REMOVALS_PROTOCOL) return;
+  if (!hasFeature(thisNode.link(node)?.protocol, 'removedWorkTrees')) return;
   for await (const found of fatesOf(registry.workTrees, thisNode, registry))
     tell(node, found, registry, thisNode);
 }
@@ -143,12 +139,12 @@ function tell(
   thisNode: Reporter,
 ): boolean {
   const link = thisNode.link(node);
-  if (link === null || link.protocol < FIRST_PROTOCOL_WITH_GONE) return false;
+  if (link === null || !hasFeature(link.protocol, 'forgetting')) return false;
   const message = messageAbout(report, link.protocol, thisNode);
   if (message !== null && !link.send(message)) return false;
 
   const { told } = registry.sightingOf(report.workTree);
-  if (link.protocol < MISSING_PROTOCOL) told.delete(node);
+  if (!hasFeature(link.protocol, 'missingWorkTrees')) told.delete(node);
   else if (report.fate === 'missing') told.set(node, 'missing');
   else if (!isGone(report.fate) && told.has(node)) told.set(node, 'back');
   else if (report.onlyNotes !== true) told.delete(node);
@@ -161,7 +157,7 @@ function messageAbout(
   { config: { sync } }: Reporter,
 ): TreeMessage | null {
   const projects = [workTree.key];
-  const knowsMissing = protocol >= MISSING_PROTOCOL;
+  const knowsMissing = hasFeature(protocol, 'missingWorkTrees');
   if (!isGone(fate)) return knowsMissing ? { t: 'ws.back', projects } : null;
 
   // An earlier node takes a missing work tree for a removed one. Told less, it would fill its quota.

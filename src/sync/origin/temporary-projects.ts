@@ -2,12 +2,12 @@
 import { MeshError, messageOf, type NodeId, nothingRun } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { pause, waitUntil } from '../../platform/pause.ts';
+import { hasFeature } from '../../protocol/features.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
-import { FIRST_PROTOCOL_WITH_GONE } from './old-executors.ts';
 import type { ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
@@ -99,7 +99,7 @@ export class TemporaryProjects {
   #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
       const link = this.#options.link(node);
-      if (link !== null && link.protocol >= FIRST_PROTOCOL_WITH_GONE)
+      if (link !== null && hasFeature(link.protocol, 'forgetting'))
         link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
     };
     for (const afterMs of NOTIFY_AFTER_MS) setTimeout(send, afterMs).unref();

@@ -1,7 +1,7 @@
 import { posix } from 'node:path';
+import { isTooOldFor } from '../../protocol/features.ts';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { type InstalledPackage, PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
-import { PNPM_LINKS_PROTOCOL, PROTOCOLS } from '../../protocol/version.ts';
 import { bytesOfText, holdsPath, KeyedQueue, RecentMap } from '../../util/index.ts';
 import { lstatOrNull, resolveLinks } from '../files/byte-files.ts';
 import { TimeSlice } from '../files/time-slice.ts';
@@ -37,7 +37,7 @@ export function readInstall(request: InstallRequest): Promise<ScannedInstall> {
 }
 
 async function readAfter(last: LastReading, request: InstallRequest): Promise<ScannedInstall> {
-  const { step, env, isTree, protocol = PROTOCOLS.newest } = request;
+  const { step, env, isTree } = request;
   const root = resolveLinks(bytesOfText(request.root)) ?? bytesOfText(request.root);
   // The links of a workspace's member are followed only if the step names its folder.
   const mayOmitMembers = step.is_configured === true || step.makes.length >= PREPARE_INPUTS_MAX;
@@ -46,7 +46,7 @@ async function readAfter(last: LastReading, request: InstallRequest): Promise<Sc
     shownRoot: bytesOfText(request.shownRoot),
     folder: step.folder,
     readsGlobalStores: !isTree,
-    countsPnpmLeftovers: protocol < PNPM_LINKS_PROTOCOL || mayOmitMembers,
+    countsPnpmLeftovers: isTooOldFor(request, 'pnpmLinks') || mayOmitMembers,
   };
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>

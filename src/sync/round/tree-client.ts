@@ -8,6 +8,7 @@ import type {
   RoundProgress,
   RoundRequest,
 } from '../thread/origin-interface.ts';
+import { type Feature, hasFeature, isTooOldFor } from '../../protocol/features.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
@@ -80,12 +81,6 @@ interface RawAnswer {
   readonly body: Uint8Array;
 }
 
-/** From this protocol on, a node carries out `finish` before it starts a job. */
-const ORDERED_FINISH_PROTOCOL = 4;
-/** From this protocol on, a node compares its tree with the sections of the agreed state. */
-const SECTIONS_PROTOCOL = 5;
-const UNCHANGED_PROTOCOL = 8;
-
 /**
  * The endpoint for a tree on another node. Every answer is validated. All methods throw a
  * RoundError on failure.
@@ -115,13 +110,10 @@ export class TreeClient implements Endpoint {
     this.#hasScanAhead = request.hasScanAhead === true;
   }
 
-  /**
-   * Whether the tree's node knows the calls and fields that came with this version of the protocol.
-   */
-  speaks(protocol: number): boolean {
-    const spoken = this.#request.protocol;
+  /** Whether the tree's node knows the calls and fields of this feature. */
+  speaks(feature: Feature): boolean {
     // Only a mirror has no version. This program serves it, and so it knows all calls.
-    return spoken === undefined || spoken >= protocol;
+    return !isTooOldFor(this.#request, feature);
   }
 
   async scan(call: ScanCall): Promise<ScanThere> {
@@ -139,14 +131,14 @@ export class TreeClient implements Endpoint {
 
   /** False if the node is too old to tell. */
   async isUnchangedSince(version: string): Promise<boolean> {
-    if (!this.speaks(UNCHANGED_PROTOCOL)) return false;
+    if (!this.speaks('unchangedCall')) return false;
     return (await this.#call({ op: 'unchanged', version })).value;
   }
 
   /** Gets the whole list, but for the sections in which the tree is as it was agreed. */
   async #scanWithoutList(call: ScanCall): Promise<ScanThere> {
     const agreed = this.#cache.agreed.all;
-    const isWorthOffering = agreed.size > 0 && this.speaks(SECTIONS_PROTOCOL);
+    const isWorthOffering = agreed.size > 0 && this.speaks('listSections');
     const offered = isWorthOffering ? sectionsOfAgreed(agreed) : undefined;
     const sections = offered?.map(({ hash }) => hash);
     const { value, body } = await this.#call({ op: 'look', ...call, version: null, sections });
@@ -363,8 +355,7 @@ export class TreeClient implements Endpoint {
    */
   async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
     const finished = this.#call({ op: 'finish', ...call });
-    const { protocol } = this.#request;
-    const keepsOrder = protocol !== undefined && protocol >= ORDERED_FINISH_PROTOCOL;
+    const keepsOrder = hasFeature(this.#request.protocol, 'pipelinedRounds');
     if (keepsOrder) void Promise.allSettled([finished]);
     else await finished;
   }

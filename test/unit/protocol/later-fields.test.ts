@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import {
   commonProtocol,
-  type LaterFields,
   messageFor,
   mismatchText,
   PROTOCOLS,
@@ -9,20 +8,24 @@ import {
   protocolsText,
 } from '../../../src/protocol/version.ts';
 
-const LATER: LaterFields = {
-  2: { 'job.start': ['view', 'spec.colour'], 'member.records': ['items.more'] },
-};
-const MESSAGE = { t: 'job.start', job: 'j', view: true, spec: { env: {}, colour: 'red' } };
+const START = { t: 'job.start', job: 'j', spec: { env: {}, context: { limits: {}, niceness: 5 } } };
 
-test('a node of the first release gets only the fields that it knows', () => {
-  expect(messageFor(1, MESSAGE, LATER)).toEqual({ t: 'job.start', job: 'j', spec: { env: {} } });
-  expect(messageFor(1, { t: 'job.end', view: true }, LATER)).toEqual({ t: 'job.end', view: true });
-  const records = { t: 'member.records', items: [{ sig: 's', more: 1 }] };
-  expect(messageFor(1, records, LATER)).toEqual({ t: 'member.records', items: [{ sig: 's' }] });
+test.each([
+  { protocol: 1, spec: { env: {} } },
+  { protocol: 4, spec: { env: {}, context: { limits: {} } } },
+  { protocol: 5, spec: START.spec },
+])('a node of version $protocol gets only the fields that it knows', ({ protocol, spec }) => {
+  expect(messageFor(protocol, START)).toEqual({ ...START, spec });
 });
 
-test('a node of the version that has brought a field gets the message as it is', () => {
-  expect(messageFor(2, MESSAGE, LATER)).toBe(MESSAGE);
+test('a later field is taken from each entry of a list', () => {
+  const refusal = { t: 'job.refused', reasons: [{ code: 'missing', tool: 'make' }] };
+  expect(messageFor(1, refusal)).toEqual({ t: 'job.refused', reasons: [{ code: 'missing' }] });
+});
+
+test('a field stays in a message that has had it from the start', () => {
+  const ended = { t: 'job.ended', signal: 'SIGINT' };
+  expect(messageFor(1, ended)).toEqual(ended);
 });
 
 test('a range of versions is read as it was written', () => {

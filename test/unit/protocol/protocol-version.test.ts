@@ -1,234 +1,136 @@
-import { createHash } from 'node:crypto';
+// Holds every message against released-shapes.txt, the record of the last release. Between releases
+// that file does not change: a feature of a newer version has to account for each difference.
+import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { expect, test } from 'vitest';
-import { z } from 'zod';
-import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-requests.ts';
-import { helloRefusalSchema, helloSchema } from '../../../src/protocol/mesh/hello.ts';
-import { queryMessageSchema } from '../../../src/protocol/jobs/job-query.ts';
-import { jobMessageSchema } from '../../../src/protocol/jobs/jobs.ts';
-import { LATER_FIELDS } from '../../../src/protocol/version.ts';
-import { memberMessageSchema } from '../../../src/protocol/mesh/membership.ts';
-import {
-  pairHeadSchema,
-  pairReplySchema,
-  pairRequestSchema,
-} from '../../../src/protocol/mesh/pairing.ts';
-import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
-import { trustMessageSchema } from '../../../src/protocol/mesh/trust.ts';
-import { treeMessageSchema } from '../../../src/protocol/sync/tree-session.ts';
+import { type FeatureRow, FEATURES, laterFieldsOf } from '../../../src/protocol/features.ts';
+import { PROTOCOLS } from '../../../src/protocol/version.ts';
+import { VERSION } from '../../../src/util/index.ts';
+import { LOCAL, presentShapes, type Shapes, TRIMMED } from './shapes.ts';
 
-/**
- * What nodes of the first release say and understand, and what fronts, daemon and runner of that
- * release do.
- */
-const FIRST_RELEASE = {
-  hello: '1bf89f53d301a68c',
-  pair: '074d0310cd12ead4',
-  trust: '1260ae7d60a0cb18',
-  member: '549e9fa1a0239e15',
-  query: 'd39915058a1da88b',
-  job: '2333545e07198667',
-  // Unlike the first release, `runner.run` allows `log_bytes_max: 0`. Earlier runners must refuse
-  // that, and do.
-  runner: '3098c27a9e63e403',
-  api: 'e52bc789dc56fe7b',
-  ws: '33a80d4814b57c9f',
-};
+const RECORD = fileURLToPath(new URL('released-shapes.txt', import.meta.url));
+const [heading = '', ...recordedLines] = readFileSync(RECORD, 'utf8').trimEnd().split('\n');
+const [, release, protocol] = /^Release (\S+), protocol (\d+)/.exec(heading) ?? [];
+const releasedProtocol = Number(protocol);
+const released: Shapes = new Map(
+  recordedLines.map((line) => line.split(/: (.*)/, 2) as [string, string]),
+);
+const present = presentShapes();
 
-/**
- * Later fields between fronts, daemon and runner, each optional: `message:way.to.the.field`, or
- * `method:…`.
- */
-const LATER_HERE: readonly string[] = [
-  'request:params.stdin_stream',
-  'request:params.force',
-  'request:params.purge',
-  'request:params.gives_up',
-  'request:params.proves',
-  'request:params.term_ms',
-  'request:params.name',
-  'request:params.passing_peers',
-  'request:params.paths',
-  'apply:params.cwd',
-  'request:params.spec.sync.live',
-  'request:params.spec.sync.handed_over',
-  'request:params.spec.batch',
-  'request:params.spec.sole',
-  'request:params.spec.of_map',
-  'request:params.spec.named_env',
-  'request:params.spec.context',
-  'request:params.spec.ports',
-  'request:params.spec.shell',
-  'request:params.spec.typed',
-  'request:params.spec.from_mcp',
-  'request:params.spec.unrecorded',
-  'request:params.spec.group',
-  'request:params.spec.locks',
-  'request:params.spec.in_home',
-  'request:params.spec.serves',
-  'request:params.spec.forward',
-  'runner.ended:lost',
-  'runner.ended:items',
-  'runner.read:until',
-  'runner.run:items',
-  'runner.cancel:signal',
-  'runner.run:launch',
-  'runner.run:keeps_leftovers',
-  'runner.run:links',
-  'request:params.spec.keeps_leftovers',
-];
-/** Later fields of the hello, which is made for the version of the other side. */
-const LATER_IN_HELLO: readonly string[] = ['own_paths', 'homes', 'daemon'];
-/** Later requests of fronts. */
-const LATER_METHODS = new Set<unknown>([
-  'classify',
-  'run_in_place',
-  'ran_long',
-  'unmark',
-  'circumstances',
-  'writes_open',
-  'writes_part_ended',
-  'writes_judge',
-  'writes_close',
-  'split_offer',
-  'environment',
-  'doctor',
-  'upkeep',
-  'signal',
-  'leave_as_copy',
-  'promote',
-  'revoke',
-  'drain',
-  'upgrade',
-  'upgrade_ended',
-  'reach',
-  'passing_project',
-  'workspaces_check',
-  'tree_root',
-  'undo',
-  'diff',
-  'ports',
-  'steer',
-  'watch',
-]);
-/**
- * Later questions between nodes, and their answers: nodes of the first release are not asked them.
- */
-const LATER_QUESTIONS = new Set<unknown>([
-  'forget',
-  'only_copies',
-  'tools',
-  'tree_root',
-  'drain',
-  'stranded',
-  'steer',
-  'watch',
-  'upgrade',
-  'containers',
-  'upkeep',
-]);
-/** Later reasons for a refusal, which answer only requests with a later field. */
-const LATER_REASONS = new Set<unknown>(['locked']);
-/** Later messages between nodes, which only links of a later version carry, and of the runner. */
-const LATER_MESSAGES = new Set<unknown>([
-  'ws.gone',
-  'ws.back',
-  'ws.expect',
-  'ws.tree',
-  'ws.taken',
-  'ws.filled',
-  'ws.channel',
-  'job.items',
-  'runner.items',
-  'runner.waits',
-  'runner.steer',
-  'runner.steered',
-]);
+const features: [string, FeatureRow][] = Object.entries(FEATURES);
+const unreleasedFeatures = features.flatMap(([, row]) => (row.since > releasedProtocol ? row : []));
 
-const FAMILIES: Record<keyof typeof FIRST_RELEASE, readonly z.ZodType[]> = {
-  hello: [helloSchema, helloRefusalSchema],
-  pair: [pairHeadSchema, pairRequestSchema, pairReplySchema],
-  trust: [trustMessageSchema],
-  member: [memberMessageSchema],
-  job: [jobMessageSchema],
-  query: [queryMessageSchema],
-  runner: [toRunnerSchema, fromRunnerSchema],
-  api: [apiHelloSchema, apiRequestSchema],
-  ws: [treeMessageSchema],
-};
+/** A place as a feature names it: without the kinds of unions, and without the marks of lists. */
+const plain = (place: string): string => place.replaceAll(/\([^)]*\)|\[\d*\]/g, '');
+const parentOf = (place: string): string => place.replace(/[ .=([][^ .=([]*$/, '');
+const trimmedPlacesOf = (row: FeatureRow): string[] =>
+  [...TRIMMED].flatMap((type) => laterFieldsOf(row, type).map((field) => `${type} ${field}`));
 
-/**
- * Hash of what is accepted, as JSON Schema, but for fields that came later; refinements (hashes,
- * counts of keys) have no place in it.
- */
-function shapeOf(schemas: readonly z.ZodType[]): string {
-  const shapes = schemas.map((schema) =>
-    z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' }),
+/** What the features up to a version say of themselves. The record keeps it beside the shapes. */
+const featureShapes = (newest: number): Shapes =>
+  new Map(
+    features
+      .filter(([, { since }]) => since <= newest)
+      .flatMap(([name, row]) =>
+        [`feature ${name}`, ...trimmedPlacesOf(row).map((place) => `later ${place}`)].map(
+          (place) => [place, `since ${row.since}`] as const,
+        ),
+      ),
   );
-  const known = shapes.map((shape) => withoutLater(shape, ''));
-  return createHash('sha256').update(JSON.stringify(known, inOrder)).digest('hex').slice(0, 16);
+
+interface Difference {
+  readonly place: string;
+  readonly before: string | undefined;
+  readonly now: string | undefined;
 }
 
-/** @param message the `t` of the message that `shape` lies in, with the way to it */
-function withoutLater(shape: unknown, message: string, request: unknown = null): unknown {
-  if (Array.isArray(shape)) {
-    const known = shape.filter(
-      (item: { properties?: Record<string, { const?: unknown }> } | null) => {
-        const { method, kind, t } = item?.properties ?? {};
-        const isLater = LATER_METHODS.has(method?.const) || LATER_QUESTIONS.has(kind?.const);
-        return !isLater && !LATER_REASONS.has(item) && !LATER_MESSAGES.has(t?.const);
-      },
-    );
-    return known.map((item) => withoutLater(item, message));
-  }
-  if (typeof shape !== 'object' || shape === null) return shape;
-  const { properties, ...rest } = shape as { properties?: Record<string, { const?: unknown }> };
-  const others = Object.fromEntries(
-    Object.entries(rest).map(([name, value]) => [name, withoutLater(value, message)]),
+/** Of a place that has come or gone, the places inside are left out. */
+function differencesBetween(before: Shapes, now: Shapes): Difference[] {
+  const isOnOneSide = (place: string): boolean => before.has(place) !== now.has(place);
+  return [...new Set([...before.keys(), ...now.keys()])]
+    .filter((place) => before.get(place) !== now.get(place) && !isOnOneSide(parentOf(place)))
+    .map((place) => ({ place, before: before.get(place), now: now.get(place) }));
+}
+
+const differences = differencesBetween(
+  released,
+  new Map([...featureShapes(releasedProtocol), ...present]),
+);
+const isOfFeatures = ({ place }: Difference): boolean => /^(feature|later) /.test(place);
+const isLocal = ({ place }: Difference): boolean => place.startsWith(LOCAL);
+const isNewField = ({ place, before }: Difference): boolean =>
+  before === undefined && /^\S+ ([^=]*\.)?\w+$/.test(place);
+
+/** A sender of the last release is refused if a field is new and required, or has become required. */
+function isNewlyRequired(difference: Difference): boolean {
+  const { before, now } = difference;
+  const couldBeAbsent = isNewField(difference) || before?.startsWith('optional') === true;
+  return couldBeAbsent && now?.startsWith('optional') === false;
+}
+
+function hasUnreleasedFeature(difference: Difference): boolean {
+  const { place } = difference;
+  // A new field of a link's message must be trimmed, since version 1 closes the link over it.
+  const mustBeTrimmed = isNewField(difference) && TRIMMED.has(place.split(' ')[0] ?? '');
+  return unreleasedFeatures.some((row) =>
+    mustBeTrimmed ? trimmedPlacesOf(row).includes(plain(place)) : row.unguarded?.includes(place),
   );
-  if (properties === undefined) return others;
-  const type = properties['t']?.const;
-  const at = typeof type === 'string' ? `${type}:` : message;
-  const called = properties['method']?.const ?? request;
-  const ways = [at, at.replace('request', String(called))];
-  const kept = Object.entries(properties).filter(
-    ([name]) => !ways.some((way) => LATER.has(way + name)),
-  );
-  return {
-    ...others,
-    properties: Object.fromEntries(
-      kept.map(([name, value]) => [name, withoutLater(value, `${at}${name}.`, called)]),
+}
+
+const lineOf = ({ place, before, now }: Difference): string =>
+  `${place}: ${before ?? 'absent'} -> ${now ?? 'absent'}`;
+
+const ADD_FEATURE = `Add a feature with \`since: ${releasedProtocol + 1}\` to FEATURES of src/protocol/features.ts.`;
+const RULES = [
+  {
+    rule: 'a feature of a newer version accounts for each change of a message between nodes',
+    faults: differences.filter(
+      (one) => !isOfFeatures(one) && !isLocal(one) && !hasUnreleasedFeature(one),
     ),
-  };
-}
+    remedy: `These differ from release ${release}. ${ADD_FEATURE} Name a new field of a link's message
+in its \`load\`, \`context\`, \`record\` or \`fields\`, without the parentheses and brackets, so that earlier nodes are not sent it.
+Name any other change in its \`unguarded\`, as it stands here before the colon, and let the sender ask \`hasFeature\`.`,
+  },
+  {
+    rule: 'no message needs a field that the last release may leave out',
+    faults: differences.filter((one) => !isOfFeatures(one) && isNewlyRequired(one)),
+    remedy: `Release ${release} does not send these. Make them \`.optional()\`, or \`later\` in LOAD_FIELDS.`,
+  },
+  {
+    rule: 'the features of released versions stay as they are',
+    faults: differences.filter(isOfFeatures),
+    remedy: `Protocol ${releasedProtocol} is released, and its nodes know nothing more or less. ${ADD_FEATURE}`,
+  },
+  {
+    rule: 'the messages between clients, daemon and runner only grow',
+    faults: differences.filter((one) => isLocal(one) && one.before !== undefined),
+    remedy: `After an update, a process of release ${release} may be at the other end. Add an optional field instead.
+If both releases do get along, change these lines of released-shapes.txt by hand, and say why in the commit.`,
+  },
+];
 
-const LATER = new Set([
-  ...LATER_HERE,
-  ...LATER_IN_HELLO,
-  ...Object.values(LATER_FIELDS).flatMap((fields) =>
-    Object.entries(fields).flatMap(([type, names]) => names.map((name) => `${type}:${name}`)),
-  ),
-]);
+test.each(RULES)('$rule', ({ faults, remedy }) => {
+  expect(faults.map(lineOf), remedy).toEqual([]);
+});
 
-/**
- * In which order a schema names its keys, and what it says for TypeScript alone, changes no
- * message.
- */
-function inOrder(key: string, value: unknown): unknown {
-  if (key === 'required' && Array.isArray(value)) return value.toSorted();
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  const ignored = new Set(['readOnly', 'additionalProperties']);
-  const entries = Object.entries(value).filter(
-    ([name, of]) => !ignored.has(name) || typeof of === 'object',
+test('each field that a feature names is in a message', () => {
+  const plainPlaces = new Set([...present.keys()].map(plain));
+  const unknown = features.flatMap(([, row]) => [
+    ...Object.keys(row.fields ?? {}).filter((type) => !TRIMMED.has(type)),
+    ...trimmedPlacesOf(row).filter((place) => !plainPlaces.has(place)),
+  ]);
+  expect(unknown).toEqual([]);
+});
+
+test('the record is that of the version in package.json', async () => {
+  if (release === VERSION) return;
+
+  // Recording must not turn a change that breaks a rule into a part of a release.
+  expect(RULES.flatMap(({ faults }) => faults).length, 'Mend the other failures first.').toBe(0);
+  const lines = [...featureShapes(PROTOCOLS.newest), ...present].map((entry) => entry.join(': '));
+  const text = [`Release ${VERSION}, protocol ${PROTOCOLS.newest}`, ...lines.toSorted(), ''];
+  await expect(text.join('\n')).toMatchFileSnapshot(
+    RECORD,
+    'For a release, record its messages: npx vitest run protocol-version --update',
   );
-  return Object.fromEntries(entries.toSorted(([one], [other]) => (one < other ? -1 : 1)));
-}
-
-const HOW = `A message changed. Nodes of the first release must go on understanding it: a new field is optional, and has an
-entry in LATER_FIELDS of src/protocol/version.ts, by which those nodes do not get it. Nothing that they send may be refused.`;
-
-test('without its later fields each message is as in the first release', () => {
-  const shapes = Object.fromEntries(
-    Object.entries(FAMILIES).map(([family, schemas]) => [family, shapeOf(schemas)]),
-  );
-  expect(shapes, HOW).toEqual(FIRST_RELEASE);
 });

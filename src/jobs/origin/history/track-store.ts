@@ -6,13 +6,13 @@ import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { ConfirmingTries } from '../../../protocol/doctor.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { nodeIdSchema } from '../../../protocol/mesh/trust.ts';
-import { CHECK_CODES_PROTOCOL } from '../../../protocol/version.ts';
 import { isIfLacking } from '../../../settings/load-config.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../../util/index.ts';
@@ -203,8 +203,7 @@ export class TrackStore {
   ): Refusals {
     if (!this.isRuleOn) return new Map();
 
-    const isTooOld = (node: NodeId): boolean =>
-      (this.#options.link(node)?.protocol ?? CHECK_CODES_PROTOCOL) < CHECK_CODES_PROTOCOL;
+    const isTooOld = (node: NodeId): boolean => isTooOldFor(this.#options.link(node), 'checkCodes');
     const isUnfit = (node: NodeId): boolean => {
       // Earlier releases have recorded passes of such lines by the exit code of the whole.
       if (codes === 'lost') return true;

@@ -8,7 +8,7 @@ import {
   NO_ENVIRONMENTS,
 } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { ENVIRONMENTS_PROTOCOL } from '../../../protocol/version.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import { familyOf, MANAGED_TOOLS, namesOf, type NodeId } from '../../../util/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
@@ -86,8 +86,7 @@ function toolsBroughtBy(
 
 function needToCompareEnvironments(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
   return {
-    isOlder: (node: NodeId): boolean =>
-      (link(node)?.protocol ?? ENVIRONMENTS_PROTOCOL) < ENVIRONMENTS_PROTOCOL,
+    isOlder: (node: NodeId): boolean => isTooOldFor(link(node), 'environments'),
     lack: `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`,
   };
 }

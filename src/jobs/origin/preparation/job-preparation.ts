@@ -22,6 +22,7 @@ import {
   getsNotice,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
@@ -33,7 +34,6 @@ import {
 } from '../../../protocol/jobs/job-spec.ts';
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
-import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
@@ -297,7 +297,7 @@ function newerReleaseNeed(
   { servers, link }: PreparationContext,
 ): PlacementRequest['needsNewer'] {
   const { locks = [], unrecorded, group, terminal } = spec;
-  const isOlder = (id: NodeId): boolean => isBeforeProtocol4(link(id));
+  const isOlder = (id: NodeId): boolean => isTooOldFor(link(id), 'locks');
   if (locks.length > 0) return { isOlder, lack: 'knows no locks' };
   if (unrecorded === true) return { isOlder, lack: 'records every shell' };
 

@@ -7,7 +7,7 @@ import type { PlacementRequest, ToolRules } from '../../../commands/rules/placem
 import type { ThisNode } from '../../../mesh/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { waitUntil } from '../../../platform/pause.ts';
-import { TOOLS_QUESTION_PROTOCOL } from '../../../protocol/jobs/job-query.ts';
+import { hasFeature } from '../../../protocol/features.ts';
 import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import { hasBareClient } from '../../../protocol/mesh/facts.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
@@ -76,8 +76,7 @@ export class ToolSearch {
   }
 
   #canBeAsked(node: NodeId): boolean {
-    const protocol = this.#options.link(node)?.protocol;
-    return protocol !== undefined && protocol >= TOOLS_QUESTION_PROTOCOL;
+    return hasFeature(this.#options.link(node)?.protocol, 'toolsQuestion');
   }
 
   #searchOncePerBatch(node: NodeId, names: string[], batch: string | undefined): Promise<void> {

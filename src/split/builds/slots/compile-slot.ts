@@ -2,6 +2,7 @@
 // A job for each file would cost a third as much as a small file does.
 import { PassThrough } from 'node:stream';
 import { constants, gzipSync } from 'node:zlib';
+import { hasFeature } from '../../../protocol/features.ts';
 import { fillScript, messageOf, MS_PER_SECOND } from '../../../util/index.ts';
 import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../../client/types.ts';
 import { compileJobOf } from '../compilers/compilers.ts';
@@ -15,8 +16,6 @@ import SERVE_SLOT from './serve-slot.sh' with { type: 'text' };
 const QUICK_FILE_MS = MS_PER_SECOND;
 /** Files wait this long for a slot that is starting, before they compile here. */
 const START_MS_MAX = 5 * MS_PER_SECOND;
-/** Nodes of earlier protocols write all output to their logs, and so the objects. */
-const UNRECORDED_PROTOCOL = 4;
 const LINE_CHARS_MAX = 300;
 const FOLDER_LINE = 'folder ';
 
@@ -56,7 +55,7 @@ export class CompileSlot {
       ...compileJobOf(node, run, [fillScript(SERVE_SLOT)]),
       batch: run.batch,
       stdin: true,
-      ...((node.protocol ?? 0) >= UNRECORDED_PROTOCOL && { unrecorded: true }),
+      ...(hasFeature(node.protocol, 'unrecordedOutput') && { unrecorded: true }),
     };
     this.#job = api.submit(spec, {
       stdin: this.#stdin,

@@ -16,6 +16,7 @@ import {
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { pause } from '../../../platform/pause.ts';
 import { Pending } from '../../../platform/pending-requests.ts';
+import { hasFeature } from '../../../protocol/features.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
@@ -36,8 +37,6 @@ import type {
 } from './start-types.ts';
 import { asGranted, needsPrivateTree, treeMessageOf, treeTermsOf } from './tree-request.ts';
 
-/** From this protocol on, a node can prove that a tree holds only copies, and so remove it again. */
-const FIRST_COPY_PROTOCOL = 5;
 /** A node gets no further try of a project for this long. The wait grows by the factor each time. */
 export const FIRST_WAIT_MS = 60 * MS_PER_SECOND;
 export const WAIT_FACTOR = 4;
@@ -142,7 +141,7 @@ export class FirstCopies {
 
     for (const target of targets) {
       const link = linkTo(target.node);
-      if (link === null || link.protocol < FIRST_COPY_PROTOCOL) continue;
+      if (link === null || !hasFeature(link.protocol, 'onlyCopies')) continue;
       const copy = { ...target, job, spec, scanned, link, signal };
       const waitsUntilMs = this.#waits.get(waitKeyOf(copy))?.untilMs ?? 0;
       if (waitsUntilMs <= nowMs()) return copy;

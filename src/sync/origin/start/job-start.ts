@@ -16,12 +16,12 @@ import {
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { reportAndAnnounceIfBlocked } from '../../../platform/files/user-files.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import {
   type PrepareStep,
   SHARED_TREE,
   type TreeMessageOf,
 } from '../../../protocol/sync/tree-session.ts';
-import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import {
   preventsStart,
   type RoundFault,
@@ -372,7 +372,7 @@ export class JobStart {
     const mayStartEarly =
       isReadyOnceFilled(scanned, this.#installSteps, this.#sent) && !startedEarly.has(job);
     const startsIn = mayStartEarly ? this.#grant.received?.cwd : undefined;
-    const shortcuts = isBeforeProtocol4(link)
+    const shortcuts = isTooOldFor(link, 'pipelinedRounds')
       ? {}
       : arrangeShortcuts(rounds.openChannel(link), record, isAloneInTree, startsIn);
 

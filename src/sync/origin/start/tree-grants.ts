@@ -1,7 +1,7 @@
 // The executor's answer to the request for a tree takes a round trip. Mostly it can be guessed, so
 // that the round's first call leaves together with the request.
 import { waitUpTo } from '../../../platform/pause.ts';
-import { isBeforeProtocol4 } from '../../../protocol/version.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import { type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Project } from '../../thread/executor-interface.ts';
 import { dependenciesTo, type JobProject } from '../job-project.ts';
@@ -71,7 +71,7 @@ export class LastGrants {
     const { project, item } = scanned;
     const isPlain =
       !needsPrivateTree(spec, scanned) && item === undefined && project.parts === undefined;
-    if (!isPlain || isBeforeProtocol4(link)) return null;
+    if (!isPlain || isTooOldFor(link, 'pipelinedRounds')) return null;
 
     const guess = this.#grants.get(`${node} ${project.key}`) ?? usualGrant(link);
     const { prepare: steps } = dependenciesTo(asGranted(receiverOf(node), guess), scanned);

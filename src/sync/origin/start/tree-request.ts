@@ -1,6 +1,7 @@
 // Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
+import { isTooOldFor } from '../../../protocol/features.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
@@ -12,7 +13,6 @@ import {
   type TreeMessageOf,
   type TreeRequest,
 } from '../../../protocol/sync/tree-session.ts';
-import { isBeforeProtocol4 } from '../../../protocol/version.ts';
 import { hashOf } from '../../files/file-content.ts';
 import type { Receiver, SendingPlan } from '../../rules/sent-dependencies.ts';
 import type { RoundOutcome, TreeTerms } from '../../thread/origin-interface.ts';
@@ -146,7 +146,7 @@ export function treeTermsOf(
   const exemptFromSending = sentFolderNames.length > 0 ? sending.staying : [];
   const leftToNode = [...steps.flatMap(({ makes }) => makes), ...exemptFromSending];
   // The periodic rounds of a live job, such as a dev server, are not put off on a slow link.
-  const mayDelayFirstTick = !isLive && !isBeforeProtocol4(link);
+  const mayDelayFirstTick = !isLive && !isTooOldFor(link, 'pipelinedRounds');
   return {
     node,
     tree: grant.tree,

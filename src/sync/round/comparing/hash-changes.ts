@@ -20,9 +20,6 @@ import { BATCH_BYTES } from '../contents/pipeline.ts';
 import type { RoundSetup } from '../situation.ts';
 import { withChanges } from '../../rules/related-maps.ts';
 
-/** The protocol from which a node's scans show hard links in dependencies. */
-const LINKED_DEPENDENCIES_PROTOCOL = 6;
-
 export interface HashedEndpoint {
   /** The scan's entries, with the hashes that were found. */
   readonly entries: Entries;
@@ -39,7 +36,7 @@ export async function hashChanges(
 ): Promise<Record<EndpointName, HashedEndpoint>> {
   const linking: LinkRules = {
     isDependency: (path) => scan.isDependencyFolder(scope.ignoredRootOf(path) ?? ''),
-    linksDependencies: tree.speaks(LINKED_DEPENDENCIES_PROTOCOL),
+    linksDependencies: tree.speaks('hardLinksInDependencies'),
   };
   const [here, there] = await Promise.all([
     hashOn(store.endpoint, scope, scope.here, toHashHere(scope), linking),

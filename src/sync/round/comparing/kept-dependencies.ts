@@ -16,9 +16,6 @@ import type { RoundSetup } from '../situation.ts';
 import type { LastTerms, SyncState } from '../state/sync-state.ts';
 import type { ScanThere, TreeClient } from '../tree-client.ts';
 
-/** The protocol from which a node takes pnpm's state files. */
-const PNPM_STATE_PROTOCOL = 4;
-
 type Lists = Pick<ScanHere, 'entries' | 'excluded'>;
 
 /** The lists of a scan without some paths, and what they were made from. */
@@ -221,7 +218,7 @@ export function sendInstallRecords(
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
   const foldersAtOtherPlace =
-    request.isSamePlace || !tree.speaks(PNPM_STATE_PROTOCOL) ? [] : dependencyFoldersOf(here);
+    request.isSamePlace || !tree.speaks('pnpmState') ? [] : dependencyFoldersOf(here);
   const statePaths = foldersAtOtherPlace.map((folder) => childPath(folderOf(folder), PNPM_STATE));
   const pnpmStates = readPnpmStates(root, filesOf(here.entries, statePaths), request);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...pnpmStates]);

@@ -37,14 +37,9 @@ import type { TreeClient } from '../tree-client.ts';
 import { safeRenames, renamesThatBypassNoHold } from './safe-renames.ts';
 import { shelve, withoutConflicts } from '../shelving/shelve-versions.ts';
 
-/**
- * The protocol from which a node renames files in its trees. A mirror, which stands for an older
- * node, does not.
- */
-const RENAMES_PROTOCOL = 4;
-
+/** A mirror stands for an older node, which renames nothing. */
 const canRenameThere = (request: RoundRequest, tree: TreeClient): boolean =>
-  request.isMirror !== true && tree.speaks(RENAMES_PROTOCOL);
+  request.isMirror !== true && tree.speaks('renames');
 
 /**
  * Finds out which renames an interrupted round has made, and records them. Call it before the scans

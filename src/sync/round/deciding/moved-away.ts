@@ -17,9 +17,6 @@ import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { type Compared, firstStartMs, type RoundSetup, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 
-/** The protocol from which a node lists the files that were written at left-out paths. */
-const WRITTEN_FILES_PROTOCOL = 6;
-
 /**
  * The files here that jobs have moved to a place that does not travel. A round without deletions
  * asks nothing. A move that is not found is a deletion, which `undo` takes back.
@@ -30,8 +27,7 @@ export async function findMovedAway(
 ): Promise<string[]> {
   const { request, tree } = round;
   const { states, scans, jobs } = situation;
-  if (request.kind !== 'full' || jobs.length === 0 || !tree.speaks(WRITTEN_FILES_PROTOCOL))
-    return [];
+  if (request.kind !== 'full' || jobs.length === 0 || !tree.speaks('writtenFiles')) return [];
 
   const gone = deletedThere(states);
   if (gone.size === 0) return [];

@@ -47,9 +47,6 @@ const TRANSFERS_AT_ONCE_MAX = 3;
 /** Offers put no contents on the link, so only the buffers of both nodes limit their calls. */
 const OFFERED_BYTES_PER_CALL = BODY_BYTES_MAX / 2;
 
-/** The protocol from which a node keeps a receipt of each call that places files. */
-export const RECEIPTS_PROTOCOL = 4;
-
 /**
  * The buffer in which all calls have their body. Sharing it is safe, since a call copies its body
  * before any other code runs.
@@ -316,7 +313,7 @@ export class Sender {
         const { placings, bytes } = pack(batch, open);
         this.progress.bytes += bytes.length;
         const intended = intendedCall(this.#store, this.#syncState, {
-          hasNoReceipt: !this.#tree.speaks(RECEIPTS_PROTOCOL),
+          hasNoReceipt: !this.#tree.speaks('receipts'),
         });
         const call = placeOn(
           this.#tree,

@@ -7,8 +7,6 @@ import { PNPM_RECORD } from '../../rules/sent-dependencies.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 
-/** The protocol from which a node fits the record to its store. */
-const PNPM_RECORD_PROTOCOL = 8;
 /** pnpm writes this list of the installed packages beside its record. It travels like any file. */
 const INSTALLED_LIST = '.pnpm/lock.yaml';
 
@@ -19,7 +17,7 @@ export async function copyPnpmRecords(
   plan: Plan,
   sent: readonly string[],
 ): Promise<void> {
-  if (!tree.speaks(PNPM_RECORD_PROTOCOL)) return;
+  if (!tree.speaks('pnpmRecord')) return;
 
   const records = [here, there].flatMap(({ excluded }) =>
     pathsWhere(excluded, (_, path) => path.endsWith(PNPM_RECORD)),

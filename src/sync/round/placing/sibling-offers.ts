@@ -1,7 +1,6 @@
 // Decides whether a round first offers its new files by their hashes, so that the node can copy
 // them from the trees of the repository's other work trees (`trees/sibling-files.ts`). A file that
 // the node lacks is then read twice here, so a sample has to show that it has many.
-import { SIBLINGS_PROTOCOL } from '../../../protocol/sync/tree-calls.ts';
 import { GIB, MIB, sumOf } from '../../../util/index.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { TreeClient } from '../tree-client.ts';
@@ -20,7 +19,7 @@ export async function filesToOffer(
   tree: TreeClient,
   files: readonly FileToSend[],
 ): Promise<readonly FileToSend[]> {
-  if (request.isMirror === true || !tree.speaks(SIBLINGS_PROTOCOL)) return [];
+  if (request.isMirror === true || !tree.speaks('siblings')) return [];
 
   const newFiles = files.filter(({ seen, size }) => seen === undefined && size <= FILE_BYTES_MAX);
   const bytes = sumOf(newFiles, ({ size }) => size);

@@ -9,7 +9,6 @@ import {
   contentOf,
 } from '../../../protocol/sync/agreed-update.ts';
 import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
-import { ONLY_COPIES_PROTOCOL } from '../../../protocol/sync/only-copies.ts';
 import type { TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
@@ -57,7 +56,7 @@ export async function takeNewsOfCopies(
   situation: Situation,
   hasBroughtAll: boolean,
 ): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
-  const keepsRecord = round.tree.speaks(ONLY_COPIES_PROTOCOL) && round.request.isMirror !== true;
+  const keepsRecord = round.tree.speaks('onlyCopies') && round.request.isMirror !== true;
   if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(round.request, situation) };
 
   const unwanted = hasBroughtAll ? productsOfCleanRun(round.request, situation) : [];

@@ -9,9 +9,6 @@ import { type Situation, withheldIn } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
 import type { Decided } from './decide.ts';
 
-/** The protocol from which git's calls to a tree may be pipelined. */
-const PIPELINED_GIT_PROTOCOL = 4;
-
 /**
  * Reads the repositories of both endpoints.
  * @param whyHeld the reason under which git's changes go on the shelf, should they be held
@@ -27,7 +24,7 @@ export function openGit(
   return GitRound.open({
     here: store.git,
     there: tree.git,
-    isPipelined: tree.speaks(PIPELINED_GIT_PROTOCOL) && request.isMirror !== true,
+    isPipelined: tree.speaks('pipelinedRounds') && request.isMirror !== true,
     fingerprints: repositories.fingerprints,
     // A clone may have stayed there with commits of its own, although the tree counts as settled.
     clones: { folders: repositories.clones, mode: request.kind },

@@ -15,7 +15,7 @@ import { intendedCall } from '../state/intentions.ts';
 import { secretsOfOtherJobs, secretsToWithdraw } from '../state/secrets-record.ts';
 import { RoundError } from '../tree-client.ts';
 import { whyExpendableByShelf } from '../placing/expendable.ts';
-import { CHANGED_MEANWHILE, RECEIPTS_PROTOCOL } from '../placing/place-there.ts';
+import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 
 /** How often the removal of a secret is tried if the file changes meanwhile. */
 const TRIES_MAX = 3;
@@ -164,7 +164,7 @@ async function remove(
   if (found.size === 0) return obstacles;
 
   const placings = [...found].map(([path, seen]) => ({ path, seen }));
-  const call = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks(RECEIPTS_PROTOCOL) });
+  const call = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks('receipts') });
   const results = await placeOn(
     tree,
     { ...call, placings, body: NO_BYTES, areClocksApart: false },
