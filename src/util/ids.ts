@@ -71,22 +71,26 @@ export function makeJobId(wallMs: number, random: Uint8Array): JobId {
     .join('') as JobId;
 }
 
-const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
+export const BASE32_ALPHABET = 'abcdefghijklmnopqrstuvwxyz234567';
 
 /** RFC 4648, in lower case and without padding. */
-export function base32(bytes: Uint8Array): string {
+export const base32 = (bytes: Uint8Array): string => encodeBits(bytes, BASE32_ALPHABET);
+
+/** Encodes in base32 or base64url, as the alphabet says, without padding. */
+export function encodeBits(bytes: Iterable<number>, alphabet: string): string {
+  const bitsPerChar = Math.log2(alphabet.length);
   let text = '';
   let bits = 0;
   let value = 0;
   for (const byte of bytes) {
     value = (value << 8) | byte;
     bits += 8;
-    while (bits >= 5) {
-      bits -= 5;
-      text += BASE32_ALPHABET[(value >>> bits) & 31] ?? '';
+    while (bits >= bitsPerChar) {
+      bits -= bitsPerChar;
+      text += alphabet.charAt(value >>> bits);
+      value &= (1 << bits) - 1;
     }
-    value &= (1 << bits) - 1;
   }
-  if (bits > 0) text += BASE32_ALPHABET[(value << (5 - bits)) & 31] ?? '';
+  if (bits > 0) text += alphabet.charAt(value << (bitsPerChar - bits));
   return text;
 }

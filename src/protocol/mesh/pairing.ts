@@ -7,6 +7,8 @@ import {
   type Result,
   assert,
   base32,
+  BASE32_ALPHABET,
+  encodeBits,
   err,
   isInviteId,
   isMeshId,
@@ -59,7 +61,7 @@ export function encodeToken(token: InviteToken): string {
     .slice(0, TOKEN_ADDRESSES_MAX);
   const bytes = [TOKEN_VERSION];
   for (const id of [token.mesh, token.inviter, token.invite]) {
-    const raw = decodeBits(id, BASE32, BASE32_CHAR_BITS);
+    const raw = decodeBits(id, BASE32_ALPHABET);
     assert(raw !== null, `${id} is not base32 of whole bytes`);
     bytes.push(...raw);
   }
@@ -75,7 +77,7 @@ export function encodeToken(token: InviteToken): string {
   }
   const checksum = crc32(bytes);
   for (const shift of [24, 16, 8, 0]) bytes.push((checksum >>> shift) & 0xff);
-  return `${TOKEN_PREFIX}${toBase64Url(bytes)}`;
+  return `${TOKEN_PREFIX}${encodeBits(bytes, BASE64URL)}`;
 }
 
 /** Reads a token that a person pasted. White space is ignored, since terminals wrap long lines. */
@@ -86,7 +88,7 @@ export function decodeToken(text: string): Result<InviteToken, TokenError> {
   const version = /^mw(\d)/.exec(compact)?.[1];
   if (version === undefined) return garbled(`it does not begin with ${TOKEN_PREFIX}`);
   if (version !== String(TOKEN_VERSION)) return otherVersion(version);
-  const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL, BASE64_CHAR_BITS);
+  const bytes = decodeBits(compact.slice(TOKEN_PREFIX.length), BASE64URL);
   if (bytes === null)
     return garbled('it holds a character that no token has, or part of it is missing');
   const checksumAt = bytes.length - CHECKSUM_BYTES;
@@ -205,22 +207,10 @@ export function rolesGranted(offered: readonly Role[], wants: readonly Role[]): 
 }
 
 const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_';
-const BASE32 = 'abcdefghijklmnopqrstuvwxyz234567';
-const BASE64_CHAR_BITS = 6;
-const BASE32_CHAR_BITS = 5;
-
-function toBase64Url(bytes: readonly number[]): string {
-  let text = '';
-  for (let i = 0; i < bytes.length; i += 3) {
-    const group = ((bytes[i] ?? 0) << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0);
-    const chars = Math.min(bytes.length - i, 3) + 1;
-    for (let c = 0; c < chars; c++) text += BASE64URL[(group >>> (18 - 6 * c)) & 63] ?? '';
-  }
-  return text;
-}
 
 /** Decodes base32 or base64url. Returns null if the text is not canonical. */
-function decodeBits(text: string, alphabet: string, bitsPerChar: number): Uint8Array | null {
+function decodeBits(text: string, alphabet: string): Uint8Array | null {
+  const bitsPerChar = Math.log2(alphabet.length);
   const bytes = new Uint8Array(Math.floor((text.length * bitsPerChar) / 8));
   let at = 0;
   let pendingBits = 0;
