@@ -16,3 +16,6 @@ export const requireOnlyMember = (typed: string, { nodes }: StatusReport): NodeR
 
 export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>
   nodes.some(({ id, roles }) => id === own && roles.includes('admin'));
+
+export const slotsInUse = (node: NodeReport): number =>
+  (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);

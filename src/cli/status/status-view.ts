@@ -3,6 +3,7 @@ import { escapeControls, cliCommand, ID_CHARS_SHOWN, sumOf } from '../../util/in
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
+import { slotsInUse } from '../../client/nodes.ts';
 import {
   displayWidth,
   fitted,
@@ -189,9 +190,6 @@ function jobsText(node: NodeReport): string {
   if (node.jobs_queued) counts.push(`+${node.jobs_queued} queued`);
   return counts.join(' ');
 }
-
-const slotsInUse = (node: NodeReport): number =>
-  (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);
 
 function percentText(percent: number, hasBar: boolean): string {
   const text = `${Math.round(percent)}%`;

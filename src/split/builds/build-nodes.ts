@@ -2,7 +2,7 @@
 import { MS_PER_SECOND, sumOf } from '../../util/index.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import { waitUntil } from '../../platform/pause.ts';
-import { requireNode } from '../../client/nodes.ts';
+import { requireNode, slotsInUse } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
 import { compileJobOf, NO_CLUSTERS } from './compilers/compilers.ts';
@@ -10,9 +10,6 @@ import { compileJobOf, NO_CLUSTERS } from './compilers/compilers.ts';
 /** A node measures its load once a second, and sends it within another. */
 const LOAD_AGE_MS_MAX = 2 * MS_PER_SECOND;
 const LOAD_POLL_MS = 100;
-
-const takenSlotsOf = (node: NodeReport): number =>
-  (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);
 
 export class BuildNodes {
   readonly here: NodeReport;
@@ -49,7 +46,7 @@ export class BuildNodes {
   /** The slot of the split run's own job counts as free. */
   get slotsHere(): number {
     const here = this.#latest.find(({ id }) => id === this.here.id) ?? this.here;
-    return Math.max(1, (here.slots ?? 1) - Math.max(0, takenSlotsOf(here) - 1));
+    return Math.max(1, (here.slots ?? 1) - Math.max(0, slotsInUse(here) - 1));
   }
 
   /** The compiler is not known yet, but a node of another platform will hardly have it. */
@@ -76,7 +73,7 @@ export class BuildNodes {
     if (status !== null) this.#latest = status.nodes.filter(({ reachable }) => reachable);
     for (const node of this.others) {
       const latest = this.#latest.find(({ id }) => id === node.id) ?? node;
-      this.#fewestTaken.set(node.id, Math.min(this.#fewestTakenOn(node), takenSlotsOf(latest)));
+      this.#fewestTaken.set(node.id, Math.min(this.#fewestTakenOn(node), slotsInUse(latest)));
     }
   }
 
@@ -95,7 +92,7 @@ export class BuildNodes {
   }
 
   #fewestTakenOn(node: NodeReport): number {
-    return this.#fewestTaken.get(node.id) ?? takenSlotsOf(node);
+    return this.#fewestTaken.get(node.id) ?? slotsInUse(node);
   }
 
   async #consider(node: NodeReport): Promise<void> {
