@@ -20,8 +20,10 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import { identitySchema, type JobContext } from '../../protocol/jobs/job-spec.ts';
 import {
   type GitSetting,
+  INCLUDE_KEY,
   parseGitConfig,
   parseGitConfigList,
+  SYSTEM_FILES,
 } from '../../protocol/sync/git-config.ts';
 import {
   bytesOfText,
@@ -34,8 +36,6 @@ import {
 
 type Identity = NonNullable<JobContext['identity']>;
 
-const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
-const INCLUDE_KEY = /^include(?:if\..*)?\.path$/s;
 const INCLUDES_MAX = 100;
 const SHARED_FILES_MAX = 256;
 const GIT_MS_MAX = 10_000;

@@ -15,6 +15,13 @@ export interface GitSetting {
 const SETTINGS_MAX = 4096;
 const VALUE_CHARS_MAX = 4096;
 export const GIT_CONFIG_BYTES_MAX = 256 * 1024;
+
+export const SYSTEM_FILES = [
+  '/etc/gitconfig',
+  '/opt/homebrew/etc/gitconfig',
+  '/usr/local/etc/gitconfig',
+];
+export const INCLUDE_KEY = /^include(?:if\..*)?\.path$/s;
 const PLAIN_KEYS: ReadonlySet<string> = new Set([
   'core.repositoryformatversion',
   'core.filemode',

@@ -5,7 +5,9 @@ import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import {
   GIT_CONFIG_BYTES_MAX,
   type GitSetting,
+  INCLUDE_KEY,
   parseGitConfig,
+  SYSTEM_FILES,
 } from '../../protocol/sync/git-config.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, type Variables } from '../../util/index.ts';
@@ -13,13 +15,9 @@ import { bufferOf, listFolder, resolveLinks } from '../files/byte-files.ts';
 import type { GitDirs } from '../git/git-folders.ts';
 import { digestOf, type GitFiles, type Parsed, StatCache } from './git-files.ts';
 
-const SYSTEM_FILES = ['/etc/gitconfig', '/opt/homebrew/etc/gitconfig', '/usr/local/etc/gitconfig'];
-
 const FILES_MAX = 100;
 
 const LINKS_IN_A_ROW_MAX = 16;
-
-const INCLUDE = /^include(?:if\..*)?\.path$/s;
 
 const NAMES_PROGRAM = /^(?:core\.fsmonitor|hook\..*\.command)$/s;
 
@@ -153,7 +151,7 @@ export class SettingsFiles {
       digests += `${parsed?.digest ?? ''} `;
       for (const setting of parsed?.value ?? []) {
         settings.push(setting);
-        if (followsIncludes && files.size < FILES_MAX && INCLUDE.test(setting.key))
+        if (followsIncludes && files.size < FILES_MAX && INCLUDE_KEY.test(setting.key))
           files.add(this.#resolve(folderOf(file), setting.value));
       }
     }
