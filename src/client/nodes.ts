@@ -8,8 +8,8 @@ type Members = readonly (NodeReport & { readonly id: NodeId })[];
 export const resolveNode = (typed: string, { nodes }: StatusReport) =>
   lookupNode(typed, nodes as Members);
 
-export const requireNode = (typed: string, { nodes }: StatusReport, state?: string): NodeReport =>
-  nodeNamed(typed, nodes as Members, state);
+export const requireNode = (typed: string, { nodes }: StatusReport): NodeReport =>
+  nodeNamed(typed, nodes as Members);
 
 export const requireOnlyMember = (typed: string, { nodes }: StatusReport): NodeReport =>
   onlyMemberNamed(typed, nodes as Members);

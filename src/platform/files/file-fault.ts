@@ -27,8 +27,9 @@ const IN_SANDBOX =
  * The message if a coding agent's sandbox refused the call; else null. File modes never cause EPERM
  * on connect.
  */
-function sandboxText(error: Error, code: string, env = process.env): string | null {
+function sandboxText(error: Error, code: string): string | null {
   if (!['EPERM', 'EACCES', 'EROFS'].includes(code)) return null;
+  const { env } = process;
   if (env['CODEX_SANDBOX'] || env['CODEX_SANDBOX_NETWORK_DISABLED']) return IN_CODEX;
   if (env['SANDBOX_RUNTIME']) return IN_CLAUDE;
   const isConnectForbidden = code === 'EPERM' && 'syscall' in error && error.syscall === 'connect';
