@@ -4,6 +4,7 @@ import { requestInHome } from '../../jobs/rules/scheduling/home-fallback.ts';
 import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
 import {
+  hasRequirements,
   type JobHistory,
   type ToolRules,
   whenClassLeaves,
@@ -207,10 +208,13 @@ function isFurtherReason(
   // A real job would not ask this node, so its silence is no refusal.
   if (reason.code === 'unreachable' || isKnownReason(reason, knownReasons)) return false;
 
-  // A bound command takes its project along only to a named node, so a missing directory there is
-  // irrelevant.
+  // A command that stays for its class would take its project along to a named node, so a missing
+  // directory there is irrelevant.
+  const when = whenClassLeaves(request);
+  const staysForClass =
+    when === 'never' || (when === 'if it cannot run here' && !hasRequirements(request.requires));
   const isAboutFiles = reason.code === 'files' || reason.code === 'cwd_missing';
-  return !(whenClassLeaves(request) === 'never' && isAboutFiles);
+  return !(staysForClass && isAboutFiles);
 }
 
 function reportOf(

@@ -5,7 +5,7 @@ import { noHistoryOf } from '../../../../src/commands/rules/placement-request.ts
 import { nowMs } from '../../../../src/platform/machine-loop.ts';
 import { ExplainService } from '../../../../src/daemon/control/explain.ts';
 import type { JobMessage, Reason } from '../../../../src/protocol/jobs/jobs.ts';
-import { idOf, LOAD, RULES } from '../../jobs/rules/scheduling/nodes.ts';
+import { idOf, LOAD, RULES, self } from '../../jobs/rules/scheduling/nodes.ts';
 import {
   LEASE,
   one,
@@ -48,7 +48,7 @@ class YoungNode {
       if (message.t !== 'job.reserve') return false;
       const { job, attempt } = message;
       const terms = { instance: 'i', ttl_ms: 10_000, cwd: '/there', load: LOAD };
-      const { refusal } = this;
+      const refusal = to === idOf('beta') ? this.refusal : null;
       const answer: JobMessage =
         refusal === null
           ? { t: 'job.reserved', job, attempt, lease: LEASE, ...terms }
@@ -84,6 +84,19 @@ test('a bound command is not said to lack its project elsewhere, as that would g
   expect(rejected.find(({ name }) => name === 'beta')?.reasons).toEqual([
     denied,
     expect.objectContaining({ text: 'gets such a command only if you name it' }),
+  ]);
+});
+
+test('a light command that stays here is not said to lack its files elsewhere', async () => {
+  const young = new YoungNode();
+  young.world.nodes = [self()];
+  young.linkWithBeta();
+  young.refusal = [{ code: 'cwd_missing', text: 'lacks the folder, and its files are not sent' }];
+  const { rejected } = await young.service.explain(
+    submissionOf(1, { jobClass: 'light', target: { kind: 'bash' } }),
+  );
+  expect(rejected.find(({ name }) => name === 'beta')?.reasons).toEqual([
+    expect.objectContaining({ text: 'sending it would save no time' }),
   ]);
 });
 
