@@ -96,7 +96,7 @@ async function setUp(
   client: AgentClient,
   hasAgreed: boolean,
 ): Promise<void> {
-  const { describeSandbox, testHook } = await loadSetup();
+  const { describeSandbox, missingClaudeNotice, testHook } = await loadSetup();
   const isRemoval = false;
   const { changes, notices } = client.plan(isRemoval);
   const effect = `${client.name} then runs builds, tests and other heavy commands through meshwork, where they wait for a free slot.`;
@@ -109,7 +109,8 @@ async function setUp(
     throw new MeshError('refused', `${client.name} is set up, but ${fault.why}. ${undo}`);
   }
 
-  const todo = client.todo();
+  const todo =
+    client.todo() ?? (agent === 'claude' ? await missingClaudeNotice(process.env) : null);
   const sandbox = client.sandbox();
   const state = changes.length > 0 ? 'is set up' : 'is set up already';
   const summary = `${client.name} ${state}${whatWorks(todo, sandbox && describeSandbox(sandbox))}`;

@@ -6,6 +6,7 @@ import {
   readFileSync,
   readlinkSync,
   realpathSync,
+  rmSync,
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
@@ -15,7 +16,14 @@ import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, type Ran, run, startProgram } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
+import {
+  readTree,
+  temporaryFolders,
+  writeScript,
+  writeTree,
+} from '../fixtures/temporary-folder.ts';
+
+const hasRealClaude = barePath.split(':').some((one) => existsSync(join(one, 'claude')));
 
 const folder = temporaryFolders();
 /** The user's. The node has its own below it, and no daemon. */
@@ -27,6 +35,7 @@ beforeEach(() => {
   const bin = join(home, 'bin');
   mkdirSync(bin);
   symlinkSync(CLI, join(bin, 'meshwork'));
+  writeScript(join(bin, 'claude'), 'exit 1');
   const path = `${bin}:${barePath}`;
   // Codex runs its hooks in a login shell.
   writeFileSync(join(home, '.profile'), `PATH='${path}'\n`);
@@ -41,6 +50,21 @@ const said = ({ code, stdout, stderr }: Ran): string =>
 it('`setup claude` is not stopped by a half-written ~/.claude.json', async () => {
   writeFileSync(join(home, '.claude.json'), '{"mcpServers":');
   expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]* is set up/);
+});
+
+describe.skipIf(hasRealClaude)('without `claude` in the PATH', () => {
+  beforeEach(() => rmSync(join(home, 'bin/claude')));
+
+  it('`setup claude` says that Claude Code was not found, and not that it works', async () => {
+    expect(said(await setup('claude', '--yes'))).toMatch(
+      /^0: [^]*, but a step is left.*\n! Claude Code was not found on this machine/,
+    );
+  });
+
+  it('`setup claude` finds a Claude Code that only an editor starts, by the file that it has written', async () => {
+    writeFileSync(join(home, '.claude.json'), '{}');
+    expect(said(await setup('claude', '--yes'))).toMatch(/^0: [^]*a test shows that it works/);
+  });
 });
 
 describe.each(['claude', 'codex'])('setup %s', (agent) => {

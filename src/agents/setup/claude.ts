@@ -1,9 +1,18 @@
 // The setup of Claude Code: a link to meshwork's plugin, and on request its status line.
-import { lstatSync, mkdirSync, readlinkSync, renameSync, rmSync, symlinkSync } from 'node:fs';
+import {
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  symlinkSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
 import { isTable, MeshError, ok, withoutBom } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
+import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { claudePaths } from '../claude-settings.ts';
 import type { AgentClient, Change, Sandbox, Plan } from './agent-interface.ts';
 import { type Entry, fileChange, unreadable } from './settings-file.ts';
@@ -54,6 +63,16 @@ export function claudeClient(
     todo: () => whyIgnored(settings, textOf(settings), 'Claude Code') ?? whyWithoutHooks(settings),
     intercepts: (command) => hitsShim(command, link, config, env),
   };
+}
+
+/**
+ * What to tell a user who seems to have no Claude Code; null if it is there. One that only an editor
+ * starts is in no PATH, but has written its file of state.
+ */
+export async function missingClaudeNotice(env: NodeJS.ProcessEnv): Promise<string | null> {
+  const hasRun = existsSync(claudePaths(env, '/').state);
+  if (hasRun || (await findExecutable('claude', env['PATH'] ?? '')) !== null) return null;
+  return 'Claude Code was not found on this machine. Once you install it, it uses these settings';
 }
 
 interface ClaudeFiles {

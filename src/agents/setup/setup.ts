@@ -12,6 +12,8 @@ import { codexClient } from './codex.ts';
 import { realFolder } from '../agent-files.ts';
 import { shimsFinding } from './shims-finding.ts';
 
+export { missingClaudeNotice } from './claude.ts';
+
 /**
  * A test command that the built-in lists call heavy, and that nobody's permission rules mention.
  */
