@@ -273,9 +273,16 @@ function lastStartFailure(home: Home): string | null {
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
 }
 
+/** Node.js 20 has had no fixes since April 2026, and those for 22 end a year later. */
+const NODE_VERSION_RECOMMENDED = '24';
+
 export function nodeVersionFinding(version = process.versions.node): Finding {
-  const isOld = version.localeCompare(NODE_VERSION_MIN, 'en', { numeric: true }) < 0;
-  return isOld
-    ? fault('Node.js', `is version ${version}; meshwork needs ${NODE_VERSION_MIN} or newer`)
-    : pass('Node.js', `version ${version}`);
+  const isOlderThan = (other: string): boolean =>
+    version.localeCompare(other, 'en', { numeric: true }) < 0;
+  if (isOlderThan(NODE_VERSION_MIN))
+    return fault('Node.js', `is version ${version}; meshwork needs ${NODE_VERSION_MIN} or newer`);
+  const hint = isOlderThan(NODE_VERSION_RECOMMENDED)
+    ? `; ${NODE_VERSION_RECOMMENDED} or newer is recommended`
+    : '';
+  return pass('Node.js', `version ${version}${hint}`);
 }

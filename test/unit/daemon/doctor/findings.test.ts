@@ -164,6 +164,15 @@ test.each([
   expect(nodeVersionFinding(version).ok).toBe(ok);
 });
 
+test.each([
+  { version: '20.20.1', recommends: true },
+  { version: '22.12.0', recommends: true },
+  { version: '24.0.0', recommends: false },
+  { version: '100.0.0', recommends: false },
+])('on Node.js $version, doctor recommends 24 or newer: $recommends', ({ version, recommends }) => {
+  expect(nodeVersionFinding(version).found.includes('24 or newer')).toBe(recommends);
+});
+
 const mdnsFinding = (state: 'off' | 'failed') =>
   multicastFinding({
     mdns: { state, message: 'EADDRINUSE' },
