@@ -129,7 +129,7 @@ function Card({ machine, mesh, unfinished }: CardProps): JSX.Element {
   const facts = [
     id === mesh.self && 'this machine',
     os !== null && `${os}/${arch}`,
-    cores !== null && `${cores} cores`,
+    cores !== null && (cores === 1 ? '1 core' : `${cores} cores`),
   ];
 
   return (
