@@ -18,14 +18,30 @@ export const BUDGET_S = 20 * 60;
 /** Every run takes these, although they build an earlier release. */
 const UPGRADES = ['e2e/upgrade-release'];
 
+/** What a new file counts as, unless it is listed as costly. Nine in ten such files take less. */
+const NEW_FILE_S = 65;
+
+const isCostly = (name) => needsOf([name]).length > 0 && !UPGRADES.includes(name);
+
 /**
  * @param {string[]} names of tests
- * @returns {number} the seconds that they take together. One without a time counts as the longest
+ * @returns {number} the seconds that they take together. A costly one without a time counts as the
+ *   longest
  */
 export function secondsOf(names) {
   const times = readTable('times');
   const longest = Math.max(...Object.values(times));
-  return names.reduce((sum, name) => sum + (times[name] ?? longest), 0) / FILES_AT_ONCE;
+  const timeOf = (name) => times[name] ?? (isCostly(name) ? longest : NEW_FILE_S);
+  return names.reduce((sum, name) => sum + timeOf(name), 0) / FILES_AT_ONCE;
+}
+
+/**
+ * The tests that every run takes: those that are not costly, and whose time is known.
+ * @param {string[]} built names of tests
+ */
+function alwaysChosen(built) {
+  const times = readTable('times');
+  return built.filter((name) => name in times && !isCostly(name));
 }
 
 /**
@@ -38,21 +54,27 @@ function shuffled(names, seed) {
 }
 
 /**
- * Takes all tests but the costly ones, which test/tools.json lists. Of those it takes the
- * touched ones and then others, each in the order of the seed, as long as they fit.
+ * Takes all tests but the costly ones, which test/tools.json lists, and the new ones, which have no
+ * time yet. Then it takes the new ones, the costly ones that are touched, and others, each in the
+ * order of the seed, as long as they fit.
  * @param {string[]} touched names of tests
  * @param {string} seed
+ * @param {string[]} built the names of the tests to choose from
  * @returns {{ chosen: string[], leftOut: string[] }}
  */
-export function chooseWithinBudget(touched, seed) {
-  const isCostly = (name) => needsOf([name]).length > 0 && !UPGRADES.includes(name);
-  const costly = shuffled(builtTests().filter(isCostly), seed);
-  const chosen = builtTests().filter((name) => !isCostly(name));
+export function chooseWithinBudget(touched, seed, built = builtTests()) {
+  const chosen = alwaysChosen(built);
+  const others = shuffled(
+    built.filter((name) => !chosen.includes(name)),
+    seed,
+  );
+  const costly = others.filter(isCostly);
 
-  const touchedFirst = [
+  const inOrder = [
+    ...others.filter((name) => !costly.includes(name)),
     ...costly.filter((name) => touched.includes(name)),
     ...costly.filter((name) => !touched.includes(name)),
   ];
-  for (const name of touchedFirst) if (secondsOf([...chosen, name]) <= BUDGET_S) chosen.push(name);
-  return { chosen, leftOut: builtTests().filter((name) => !chosen.includes(name)) };
+  for (const name of inOrder) if (secondsOf([...chosen, name]) <= BUDGET_S) chosen.push(name);
+  return { chosen, leftOut: built.filter((name) => !chosen.includes(name)) };
 }

@@ -24,32 +24,47 @@ function usersInTests(changed) {
 }
 
 /**
- * @param {string} path
- * @returns {string[]} the tests that test/subjects.json lists for this file
+ * A subject's tests are those that it lists, and those in whose text its expression `mentions` is
+ * found.
+ * @returns {{ hasSource: (path: string) => boolean, tests: string[] }[]}
  */
-export function testsOfSource(path) {
-  const subjects = Object.values(readTable('subjects'));
-  const patterns = subjects
-    .filter(({ source }) => matcherOf(source)(path))
-    .flatMap(({ tests }) => tests);
-  return builtTests().filter(matcherOf(patterns));
+function subjectsOf(built) {
+  return Object.values(readTable('subjects')).map(({ source, tests, mentions }) => {
+    const isListed = matcherOf(tests);
+    const mentionsIt = (name) =>
+      mentions !== undefined && new RegExp(mentions).test(readFileSync(pathOf(name), 'utf8'));
+    return {
+      hasSource: matcherOf(source),
+      tests: built.filter((name) => isListed(name) || mentionsIt(name)),
+    };
+  });
+}
+
+/** @param {string[]} built names of tests */
+function testsWithoutSubject(built) {
+  const isListed = matcherOf(Object.values(readTable('subjects')).flatMap(({ tests }) => tests));
+  return built.filter((name) => !isListed(name));
 }
 
 /**
  * Source that no subject lists, such as `src/util` and `src/settings`, is used by all of them, and
- * so touches every test. A new folder is thereby safe until it is listed.
+ * so touches every test. Likewise, every change touches a test that no subject lists. A new folder
+ * or test is thereby safe until it is listed.
  * @param {string[]} changed paths in the checkout
+ * @param {string[]} built the names of the tests to choose from
  * @returns {string[]} names of tests
  */
-export function testsTouchedBy(changed) {
-  const touched = new Set();
+export function testsTouchedBy(changed, built = builtTests()) {
+  const subjects = subjectsOf(built);
+  const touched = new Set(changed.length > 0 ? testsWithoutSubject(built) : []);
   for (const path of changed) {
-    const listed = testsOfSource(path);
-    if (isOfEveryBuild(path) || (path.startsWith('src/') && listed.length === 0))
-      return builtTests();
+    const listed = subjects
+      .filter(({ hasSource }) => hasSource(path))
+      .flatMap(({ tests }) => tests);
+    if (isOfEveryBuild(path) || (path.startsWith('src/') && listed.length === 0)) return built;
     for (const name of listed) touched.add(name);
   }
 
   const users = usersInTests(changed);
-  return builtTests().filter((name) => touched.has(name) || users.has(pathOf(name)));
+  return built.filter((name) => touched.has(name) || users.has(pathOf(name)));
 }

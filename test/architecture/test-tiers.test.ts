@@ -1,6 +1,6 @@
 /**
- * The tables by which `scripts/test --ci` and `--changed` choose tests are complete. This file
- * imports plain JavaScript, so tsconfig.json leaves it out.
+ * The tables by which `scripts/test --ci` and `--changed` choose tests are sound, and a test that
+ * they don't list is run. This file imports plain JavaScript, so tsconfig.json leaves it out.
  */
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
@@ -45,13 +45,14 @@ const matchingNothing = (patterns, texts) =>
   patterns.filter((pattern) => !texts.some(matcherOf([pattern])));
 
 describe('test/subjects.json', () => {
-  it('each file of built tests is reached from the source that it tests: else list it in test/subjects.json', () => {
-    const reached = SUBJECTS.flatMap(({ source, tests }) => {
-      const changed = SOURCE.find(matcherOf(source));
-      return testsTouchedBy([changed]).filter(matcherOf(tests));
-    });
-    expect(BUILT.filter((name) => !reached.includes(name))).toEqual([]);
-  });
+  it.each(['src/web/server.ts', 'docs/ui.md'])(
+    'a change of %s touches a test that no subject lists',
+    (changed) => {
+      // The text of a test is read, so this one has to exist.
+      const unlisted = 'architecture/docs';
+      expect(testsTouchedBy([changed], [...BUILT, unlisted])).toContain(unlisted);
+    },
+  );
 
   it('each pattern of a subject matches a file', () => {
     for (const { source, tests } of SUBJECTS)
@@ -71,14 +72,15 @@ describe('test/subjects.json', () => {
     expect(testsTouchedBy([changed])).toContain(test);
   });
 
-  it('a change of the scheduler touches each test that asks for a route: else list it in test/subjects.json', () => {
+  it('a change of the scheduler touches each test that asks for a route', () => {
     const touched = testsTouchedBy(['src/jobs/rules/scheduling/placement.ts']);
     const asking = BUILT.filter((name) => /\bexplain(_route)?['" ]|--auto\b/.test(textOf(name)));
     expect(asking.filter((name) => !touched.includes(name))).toEqual([]);
   });
 
   it('a change of one subject leaves the tests of others out', () => {
-    expect(testsTouchedBy(['src/web/server.ts'])).toEqual(['e2e/ui']);
+    const listed = BUILT.filter(matcherOf(SUBJECTS.flatMap(({ tests }) => tests)));
+    expect(testsTouchedBy(['src/web/server.ts'], listed)).toEqual(['e2e/ui']);
   });
 
   it('source that no subject lists touches every test', () => {
@@ -118,8 +120,21 @@ describe('test/tools.json', () => {
 describe('the run for each change', () => {
   const isPlain = (name) => needsOf([name]).length === 0;
 
-  it('each file of built tests has its time: else run `scripts/test --ci --record`', () => {
-    expect(Object.keys(readTable('times'))).toEqual(BUILT);
+  const TIMED = Object.keys(readTable('times'));
+
+  it('each time of test/times.json is that of a file', () => {
+    expect(TIMED.filter((name) => !BUILT.includes(name))).toEqual([]);
+  });
+
+  it('the run for each change takes a new file that no table lists', () => {
+    const { chosen } = chooseWithinBudget(TIMED, String(drawSeed()), [...TIMED, 'e2e/a-new-file']);
+    expect(chosen).toContain('e2e/a-new-file');
+  });
+
+  it('the run for each change keeps to its budget with any number of new files', () => {
+    const added = Array.from({ length: 40 }, (_, at) => `e2e/a-new-file-${at}`);
+    const { chosen } = chooseWithinBudget([], String(drawSeed()), [...TIMED, ...added]);
+    expect(secondsOf(chosen)).toBeLessThanOrEqual(BUDGET_S);
   });
 
   it('the run for each change keeps to its budget after a change of every subject', () => {
@@ -127,15 +142,15 @@ describe('the run for each change', () => {
     expect(secondsOf(chosen)).toBeLessThanOrEqual(BUDGET_S);
   });
 
-  it('the run for each change has all tests that are not listed as costly, and the upgrade', () => {
-    const { leftOut } = chooseWithinBudget([], String(drawSeed()));
+  it('the run for each change has all timed tests that are not listed as costly, and the upgrade', () => {
+    const { leftOut } = chooseWithinBudget([], String(drawSeed()), TIMED);
     expect(leftOut.filter((name) => isPlain(name) || name === 'e2e/upgrade-release')).toEqual([]);
   });
 
   it('the run for each change has room for any one costly file that a change touches', () => {
     const seed = String(drawSeed());
-    const isLeftOut = (name) => chooseWithinBudget([name], seed).leftOut.includes(name);
-    expect(BUILT.filter((name) => !isPlain(name) && isLeftOut(name))).toEqual([]);
+    const isLeftOut = (name) => chooseWithinBudget([name], seed, TIMED).leftOut.includes(name);
+    expect(TIMED.filter((name) => !isPlain(name) && isLeftOut(name))).toEqual([]);
   });
 
   it('the run for each change counts changes from the release that its test of upgrades starts with', () => {
