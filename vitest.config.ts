@@ -1,8 +1,8 @@
-import { readFileSync, statSync } from 'node:fs';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { relative } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { BaseSequencer, type ProjectConfig, type TestSpecification } from 'vitest/node';
-import { IS_RUN_AS_MAC, noteSkipped, remedyFor } from './test/fixtures/machine-needs.ts';
+import { IS_RUN_AS_MAC, noteSkipped, patternOf, remedyFor } from './test/fixtures/machine-needs.ts';
 
 /** The seconds that the files of the built product's tests take. The others are short. */
 const TIMES = JSON.parse(
@@ -51,11 +51,23 @@ const EACH_FILE = [
 const NEEDS = JSON.parse(
   readFileSync(new URL('test/needs.json', import.meta.url), 'utf8'),
 ) as Record<string, string[]>;
-const SKIPPED = Object.entries(NEEDS).flatMap(([need, listed]) => {
+const TEST_FILES = readdirSync(new URL('test', import.meta.url), {
+  recursive: true,
+  encoding: 'utf8',
+})
+  .filter((file) => file.endsWith('.test.ts'))
+  .map((file) => `test/${file}`);
+const SKIPPED = Object.entries(NEEDS).flatMap(([need, globs]) => {
+  const patterns = globs.map(patternOf);
+  const listed = TEST_FILES.filter((file) => patterns.some((pattern) => pattern.test(file)));
   const files = IS_SHORT_RUN ? listed.filter((file) => file.startsWith('test/unit/')) : listed;
   const remedy = files.length === 0 ? null : remedyFor(need);
   if (remedy === null) return [];
-  noteSkipped(need, remedy, files);
+  noteSkipped(
+    need,
+    remedy,
+    files.map((file) => `${file} (whole)`),
+  );
   return files;
 });
 

@@ -58,8 +58,8 @@ const allTests = () => [...inProcessTests(), ...builtTests()];
 const shardOf = ({ index, count }) => (count === 1 ? [] : [`--shard=${index}/${count}`]);
 
 async function runShort({ steps }) {
-  const env = { TEST_SHORT: '1' };
-  await steps.test(TITLE, [...IN_PROCESS, '--project=smoke'], { env, workers: SHORT_WORKERS });
+  const options = { env: { TEST_SHORT: '1' }, workers: SHORT_WORKERS, namesSkipped: false };
+  await steps.test(TITLE, [...IN_PROCESS, '--project=smoke'], options);
 }
 
 /** Repeats those files of the short run on an imitated Mac that can reach the code for macOS. */

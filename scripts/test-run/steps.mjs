@@ -11,6 +11,7 @@ const FAILED_SHOWN = 12;
 const ERROR_CHARS_MAX = 160;
 /** With more files at once, the ports and the process table of one machine get crowded. */
 const WORKERS_MAX = 8;
+const NAMING_SKIPPED = ['--includeTaskLocation', '--reporter=./scripts/test-run/skip-reasons.mjs'];
 
 /**
  * How many test files run at once.
@@ -82,7 +83,8 @@ export class Steps {
    * @param options.importing a file of the source. Only tests whose imports lead to it are run
    */
   async test(title, words, options) {
-    const { node = process.execPath, env = {}, workers, showsSlowest = false, importing } = options;
+    const { node = process.execPath, env = {}, workers, importing } = options;
+    const { showsSlowest = false, namesSkipped = true } = options;
     const report = join(this.#folder, `${title.replaceAll(' ', '-')}.json`);
     const timesFile = `${report}.times`;
     const vitest = [
@@ -92,6 +94,7 @@ export class Steps {
       '--reporter=dot',
       '--reporter=./scripts/test-run/early-failures.mjs',
       '--reporter=./scripts/test-run/file-times.mjs',
+      ...(namesSkipped ? NAMING_SKIPPED : []),
       '--reporter=json',
       `--outputFile.json=${report}`,
       `--maxWorkers=${workers}`,

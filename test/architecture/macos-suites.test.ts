@@ -4,6 +4,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
+import { patternOf } from '../fixtures/machine-needs.ts';
 
 interface Kind {
   readonly what: string;
@@ -108,14 +109,6 @@ const FIXTURES_OF_ROOT =
 const FIXTURES_OF_LINUX = `${FIXTURES_OF_ROOT}|unlike-machines|docker-stand-in|discovery-probe`;
 /** Only tests that are skipped on macOS use what these have of Linux. */
 const PARTLY_OF_LINUX = /^test\/(fixtures\/(ssh-machine|slurm)|unit\/processes\/runner\/rig)\.ts$/;
-
-const patternOf = (glob: string): RegExp =>
-  new RegExp(
-    `^${glob
-      .replaceAll('.', '\\.')
-      .replaceAll('*', '[^/]*')
-      .replace(/!(\(.*\))/, '(?!$1\\.)[^/]*')}$`,
-  );
 
 const listed = JSON.parse(readFileSync('test/needs.json', 'utf8')) as Record<string, string[]>;
 const FILES = readdirSync('test', { recursive: true, encoding: 'utf8' })

@@ -86,7 +86,7 @@ describe.each([
   { manager: 'a real systemd', open: realAccount, isSkipped: !isReal },
 ])('with $manager', ({ open, isSkipped }) => {
   if (isSkipped) {
-    it.skip('these tests need a systemd that runs', () => undefined);
+    it('the tests of a node that starts with its machine', ({ skip }) => skip('no systemd runs'));
     return;
   }
   const { mw, run, path } = accountFor(open);
