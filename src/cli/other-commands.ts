@@ -23,6 +23,7 @@ import { printError, printJson, printLine } from './output/print.ts';
 import { onSignal } from './run/exit-code.ts';
 import { wholeNumber } from './bad-arguments.ts';
 import { addAuditCommand } from './mesh/audit-command.ts';
+import { addConfigCommand } from './config-command.ts';
 import { addDoctorCommand } from './mesh/doctor-command.ts';
 
 /**
@@ -43,6 +44,7 @@ export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints):
   addProjectCommands(program);
   addShelfCommands(program);
   addServiceCommand(program);
+  addConfigCommand(program);
   addUninstallCommand(program);
   addAuditCommand(program);
   addDoctorCommand(program, entryPoints.examine);

@@ -67,16 +67,16 @@ export async function checkSettings(home: Home, flags: ConfigFlags): Promise<voi
   }
 }
 
-/**
- * Writes the node's name into config.toml. The parser is loaded late, since short commands load
- * this file.
- */
-export const saveName = async (file: string, name: string): Promise<void> =>
-  (await import('../settings/save-settings.ts')).saveName(file, name);
-export const saveAnyOs = async (file: string): Promise<void> =>
-  (await import('../settings/save-settings.ts')).saveAnyOs(file);
-export const saveIfLacking = async (file: string): Promise<void> =>
-  (await import('../settings/save-settings.ts')).saveIfLacking(file);
+/** The parser is loaded late, since short commands load this file. */
+async function saveSetting(file: string, path: readonly string[], value: string): Promise<void> {
+  (await import('../settings/save-settings.ts')).saveSettings(file, [{ path, value }]);
+}
+
+export const saveName = (file: string, name: string): Promise<void> =>
+  saveSetting(file, ['name'], name);
+export const saveAnyOs = (file: string): Promise<void> => saveSetting(file, ['route', 'os'], 'any');
+export const saveIfLacking = (file: string): Promise<void> =>
+  saveSetting(file, ['jobs', 'second_try'], 'if_lacking');
 export const maySetSecondTry = async (file: string): Promise<boolean> =>
   (await import('../settings/load-config.ts')).maySetSecondTry(file);
 

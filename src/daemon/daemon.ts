@@ -37,7 +37,12 @@ import { connectDaemon } from '../client/api-client.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { type ControlServer, serveControl } from './control/server.ts';
 import { type Ending, LocalNode } from './local-node.ts';
-import { type ConfigFlags, loadConfig, nodeName } from '../settings/load-config.ts';
+import {
+  awaitingRestart,
+  type ConfigFlags,
+  loadConfig,
+  nodeName,
+} from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, requireFreeNames } from '../settings/ensure-home.ts';
 import type { Home } from '../settings/home-paths.ts';
@@ -188,6 +193,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     history,
     newLeaseId: () => base32(randomBytes(16)) as LeaseId,
     startedWith: { flags: options.flagWords, detached: flags.detached },
+    awaitingRestart: () => awaitingRestart(home.config, config, flags),
   });
 
   try {

@@ -156,12 +156,17 @@ export class LocalNode {
   }
 
   #daemonHandlers() {
-    const { loadReporter, startedWith, upgrades } = this.#services;
+    const { loadReporter, startedWith, awaitingRestart, upgrades } = this.#services;
     return {
       status: () => this.#status(),
       doctor: () => doctorReportOf(this.#services),
       upkeep: ({ node }) => this.#services.jobs.askForUpkeep(node),
-      settings: () => ({ ...loadReporter.settings(), ...startedWith }),
+      settings: () => ({
+        ...loadReporter.settings(),
+        ...startedWith,
+        variables: settingsOfEnv(process.env),
+        awaiting_restart: awaitingRestart(),
+      }),
       upgrade: ({ node, step }) => upgrades.send(node, step),
       upgrade_ended: (end) =>
         upgrades.ended(end).catch((error: unknown) => this.#giveWayToOldBuild(error)),

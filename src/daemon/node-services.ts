@@ -102,6 +102,7 @@ export interface NodeSetup extends Pick<ThisNode, Opened> {
    * The options given to `up`. A daemon that is not `detached` is restarted by whatever started it.
    */
   readonly startedWith: { readonly flags: readonly string[]; readonly detached: boolean };
+  readonly awaitingRestart: () => string[];
 }
 
 /** What exists before the first service, and is given to all of them. */

@@ -350,6 +350,10 @@ export interface SettingsReport {
   readonly detached?: boolean;
   /** The options of `up` that the daemon was started with, as words. */
   readonly flags?: readonly string[];
+  /** Its `MESHWORK_*` variables. */
+  readonly variables?: Readonly<Record<string, string>>;
+  /** The settings that have changed since its start, and that hold only after a restart. */
+  readonly awaiting_restart?: readonly string[];
   readonly mcp: {
     readonly timeout_s: number;
     readonly wait_s: number;

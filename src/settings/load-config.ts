@@ -4,11 +4,12 @@
 // them from config.toml, the environment and the flags of `up`, and `setting-faults.ts` explains a
 // wrong value. `daemon-flags.ts` keeps those flags for the next start, and `network-wish.ts` keeps a
 // node off the network at every start. `rules/command-pattern.ts` is the language in which settings
-// name commands. The settings of a project, in .meshwork.toml, are read by
-// `src/sync/origin/project-settings.ts`.
+// name commands. `save-settings.ts` changes the file. The settings of a project, in .meshwork.toml,
+// are read by `src/sync/origin/project-settings.ts`.
 //
 // `home-paths.ts` names every file of a node. `ensure-home.ts` makes their folder, `remove-home.ts`
 // removes it, and `daemon-lock.ts` lets one daemon at a time use it.
+import { isDeepStrictEqual } from 'node:util';
 import { hasCode, isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {
   type Config,
@@ -68,9 +69,9 @@ function withKeptFree(given: Table): Table {
 }
 
 /** The settings as they are now, or `atStart` while they have a fault. */
-function currentConfig(file: string, atStart: Config): Config {
+function currentConfig(file: string, atStart: Config, flags?: ConfigFlags): Config {
   try {
-    return loadConfig(file, process.env).config;
+    return loadConfig(file, process.env, flags).config;
   } catch (error) {
     if (!hasCode(error, 'bad_config')) throw error;
     return atStart;
@@ -92,6 +93,18 @@ export function currentRouteOs(file: string, atStart: Config): Config['route']['
 export function isIfLacking(file: string, atStart: Config): boolean {
   const config = atStart.jobs.second_try === true ? currentConfig(file, atStart) : atStart;
   return config.jobs.second_try === 'if_lacking';
+}
+
+/** The settings that a daemon would get by a restart, and by which it does not go yet. */
+export function awaitingRestart(file: string, atStart: Config, flags: ConfigFlags): string[] {
+  const next = currentConfig(file, atStart, flags);
+  const holdsAtOnce = (key: string): boolean =>
+    key === 'route.os' ||
+    (key === 'jobs.second_try' && atStart.jobs.second_try === true && isIfLacking(file, atStart));
+  return [...SETTINGS]
+    .filter(([, { path }]) => !isDeepStrictEqual(valueAt(atStart, path), valueAt(next, path)))
+    .map(([key]) => key)
+    .filter((key) => !holdsAtOnce(key));
 }
 
 /** Whether the file or a variable sets `jobs.second_try`. A file with a fault may. */
@@ -122,13 +135,13 @@ export function slotCount(config: Config, cores: number): number {
   return config.exec.launcher === '' ? slots : Math.min(slots, CLUSTER_SLOTS_MAX);
 }
 
-const KNOWN_SETTINGS: KnownSettings = {
+export const KNOWN_SETTINGS: KnownSettings = {
   accepts: new Map([...SETTINGS].map(([name, { accepts }]) => [name, accepts])),
   sections: SECTION_NAMES,
   kind: 'a setting',
 };
 
-const FLAG_NAMES: Readonly<Record<string, string>> = {
+export const FLAG_NAMES: Readonly<Record<string, string>> = {
   name: '--name',
   listen: '--listen',
   peers: '--peer',
@@ -168,7 +181,7 @@ function put(
 }
 
 /** Parses the values that are given as text, such as `"10min"` into seconds. */
-function parseTexts(given: Table): Table {
+export function parseTexts(given: Table): Table {
   const values: Record<string, unknown> = { ...given };
   for (const { path, fromText } of SETTINGS.values()) {
     const text = valueAt(given, path);
@@ -177,7 +190,8 @@ function parseTexts(given: Table): Table {
   return values;
 }
 
-const variableOf = (key: string): string => `${PREFIX}${key.toUpperCase().replaceAll('.', '_')}`;
+export const variableOf = (key: string): string =>
+  `${PREFIX}${key.toUpperCase().replaceAll('.', '_')}`;
 
 function merge(base: Table, overrides: Table): Table {
   const merged: Record<string, unknown> = { ...base, ...overrides };

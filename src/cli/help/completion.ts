@@ -9,6 +9,7 @@ import fish from './complete.fish' with { type: 'text' };
 import bash from './complete.sh' with { type: 'text' };
 import zsh from './complete.zsh' with { type: 'text' };
 import { type CliCommand, type Connect, withApi } from '../command-context.ts';
+import { loadSettings } from '../config-command.ts';
 import { printLine, printText } from '../output/print.ts';
 import { manualPage } from './manual-page.ts';
 
@@ -131,6 +132,7 @@ function innermost(command: Command, own: readonly string[]): Command {
  */
 async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
+  if (name === 'setting') return oneOf(wordsOf(...(await loadSettings()).SETTING_KEYS));
   const source = Object.hasOwn(SOURCES, name) ? SOURCES[name] : undefined;
   if (typeof source !== 'function') return source ?? oneOf([]);
   // Errors are ignored, as when no daemon runs: a message would appear in the middle of the user's
@@ -161,7 +163,7 @@ export function addCompletionCommands(program: CliCommand): void {
   program
     .subcommand(
       'completion',
-      'print a script that completes commands, options, names of nodes and ids of jobs',
+      'print a script that completes commands, options, settings, names of nodes and ids of jobs',
     )
     .argument('<shell>', SHELLS.join(', '))
     .example(`echo 'eval "$(meshwork completion bash)"' >> ~/.bashrc`)

@@ -23,6 +23,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'up',
     'down',
     'restart',
+    'config',
     'service',
     'add',
     'upgrade',

@@ -98,6 +98,7 @@ it.each([
   ['has a time-out of an unknown shape', { timeout: '5m' }, {}],
   ['has no input', {}, { tool_input: undefined }],
   ['has no mode', {}, { permission_mode: undefined }],
+  ['changes a setting of meshwork', { command: 'make && meshwork config set exec.mode shell' }, {}],
   ['leaves the project', { command: 'cd .. && make' }, {}],
   [
     'goes to a folder that is not there',

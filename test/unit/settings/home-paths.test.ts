@@ -6,7 +6,7 @@ import { ensureHome } from '../../../src/settings/ensure-home.ts';
 import { homeAt, resolveHome } from '../../../src/settings/home-paths.ts';
 import { removeHome } from '../../../src/settings/remove-home.ts';
 import { SOCKET_PATH_BYTES_MAX, socketAddress } from '../../../src/settings/socket-address.ts';
-import { saveName } from '../../../src/settings/save-settings.ts';
+import { saveName } from '../../../src/client/daemon-control.ts';
 import { filesBelow, temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -62,7 +62,7 @@ describe('MESHWORK_HOME', () => {
     );
   });
 
-  it('MESHWORK_HOME is removed with each file that a node may own', () => {
+  it('MESHWORK_HOME is removed with each file that a node may own', async () => {
     const home = homeAt(join(folder(), 'home'));
     for (const path of [
       home.identity,
@@ -76,7 +76,7 @@ describe('MESHWORK_HOME', () => {
     ])
       mkdirSync(path, { recursive: true });
     for (const path of Object.values(home)) if (!existsSync(path)) writeFileSync(path, '');
-    saveName(home.config, 'desk');
+    await saveName(home.config, 'desk');
     expect(removeHome(home)).toBeNull();
     expect(existsSync(home.path)).toBe(false);
   });

@@ -1,93 +1,116 @@
-import { readFileSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  readdirSync,
+  readFileSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
-import { saveAnyOs, saveIfLacking, saveName } from '../../../src/settings/save-settings.ts';
+import { beforeEach, expect, it } from 'vitest';
+import { saveSettings } from '../../../src/settings/save-settings.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
 
+let home: string;
+let file: string;
+
+beforeEach(() => {
+  home = folder();
+  file = join(home, 'config.toml');
+});
+
+function saved(before: string | Buffer | null, key: string, value: unknown): string {
+  if (before !== null) writeFileSync(file, before);
+  saveSettings(file, [{ path: key.split('.'), value }]);
+  return readFileSync(file, 'utf8');
+}
+
 it.each([
   ['no file', null, 'name = "new"\n'],
-  ['other settings', '# mine\nslots = 2\n', 'name = "new"\n# mine\nslots = 2\n'],
-  ['another name', 'slots = 2\nname = "old" # mine\n[log]\n', 'slots = 2\nname = "new"\n[log]\n'],
+  ['other settings', '# mine\nslots = 2\n[log]\n', '# mine\nslots = 2\nname = "new"\n[log]\n'],
+  ['another name', 'name = "old" # mine\nslots = 2\n', 'name = "new" # mine\nslots = 2\n'],
   ['a name in a section', '[labels]\nname = "old"\n', 'name = "new"\n[labels]\nname = "old"\n'],
-  ['a byte-order mark', '\uFEFFslots = 2\n', '\uFEFFname = "new"\nslots = 2\n'],
-  ['a quoted key', '"name" = "old"\n', 'name = "new"\n'],
+  ['a byte-order mark', '\uFEFF[log]\n', '\uFEFFname = "new"\n[log]\n'],
+  ['a quoted key', '"name"="old"\n', '"name"="new"\n'],
+  ['a name on two lines', 'name = """\nold"""\n', 'name = "new"\n'],
   ['line ends of Windows', 'slots = 2\r\nname = "old"\r\n', 'slots = 2\r\nname = "new"\r\n'],
+  ['a flag as in Python', 'mdns = False', 'mdns = False\nname = "new"\n'],
   [
     'UTF-16',
     Buffer.from('\uFEFF# für mich\nname = "old"\n', 'utf16le'),
     '# für mich\nname = "new"\n',
   ],
-  [
-    'the same name',
-    '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
-    '# name = "x"\nname = "new"\n[labels]\nname = "a"\n',
-  ],
-])('`rename` writes the new name into settings with %s', (_what, before, after) => {
-  const file = join(folder(), 'config.toml');
-  if (before !== null) writeFileSync(file, before);
-  saveName(file, 'new');
-  expect(readFileSync(file, 'utf8')).toBe(after);
-});
-
-it.each([
-  ['a fault', 'slots = = 2\n', 'line 1'],
-  ['a name on two lines', 'name = """\nold"""\n', 'several lines'],
-])('`rename` refuses to change settings with %s', (_what, text, fault) => {
-  const file = join(folder(), 'config.toml');
-  writeFileSync(file, text);
-  expect(() => saveName(file, 'new')).toThrow(fault);
-  expect(readFileSync(file, 'utf8')).toBe(text);
+  ['the same name', '# name = "x"\nname = \'new\'\n', '# name = "x"\nname = \'new\'\n'],
+])('a name is written into settings with %s, and all else stays', (_what, before, after) => {
+  expect(saved(before, 'name', 'new')).toBe(after);
 });
 
 it.each([
   ['no file', null, '[route]\nos = "any"\n'],
   ['other settings', '# mine\n[log]\n', '# mine\n[log]\n\n[route]\nos = "any"\n'],
   ['no last line feed', 'slots = 2 # two', 'slots = 2 # two\n\n[route]\nos = "any"\n'],
-  [
-    'the default',
-    '[route]\n  os = "same" # same\n[log]\n',
-    '[route]\n  os = "any" # same\n[log]\n',
-  ],
-  ['a dotted key', "route.os = 'same'\n", "route.os = 'any'\n"],
+  ['the default', '[route]\n  os = "same" # it\'s\n', '[route]\n  os = "any" # it\'s\n'],
+  ['a dotted key', "route.os = 'same'\n", 'route.os = "any"\n'],
+  ['another dotted key', 'route.a = 1\n[log]\n', 'route.a = 1\nroute.os = "any"\n[log]\n'],
+  ['an inline table', 'route = { os = "same" }\n', 'route = { os = "any" }\n'],
+  ['another inline key', 'route = { a = [1] }\n', 'route = { a = [1], os = "any" }\n'],
+  ['an empty inline table', 'route = {}\n', 'route = { os = "any" }\n'],
   [
     'an empty section',
     '[route] # mine\n# os = "same"\n',
     '[route] # mine\nos = "any"\n# os = "same"\n',
   ],
-  ['its words elsewhere', 'name = "same-route"\n', 'name = "same-route"\n\n[route]\nos = "any"\n'],
+  ['its words in a text', 'name = "os = #"\n', 'name = "os = #"\n\n[route]\nos = "any"\n'],
   ['line ends of Windows', '[route]\r\n[log]\r\n', '[route]\r\nos = "any"\r\n[log]\r\n'],
-])(
-  'other platforms are allowed in settings with %s, and all else stays',
-  (_what, before, after) => {
-    const file = join(folder(), 'config.toml');
-    if (before !== null) writeFileSync(file, before);
-    saveAnyOs(file);
-    expect(readFileSync(file, 'utf8')).toBe(after);
-  },
-);
-
-it.each([
-  ['no file', null, '[jobs]\nsecond_try = "if_lacking"\n'],
-  [
-    'other settings of jobs',
-    '[jobs] # mine\nkeep_days = 3 # few\n# second_try = true\n',
-    '[jobs] # mine\nsecond_try = "if_lacking"\nkeep_days = 3 # few\n# second_try = true\n',
-  ],
-  ['line ends of Windows', '[jobs]\r\n', '[jobs]\r\nsecond_try = "if_lacking"\r\n'],
-])('"if_lacking" is written into settings with %s, and all else stays', (_what, before, after) => {
-  const file = join(folder(), 'config.toml');
-  if (before !== null) writeFileSync(file, before);
-  saveIfLacking(file);
-  expect(readFileSync(file, 'utf8')).toBe(after);
+])('a setting of a section is written into settings with %s', (_what, before, after) => {
+  expect(saved(before, 'route.os', 'any')).toBe(after);
 });
 
-it('a setting is saved in the file that config.toml links to', () => {
-  const file = join(folder(), 'config.toml');
-  const target = join(folder(), 'dotfile.toml');
-  writeFileSync(target, '');
-  symlinkSync(target, file);
-  saveAnyOs(file);
-  expect(readFileSync(target, 'utf8')).toContain('os = "any"');
+it('a list on several lines is replaced, and its comments stay', () => {
+  const before = '[exec]\ndeny = [\n  "a]", # für a\n  "b",\n] # end\nmode = "off"\n';
+  const after = '[exec]\n# für a\ndeny = ["ü", "\\""] # end\nmode = "off"\n';
+  expect(saved(before, 'exec.deny', ['ü', '"'])).toBe(after);
+});
+
+it.each([
+  ['a line', '[exec]\r\n  deny = []\r\nuser = ""\r\n', '[exec]\r\nuser = ""\r\n'],
+  ['a comment behind it', '[exec]\ndeny = [] # mine\n', '[exec]\n# mine\n'],
+  ['several lines', '[exec]\ndeny = [\n"a", # mine\n]\n[log]\n', '[exec]\n# mine\n[log]\n'],
+  ['a dotted key', 'exec.deny = []\nslots = 1', 'slots = 1'],
+  ['the first inline key', 'exec = { deny = [], user = "" }\n', 'exec = { user = "" }\n'],
+  ['the last inline key', 'exec = { user = "", deny = [] }\n', 'exec = { user = "" }\n'],
+  ['no such key', '# deny = []\n', '# deny = []\n'],
+])('a setting with %s is removed, and all else stays', (_what, before, after) => {
+  expect(saved(before, 'exec.deny', undefined)).toBe(after);
+});
+
+it.each([
+  ['a fault', 'slots = = 2\n', 'line 1'],
+  ['labels in one text', 'labels = "a=1,b=2"\n', "can't be edited safely"],
+])('settings with %s are not changed', (_what, text, fault) => {
+  expect(() => saved(text, 'labels.a', undefined)).toThrow(fault);
+  expect(readFileSync(file, 'utf8')).toBe(text);
+  expect(readdirSync(home)).toEqual(['config.toml']);
+});
+
+it.each([true, false])('a setting is saved behind a link, if its file is there: %s', (isThere) => {
+  const target = join(home, 'dotfile.toml');
+  if (isThere) writeFileSync(target, '');
+  symlinkSync('dotfile.toml', file);
+  saved(null, 'slots', 2);
+  expect(readFileSync(target, 'utf8')).toBe('slots = 2\n');
+});
+
+it('config.toml keeps its mode', () => {
+  writeFileSync(file, '');
+  chmodSync(file, 0o664);
+  saved(null, 'slots', 2);
+  expect(statSync(file).mode & 0o777).toBe(0o664);
+});
+
+it('no setting is saved while another command changes the file', () => {
+  writeFileSync(`${file}.lock`, '');
+  expect(() => saved('', 'slots', 2)).toThrow('another command is changing');
 });
