@@ -2,7 +2,7 @@
 // test-first, so most of their second tries only confirm a red test.
 import { maySetSecondTry, saveIfLacking } from '../client/daemon-control.ts';
 import { ensureHome, type Home } from '../client/home-paths.ts';
-import { escapeControls, messageOf } from '../util/index.ts';
+import { cliCommand, escapeControls, messageOf } from '../util/index.ts';
 import type { CliContext } from './command-context.ts';
 import { printError, printLine } from './output/print.ts';
 import { canAsk, saysYes } from './output/questions.ts';
@@ -27,7 +27,9 @@ async function offer(home: Home): Promise<void> {
       'That spares this machine, but a library or browser that is missing there can look like a red test.',
   );
   if (!(await saysYes('Set it for the commands that are given on this machine?')))
-    return say(`Nothing was set. Its place is ${home.config}.`);
+    return say(
+      `Nothing was set. \`${cliCommand('config set jobs.second_try if_lacking')}\` sets it later.`,
+    );
 
   ensureHome(home);
   await saveIfLacking(home.config);

@@ -24,6 +24,10 @@ export const getCommandHome = (): string | null => commandHome;
 export const cliCommand = (words: string): string =>
   `meshwork ${commandHome === null ? words : words.replace(END_OF_OPTIONS, (end) => ` --home ${commandHome}${end}`)}`;
 
+/** The commands that make a setting hold, for a message that a person or a model may read. */
+export const settingRemedy = (keyAndValue: string): string =>
+  `\`${cliCommand(`config set ${keyAndValue}`)}\` and \`${cliCommand('restart')}\` (an agent asks its user to run them)`;
+
 /**
  * Shortens the job's id in each suggested command of a text for people. Records and JSON keep whole
  * ids.

@@ -63,7 +63,11 @@ describe('[route] os', () => {
   });
 
   it.each([
-    { project: '', line: './check.sh', end: " in .meshwork.toml or this machine's config.toml)" },
+    {
+      project: '',
+      line: './check.sh',
+      end: ', or for all projects with `meshwork config set route.os any',
+    },
     { project: SAME, line: './check.sh', end: '[route] os = "any" in .meshwork.toml)' },
     { project: '', line: './render.sh', end: '(--os any would allow it)' },
   ])(
@@ -82,7 +86,7 @@ async function checksNamed(wanted: string): Promise<Check[]> {
 
 describe('doctor', () => {
   it('`doctor` names a node that gets no work for its platform, with the step and as no fault', async () => {
-    const remedy = expect.stringContaining(`[route] os = "any" into ${settingsOf(mac)}`);
+    const remedy = expect.stringContaining('`meshwork config set route.os any');
     expect(await checksNamed('platform')).toMatchObject([{ node: 'builder', ok: true, remedy }]);
   });
 

@@ -232,10 +232,12 @@ describe('the offer of second_try = "if_lacking"', () => {
   });
 
   it('`setup` says what to write if the offered setting cannot be saved, and succeeds', async () => {
-    writeTree(home, { 'node/config.toml': 'jobs = { keep_days = 3 }\n' });
+    writeTree(home, { 'node/config.toml': 'jobs = 3\n' });
     expect(await setupAtTerminal('gemini', [QUESTION, 'y\r'])).toEqual({
       code: 0,
-      shown: expect.stringContaining('not changed: write [jobs] second_try = "if_lacking" into it'),
+      shown: expect.stringContaining(
+        'not changed: set jobs.second_try = "if_lacking" in an editor',
+      ),
     });
   });
 

@@ -2,7 +2,7 @@
 import { saveAnyOs } from '../../client/daemon-control.ts';
 import { platformOf, platformsOfMesh, takesJobs } from '../../client/other-platforms.ts';
 import type { NodeReport } from '../../client/types.ts';
-import { escapeControls, messageOf, namesOf } from '../../util/index.ts';
+import { cliCommand, escapeControls, messageOf, namesOf } from '../../util/index.ts';
 import { type CliContext, withApi } from '../command-context.ts';
 import { printError, printLine } from '../output/print.ts';
 import { canAsk, saysYes } from '../output/questions.ts';
@@ -35,7 +35,7 @@ async function offer({ connect, home }: CliContext, added: string | null): Promi
   const senders = unlike(newId).filter(({ id }) => id !== ownId);
   const isFirstOfPlatform = unlike(newId).length === nodes.length - 1;
   if (newNode !== undefined && isFirstOfPlatform && senders.length > 0) {
-    const step = `write ${SETTING} into config.toml there; \`meshwork doctor\` there names the file`;
+    const step = `write ${SETTING} into config.toml there; \`meshwork doctor\` there says how`;
     say(`To let ${listed(senders)} send tests and checks to ${newNode.name}, ${step}.`);
   }
 
@@ -46,7 +46,9 @@ async function offer({ connect, home }: CliContext, added: string | null): Promi
       `${SETTING} lets tests and checks go to any node, but a pass on another system, or with other versions of tools, does not prove a pass here.`,
   );
   if (!(await saysYes('Set it for the commands that are given on this machine?')))
-    return say(`Nothing was set. Its place is ${home.config}, or a project's .meshwork.toml.`);
+    return say(
+      `Nothing was set. \`${cliCommand('config set route.os any')}\` sets it later, and so can a project's .meshwork.toml.`,
+    );
 
   await saveAnyOs(home.config);
   say(`It is set in ${home.config}, and holds from now on. A project's own setting wins.`);

@@ -118,14 +118,11 @@ function stepOfClass(line: string, configFile: string): string[] | null {
   ];
 }
 
-export function secondTriesFinding(
-  tries: ConfirmingTries | undefined,
-  configFile: string,
-): Finding | null {
+export function secondTriesFinding(tries: ConfirmingTries | undefined): Finding | null {
   if (tries === undefined || tries.count < CONFIRMING_TRIES_MIN) return null;
   return advice(
     'second tries',
     `the last ${tries.count} have only confirmed a failure, and took ${formatDuration(tries.total_ms)} here. A check's failure on another node can count at once, but then a library or browser that is missing there can look like a red test`,
-    `set [jobs] second_try = "if_lacking" in ${configFile}`,
+    cliCommand('config set jobs.second_try if_lacking'),
   );
 }

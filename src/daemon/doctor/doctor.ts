@@ -73,7 +73,7 @@ export async function examine(
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
     const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
-    const ofMesh = await meshChecks(daemon, self, home);
+    const ofMesh = await meshChecks(daemon, self);
     const tried = trial === null ? [] : await tryNodes(daemon, self, config, trial);
     return groupedByNode([...own.map((one) => checkOf(self, one)), ...ofMesh, ...tried]);
   } finally {
@@ -111,7 +111,7 @@ async function machineFindings(
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
     ['time here', () => api && report && costlyFindings(api, report.id, home.config)],
-    ['second tries', () => secondTriesFinding(report?.confirming_tries, home.config)],
+    ['second tries', () => secondTriesFinding(report?.confirming_tries)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],
@@ -120,11 +120,7 @@ async function machineFindings(
   return found.flat();
 }
 
-async function meshChecks(
-  { api, report }: DaemonReport,
-  self: CheckedNode,
-  home: Home,
-): Promise<Check[]> {
+async function meshChecks({ api, report }: DaemonReport, self: CheckedNode): Promise<Check[]> {
   if (api === null || report === null) return [];
 
   const orFault = (name: string, checks: Promise<Check[]>): Promise<Check[]> =>
@@ -134,7 +130,7 @@ async function meshChecks(
     ...(await peerChecks(api, report)),
     ...(report.full_quotas ?? []).map(fullQuotaCheck),
     ...(await upkeepChecks(api, report)),
-    ...(await orFault('platform', platformChecks(api, home.config))),
+    ...(await orFault('platform', platformChecks(api))),
     ...(await orFault('builds', buildChecks(api))),
   ];
 }

@@ -8,6 +8,7 @@ import {
   nothingRun,
   OS_ALIASES,
   parseSize,
+  cliCommand,
 } from '../../util/index.ts';
 import {
   checkedLocks,
@@ -63,8 +64,7 @@ export function allowedCommand(
     (folder) => destructionOf(command.line, { cwd: folder, home, variables }) ?? [],
   );
   if (destruction === undefined) return command;
-  const remedy =
-    'If it is meant, ask the user to run it, or to set `allow_destructive` under [mcp]';
+  const remedy = `If it is meant, ask your user to run it, or to run \`${cliCommand('config set mcp.allow_destructive true')}\` and \`${cliCommand('restart')}\``;
   throw new MeshError('refused', `${describeDestruction(destruction)}; nothing was run. ${remedy}`);
 }
 

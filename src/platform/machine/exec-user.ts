@@ -1,6 +1,6 @@
 // The account as which a node runs commands: the daemon's own, or the one that `exec.user` names.
 import { readFile } from 'node:fs/promises';
-import { MeshError } from '../../util/index.ts';
+import { cliCommand, MeshError } from '../../util/index.ts';
 import { ownAccount } from '../own-account.ts';
 import { outputOf } from '../run-program.ts';
 import { system } from '../system/this-system.ts';
@@ -129,5 +129,5 @@ const runLookup = (file: string, args: readonly string[]): Promise<string | null
 const badUser = (name: string, why: string): MeshError =>
   new MeshError(
     'bad_config',
-    `exec.user "${name}" ${why}. Correct the setting or remove it; nothing was started.`,
+    `exec.user "${name}" ${why}. Correct the setting with \`${cliCommand('config set exec.user NAME')}\`, or remove it; nothing was started.`,
   );

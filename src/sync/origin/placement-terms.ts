@@ -1,6 +1,13 @@
 // Tells the scheduler what a job's files mean for its placement: what keeps the job here, how many
 // bytes each node needs, and which nodes are better avoided.
-import { formatSize, namesOf, type NodeId, sumOf, textOfBytes } from '../../util/index.ts';
+import {
+  cliCommand,
+  formatSize,
+  namesOf,
+  type NodeId,
+  sumOf,
+  textOfBytes,
+} from '../../util/index.ts';
 import { RELATIVE_FILES_REMEDY } from '../../commands/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-request.ts';
@@ -29,6 +36,7 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly reasonOfBundle: ReasonToStay | null;
   readonly canRunHere: boolean;
   readonly acceptsAnyPlatform: boolean;
+  readonly isForModel: boolean;
   /** `route.os` of config.toml. */
   readonly machinesRouteOs: () => 'same' | 'any';
   /** The newest products of the project, if they are on another node. */
@@ -95,14 +103,18 @@ function platformTermsOf({
   scanned: { settings },
   purpose,
   machinesRouteOs,
+  isForModel,
 }: PlacementFacts): Pick<WorkspaceTerms, 'runsAnywhere' | 'routeSetting'> {
   if (purpose !== 'check' || settings.ship.ignored.length > 0) return { runsAnywhere: false };
 
   const { os } = settings.route;
   if ((os ?? machinesRouteOs()) === 'any') return { runsAnywhere: true };
-  const files =
-    os === undefined ? ".meshwork.toml or this machine's config.toml" : '.meshwork.toml';
-  return { runsAnywhere: false, routeSetting: `[route] os = "any" in ${files}` };
+  const inProject = '[route] os = "any" in .meshwork.toml';
+  if (os !== undefined) return { runsAnywhere: false, routeSetting: inProject };
+
+  const how = isForModel ? 'if you ask your user to run' : 'with';
+  const forAll = `for all projects ${how} \`${cliCommand('config set route.os any')}\``;
+  return { runsAnywhere: false, routeSetting: `${inProject}, or ${forAll}` };
 }
 
 export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };

@@ -191,6 +191,7 @@ export class ProjectService {
       canRunHere,
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
+      isForModel: spec.from_mcp === true,
       machinesRouteOs: () => currentRouteOs(home.config, config),
       recentDifference: (node: NodeId) =>
         installDifferences.get(node) ?? this.wrongClocks.whyAvoided(scanned, node),

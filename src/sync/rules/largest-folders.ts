@@ -1,6 +1,6 @@
 // Words the refusal of a project that is too large, with the folders that make it so.
 import { folderOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { addCount, formatSize, MIB, formatCount, sumOf } from '../../util/index.ts';
+import { addCount, formatSize, MIB, formatCount, settingRemedy, sumOf } from '../../util/index.ts';
 
 const SHOWN_MAX = 10;
 /** Deeper folders count towards the one above them at this depth. */
@@ -53,5 +53,5 @@ export function whyTooLarge(
   const shown = ({ path, weight }: Weighed): string =>
     `${shownPath(path) || 'the root itself'} (${ofFolder(weight)})`;
   const largest = largestFolders(files).map(shown);
-  return `the project has ${all}, more than the ${ofMax(max)} of workspaces.${limit}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise that setting.`;
+  return `the project has ${all}, more than the ${ofMax(max)} of workspaces.${limit}; nothing was sent. Its largest folders: ${largest.join(', ')}. Leave some out (.meshworkignore, --exclude), or raise the limit with ${settingRemedy(`workspaces.${limit} N`)}.`;
 }

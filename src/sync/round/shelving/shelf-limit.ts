@@ -1,7 +1,13 @@
 // Keeps a project's stored contents within `workspaces.shelf_bytes_max`, by evicting sets of
 // changes from the shelf. A held set has the only copy of its files. So the user is warned first,
 // once held sets fill half of the shelf, and only a later command evicts it.
-import { addCount, formatSize, messageOf, systemCodeOf } from '../../../util/index.ts';
+import {
+  addCount,
+  formatSize,
+  messageOf,
+  settingRemedy,
+  systemCodeOf,
+} from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { fileOf } from '../../rules/round/path-states.ts';
 import {
@@ -230,7 +236,8 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
       (names) =>
         `the shelf, with ${limit}, is short of room for versions of ${names}; ` +
         'a later command may push them out: ' +
-        `run ${command} before that if you need them, or raise the limit`,
+        `run ${command} before that if you need them, or raise the limit with ` +
+        settingRemedy('workspaces.shelf_bytes_max SIZE'),
       NAMES_SHOWN_MAX,
     );
   }
