@@ -60,7 +60,6 @@ const USES: Readonly<Record<string, string>> = {
   'settings/home-contents.ts': 'removes it only if it is exactly what saveName writes',
   'settings/home-paths.ts': 'names it',
   'sync/index.ts': 'exports its name',
-  'sync/origin/placement-terms.ts': 'names it in advice',
   'sync/origin/project-service.ts': 'has it parsed',
   'sync/origin/project-settings.ts': 'has it parsed',
   'sync/round/deciding/check-contents.ts': 'has it parsed',

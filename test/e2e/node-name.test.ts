@@ -51,14 +51,15 @@ it('`restart --name` holds for a node that `rename` has named before', async () 
 
 const config = (): string => join(node.home, 'config.toml');
 
-const upWithLongString = step(async () => {
+const upWithLockedConfig = step(async () => {
   await node.down();
-  writeFileSync(config(), 'name = """\nlong"""\n');
+  writeFileSync(config(), 'name = "other"\n');
+  writeFileSync(`${config()}.lock`, '');
   return node.must([...UP, '--name', 'fifth']);
 });
 
 it('`up --name` succeeds with a notice if config.toml cannot take the name', async () => {
-  expect(await upWithLongString()).toContain('! the name fifth may not hold at the next start');
+  expect(await upWithLockedConfig()).toContain('! the name fifth may not hold at the next start');
 });
 
 const upWithLinkedConfig = step(async () => {
