@@ -1,6 +1,8 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { expect, it } from 'vitest';
+import { bashArguments } from '../../src/mcp/tools/run-arguments.ts';
+import { REPORTED_LOAD_NAMES } from '../../src/protocol/mesh/load-fields.ts';
 import { blocksOf, commandsOf, MANUAL_PAGES } from '../fixtures/manual-pages.ts';
 
 const ROOT = resolve(import.meta.dirname, '../..');
@@ -87,4 +89,15 @@ it.each(['src', 'config', 'integrations'])(
 it(`the lines of ARCHITECTURE.md have at most ${ARCHITECTURE_COLUMNS_MAX} characters`, () => {
   const lines = textOf('ARCHITECTURE.md').split('\n');
   expect(lines.filter((line) => line.length > ARCHITECTURE_COLUMNS_MAX)).toEqual([]);
+});
+
+it.each([
+  { page: 'docs/reference/json.md', what: 'reported field of a load', names: REPORTED_LOAD_NAMES },
+  {
+    page: 'docs/reference/mcp.md',
+    what: 'option of cluster_bash',
+    names: Object.keys(bashArguments.shape).filter((name) => name !== 'command'),
+  },
+])('$page names each $what', ({ page, names }) => {
+  expect(names.filter((name) => !new RegExp(`\`${name}\\b`).test(textOf(page)))).toEqual([]);
 });

@@ -109,7 +109,7 @@ If both releases do get along, change these lines of released-shapes.txt by hand
   },
 ];
 
-test.each(RULES)('$rule', ({ faults, remedy }) => {
+test.each(RULES.map((one) => [one.rule, one] as const))('%s', (_, { faults, remedy }) => {
   expect(faults.map(lineOf), remedy).toEqual([]);
 });
 
