@@ -50,10 +50,7 @@ export function callersContext(): Pick<JobSpec, 'context'> {
   return Object.keys(context).length === 0 ? {} : { context };
 }
 
-/**
- * Fills in the defaults of a job. A new option gets its default here, and is set by the client that
- * offers it.
- */
+/** Fills in the defaults of a job. */
 export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): JobTemplate => ({
   umask: process.umask(),
   ...callersContext(),

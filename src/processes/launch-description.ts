@@ -10,6 +10,7 @@ import {
   type Program,
 } from './program-search.ts';
 import { droppedByShell, type JobId, wrapInShell } from '../util/index.ts';
+import type { Execution } from '../protocol/jobs/job-spec.ts';
 import type { RunnerRun } from '../protocol/runner.ts';
 
 /**
@@ -60,21 +61,23 @@ interface ProcessOption {
   readonly builtInto?: readonly StartMode[];
 }
 
-/**
- * The options that reach the process. A new one is a field of `executionSchema`, and an entry here
- * with its line.
- */
-const OPTIONS: readonly ProcessOption[] = [
-  {
+/** The runner carries these out by other means than a shell line. */
+type OfRunner = 'command' | 'env' | 'timeout_ms' | 'terminal' | 'durable';
+
+/** The options that reach the process. */
+const OPTIONS: Record<Exclude<keyof Execution, OfRunner>, ProcessOption> = {
+  umask: {
     line: ({ umask }) => `umask ${umask.toString(8)}`,
     builtInto: ['pipes', 'sockets', 'terminal'],
   },
-  { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
-];
+  merge: { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
+};
 
 /** The shell lines for those options of the order that this mode does not set by itself. */
 export function optionLines(order: RunnerRun, mode: StartMode): string[] {
-  const needingShell = OPTIONS.filter(({ builtInto = [] }) => !builtInto.includes(mode));
+  const needingShell = Object.values(OPTIONS).filter(
+    ({ builtInto = [] }) => !builtInto.includes(mode),
+  );
   return needingShell.flatMap((option) => option.line(order) ?? []);
 }
 

@@ -8,6 +8,7 @@ import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiClient, Command, ExplainReport, Home, JobSpec } from '../client/types.ts';
 import { partTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
 import { isInheritedVariable } from '../protocol/jobs/inherited-variables.ts';
+import type { ByOption } from '../protocol/jobs/job-options.ts';
 import { KIB, makeJobId } from '../util/index.ts';
 import { lineOf, shellWords, typedWordsOf } from './shell-lines.ts';
 
@@ -66,46 +67,53 @@ function hostLineOf(
   return `${partTitle(lineOf(command), WHOLE_RUN)}\nexec ${shellWords(words)}`;
 }
 
+/** Values by the name of their flag. One that is true takes no value. */
+type Flags = Record<string, string | number | boolean | readonly string[] | null | undefined>;
+/** These hold for the split run's own job, or for no split run at all. */
+type OfOwnJob = 'timeout_ms' | 'stdin' | 'merge' | 'terminal' | 'durable' | 'in_home';
+type Unused = 'retries' | 'idempotent' | 'group' | 'shell' | 'unrecorded';
+
 /**
  * The options of `run` that describe this job. They only name variables, whose values may be
  * secret.
  */
 function optionsOf(spec: JobSpec): string[] {
   const { requires, sync, target } = spec;
-  const valued = {
-    on: target.kind === 'node' ? target.node : null,
-    os: requires.os,
-    arch: requires.arch,
-    need: requires.capabilities,
-    lock: spec.locks,
-    cpus: requires.cpus,
-    mem: requires.memory_bytes === null ? null : `${Math.ceil(requires.memory_bytes / KIB)}K`,
-    priority: spec.priority,
-    env: namedVariablesOf(spec),
-    sync: sync?.root,
-    out: sync?.outputs,
-    include: sync?.include,
-    exclude: sync?.exclude,
+  const flags: ByOption<Flags, OfOwnJob | Unused | 'named_env'> = {
+    target: {
+      on: target.kind === 'node' && target.node,
+      auto: target.kind === 'bash',
+      local: target.kind === 'local',
+    },
+    requires: {
+      os: requires.os,
+      arch: requires.arch,
+      need: requires.capabilities,
+      cpus: requires.cpus,
+      mem: requires.memory_bytes !== null && `${Math.ceil(requires.memory_bytes / KIB)}K`,
+    },
+    locks: { lock: spec.locks },
+    priority: { priority: spec.priority },
+    env: { env: namedVariablesOf(spec) },
+    sync: {
+      sync: sync?.root,
+      out: sync?.outputs,
+      include: sync?.include,
+      exclude: sync?.exclude,
+      'no-sync': sync === null,
+      'no-return': sync?.returns === false,
+      clean: sync?.clean,
+    },
+    ports: { 'no-ports': spec.ports === 'none' },
   };
-  const flags = {
-    // The target `bash` routes as the MCP tool `cluster_bash` does: only commands that are worth
-    // sending leave.
-    auto: target.kind === 'bash',
-    local: target.kind === 'local',
-    'no-sync': sync === null,
-    'no-return': sync?.returns === false,
-    clean: sync?.clean === true,
-    'no-ports': spec.ports === 'none',
-  };
-
-  const options: string[] = [];
-  for (const [name, valueOrList] of Object.entries(valued)) {
-    const values = [valueOrList ?? []].flat();
-    options.push(...values.map((value) => `--${name}=${value}`));
-  }
-  for (const [name, isSet] of Object.entries(flags)) if (isSet) options.push(`--${name}`);
-  return options;
+  return Object.values(flags).flatMap(wordsOf);
 }
+
+const wordsOf = (flags: Flags): string[] =>
+  Object.entries(flags).flatMap(([name, value]) => {
+    if (typeof value === 'boolean') return value ? [`--${name}`] : [];
+    return [value ?? []].flat().map((one) => `--${name}=${one}`);
+  });
 
 /** The variables that `--env` has named, and not those that every job inherits. */
 export const namedVariablesOf = ({ env, named_env: named = [] }: JobSpec): string[] =>

@@ -11,10 +11,13 @@ import { ifThere } from '../../platform/files/if-there.ts';
 const NAMED_FD =
   /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
 
-/**
- * These options work only for a job. Those that choose the files to send are not listed, since
- * nothing is sent.
- */
+/** A command without a job obeys these, or has no use for them, since nothing is sent. */
+type OfPlace = 'on' | 'local' | 'auto' | 'priority' | 'retry' | 'idempotent' | 'ports';
+type OfFiles = 'sync' | 'out' | 'include' | 'exclude' | 'live';
+type OfProcess = 'cwd' | 'env' | 'merge' | 'n' | 'stdin' | 'tty' | 'nohup' | 'shim' | 'isShell';
+type OfReport = 'notify' | 'trace' | 'record' | 'junit' | `split${string}`;
+
+/** These options work only for a job. */
 const NEEDING_JOB = {
   background: '--background',
   timeout: '--timeout',
@@ -26,7 +29,7 @@ const NEEDING_JOB = {
   arch: '--arch',
   return: '--no-return',
   clean: '--clean',
-} satisfies Partial<Record<keyof JobOptions, string>>;
+} satisfies Record<Exclude<keyof JobOptions, OfPlace | OfFiles | OfProcess | OfReport>, string>;
 
 /**
  * Finds the caller's descriptors above 2 that the words name. Call this while no connection to the

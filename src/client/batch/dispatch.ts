@@ -1,6 +1,7 @@
 import { nothingRun } from '../../util/index.ts';
 import type { ApiClient } from '../api-client.ts';
 import { refusalReport, type RunReport } from '../run-reports.ts';
+import { optionsAllowGroup } from '../../protocol/jobs/job-options.ts';
 import type { GroupEvent, JobEvent, JobSpec, StopSignal } from '../types.ts';
 import { PRIORITY_MAX } from '../../protocol/limits.ts';
 import type { JobHandle, JobIo } from '../job-session.ts';
@@ -67,17 +68,6 @@ interface SentJob {
   stage: 'waiting' | 'starting' | 'running' | 'returning';
   /** When the stage began. Absent while the daemon examines the job. */
   sinceMs?: number;
-}
-
-/**
- * Whether an item may join a group, whose items share one attempt and tree, get no stdin and can't
- * be detached.
- */
-function fitsGroup({ retries, idempotent, durable, terminal, stdin, sync }: JobSpec): boolean {
-  // `--clean` and `--no-return` give a job a private tree. A `durable` job is one that runs in the
-  // background.
-  const hasOwnTree = sync?.clean === true || sync?.returns === false;
-  return retries === 0 && !idempotent && !durable && terminal === null && !stdin && !hasOwnTree;
 }
 
 const charsOf = ({ command }: JobSpec): number =>
@@ -175,7 +165,7 @@ export class Dispatch {
   }
 
   #mayJoinGroup({ spec }: Item): boolean {
-    return this.#plan.groups && fitsGroup(spec);
+    return this.#plan.groups && optionsAllowGroup(spec) && !spec.idempotent;
   }
 
   #hasEnoughGroups(): boolean {

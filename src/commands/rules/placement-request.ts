@@ -26,6 +26,13 @@ export type MustLeave =
  */
 export const SHORT_COMMAND_S = 1;
 
+export interface ReleaseNeed {
+  /** The first protocol version that meets it. */
+  readonly since: number;
+  readonly isOlder: (node: NodeId) => boolean;
+  readonly lack: string;
+}
+
 export interface PlacementRequest {
   readonly jobClass: JobClass;
   /** One line for people that says why it has that class. */
@@ -81,7 +88,7 @@ export interface PlacementRequest {
    * Present if older nodes can't run the job. `lack` completes the message "has an earlier release,
    * which …".
    */
-  readonly needsNewer?: { readonly isOlder: (node: NodeId) => boolean; readonly lack: string };
+  readonly needsNewer?: ReleaseNeed | undefined;
   /**
    * Present if the project's files are sent. If absent, another node must have the same files
    * already.

@@ -10,7 +10,8 @@ import {
   itemIndexOf,
 } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { COMMAND_CHARS_MAX, type JobSpec, runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import { COMMAND_CHARS_MAX, type JobSpec } from '../../protocol/jobs/job-spec.ts';
+import { optionsAllowGroup } from '../../protocol/jobs/job-options.ts';
 import {
   emptyResult,
   endedByItself,
@@ -40,13 +41,6 @@ export function asSubmitted(
   if (!optionsAllowGroup(spec) || line.length > COMMAND_CHARS_MAX)
     throw nothingRun('bad_argument', 'these commands cannot run as a group');
   return { job: groupIdOf(job), spec: { ...spec, command: { kind: 'line', line } } };
-}
-
-function optionsAllowGroup(spec: JobSpec): boolean {
-  const { stdin, terminal, retries, sync } = spec;
-  const takesInput = stdin || terminal !== null;
-  const hasPrivateTree = sync !== null && (sync.clean || !sync.returns);
-  return !takesInput && !hasPrivateTree && !runsInBackground(spec) && retries === 0;
 }
 
 /** One item of a group, as if it had been submitted alone. */

@@ -8,10 +8,10 @@ import {
   NO_ENVIRONMENTS,
 } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
-import { familyOf, MANAGED_TOOLS, namesOf, type NodeId } from '../../../util/index.ts';
+import { familyOf, MANAGED_TOOLS, namesOf } from '../../../util/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
+import { needOf, newestNeed } from './release-needs.ts';
 
 export async function environmentNeedsOf(
   { caller, classified, routing }: ExaminedCommand,
@@ -47,13 +47,13 @@ export function withEnvironments(
   const isStillNeeded = (tool: string): boolean => !brought.includes(tool);
 
   const { tools, innerTools, workspace } = request;
+  const lack = `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`;
   return {
     ...request,
     tools: tools.filter(isStillNeeded),
     ...(innerTools && { innerTools: innerTools.filter(isStillNeeded) }),
-    // This may replace another need: the releases that lack any other feature lack this one, too.
     ...(!command.routing.isPlacedByUser && {
-      needsNewer: needToCompareEnvironments(used, context),
+      needsNewer: newestNeed([request.needsNewer, needOf('environments', lack, context)]),
     }),
     ...(workspace && {
       workspace: { ...workspace, needsOwnPath: workspace.needsOwnPath ?? needsOwnPath },
@@ -82,11 +82,4 @@ function toolsBroughtBy(
 
   // A named node may lack the environment, and then takes the best version of its managers.
   return tools.filter((tool) => !MANAGED_TOOLS.has(familyOf(tool)));
-}
-
-function needToCompareEnvironments(used: EnvironmentNeeds['used'], { link }: PreparationContext) {
-  return {
-    isOlder: (node: NodeId): boolean => isTooOldFor(link(node), 'environments'),
-    lack: `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`,
-  };
 }

@@ -22,14 +22,12 @@ import {
   getsNotice,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import {
   type ClientEnvironment,
   type Command,
   isItemOfBatch,
   type JobSpec,
-  runsInBackground,
   spreadsToHomes,
 } from '../../../protocol/jobs/job-spec.ts';
 import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
@@ -55,6 +53,7 @@ import {
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
 import { locksOf } from './job-locks.ts';
+import { newerReleaseNeed } from './release-needs.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 
@@ -286,27 +285,6 @@ async function harmlessVariablesOf(
     return track.variablesNewToWholes(part, id, lockfiles, sent);
   });
   return names.length === 0 ? [] : environments.unnamedIn(roots, [...new Set(names)]);
-}
-
-/**
- * The feature that the job needs and older releases lack. One is enough: a node that knows locks
- * has the others.
- */
-function newerReleaseNeed(
-  spec: JobSpec,
-  { servers, link }: PreparationContext,
-): PlacementRequest['needsNewer'] {
-  const { locks = [], unrecorded, group, terminal } = spec;
-  const isOlder = (id: NodeId): boolean => isTooOldFor(link(id), 'locks');
-  if (locks.length > 0) return { isOlder, lack: 'knows no locks' };
-  if (unrecorded === true) return { isOlder, lack: 'records every shell' };
-
-  // `servers.isOlder` finds the releases without tunnels to local servers. The same releases lack
-  // groups, and terminals for background jobs.
-  if (group !== undefined) return { isOlder: servers.isOlder, lack: 'takes no groups of commands' };
-  if (runsInBackground(spec) && terminal !== null)
-    return { isOlder: servers.isOlder, lack: 'keeps no terminal for `attach`' };
-  return undefined;
 }
 
 /** Describes the job's directory, so that an executor can find its own counterpart of it. */

@@ -1,6 +1,7 @@
 // What a record says about how to submit its job again.
 import { hasRequirements } from '../../../commands/rules/placement-request.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
+import type { ByOption } from '../../../protocol/jobs/job-options.ts';
 import { type JobRecord, VENV_VARIABLES } from '../../../protocol/jobs/job-record.ts';
 import {
   type ClientEnvironment,
@@ -32,16 +33,35 @@ export const withoutRepeatInfo = (record: JobRecord): JobRecord => ({
   again: undefined,
 });
 
+/** A repeat gets these from the record. */
+type Kept = 'target' | 'timeout_ms';
+/** A repeat runs alone and in the background, and does without these. */
+type OfStreams = 'stdin' | 'merge' | 'terminal' | 'durable' | 'unrecorded';
+type OfScheduling = 'retries' | 'idempotent' | 'priority' | 'group' | 'in_home';
+
 function hasOnlyPlainOptions(spec: JobSpec): boolean {
-  const { requires, sync, env, locks = [] } = spec;
-  if (hasRequirements(requires) || sync === null || !isPlainSync(sync)) return false;
-  if (spec.named_env !== undefined || !Object.keys(env).every(isInheritedVariable)) return false;
-  return locks.length === 0 && spec.shell === undefined && spec.ports !== 'none';
+  const isPlain: ByOption<boolean, Kept | OfStreams | OfScheduling> = {
+    requires: !hasRequirements(spec.requires),
+    sync: spec.sync !== null && isPlainSync(spec.sync),
+    env: Object.keys(spec.env).every(isInheritedVariable),
+    named_env: spec.named_env === undefined,
+    locks: (spec.locks ?? []).length === 0,
+    shell: spec.shell === undefined,
+    ports: spec.ports !== 'none',
+  };
+  return Object.values(isPlain).every(Boolean);
 }
 
-function isPlainSync({ root, include, exclude, outputs, returns, clean }: SyncSpec): boolean {
-  const hasPatterns = [include, exclude, outputs].some((patterns) => patterns.length > 0);
-  return root == null && !hasPatterns && returns && !clean;
+function isPlainSync(sync: SyncSpec): boolean {
+  const isPlain: Record<Exclude<keyof SyncSpec, 'live' | 'handed_over'>, boolean> = {
+    root: sync.root === null,
+    include: sync.include.length === 0,
+    exclude: sync.exclude.length === 0,
+    outputs: sync.outputs.length === 0,
+    returns: sync.returns,
+    clean: !sync.clean,
+  };
+  return Object.values(isPlain).every(Boolean);
 }
 
 function namedNodeOf(target: JobSpec['target'], self: NodeId): string | null {
