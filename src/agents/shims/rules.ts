@@ -64,7 +64,7 @@ const anywhere = ({ operands, options }: CommandPattern): string =>
   `*' ${withWildcards(operands[0] ?? options[0] ?? '')}'[' =']*`;
 
 const branch = (patterns: readonly string[], command: string): string =>
-  patterns.length === 0 ? '' : `${[...new Set(patterns)].join('|')}) ${command};; `;
+  patterns.length === 0 ? '' : `${[...new Set(patterns)].toSorted().join('|')}) ${command};; `;
 
 /** The rule for a program that is heavy unless its words say otherwise, such as `make`. */
 function ruleOfHeavyProgram(name: string): string {
@@ -109,9 +109,9 @@ export function builtShims(template: string): BuiltShims {
     ...ALIASES.keys(),
     ...defaultClassPatterns.bound.filter((name) => launchers.has(name)),
   ]);
-  const names = [...new Set([...programs, ...tools, ...launchers])].filter(
-    (name) => !withoutShim.has(name),
-  );
+  const names = [...new Set([...programs, ...tools, ...launchers])]
+    .filter((name) => !withoutShim.has(name))
+    .toSorted();
 
   const ruleOf = (name: string): string =>
     programs.has(name) ? ruleOfHeavyProgram(name) : ruleOfTool(name, launchers.has(name));
