@@ -16,6 +16,7 @@ import {
   KIB,
   type NodeId,
   type Variables,
+  wordSet,
 } from '../util/index.ts';
 import {
   hostOfTests,
@@ -42,11 +43,10 @@ import {
 } from './rules/environment/local-sockets.ts';
 import { fillPlaceholders, hasPlaceholders, ownPortIn } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
-import type { WorkspaceTerms, WhyAvoided } from './rules/placement-request.ts';
+import type { WhyAvoided, WorkspaceTerms } from './rules/placement-request.ts';
 import { buildsJavaWithoutTests } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
-import { wordSet } from './rules/word-lists.ts';
 import { mayRunLanguage, programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 

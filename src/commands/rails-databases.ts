@@ -1,11 +1,10 @@
 // Finds how the tests of a Rails application reach Postgres. Its `config/database.yml` mostly names
 // neither host nor port, so a search for addresses finds nothing in it.
 import { join, resolve } from 'node:path';
-import { holdsPath, type Variables } from '../util/index.ts';
+import { holdsPath, type Variables, wordSet } from '../util/index.ts';
 import type { ClassLists } from './rules/classes/class-lists.ts';
 import { settingIn, settingLinesOf } from './rules/environment/local-ports.ts';
 import { hasPostgresHost } from './rules/environment/local-sockets.ts';
-import { wordSet } from './rules/word-lists.ts';
 import { tableOf, yamlOf } from './tasks/task-call.ts';
 import { mayRunLanguage } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';

@@ -37,3 +37,4 @@ export * from './token-bucket.ts';
 export * from './ulimits.ts';
 export * from './units.ts';
 export * from './version.ts';
+export * from './word-lists.ts';

@@ -4,13 +4,12 @@
 // This is no sandbox. What the line itself does not show passes: a script's content, a variable of
 // the caller, a link, or a line that is too long to parse.
 import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
-import { escapeControls, holdsPath } from '../../util/index.ts';
+import { escapeControls, holdsPath, itemsBefore, wordSet } from '../../util/index.ts';
 import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
 import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
 import { startsOfFind, withPathsFromInput } from './shell/printed-paths.ts';
 import type { Argv } from './shell/shell-scope.ts';
 import { type Paths, pathsOf, PLACEHOLDER, resolvePaths } from './shell/word-paths.ts';
-import { itemsBefore, wordSet } from './word-lists.ts';
 
 type Destruction =
   | { readonly kind: 'removes root'; readonly program: string }

@@ -1,8 +1,8 @@
 // Which paths are disks, and which of its words a program writes to. The guard of
 // destructive-commands.ts joins the two.
+import { byNames } from '../../util/index.ts';
 import type { CommandArg } from '../../settings/rules/command-pattern.ts';
 import type { Argv } from './shell/shell-scope.ts';
-import { byNames } from './word-lists.ts';
 import { literal, pathsOf } from './shell/word-paths.ts';
 
 /**

@@ -1,11 +1,11 @@
 // Finds a command that plainly reads the stdin of its line. With an empty input such a command
 // passes, and has done harm or nothing: `cat > conf` empties the file, and `bash` runs no step.
 import type { Redirection, SyntaxNode } from 'unbash';
+import { itemsBefore } from '../../util/index.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { type Invocation, type Step, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
-import { itemsBefore } from './word-lists.ts';
 
 const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0'];
 /** Long options alone count, since `cat -v` and `bash -h` read their input. */

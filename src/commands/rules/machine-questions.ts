@@ -1,6 +1,7 @@
 // Tells the lines that need no particular folder, so that a node's home will do for them. The lists
 // are closed: a program, an option or a piece of syntax that they don't name makes the answer no.
-import type { Redirection, Command as SimpleCommand, SyntaxNode } from 'unbash';
+import type { Command as SimpleCommand, Redirection, SyntaxNode } from 'unbash';
+import { byNames } from '../../util/index.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import {
   hasParenthesisAfter,
@@ -8,7 +9,6 @@ import {
   parseWholeLine,
   readWord,
 } from './shell/shell-line.ts';
-import { byNames } from './word-lists.ts';
 
 /** The arguments that a program may get. Each field is a pattern that has to match as a whole. */
 interface Form {

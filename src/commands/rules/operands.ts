@@ -1,7 +1,7 @@
 // Tells the operands of a command from the values of its options, for the tools that are known.
+import { byNames, itemsBefore, wordSet, wordsIn } from '../../util/index.ts';
 import { type CommandArg, type Operands, sortWords } from '../../settings/rules/command-pattern.ts';
 import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-tools.ts';
-import { byNames, itemsBefore, wordSet, wordsIn } from './word-lists.ts';
 
 /**
  * Options before a subcommand that take the next word, so that `git -C dir push` is seen as

@@ -1,5 +1,6 @@
 // Tells what a command is run for. That decides whether it may run on a node whose build products
 // can't be brought back.
+import { wordSet } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
@@ -11,7 +12,6 @@ import { TASK_TOOLS, UNREAD_VALUES } from './classes/task-tools.ts';
 import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
-import { wordSet } from './word-lists.ts';
 
 export type Purpose =
   /** It is run to pass or fail, so its products don't matter. */

@@ -1,8 +1,7 @@
 // Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are
 // bytes (TreePath).
 import { nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText, isUtf8 } from '../../util/index.ts';
-import { wordSet } from './word-lists.ts';
+import { bytesOfText, isUtf8, wordSet } from '../../util/index.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */

@@ -1,6 +1,5 @@
 // Tells the paths of the operating system from those of a user.
-import { holdsPath } from '../../util/index.ts';
-import { wordsIn } from './word-lists.ts';
+import { holdsPath, wordsIn } from '../../util/index.ts';
 
 /**
  * Paths that every machine has for itself. A command that names one of them may still run on

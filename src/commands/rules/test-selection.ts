@@ -4,12 +4,12 @@
 // Whatever is not known to choose among the tests, or to change only what is printed or when the run
 // stops, stays among the words: `-m slow`, a variable, a wrapper, the rest of a package script. Two
 // lines that differ in any of that are therefore never taken for a part and its whole.
+import { byNames } from '../../util/index.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { classifyInvocation } from './classes/invocation-class.ts';
 import type { Invocation } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
-import { byNames } from './word-lists.ts';
 import { isOuterWrapper } from './work-form.ts';
 
 type Words = readonly string[];

@@ -1,6 +1,7 @@
 // Tells which lines share the evidence that one of them has computed here. A check by name is the
 // same whichever tests it is given. A build by name and an unknown program are the same only with
 // the same words, variables and input, since these choose what they do: `./build.py flash`.
+import { itemsBefore, wordSet } from '../../util/index.ts';
 import { baseName, canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import type { ClassLists } from './classes/class-lists.ts';
@@ -13,7 +14,6 @@ import type { Invocation, TypedCommands } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
 import { UNKNOWN_DIRECTORY } from './shell/shell-scope.ts';
 import { literal, pathsOf } from './shell/word-paths.ts';
-import { itemsBefore, wordSet } from './word-lists.ts';
 
 export interface WorkForm {
   /** They are equal for all lines that share their evidence. Folders and programs are absolute. */

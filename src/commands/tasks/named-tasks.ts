@@ -1,8 +1,7 @@
 // Reads the tasks of poe, taskipy and Composer, which are tables of lines. A task that names another
 // becomes a call of the tool, and is read as such.
 import { dirname, resolve } from 'node:path';
-import { isTable, type Variables } from '../../util/index.ts';
-import { wordSet } from '../rules/word-lists.ts';
+import { isTable, type Variables, wordSet } from '../../util/index.ts';
 import {
   findAbove,
   hasOnlyKeys,

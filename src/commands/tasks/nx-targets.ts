@@ -1,10 +1,9 @@
 // Tells what a target of an nx project runs: a command, a package script, an executor, or what a
 // plugin infers.
 import { relative, resolve } from 'node:path';
-import { holdsPath } from '../../util/index.ts';
+import { byNames, holdsPath, wordSet } from '../../util/index.ts';
 import { classOfName } from '../rules/classes/names.ts';
 import { fitsGlob } from '../rules/task-globs.ts';
-import { byNames, wordSet } from '../rules/word-lists.ts';
 import {
   hasOnlyKeys,
   listOf,

@@ -1,9 +1,9 @@
 // Reads the targets that nx or Lerna runs, with those that they depend on.
 import { basename, dirname, join, relative } from 'node:path';
+import { wordSet } from '../../util/index.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
 import { valuesOf } from '../rules/classes/task-tools.ts';
 import { fitsGlob, fitsName, isGlob } from '../rules/task-globs.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import { hasUnknownPlugin, type Project, targetOf, TOOL_OPTIONS } from './nx-targets.ts';
 import {
   findAbove,

@@ -9,11 +9,17 @@ import { parse as parseJsonc, type ParseError } from 'jsonc-parser';
 import { parse as parseToml, TomlError } from 'smol-toml';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { holdsPath, isTable, quoteWord, RecentMap, type Variables } from '../../util/index.ts';
+import {
+  holdsPath,
+  isTable,
+  itemsBefore,
+  quoteWord,
+  RecentMap,
+  type Variables,
+} from '../../util/index.ts';
 import { DOTENV_LINE } from '../rules/environment/dotenv.ts';
 import { choosesEngine } from '../rules/environment/variable-tables.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
-import { itemsBefore } from '../rules/word-lists.ts';
 
 export interface TaskCall {
   readonly program: string;

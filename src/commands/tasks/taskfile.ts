@@ -1,8 +1,7 @@
 // Reads the tasks of a Taskfile. A task that names another becomes a call of `task`, and is read as such.
 import { dirname, join, resolve } from 'node:path';
-import type { Variables } from '../../util/index.ts';
+import { type Variables, wordSet } from '../../util/index.ts';
 import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import { stepsOfTaskipy } from './named-tasks.ts';
 import {
   findAbove,

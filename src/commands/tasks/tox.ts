@@ -1,9 +1,8 @@
 // Reads the commands of tox's environments, in tox.ini, tox.toml or pyproject.toml. What tox installs
 // for them goes into its own folder, and does not count.
 import { dirname, join, resolve } from 'node:path';
-import { isTable, splitAtEquals } from '../../util/index.ts';
+import { isTable, splitAtEquals, wordSet } from '../../util/index.ts';
 import { UNREAD_CHOICES, valuesOf } from '../rules/classes/task-tools.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import {
   findAbove,
   hasWord,
@@ -13,9 +12,9 @@ import {
   readData,
   readDotenvs,
   type Table,
+  tableOf,
   type TaskCall,
   type TaskStep,
-  tableOf,
   textOfValue,
   textsOf,
   UNKNOWN,

@@ -1,6 +1,6 @@
 // Reads the package scripts that `turbo run` starts, with those that they depend on.
+import { itemsBefore, wordSet } from '../../util/index.ts';
 import { operandsOf } from '../rules/operands.ts';
-import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {
   hasOnlyKeys,

@@ -1,8 +1,8 @@
 // Reads the scripts that npm, pnpm, Yarn and Bun run in other packages: `pnpm -r test`.
 import { dirname, join, resolve } from 'node:path';
+import { itemsBefore, wordSet } from '../../util/index.ts';
 import { operandsOf } from '../rules/operands.ts';
 import { isRunAtTopLevel, scriptCallOf } from '../rules/shell/package-scripts.ts';
-import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import { selectPackages } from './package-filters.ts';
 import {
   findAbove,

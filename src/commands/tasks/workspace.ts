@@ -5,9 +5,8 @@ import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { outputOf } from '../../platform/run-program.ts';
-import { MIB, RecentMap } from '../../util/index.ts';
+import { MIB, RecentMap, wordsIn } from '../../util/index.ts';
 import { fitsGlob, isGlob } from '../rules/task-globs.ts';
-import { wordsIn } from '../rules/word-lists.ts';
 import {
   jsonOf,
   readData,

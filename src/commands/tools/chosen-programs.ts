@@ -1,12 +1,11 @@
 // Finds the compilers and compiler wrappers that a command runs because a variable or a setting of its
 // project names them, such as `CC=clang`. A node must have them, although no word names them.
 import { isAbsolute } from 'node:path';
-import { holdsPath, type Variables } from '../../util/index.ts';
+import { holdsPath, type Variables, wordsIn } from '../../util/index.ts';
 import { fitsOnePlatform, loginFitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/shell/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
 import { COMPILERS, readsOf } from '../rules/tools/tool-reads.ts';
-import { wordsIn } from '../rules/word-lists.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { chosenFor } from './tool-choices.ts';
 

@@ -1,8 +1,8 @@
 // coverage.py notes the absolute path of each source in its data, unless `relative_files` is set. Data
 // from a node that shows the project at another path ends a report here with "No source for code".
 import { resolve } from 'node:path';
+import { wordSet, wordsIn } from '../../util/index.ts';
 import { isOwnFile } from '../rules/shell/command-walk.ts';
-import { wordSet, wordsIn } from '../rules/word-lists.ts';
 import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
 
 /**

@@ -1,9 +1,9 @@
 // With `--no-build` or `--no-restore`, dotnet relies on packages that an earlier restore has put into
 // the home. Where those are missing, `dotnet test` finds no project of tests, and passes.
 import { join } from 'node:path';
+import { itemsBefore, wordSet } from '../../util/index.ts';
 import type { PassedCall } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
-import { itemsBefore, wordSet } from '../rules/word-lists.ts';
 import type { OutsideNeed } from './outside-needs.ts';
 import type { ToolCall } from './tool-calls.ts';
 

@@ -5,10 +5,9 @@ import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { KIB, type Variables } from '../../util/index.ts';
+import { KIB, type Variables, wordSet } from '../../util/index.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import { directoryOf, type ToolCall } from './tool-calls.ts';
 
 const PATHS_SEARCHED_MAX = 256;

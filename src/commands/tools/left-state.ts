@@ -2,10 +2,9 @@
 // coverage. Without it they find nothing, and pass. This tells what a command leaves and reads.
 import { dirname, join, resolve } from 'node:path';
 import type { Changes } from '../../protocol/sync/changes.ts';
-import { holdsPath } from '../../util/index.ts';
+import { holdsPath, wordSet } from '../../util/index.ts';
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import { treeOfTestPreset } from './cmake-presets.ts';
 import { ctestCallsOf, isFirst, reachedAmong } from './program-use.ts';
 import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';

@@ -10,14 +10,13 @@ import {
   ENVIRONMENTS_MAX,
   type OutsideEnvironment,
 } from '../../protocol/jobs/job-spec.ts';
-import { escapeControls, holdsPath } from '../../util/index.ts';
+import { escapeControls, holdsPath, wordSet } from '../../util/index.ts';
 import { isInProject, type JobFolders, stayFor } from '../outside-files.ts';
 import { firstReason, type ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER } from '../rules/shell/word-paths.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
 import { isBuiltin } from '../rules/tools/needed-tools.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import {
   contentsOf,
   isVirtualenv,

@@ -1,5 +1,6 @@
 // Tells what a command does with the project's programs: whether it may run them, and whether it
 // compiles them or only tests those that it finds, which matters on a node with a build of its own.
+import { wordSet } from '../../util/index.ts';
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import { builtInPatterns, type ClassLists } from '../rules/classes/class-lists.ts';
 import { type WorkingCommand, workingCommandsOf } from '../rules/classes/invocation-class.ts';
@@ -14,7 +15,6 @@ import {
 } from '../rules/purpose.ts';
 import { isOwnFile } from '../rules/shell/command-walk.ts';
 import { callsWithin } from '../rules/shell/sure-steps.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 const LINKING_SUBCOMMANDS = wordSet('build b rustc test t nextest llvm-cov runtest bench run r');

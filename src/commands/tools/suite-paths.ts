@@ -3,7 +3,7 @@
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { holdsPath, matchesPath, pathPattern } from '../../util/index.ts';
+import { holdsPath, matchesPath, pathPattern, wordsIn } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import {
@@ -14,7 +14,6 @@ import {
   type TestSelection,
 } from '../rules/test-selection.ts';
 import { PYTEST_INI } from '../rules/tools/tool-reads.ts';
-import { wordsIn } from '../rules/word-lists.ts';
 import { readScripts } from './project-files.ts';
 import { type Caller, directoryOf } from './tool-calls.ts';
 

@@ -6,14 +6,13 @@ import type { SmallFileReader } from '../../platform/files/small-file-reader.ts'
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../rules/operands.ts';
-import type { Variables } from '../../util/index.ts';
+import { type Variables, wordSet } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
 import type { Invocation, Step } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { PLACEHOLDER } from '../rules/shell/word-paths.ts';
-import { wordSet } from '../rules/word-lists.ts';
 import { assignmentsAmong } from '../rules/shell/word-expansion.ts';
 
 /**

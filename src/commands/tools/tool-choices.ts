@@ -1,11 +1,11 @@
 // Finds the values that a tool's variables and settings give it, such as the folder of its products.
 // Which of a project's files or presets wins is not worked out: all count, and no option overrides them.
 import { dirname, join, resolve } from 'node:path';
+import { wordsIn } from '../../util/index.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { valuesIn } from '../rules/tools/setting-values.ts';
 import type { Files, ToolChoice } from '../rules/tools/tool-entry.ts';
 import { withoutComments } from '../rules/tools/tool-settings.ts';
-import { wordsIn } from '../rules/word-lists.ts';
 import { projectFoldersFrom } from './outside-needs.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { settingsPaths } from './user-settings.ts';

@@ -1,7 +1,7 @@
 // Classifies the commands whose class depends on their operands in ways that no pattern can express.
+import { byNames } from '../../../util/index.ts';
 import type { CommandArg, CommandClass } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
-import { byNames } from '../word-lists.ts';
 import { isListedAmong } from './class-lists.ts';
 import { classOfName, saysCheckOrBuild } from './names.ts';
 import { namedTasksOf } from './task-tools.ts';

@@ -1,10 +1,10 @@
 // Recognises the calls of docker and its like that run until somebody ends them. Patterns can't, since
 // `-f` names a file before the subcommand, and says `--follow` after it.
+import { wordSet } from '../../../util/index.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { wordSet } from '../word-lists.ts';
 
 const VALUED_OPTIONS = wordSet(`-f --file -p --project-name --project-directory --profile --env-file
   --progress --ansi --parallel -c --context -H --host --log-level`);

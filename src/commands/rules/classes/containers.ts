@@ -2,11 +2,10 @@
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
 import { ARCH_NAMES, type ArchName, IMAGE_PLATFORMS } from '../../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
-import type { Variables } from '../../../util/index.ts';
+import { type Variables, wordSet } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { wordSet } from '../word-lists.ts';
 import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
 import { type EngineUse, engineUseOf, hasOwnWordOf, isCompose } from './engine-use.ts';

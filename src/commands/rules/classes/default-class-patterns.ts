@@ -8,7 +8,7 @@
 // - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
 // - `go generate` rewrites sources with whichever generators a machine has. Maven without a goal
 //   runs the `defaultGoal` of its pom, which is often a server.
-import { phrasesIn as list } from '../word-lists.ts';
+import { phrasesIn as list } from '../../../util/index.ts';
 import { taskCallsThat, taskToolsThat } from './task-tools.ts';
 
 /** The patterns for some subcommands of one tool. */

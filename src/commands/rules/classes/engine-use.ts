@@ -2,11 +2,10 @@
 // another node from a machine that has the client, but whose engine is closed.
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
-import type { Variables } from '../../../util/index.ts';
+import { itemsBefore, type Variables, wordSet } from '../../../util/index.ts';
 import { choosesEngine } from '../environment/variable-tables.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER } from '../shell/word-paths.ts';
-import { itemsBefore, wordSet } from '../word-lists.ts';
 import { indexOfSubcommand } from './container-servers.ts';
 
 export type EngineUse =

@@ -1,7 +1,7 @@
 // Tells what the name of a package script, a task or a file says that it does. A name that says
 // check or build counts as one, unless it also says more, as `build-and-deploy` does.
+import { wordSet } from '../../../util/index.ts';
 import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
-import { wordSet } from '../word-lists.ts';
 
 const CHECKS = wordSet(`test tests check checks lint typecheck typing spec unit integration e2e
   verify validate coverage cov clippy vet nextest runtest analyze fmt format`);

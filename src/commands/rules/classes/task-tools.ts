@@ -1,8 +1,8 @@
 // Lists the tools that run tasks, such as make and Gradle. A tool's row says how its words are read,
 // which of them are tasks, and in which list of classes and of wrappers its calls stand.
+import { byNames, itemsBefore, wordsIn } from '../../../util/index.ts';
 import { type CommandArg, sortWords } from '../../../settings/rules/command-pattern.ts';
 import { splitMakeOption } from '../recipes/recipes.ts';
-import { byNames, itemsBefore, wordsIn } from '../word-lists.ts';
 import { saysCheckOrBuild } from './names.ts';
 
 type Args = readonly CommandArg[];

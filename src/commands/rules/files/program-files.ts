@@ -1,5 +1,5 @@
 // Tables that say what each program does with the paths among its words.
-import { byNames, wordSet } from '../word-lists.ts';
+import { byNames, wordSet } from '../../../util/index.ts';
 
 /** What a program does with a path. */
 export type Access =

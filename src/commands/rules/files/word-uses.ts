@@ -1,7 +1,7 @@
 // Says for each word of a line what is done with it: whether it is read, written, removed or only
 // text, and at which folders it begins if it is a relative path.
 import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
-import { splitAtEquals } from '../../../util/index.ts';
+import { itemsBefore, splitAtEquals } from '../../../util/index.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import {
   type Invocation,
@@ -13,7 +13,6 @@ import {
 import { startsOfFind, withPathsFromInput } from '../shell/printed-paths.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { literal, type Paths, pathsOf, PLACEHOLDER, resolvePaths } from '../shell/word-paths.ts';
-import { itemsBefore } from '../word-lists.ts';
 import { readArguments, valueOfAssignment, type WordWithRole } from './program-arguments.ts';
 import {
   OUTPUT_VARIABLES,

@@ -1,5 +1,6 @@
 // Finds the commands that another command runs: through a wrapper, a shell, an interpreter,
 // `find -exec` and so on.
+import { byNames, itemsBefore } from '../../../util/index.ts';
 import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
 import {
   asksForHelpOrVersion,
@@ -10,7 +11,6 @@ import {
 } from '../classes/class-by-operands.ts';
 import { builtInPatterns, isListedAmong, matchClass } from '../classes/class-lists.ts';
 import { classOfName } from '../classes/names.ts';
-import { byNames, itemsBefore } from '../word-lists.ts';
 import { RUN_ALL_PROGRAMS } from './package-scripts.ts';
 import { literal } from './word-paths.ts';
 import { PARALLEL } from './wrapper-table.ts';

@@ -1,8 +1,7 @@
 // Recognises calls of package scripts, such as `npm run build`.
 import { type CommandArg, lookupTable } from '../../../settings/rules/command-pattern.ts';
-import { quoteWord } from '../../../util/index.ts';
+import { quoteWord, wordSet } from '../../../util/index.ts';
 import { operandsOf, watchOptionOf } from '../operands.ts';
-import { wordSet } from '../word-lists.ts';
 
 export interface ScriptCall {
   /** As typed, for people: `npm run build`. */

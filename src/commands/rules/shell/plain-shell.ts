@@ -1,7 +1,7 @@
 // Tells whether a line leaves its shell as plain as it found it. Only then is it known that a name is
 // a program, and that nothing in the line can tell whether meshwork has added commands to it.
-import type { ParsedScript, Command as SimpleCommand } from 'unbash';
-import { wordSet } from '../word-lists.ts';
+import type { Command as SimpleCommand, ParsedScript } from 'unbash';
+import { wordSet } from '../../../util/index.ts';
 import { classOfSourced } from '../classes/class-by-operands.ts';
 import { isBuiltin } from '../tools/needed-tools.ts';
 import { nodesOf, readWord } from './shell-line.ts';

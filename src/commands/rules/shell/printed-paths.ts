@@ -1,7 +1,7 @@
 // Says which paths well-known programs print, for lines such as `rm $(find build)`, and which paths
 // `xargs` and its like hand to the command that they run.
+import { byNames, itemsBefore } from '../../../util/index.ts';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
-import { byNames, itemsBefore } from '../word-lists.ts';
 import {
   capPaths,
   concatenated,

@@ -2,7 +2,7 @@
 // condition is evaluated, but a script's subcommand picks its branch of a `case`. A way that gives up
 // with an error is none, since the line has failed then.
 import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode, Word } from 'unbash';
-import { wordSet } from '../word-lists.ts';
+import { wordSet } from '../../../util/index.ts';
 import type { Invocation, Step } from './command-walk.ts';
 import { nodesOf, readWord } from './shell-line.ts';
 

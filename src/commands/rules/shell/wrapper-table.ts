@@ -1,7 +1,7 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
 // says for each where among its words that command stands.
+import { byNames, phrasesIn, wordsIn } from '../../../util/index.ts';
 import { taskCallsThat } from '../classes/task-tools.ts';
-import { byNames, phrasesIn, wordsIn } from '../word-lists.ts';
 
 export interface Wrapper {
   /** Options whose value is the next word. */

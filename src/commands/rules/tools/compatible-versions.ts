@@ -1,8 +1,7 @@
 // Compares versions (docs/reference/placement.md) as tools print them: `v20.11.1`,
 // `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
-import { familyOfPlugin } from '../../../util/index.ts';
-import { byNames } from '../word-lists.ts';
+import { byNames, familyOfPlugin } from '../../../util/index.ts';
 
 /**
  * Only the major versions of these are compared, because their minor releases promise to be

@@ -1,7 +1,7 @@
 // Lists the executables that a node must have on its PATH to run a command line.
+import { byNames, wordSet } from '../../../util/index.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
-import { byNames, wordSet } from '../word-lists.ts';
 
 /** If a line needs more tools, only the first ones are required of a node. */
 export const REQUIRED_TOOLS_MAX = 32;

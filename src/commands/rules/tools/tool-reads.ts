@@ -1,7 +1,6 @@
 // A table of the config files, output folders and compilers that each tool uses without its
 // arguments naming them.
-import { append } from '../../../util/index.ts';
-import { wordsIn } from '../word-lists.ts';
+import { append, wordsIn } from '../../../util/index.ts';
 import { plainValueOf, quotedValueOf, valuesIn } from './setting-values.ts';
 import type { Files, Manifest, Search, ToolChoice, ToolReads } from './tool-entry.ts';
 import {

@@ -2,9 +2,8 @@
 // its headers. The tables list the options of which that is known. With any other, a file compiles
 // here: the option may read or write a further file, or look at the machine.
 import { basename, extname, isAbsolute } from 'node:path';
-import { err, ok, type Result } from '../../../util/index.ts';
+import { err, ok, type Result, wordSet } from '../../../util/index.ts';
 import { textIn, UNREADABLE } from '../../../platform/files/if-there.ts';
-import { wordSet } from '../../../commands/rules/word-lists.ts';
 import type { KeptCause } from '../kept-causes.ts';
 
 const SOURCE_ENDINGS = wordSet('.c .cc .cp .cpp .cxx .c++ .C');

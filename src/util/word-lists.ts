@@ -1,5 +1,5 @@
-// Long lists of the names of programs, files and options are plain text in this folder's tables, as
-// in a dictionary. The words of a command are always arrays.
+// Long lists of the names of programs, files and options are plain text in tables, as in a
+// dictionary. The words of a command are always arrays.
 
 export const wordsIn = (text: string): string[] => text.trim().split(/\s+/);
 export const wordSet = (text: string): ReadonlySet<string> => new Set(wordsIn(text));
