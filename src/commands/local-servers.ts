@@ -2,6 +2,7 @@
 // elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
 // machine. Nothing leads back to a server behind a Unix socket.
 import { relative, resolve } from 'node:path';
+import { programsThat } from '../toolchains/tables/collect.ts';
 import { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import {
   type ClientEnvironment,
@@ -16,7 +17,7 @@ import {
   KIB,
   type NodeId,
   type Variables,
-  wordSet,
+  wordsIn,
 } from '../util/index.ts';
 import {
   hostOfTests,
@@ -66,7 +67,10 @@ const NAMED_FILES_MAX = 16;
 const FILE_EXTENSION = /\.\w+$/;
 const OPTION_PREFIX = /^-[\w-]+=/;
 const JAVA_RESOURCE = /(?:^|\/)src\/\w+\/resources\//;
-const JAVA_PROGRAMS = wordSet('java mvn mvnw mvnd gradle gradlew sbt ant bazel');
+const JAVA_PROGRAMS = new Set([
+  ...programsThat(({ needs }) => needs === 'java'),
+  ...wordsIn('java mvn mvnw mvnd gradle gradlew sbt ant bazel'),
+]);
 
 interface OutgoingJob {
   readonly job: JobId;

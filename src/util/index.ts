@@ -17,7 +17,6 @@ export * from './json.ts';
 export * from './keyed-queue.ts';
 export * from './lists.ts';
 export * from './log.ts';
-export * from './managed-tools.ts';
 export * from './median.ts';
 export * from './meshwork-command.ts';
 export * from './option-words.ts';

@@ -10,6 +10,7 @@ const BANNED_NAMES = /(^|-)(utils?|helpers?|common|managers?|misc)(-|\.ts$)/;
 const SUBJECTS = [
   'util',
   'protocol',
+  'toolchains',
   'platform',
   'settings',
   'commands',
@@ -138,7 +139,7 @@ const MAY_USE: Record<string, RegExp> = {
 
 /** Pure code never names time, randomness or I/O: these come in as values. */
 const isPure = (path: string): boolean =>
-  under(path, 'util', 'protocol') || path.split('/')[1] === 'rules';
+  under(path, 'util', 'protocol', 'toolchains') || path.split('/')[1] === 'rules';
 const IMPURE =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|setImmediate|queueMicrotask|process\.|console\.)/;
 

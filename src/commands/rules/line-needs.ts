@@ -1,6 +1,7 @@
 // Works out from a command's arguments which files it reads, writes or removes, and which tools it
 // needs.
-import { type Access, INSTALLS, OUTPUT_IN_VALUE } from './files/program-files.ts';
+import type { Access } from '../../toolchains/forms/path-roles.ts';
+import { INSTALLS, OUTPUT_IN_VALUE } from './files/program-files.ts';
 import { type Use, usesIn } from './files/word-uses.ts';
 import type { Invocation, Walk } from './shell/command-walk.ts';
 import { pathsOf, PLACEHOLDER, resolvePaths } from './shell/word-paths.ts';

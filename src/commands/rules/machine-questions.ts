@@ -1,7 +1,8 @@
 // Tells the lines that need no particular folder, so that a node's home will do for them. The lists
 // are closed: a program, an option or a piece of syntax that they don't name makes the answer no.
 import type { Command as SimpleCommand, Redirection, SyntaxNode } from 'unbash';
-import { byNames } from '../../util/index.ts';
+import { byNames, wordsIn } from '../../util/index.ts';
+import { anyOfNames, fromPrograms } from '../../toolchains/tables/collect.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import {
   hasParenthesisAfter,
@@ -76,6 +77,11 @@ const QUESTIONS = byNames<Form>({
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },
   go: { rest: ' version' },
+  ...Object.fromEntries(
+    fromPrograms(({ printsVersionFor: words }) =>
+      words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },
+    ),
+  ),
 });
 
 const ABSOLUTE_PATH = String.raw`/\S*`;

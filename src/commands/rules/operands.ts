@@ -1,5 +1,6 @@
 // Tells the operands of a command from the values of its options, for the tools that are known.
 import { byNames, itemsBefore, wordSet, wordsIn } from '../../util/index.ts';
+import { fromPrograms } from '../../toolchains/tables/collect.ts';
 import { type CommandArg, type Operands, sortWords } from '../../settings/rules/command-pattern.ts';
 import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-tools.ts';
 
@@ -31,6 +32,9 @@ const VALUED_OPTIONS = byNames({
   celery: '--app -A --broker -b --config --workdir',
   dotnet: '--project',
   'arduino-cli': '--config-file --config-dir --log-level --format',
+  ...Object.fromEntries(
+    fromPrograms(({ valuedOptions, tasks }) => (tasks ? undefined : valuedOptions)),
+  ),
 });
 
 const valuedOptionsOf = (name: string): readonly string[] =>

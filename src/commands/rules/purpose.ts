@@ -1,6 +1,12 @@
 // Tells what a command is run for. That decides whether it may run on a node whose build products
 // can't be brought back.
-import { wordSet } from '../../util/index.ts';
+import { byNames, wordSet } from '../../util/index.ts';
+import {
+  type Maker,
+  type Subcommands,
+  USUAL_SUBCOMMANDS,
+} from '../../toolchains/forms/toolchain.ts';
+import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
@@ -24,20 +30,34 @@ export type Purpose =
 /** A command that `tests` compiles nothing, and may start the programs that it finds. */
 export type ProgramUse = 'compiles' | 'tests';
 
-/** These run no script of the project, as cmake and its like may. */
-const PLAIN_COMPILERS = `gcc g++ cc c++ clang clang++ ld lld gold mold as nasm yasm ar icc icx nvcc hipcc
-  rustc swiftc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`;
+/** The programs that make machine code. */
+const MAKERS = byNames<Maker>({
+  [`gcc g++ cc c++ clang clang++ ld lld gold mold as rustc swiftc nasm yasm ar icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
+    'compiler',
+  'cmake cpack configure cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
+    'build system',
+  'cross swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
+  cargo: { ...USUAL_SUBCOMMANDS, check: 't c', onlyCompile: 'build b' },
+  go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' },
+  ...Object.fromEntries(
+    fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),
+  ),
+});
 /**
  * These tools make machine code, or the state of a build tool, whatever their operands are called.
  */
-export const COMPILERS =
-  wordSet(`${PLAIN_COMPILERS} cythonize nuitka pyinstaller mypyc cmake cpack configure qmake gn
-  node-gyp cmake-js napi prebuildify maturin`);
-/** These tools count as a build if their subcommand is one of BUILD_SUBCOMMANDS. */
-const TOOLCHAINS = wordSet('cargo cross go swift zig stack cabal dune dotnet crystal odin tauri');
-const BUILD_SUBCOMMANDS = wordSet(
-  'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
+export const COMPILERS: ReadonlySet<string> = new Set(
+  [...MAKERS].flatMap(([name, maker]) => (typeof maker === 'string' ? name : [])),
 );
+
+const hasSubcommands = (tool: string): boolean => typeof MAKERS.get(tool) === 'object';
+
+/** Whether a program such as `go` has this subcommand among those of one kind. */
+export function isSubcommandTo(kind: keyof Subcommands, tool: string, subcommand = ''): boolean {
+  const maker = MAKERS.get(tool);
+  return typeof maker === 'object' && maker[kind]?.match(/\S+/g)?.includes(subcommand) === true;
+}
+
 const BUILD_SCRIPT = /^(?:build|compile|make|bootstrap|autogen)(?:$|[-_.])/;
 
 /** A task may have the name of the checker that it runs, as in `make mypy`. */
@@ -104,9 +124,9 @@ export function mayMakeBundle(
 /** A back end's compiler does not read the variables of the front end beside it. */
 function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boolean {
   const tool = canonicalName(invocation.name);
-  if (itsClass === 'light' || wordSet(PLAIN_COMPILERS).has(tool)) return true;
+  if (itsClass === 'light' || MAKERS.get(tool) === 'compiler') return true;
   const [subcommand] = operandsOf(tool, invocation.args).operands;
-  return ['cargo build', 'cargo b', 'go build'].includes(`${tool} ${subcommand}`);
+  return isSubcommandTo('onlyCompile', tool, subcommand);
 }
 
 const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
@@ -139,7 +159,7 @@ function hasNoTestGoal(invocation: Invocation): boolean {
 }
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
-export const isToolchain = ({ name }: Invocation): boolean => TOOLCHAINS.has(canonicalName(name));
+export const isToolchain = ({ name }: Invocation): boolean => hasSubcommands(canonicalName(name));
 
 /** Of a check that links no program: whether it only reads sources, as `cargo clippy` does. */
 export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
@@ -161,7 +181,7 @@ function purposeOf(command: WorkingCommand): Purpose | null {
   const goals = (tasksOf(command.invocation) ?? []).filter((task) => task !== 'clean');
   if (goals.length > 0 && goals.every(isCheckTask)) return 'check';
   if (TASK_TOOLS.get(tool)?.makesMachineCode === true) return 'build';
-  if (TOOLCHAINS.has(tool) && BUILD_SUBCOMMANDS.has(operands[0] ?? ''))
+  if (isSubcommandTo('build', tool, operands[0]))
     return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
 
   if (looksLikeCheck(command)) return 'check';
@@ -176,18 +196,17 @@ function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
   const tool = canonicalName(invocation.name);
   const { operands, options } = operandsOf(tool, invocation.args);
   if (options.has('--noEmit')) return true;
-  // These are Cargo's short forms of `test` and `check`.
-  if (tool === 'cargo' && (operands[0] === 't' || operands[0] === 'c')) return true;
+  if (isSubcommandTo('check', tool, operands[0])) return true;
 
   // For other programs, such as `gzip`, the first operand is only data.
-  return (FILE_RUNNERS.has(tool) || TOOLCHAINS.has(tool)) && saysCheck(operands[0] ?? '');
+  return (FILE_RUNNERS.has(tool) || hasSubcommands(tool)) && saysCheck(operands[0] ?? '');
 }
 
 function taskWordOf(tool: string, args: Invocation['args']): string | undefined {
   const { operands } = operandsOf(tool, args);
   if (CONTAINER_TOOLS.has(tool))
     return operands.slice(0, 2).find((word) => MAKES_IMAGES.has(word) && word !== 'buildx');
-  if (TOOLCHAINS.has(tool) || TASK_TOOLS.get(tool)?.takesSubcommand === true) return operands[0];
+  if (hasSubcommands(tool) || TASK_TOOLS.get(tool)?.takesSubcommand === true) return operands[0];
   return scriptCallOf(tool, args)?.name;
 }
 

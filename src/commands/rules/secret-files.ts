@@ -1,7 +1,8 @@
 // Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are
 // bytes (TreePath).
+import { anyOfNames, namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText, isUtf8, wordSet } from '../../util/index.ts';
+import { bytesOfText, isUtf8, wordSet, wordsIn } from '../../util/index.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
@@ -14,8 +15,13 @@ const ACCOUNT_FILE =
 const SECRET_NAMES =
   wordSet(`.netrc _netrc .pypirc .pgpass .my.cnf .git-credentials .htpasswd .dockercfg .vault-token
   .terraformrc terraform.tfvars terraform.tfstate kubeconfig master.key`);
-const SECRET_IN_TOOL_FOLDER =
-  /(?:^|\/)\.(?:docker\/config\.json|aws\/credentials|kube\/config|cargo\/credentials(?:\.toml)?)$/i;
+const SECRETS_OF_TOOLS = [
+  ...namesFromToolchains(({ logins }) => logins?.secretFiles),
+  ...wordsIn(
+    '.docker/config.json .aws/credentials .kube/config .cargo/credentials .cargo/credentials.toml',
+  ),
+];
+const SECRET_IN_TOOL_FOLDER = new RegExp(`(?:^|/)(?:${anyOfNames(SECRETS_OF_TOOLS)})$`, 'i');
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
 const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;

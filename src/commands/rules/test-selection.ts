@@ -5,6 +5,8 @@
 // stops, stays among the words: `-m slow`, a variable, a wrapper, the rest of a package script. Two
 // lines that differ in any of that are therefore never taken for a part and its whole.
 import { byNames } from '../../util/index.ts';
+import type { TestSyntax } from '../../toolchains/forms/commands.ts';
+import { fromPrograms } from '../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { classifyInvocation } from './classes/invocation-class.ts';
@@ -21,20 +23,7 @@ export interface TestSelection {
   readonly wholes: readonly Words[];
 }
 
-/** The patterns for options match a single word, or else two words with a blank between them. */
-interface Syntax {
-  readonly subcommand?: string;
-  /** These options only change what is printed, or when the run stops. */
-  readonly prints: RegExp;
-  readonly namesTests: RegExp;
-  readonly operands: 'paths' | 'names';
-  /** The paths that stand for the whole suite. */
-  readonly allPaths?: Words;
-  /** An option such as `--selectProjects` takes all the operands that follow it. */
-  readonly hasListOptions?: true;
-}
-
-const SYNTAXES = byNames<Syntax>({
+const SYNTAXES = byNames<TestSyntax>({
   vitest: {
     prints:
       /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
@@ -67,6 +56,7 @@ const SYNTAXES = byNames<Syntax>({
     namesTests: /^--exact$/,
     operands: 'names',
   },
+  ...Object.fromEntries(fromPrograms(({ tests }) => tests)),
 });
 
 /** These do something else than run the tests that their operands choose. */
@@ -89,7 +79,7 @@ export interface RunnerCall {
   /** For a line such as `npx vitest`, the `around` of an `npm test` that starts only that runner. */
   readonly aroundInScript: Words | null;
   readonly args: Words;
-  readonly syntax: Syntax;
+  readonly syntax: TestSyntax;
 }
 
 /**
@@ -142,7 +132,7 @@ function aroundInTestScript(calls: readonly Invocation[], folder: string): Words
   return [folder, manager, 'test', ';', folder, call.name, ';'];
 }
 
-function syntaxOf({ name, args }: Invocation): Syntax | undefined {
+function syntaxOf({ name, args }: Invocation): TestSyntax | undefined {
   const runner = canonicalName(name);
   const syntax = SYNTAXES.get(runner);
   if (runner === 'vitest' && args.some(({ text }) => OTHER_VITEST_COMMAND.test(text)))

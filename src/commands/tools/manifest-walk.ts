@@ -1,10 +1,10 @@
 // Searches the manifests of a project, such as Cargo.toml, for dependencies that are not synced.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { namesOf } from '../../util/index.ts';
+import { pathsIn } from '../../toolchains/forms/setting-values.ts';
+import type { Manifest, ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { filesOutside, isInProject } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
-import { pathsIn } from '../rules/tools/setting-values.ts';
-import type { Manifest, ToolReads } from '../rules/tools/tool-entry.ts';
 import { BY_AGENT, hasSshAgent, type NeedSearch, type OutsideNeed } from './outside-needs.ts';
 
 const MANIFESTS_MAX = 256;

@@ -1,10 +1,10 @@
 // Checks whether a build with Maven or Gradle needs an artefact that was installed into Maven's local
 // repository on this machine. Another node would lack it, or have an older one.
 import { dirname, join, resolve } from 'node:path';
+import { withoutComments } from '../../toolchains/forms/user-settings.ts';
 import { ownAccount } from '../../platform/own-account.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isInProject } from '../outside-files.ts';
-import { withoutComments } from '../rules/tools/tool-settings.ts';
 import {
   needOfFileAbove,
   type NeedSearch,

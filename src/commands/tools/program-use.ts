@@ -9,6 +9,7 @@ import { tasksOf } from '../rules/classes/tasks.ts';
 import {
   COMPILERS,
   isLinter,
+  isSubcommandTo,
   isToolchain,
   type ProgramUse,
   type Purpose,
@@ -17,7 +18,6 @@ import { isOwnFile } from '../rules/shell/command-walk.ts';
 import { callsWithin } from '../rules/shell/sure-steps.ts';
 import type { ToolCall } from './tool-calls.ts';
 
-const LINKING_SUBCOMMANDS = wordSet('build b rustc test t nextest llvm-cov runtest bench run r');
 const SOURCE_OR_OBJECT = /\.(?:[co]|cc|cpp|cxx)$/;
 const CTEST_BUILDS =
   /\B-(?:S|-script|-build-and-test|T Build|D ?(?:Experimental|Nightly|Continuous)\b)/;
@@ -35,7 +35,7 @@ function compiles(call: ToolCall): boolean {
   if (isTestTarget(call)) return false;
   if (program === 'ctest') return CTEST_BUILDS.test(words.join(' '));
   if (program === 'cmake') return words.includes('--build') || words.includes('--workflow');
-  if (isToolchain(invocation)) return LINKING_SUBCOMMANDS.has(operands[0] ?? '');
+  if (isToolchain(invocation)) return isSubcommandTo('link', program, operands[0]);
 
   const tool = TASK_TOOLS.get(program);
   if (tool?.makesMachineCode !== true || tool.isBuildTool !== true) return COMPILERS.has(program);

@@ -2,11 +2,12 @@
 // variables.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
+import { programsThat } from '../../toolchains/tables/collect.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../rules/operands.ts';
-import { type Variables, wordSet } from '../../util/index.ts';
+import { type Variables, wordsIn } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
@@ -82,7 +83,14 @@ export const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
 const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
 const VARIABLE_IN_WORD = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/;
 /** These programs have an option such as `-C`, which names the folder in which they work. */
-export const ACCEPTS_FOLDER = wordSet('make cargo go git npm pnpm yarn bun uv poetry mvn gradle');
+export const ACCEPTS_FOLDER = new Set([
+  ...programsThat(({ changesFolderBy }) => changesFolderBy !== undefined),
+  ...wordsIn('make cargo go git npm pnpm yarn bun uv poetry mvn gradle'),
+]);
+const WORKS_AT_MANIFEST = new Set([
+  ...programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),
+  ...wordsIn('cargo mvn'),
+]);
 
 /** The state in which the line of a call begins. */
 export interface LineStart {
@@ -149,8 +157,9 @@ export function plainOptionValue(words: readonly string[], option: RegExp): stri
 function folderOf(program: string, words: readonly string[], directory: string): string {
   if (!ACCEPTS_FOLDER.has(program)) return directory;
 
-  const worksAtManifest = program === 'cargo' || program === 'mvn';
-  const manifest = worksAtManifest ? plainOptionValue(words, MANIFEST_OPTION) : undefined;
+  const manifest = WORKS_AT_MANIFEST.has(program)
+    ? plainOptionValue(words, MANIFEST_OPTION)
+    : undefined;
   if (manifest === undefined)
     return resolve(directory, plainOptionValue(words, FOLDER_OPTION) ?? '.');
 

@@ -2,10 +2,10 @@
 // Which of a project's files or presets wins is not worked out: all count, and no option overrides them.
 import { dirname, join, resolve } from 'node:path';
 import { wordsIn } from '../../util/index.ts';
+import { valuesIn } from '../../toolchains/forms/setting-values.ts';
+import type { Files, ToolChoice } from '../../toolchains/forms/tool-reads.ts';
+import { withoutComments } from '../../toolchains/forms/user-settings.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import { valuesIn } from '../rules/tools/setting-values.ts';
-import type { Files, ToolChoice } from '../rules/tools/tool-entry.ts';
-import { withoutComments } from '../rules/tools/tool-settings.ts';
 import { projectFoldersFrom } from './outside-needs.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { settingsPaths } from './user-settings.ts';

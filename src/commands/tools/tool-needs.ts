@@ -1,6 +1,7 @@
 // Finds what a command needs from outside the project: the files that its words name, and what its
 // tools read besides, as TOOL_READS lists it.
 import { join, relative, resolve } from 'node:path';
+import { type Search, SSH_ADDRESS, type ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
 import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
@@ -8,8 +9,7 @@ import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { pathsOf } from '../rules/shell/word-paths.ts';
-import type { Search, ToolReads } from '../rules/tools/tool-entry.ts';
-import { readsOf, SSH_ADDRESS } from '../rules/tools/tool-reads.ts';
+import { readsOf } from '../rules/tools/tool-reads.ts';
 import { skippedRestoreOf } from './dotnet-restore.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {

@@ -1,11 +1,11 @@
 // Checks whether a command depends on what tools have stored on this machine, such as Maven's local
 // repository.
 import { dirname, join, relative } from 'node:path';
+import type { ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { repositoryAt } from '../../platform/files/repository.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
-import type { ToolReads } from '../rules/tools/tool-entry.ts';
 import { GO_SETTINGS } from '../rules/tools/tool-settings.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';
 import {

@@ -2,12 +2,12 @@
 // scripts.
 import { homedir } from 'node:os';
 import { isAbsolute, join, relative, resolve } from 'node:path';
+import { OWN_FOLDER } from '../../toolchains/forms/setting-values.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { holdsPath, namesOf, type Variables } from '../../util/index.ts';
 import { isInProject, type JobFolders, stayFor, whatItChanges } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
-import { OWN_FOLDER } from '../rules/tools/setting-values.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
 import { type Chosen, chosenFor } from './tool-choices.ts';
 import { type Caller, callOf, type ToolCall } from './tool-calls.ts';

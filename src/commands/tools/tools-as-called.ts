@@ -1,13 +1,13 @@
 // Finds a command's tools and their versions as its caller would, and says which of them another node
 // must have.
 import { dirname, resolve } from 'node:path';
+import { familyOf } from '../../toolchains/tables/managed-tools.ts';
 import { NO_ACCESS, whenThere } from '../../platform/files/if-there.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
-import { familyOf } from '../../util/index.ts';
 import type { PlacementRequest } from '../rules/placement-request.ts';
 import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
 

@@ -2,13 +2,13 @@
 // hashes are sent.
 import { createHash } from 'node:crypto';
 import { parse as parseToml, TomlError } from 'smol-toml';
+import type { UserSettings } from '../../toolchains/forms/user-settings.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs/jobs.ts';
 import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
-import type { UserSettings } from '../rules/tools/tool-settings.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
 const HASH_CHARS = 16;

@@ -1,12 +1,10 @@
 import { dirname, join } from 'node:path';
+import { type JobId, RecentMap, type Variables } from '../../util/index.ts';
 import {
-  installedName,
-  type JobId,
-  MANAGED_TOOLS,
-  RecentMap,
   familyOfPlugin,
-  type Variables,
-} from '../../util/index.ts';
+  installedName,
+  MANAGED_TOOLS,
+} from '../../toolchains/tables/managed-tools.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { userFiles } from '../files/user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';

@@ -2,10 +2,11 @@ import { machine } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
+import type { VersionProbe } from '../../toolchains/forms/version-probe.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { runProgram } from '../run-program.ts';
 import { throughShell, userFiles } from '../files/user-files.ts';
-import { QUIET_ENVIRONMENT, VERSION_PROBES, type VersionProbe } from './version-questions.ts';
+import { QUIET_ENVIRONMENT, VERSION_PROBES } from './version-questions.ts';
 
 const VERSION_TIMEOUT_MS = 3000;
 const CONCURRENCY = 2;

@@ -1,5 +1,10 @@
 // The developer tools that a node reports, and how to get their versions. Jobs may find other tools
-// in the PATH.
+// in the PATH. The programs of a toolchain stand in `src/toolchains`.
+import { wordsIn } from '../../util/index.ts';
+import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/version-probe.ts';
+import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
+import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
+
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran rustc swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc tsc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `node deno bun java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono go
@@ -14,33 +19,18 @@ const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubec
   curl wget jq rg fd tar zip unzip gzip xz zstd ffmpeg convert pandoc latexmk pdflatex sqlite3 psql mysql redis-cli
   nvidia-smi parallel tmux ldd sw_vers`;
 
-export const KNOWN_TOOLS: ReadonlySet<string> = new Set(
-  [COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap((group) =>
-    group.split(/\s+/),
-  ),
-);
+export const KNOWN_TOOLS: ReadonlySet<string> = new Set([
+  ...programsThat(({ isUnlisted }) => isUnlisted !== true),
+  ...[COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap(wordsIn),
+]);
 
-export interface VersionProbe {
-  readonly args: readonly string[];
-  /** The first group is the version. Searched in stdout, then in stderr, where java prints it. */
-  readonly pattern: RegExp;
-  /** An exit code other than 0 with which the program may print its version. */
-  readonly code?: number;
-}
-
-const ANY_VERSION = /(\d+(?:\.\d+)+)/;
-const DASHED: VersionProbe = { args: ['--version'], pattern: ANY_VERSION };
 /**
  * In `gcc (Debian 12.2.0-14) 12.2.0`, the packager's text comes first. On macOS, gcc is clang and
  * says so.
  */
 const GNU: VersionProbe = { args: ['--version'], pattern: /(?:\) |version )(\d+(?:\.\d+)+)/ };
 
-/**
- * Only these programs are run for their versions, in this order. yarn, for example, might download
- * something.
- */
-export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
+const OTHER_PROBES: readonly [string, VersionProbe][] = [
   // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
   ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
@@ -72,7 +62,16 @@ export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map([
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],
-]);
+];
+
+/** Only these programs are run for their versions, in this order. */
+export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map(
+  inOrderOf(
+    VERSION_ORDER,
+    [...OTHER_PROBES, ...fromPrograms(({ version }) => version)],
+    ([name]) => name,
+  ),
+);
 
 /** Added to the environment, so that asking for a version starts and downloads nothing. */
 export const QUIET_ENVIRONMENT: Readonly<Record<string, string>> = {
@@ -83,4 +82,7 @@ export const QUIET_ENVIRONMENT: Readonly<Record<string, string>> = {
   RUSTUP_AUTO_INSTALL: '0',
   GOTOOLCHAIN: 'local',
   DOCKER_CLI_HINTS: 'false',
+  ...Object.fromEntries(
+    fromToolchains(({ variables }) => Object.entries(variables?.whileAsked ?? {})),
+  ),
 };

@@ -1,6 +1,7 @@
 // Decides for each install step of a command whether it is up to date, can be copied from the tree
 // of another git work tree, or has to run. That follows from what the tree's note says of earlier
 // runs, and from what the origin has installed now.
+import { isProvidedBy } from '../../toolchains/tables/managed-tools.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import { killTrees } from '../../processes/index.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
@@ -9,7 +10,6 @@ import {
   err,
   fillScript,
   formatDuration,
-  isProvidedBy,
   type JobId,
   ok,
   type Result,
@@ -26,7 +26,6 @@ import {
 } from '../rules/sent-dependencies.ts';
 import type { SiblingTree, TreeRefusal } from '../thread/executor-interface.ts';
 import { afterRemoving, copyBuildLine, copyLine } from './copy-build-folder.ts';
-import FIT_PNPM_RECORD from './fit-pnpm-record.sh' with { type: 'text' };
 import type { NoteKeeper } from './note-keeper.ts';
 import type { DependencyInstallerOptions, WaitingCommand } from './prepare-request.ts';
 import {
@@ -48,6 +47,7 @@ import {
 } from './prepare-texts.ts';
 import type { StepJobs } from './step-jobs.ts';
 import type { TreePackages } from './tree-packages.ts';
+import FIT_PNPM_RECORD from './fit-pnpm-record.sh' with { type: 'text' };
 
 const STILL_RUNNING: TreeRefusal = {
   code: 'prepare_failed',

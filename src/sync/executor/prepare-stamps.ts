@@ -3,7 +3,8 @@
 import { hash as digest } from 'node:crypto';
 import { stat } from 'node:fs/promises';
 import { z } from 'zod';
-import { isProvidedBy, isJobId, parseJson } from '../../util/index.ts';
+import { isJobId, parseJson } from '../../util/index.ts';
+import { isProvidedBy } from '../../toolchains/tables/managed-tools.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { recipeOf } from '../rules/dependency-recipes.ts';

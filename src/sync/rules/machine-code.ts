@@ -1,5 +1,7 @@
 /** Recognises files that work only on the platform, or at the path, where they were made. */
 
+import { wordsIn } from '../../util/index.ts';
+import { anyOfNames, namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import type { ArchName } from '../../protocol/mesh/facts.ts';
 
 /** How many of a file's first bytes `isMachineCode` needs. */
@@ -68,8 +70,13 @@ export function isMachineCode(head: string): boolean {
   return head.startsWith('MZ') && head.startsWith('PE\0\0', peHeaderAt);
 }
 
-const BUILD_STATE =
-  /(?:^|\/)(?:CMakeCache\.txt|\.ninja_(?:log|deps)|config\.(?:status|cache)|\.rustc_info\.json|meson-private\/coredata\.dat|\.sconsign\.dblite|c4che\/_cache\.py|XCBuildData\/build\.db|project\.assets\.json)$/;
+const STATE_FILES = [
+  ...namesFromToolchains(({ machineCode }) => machineCode?.buildState),
+  ...wordsIn(
+    `CMakeCache.txt .ninja_log .ninja_deps config.status config.cache .rustc_info.json XCBuildData/build.db project.assets.json meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`,
+  ),
+];
+const BUILD_STATE = new RegExp(`(?:^|/)(?:${anyOfNames(STATE_FILES)})$`);
 
 /**
  * The first lines of makefiles and scripts that CMake and configure generate. These may lie among
@@ -87,8 +94,11 @@ export const isBuildState = (path: string): boolean => BUILD_STATE.test(path);
 
 export const isDotnetProject = (path: string): boolean => /\.(?:cs|fs|vb)proj$/.test(path);
 
-const COMPILED_SOURCE =
-  /\.(?:c|cc|cpp|cxx|m|mm|rs|go|swift|zig|s|asm|hs|ml|f|f90|cu|nim|cr|cs|adb|pas|vala|pyx)$/i;
+const COMPILED_EXTENSIONS = [
+  ...namesFromToolchains(({ machineCode }) => machineCode?.sources),
+  ...wordsIn('c cc cpp cxx m mm rs go swift zig s asm hs ml f f90 cu nim cr cs adb pas vala pyx'),
+];
+const COMPILED_SOURCE = new RegExp(String.raw`\.(?:${anyOfNames(COMPILED_EXTENSIONS)})$`, 'i');
 
 /**
  * Whether a file of this name is written in a language that is compiled to machine code, or

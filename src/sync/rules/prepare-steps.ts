@@ -1,5 +1,6 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
 // project's dependencies.
+import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
 import { type TypedCommands, walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -18,7 +19,6 @@ import {
   textOfBytes,
 } from '../../util/index.ts';
 import {
-  type DependencyRecipe,
   matchedSuffix,
   POETRY,
   POETRY_IN_TREE,

@@ -1,8 +1,9 @@
 // Decides which dependencies are sent to a node as installed here. The node installs the rest.
 // Paths are bytes.
+import { managedVersions } from '../../toolchains/tables/managed-tools.ts';
 import { compatible } from '../../commands/rules/tools/compatible-versions.ts';
 import { childPath, folderOf, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';
-import { escapeControls, managedVersions } from '../../util/index.ts';
+import { escapeControls } from '../../util/index.ts';
 import { isBuildFolder, RECIPES, recipesFor } from './dependency-recipes.ts';
 import type { ProgramCall } from './prepare-steps.ts';
 

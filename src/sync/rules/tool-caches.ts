@@ -1,5 +1,6 @@
 // Recognises the caches and records of build tools. Only a cache that is known to be safe to leave
 // behind does not travel. All others travel like any product.
+import { namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 
 /**
@@ -7,6 +8,7 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
  * outside the cache.
  */
 const SELF_CHECKING: ReadonlySet<string> = new Set([
+  ...namesFromToolchains(({ caches }) => caches?.selfChecking),
   '__pycache__',
   '.eslintcache',
   '.mypy_cache',
@@ -24,6 +26,7 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
  * download.
  */
 const OTHERS: ReadonlySet<string> = new Set([
+  ...namesFromToolchains(({ caches }) => caches?.others),
   '.cache',
   '.gradle',
   '.parcel-cache',

@@ -1,6 +1,7 @@
 // Says which well-known commands must stay on this machine, which are worth sending, and which are
 // too quick for that. Each class is a list of patterns (see CommandPattern). The user's `[classes]`
-// in config.toml wins over these lists. Some choices are not obvious:
+// in config.toml wins over these lists. The commands of a toolchain stand in `src/toolchains`. Some
+// choices are not obvious:
 //
 // - Installing dependencies (`npm ci`) and filling a local repository (`mvn install`,
 //   `go mod download`) are bound, because the result would stay on the other node.
@@ -9,10 +10,12 @@
 // - `go generate` rewrites sources with whichever generators a machine has. Maven without a goal
 //   runs the `defaultGoal` of its pom, which is often a server.
 import { phrasesIn as list } from '../../../util/index.ts';
+import { type Commands, of } from '../../../toolchains/forms/commands.ts';
+import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { taskCallsThat, taskToolsThat } from './task-tools.ts';
 
-/** The patterns for some subcommands of one tool. */
-const of = (tool: string, text: string): string[] => list(text).map((word) => `${tool} ${word}`);
+const ofToolchains = (kind: keyof Commands): string[] =>
+  fromToolchains(({ commands }) => commands[kind]);
 
 const taskCallsAmong = (name: 'builds' | 'checks' | 'other'): string[] =>
   taskCallsThat(({ listedAmong }) => listedAmong === name);
@@ -58,6 +61,7 @@ const live = [
     'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
   ),
   'sbt ~*',
+  ...ofToolchains('live'),
 ];
 
 /** The goals that are bound with every build tool. */
@@ -231,6 +235,7 @@ const bound = [
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
     mix hex.publish, cap, capistrano, mina, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),
+  ...ofToolchains('bound'),
   ...live,
   // the other commands of programs that also serve or watch
   ...list(`next, pm2, forever, storybook, flask, fastapi, celery, jupyter, ipython, streamlit, foreman, overmind, honcho
@@ -253,8 +258,9 @@ const bound = [
 ];
 
 /** With formatters and type checkers. */
-const linters =
-  list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
+const linters = [
+  ...ofToolchains('linters'),
+  ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
     yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
@@ -266,11 +272,13 @@ const linters =
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc
     sherif, syncpack lint, manypkg check, depcheck, secretlint, ls-lint, prisma validate, prisma format
     pyrefly, deptry, lint-imports, codespell, djlint, golines, gci, ecs check, parallel-lint, twig-cs-fixer, deptrac
-    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`);
+    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`),
+];
 
 /** Heavy commands that are run for their pass or fail result, not for the files that they make. */
 const checks = [
   ...taskCallsAmong('checks'),
+  ...ofToolchains('checks'),
   // tests
   ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
     tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
@@ -282,8 +290,11 @@ const checks = [
   ...linters,
 ];
 
-const compileSteps = list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
-  yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran`);
+const compileSteps = [
+  ...ofToolchains('compileSteps'),
+  ...list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
+  yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran`),
+];
 const fileSteps = list(`tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
   bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
 
@@ -296,6 +307,7 @@ export const smallSteps: readonly string[] = [...compileSteps, ...fileSteps];
 const builds = [
   ...compileSteps,
   ...taskCallsAmong('builds'),
+  ...ofToolchains('builds'),
   // builds
   ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, gn, colcon
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
@@ -368,6 +380,7 @@ const heavy = [
   ...checks,
   ...fileSteps,
   // benchmarks and measurements
+  ...ofToolchains('benchmarks'),
   ...list(
     `vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf`,
   ),
@@ -380,6 +393,7 @@ const heavy = [
 ];
 
 const light = [
+  ...ofToolchains('light'),
   ...list(`ls, ll, la, dir, cat, bat, tac, head, tail, less, more, nl, wc, echo, printf, pwd, true, false, :, test, [, [[, (( 
     cd, pushd, popd, dirs, export, unset, set, shift, read, readarray, mapfile, exit, return, local, declare, typeset
     readonly, let, alias, unalias, hash, type, ulimit, umask, wait, jobs, fg, bg, disown, trap, getopts, shopt, break
@@ -469,6 +483,7 @@ const light = [
 /** Exceptions from shorter patterns of the lists above. What they will run is unknown. */
 const other = [
   ...taskCallsAmong('other'),
+  ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
   asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
   uv tool run, hatch env run, corepack pnpm, corepack yarn, corepack npm

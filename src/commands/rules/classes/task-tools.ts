@@ -1,6 +1,10 @@
-// Lists the tools that run tasks, such as make and Gradle. A tool's row says how its words are read,
-// which of them are tasks, and in which list of classes and of wrappers its calls stand.
+// Lists the tools that run tasks, such as make and turbo. A tool's row says how its words are read,
+// which of them are tasks, and in which list of classes and of wrappers its calls stand. Those of a
+// toolchain get their rows from `src/toolchains`.
 import { byNames, itemsBefore, wordsIn } from '../../../util/index.ts';
+import type { Tasks } from '../../../toolchains/forms/commands.ts';
+import type { Program } from '../../../toolchains/forms/toolchain.ts';
+import { fromPrograms } from '../../../toolchains/tables/collect.ts';
 import { type CommandArg, sortWords } from '../../../settings/rules/command-pattern.ts';
 import { splitMakeOption } from '../recipes/recipes.ts';
 import { saysCheckOrBuild } from './names.ts';
@@ -20,25 +24,15 @@ export const UNREAD_VALUES = 'unread-values';
 /** With an operand it does keep it, since those values may choose what docker removes there. */
 export const UNREAD_CHOICES = `${UNREAD_VALUES} choices`;
 
-interface TaskTool {
+interface TaskTool extends Omit<Tasks, 'are'> {
   readonly tasksIn: TaskReader;
-  /** If given, it runs tasks only after one of these, and `tasksIn` gets its other words. */
-  readonly subcommands?: readonly string[];
   /** The options that take the next word, so that `make -C web` has no task `web`. */
   readonly valuedOptions?: string;
-  /** The list of default-class-patterns.ts that has its calls with tasks. */
-  readonly listedAmong?: 'builds' | 'checks' | 'other';
   /** A task may be named like the tool that it runs, and gets the tools that the project pins. */
   readonly isWrapper?: boolean;
   readonly format?: TaskFormat;
-  /** It knows goals such as `test` and `install`. Otherwise, only a task's name tells its class. */
-  readonly isBuildTool?: boolean;
-  /** It counts as a build of machine code, unless all its tasks are checks. */
-  readonly makesMachineCode?: boolean;
   /** Its first operand is never a path. */
   readonly takesSubcommand?: boolean;
-  /** A task's name without its project or plugin. */
-  readonly plainName?: (task: string) => string;
 }
 
 const JOBS_OPTION = /^(?:-[A-Za-z]*[jl]|--jobs|--load-average)$/;
@@ -151,6 +145,26 @@ function gradleTask(path: string): string {
   return ABBREVIATED_TASKS.find((task) => isMeant(camelWords(task))) ?? lastPart(path);
 }
 
+const READERS: Readonly<Record<Tasks['are'], Pick<TaskTool, 'tasksIn' | 'format'>>> = {
+  'all operands': { tasksIn: allOperands },
+  'first operand': { tasksIn: firstOperand },
+  make: { tasksIn: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)) },
+  cmake: { tasksIn: targetsAfter('--build') },
+  composer: {
+    tasksIn: (tool, args) => {
+      const rest = wordsAfter(['run', 'run-script'], tool, args);
+      return rest === null ? firstIfCheckOrBuild(tool, args) : firstOperand(tool, rest);
+    },
+    format: 'composer',
+  },
+};
+
+function rowOf({ tasks, valuedOptions }: Program): TaskTool | undefined {
+  if (tasks === undefined) return undefined;
+  const { are, ...traits } = tasks;
+  return { ...traits, ...READERS[are], ...(valuedOptions !== undefined && { valuedOptions }) };
+}
+
 const BUILD_TOOL = { tasksIn: allOperands, isBuildTool: true };
 const BUILDS = { ...BUILD_TOOL, listedAmong: 'builds' } as const;
 const NATIVE = { ...BUILDS, makesMachineCode: true };
@@ -259,6 +273,7 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     subcommands: ['make', 'xtask'],
     valuedOptions: '--manifest-path --target-dir --config -Z --color -C',
   },
+  ...Object.fromEntries(fromPrograms(rowOf)),
 });
 
 /** None means the tool's default task, and null that the call runs no tasks. */

@@ -1,5 +1,6 @@
 // Tables of the environment variables that are not sent to other nodes, by the reason why not.
 import { fitsWildcards, type Variables } from '../../../util/index.ts';
+import { variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
 
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
 const MACHINE_OR_SESSION = [
@@ -27,6 +28,7 @@ const MACHINE_OR_SESSION = [
  * them.
  */
 const TOOL_PLACES = [
+  ...variablesOfToolchains('ownFolders'),
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
   'CARGO_HOME RUSTUP_HOME GOPATH GOROOT GOBIN PNPM_HOME BUN_INSTALL DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
   'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH BROWSER',
@@ -40,6 +42,7 @@ const TOOL_PLACES = [
  * user, hardware, and the way to the network and to containers. `__X` marks a profile as read.
  */
 const INSTALLED_HERE = [
+  ...variablesOfToolchains('ofMachine'),
   '__* NVM_* CONDA_* _CONDA_* _CE_* MAMBA_* VIRTUAL_ENV* RUSTUP_* NODENV_* GOENV_* JENV_* rvm_* RUBY_VERSION NIX_* GUIX_*',
   'MODULE* LOADEDMODULES LMOD_* _LMFILES_ _ModuleTable* EDITOR VISUAL *PAGER MOTD_SHOWN DEBUGINFOD_URLS',
   '*_VISIBLE_DEVICES DOCKER_HOST DOCKER_CONTEXT CONTAINER_HOST BUILDKIT_HOST',
@@ -54,13 +57,17 @@ const ON_THIRD_MACHINE =
   /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
 
 /** These name programs that stand in for a compiler, or build for it. */
-const BUILD_HELPERS = 'RUSTC RUSTC_* CARGO_BUILD_RUSTC* CMAKE_*_LAUNCHER CMAKE_GENERATOR';
+const BUILD_HELPERS = [
+  ...variablesOfToolchains('buildHelpers'),
+  'RUSTC RUSTC_* CARGO_BUILD_RUSTC* CMAKE_*_LAUNCHER CMAKE_GENERATOR',
+].join(' ');
 
 /**
  * These choose compilers, their flags, their targets and their libraries, which are right for one
  * platform only.
  */
 const TOOLCHAIN = [
+  ...variablesOfToolchains('ofPlatform'),
   'CC CXX CPP CXXCPP OBJC OBJCXX FC F77 F90 AS AR LD NM RANLIB STRIP OBJCOPY OBJDUMP LIBTOOL LDSHARED CC_* CXX_* AR_*',
   'HOST_CC HOST_CXX TARGET_CC TARGET_CXX *CFLAGS *CXXFLAGS *CPPFLAGS *LDFLAGS CFLAGS_* CXXFLAGS_* LDFLAGS_* FFLAGS FCFLAGS',
   'ASFLAGS ARFLAGS ARCHFLAGS LIBS LDLIBS CPATH *_INCLUDE_PATH LIBRARY_PATH COMPILER_PATH GCC_EXEC_PREFIX CROSS_COMPILE',

@@ -1,16 +1,11 @@
 // Reads the arguments of one program by its entry in program-files.ts, and gives each a role.
+import type { PathRoles, Role } from '../../../toolchains/forms/path-roles.ts';
+import { anyOfNames, variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
-import { splitAtEquals } from '../../../util/index.ts';
+import { splitAtEquals, wordsIn } from '../../../util/index.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { pathsOf, PLACEHOLDER } from '../shell/word-paths.ts';
-import {
-  COMMON_OPTIONS,
-  LIKE_INPUT,
-  LIKE_OUTPUT,
-  OUTPUT_VARIABLES,
-  type Program,
-  type Role,
-} from './program-files.ts';
+import { COMMON_OPTIONS, LIKE_INPUT, LIKE_OUTPUT, OUTPUT_VARIABLES } from './program-files.ts';
 
 export interface WordWithRole {
   readonly word: CommandArg;
@@ -31,7 +26,7 @@ interface Syntax {
 
 interface Arguments {
   /** The program's entry, in its variant for the given options. */
-  readonly program: Program;
+  readonly program: PathRoles;
   readonly operands: readonly WordWithRole[];
   /** The values of options and assignments, without the `moves`. */
   readonly values: readonly WordWithRole[];
@@ -39,13 +34,13 @@ interface Arguments {
   readonly moves: Argv;
 }
 
-export function readArguments(args: Argv, entry: Program, syntax: Syntax): Arguments {
+export function readArguments(args: Argv, entry: PathRoles, syntax: Syntax): Arguments {
   const { options, operands, assignments } = sortWords(args, entry, syntax);
   const isAnyGiven = (names: readonly string[] = []): boolean =>
     options.some(({ name }) => names.includes(name));
 
   const variants = (entry.variants ?? []).filter(({ given }) => isAnyGiven(given));
-  const program: Program = Object.assign({}, entry, ...variants);
+  const program: PathRoles = Object.assign({}, entry, ...variants);
 
   const allRoles = program.operands.filter((role) => role !== 'writes here');
   const roles = isAnyGiven(entry.insteadOfFirstOperand) ? allRoles.slice(1) : allRoles;
@@ -79,7 +74,7 @@ interface ValueSource {
   readonly takeNextWord: () => CommandArg | undefined;
 }
 
-function sortWords(args: Argv, entry: Program, syntax: Syntax): SortedWords {
+function sortWords(args: Argv, entry: PathRoles, syntax: Syntax): SortedWords {
   const unread = args.toReversed();
   const source: ValueSource = {
     takesValue: (option) => roleOfOption(option, entry, syntax) !== undefined,
@@ -145,7 +140,7 @@ const sliceWord = (word: CommandArg, chars: number): CommandArg => ({
 const OPTION_ROLES: readonly Role[] = ['write', 'owner', 'folder', 'code', 'read', 'text'];
 
 /** The role of an option's value; undefined if the option is not known to take a value. */
-function roleOfOption(option: string, program: Program, syntax: Syntax): Role | undefined {
+function roleOfOption(option: string, program: PathRoles, syntax: Syntax): Role | undefined {
   const listed = OPTION_ROLES.find((role) => program[role]?.includes(option));
   if (listed !== undefined) return listed;
 
@@ -158,7 +153,7 @@ function roleOfOption(option: string, program: Program, syntax: Syntax): Role | 
 /** Null if the option has no value that could matter. */
 function valueOfOption(
   { name, value }: GivenOption,
-  program: Program,
+  program: PathRoles,
   syntax: Syntax,
 ): WordWithRole | null {
   if (value === undefined || PER_NODE_SETTING.test(name)) return null;
@@ -178,7 +173,11 @@ function valueOfOption(
 /** `CC=gcc`, and `-DCC=gcc` or `-DCC:PATH=gcc` of cmake. */
 const ASSIGNMENT = /^(?:-D)?([A-Za-z_][\w.]*)(?::[A-Z]+)?[+:?]?=/;
 /** Settings that say where tools and their caches are. Every node has its own. */
-const PER_NODE_SETTING = /^(?:PATH|GOPATH|CARGO_HOME|GRADLE_USER_HOME)$|cache/i;
+const PER_NODE_NAMES = [
+  ...variablesOfToolchains('perNode'),
+  ...wordsIn('PATH GOPATH CARGO_HOME GRADLE_USER_HOME'),
+];
+const PER_NODE_SETTING = new RegExp(`^(?:${anyOfNames(PER_NODE_NAMES)})$|cache`, 'i');
 
 /** The value in a word such as `DESTDIR=/x`, with the role that the variable's name suggests. */
 export function valueOfAssignment(assignment: CommandArg): WordWithRole {

@@ -1,55 +1,13 @@
 // Tables that say what each program does with the paths among its words.
-import { byNames, wordSet } from '../../../util/index.ts';
+import { byNames, wordsIn } from '../../../util/index.ts';
+import { type PathRoles, READS, type Role } from '../../../toolchains/forms/path-roles.ts';
+import {
+  anyOfNames,
+  fromPrograms,
+  programsThat,
+  variablesOfToolchains,
+} from '../../../toolchains/tables/collect.ts';
 
-/** What a program does with a path. */
-export type Access =
-  /** It reads the path. But the word may also be a pattern, so it counts only if the file exists. */
-  | 'search'
-  | 'read'
-  /** The path is only named: nobody knows whether the program reads or writes it. */
-  | 'name'
-  | 'write'
-  | 'remove'
-  /** It changes only the mode. */
-  | 'mode'
-  /** It changes only the owner, an ACL or other attributes. */
-  | 'owner';
-
-/** What an argument is to a program. */
-export type Role =
-  | Access
-  /** It names no file. */
-  | 'text'
-  /** It is a program's text, as after `python -c`, and may have paths in quotes. */
-  | 'code'
-  /** It becomes the working directory. */
-  | 'folder';
-
-/**
- * A role with `*` takes any number of operands. `writes here` takes none: the program also writes
- * into its working directory.
- */
-type OperandRole = Role | `${Role}*` | 'writes here';
-
-/**
- * How a program uses its arguments. A field that is named after a role lists the options whose
- * value has that role. An operand such as `of=x` counts as the option `of`.
- */
-export interface Program extends Partial<Readonly<Record<Role, readonly string[]>>> {
-  /** The roles of the operands in order, such as `read*` and `write` for `cp a b c`. */
-  readonly operands: readonly OperandRole[];
-  /** With one of these options, there is no operand for the first role. */
-  readonly insteadOfFirstOperand?: readonly string[];
-  /** Later variants win. */
-  readonly variants?: readonly Variant[];
-}
-
-/** What is different if one of some options is given, as with `-i` of sed. */
-interface Variant extends Partial<Program> {
-  readonly given: readonly string[];
-}
-
-const READS = { operands: ['read*'] } as const;
 const WRITES = { operands: ['write*'] } as const;
 const TARGET = ['-t', '--target', '--target-directory'];
 const SEARCH = {
@@ -61,7 +19,7 @@ const SEARCH = {
 /**
  * Programs that touch only what their words name. Their short options may be combined, as in `-rf`.
  */
-export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
+export const UTILITIES: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   [`echo printf expr tr basename dirname seq sleep true false : set shopt unset shift read exit return wait kill trap
     eval ulimit umask date uname hostname whoami id nproc pwd which type command hash alias printenv ps pgrep getconf
     popd export`]: {
@@ -297,10 +255,10 @@ export const UTILITIES: ReadonlyMap<string, Program> = byNames<Program>({
 });
 
 /** A program that is in neither table counts as a tool with this entry. */
-export const UNLISTED_TOOL: Program = { operands: ['name*'] };
+export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 
 /** Programs that also write into their working directory. */
-export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
+export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
     ...READS,
     write: ['-MF'],
@@ -348,6 +306,7 @@ export const TOOLS: ReadonlyMap<string, Program> = byNames<Program>({
     read: ['-r', '-c', '-f', '--requirement', '--find-links'],
   },
   'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
+  ...Object.fromEntries(fromPrograms(({ paths }) => paths)),
 });
 
 /**
@@ -371,11 +330,13 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 ];
 
 /** Variables that tell a tool where to put what it makes. */
-export const OUTPUT_VARIABLES: ReadonlySet<string> =
-  wordSet(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
+export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
+  ...variablesOfToolchains('outputs'),
+  ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
     BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT GOBIN CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR
     CARGO_BUILD_BUILD_DIR CARGO_INSTALL_ROOT CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
-    COVERAGE_FILE PLATFORMIO_BUILD_DIR`);
+    COVERAGE_FILE PLATFORMIO_BUILD_DIR`),
+]);
 
 /**
  * A variable that the line itself sets is meant for this very command, so names like these count as
@@ -397,6 +358,11 @@ export const LIKE_INPUT =
 export const OUTPUT_IN_VALUE =
   /(?:\b(?:target|build)-dir ?= ?["']|,-Map[=,]|,-o,|^(?:html|xml|json|lcov):(?=[./\0]))([^"',]+)/;
 
+const INSTALLERS = [
+  ...programsThat(({ installsOutside }) => installsOutside),
+  ...wordsIn('make ninja meson cargo go gem pipx'),
+];
 /** Commands that install into places which their words need not name. */
-export const INSTALLS =
-  /^(?:(?:make|ninja|meson|cargo|go|gem|pipx) (?:.* )?(?:un)?install\b|cmake .*(?:--|-t |--target )install\b|p?npm (?:.* )?(?:-g|--global)\b)/;
+export const INSTALLS = new RegExp(
+  String.raw`^(?:(?:${anyOfNames(INSTALLERS)}) (?:.* )?(?:un)?install\b|cmake .*(?:--|-t |--target )install\b|p?npm (?:.* )?(?:-g|--global)\b)`,
+);

@@ -1,5 +1,6 @@
 // Says for each word of a line what is done with it: whether it is read, written, removed or only
 // text, and at which folders it begins if it is a relative path.
+import type { PathRoles } from '../../../toolchains/forms/path-roles.ts';
 import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { itemsBefore, splitAtEquals } from '../../../util/index.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
@@ -14,13 +15,7 @@ import { startsOfFind, withPathsFromInput } from '../shell/printed-paths.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { literal, type Paths, pathsOf, PLACEHOLDER, resolvePaths } from '../shell/word-paths.ts';
 import { readArguments, valueOfAssignment, type WordWithRole } from './program-arguments.ts';
-import {
-  OUTPUT_VARIABLES,
-  type Program,
-  TOOLS,
-  UNLISTED_TOOL,
-  UTILITIES,
-} from './program-files.ts';
+import { OUTPUT_VARIABLES, TOOLS, UNLISTED_TOOL, UTILITIES } from './program-files.ts';
 
 export interface Use extends WordWithRole {
   /** The directories that the word may be relative to. */
@@ -162,7 +157,7 @@ function usesOfFind(args: Argv, folders: Paths): Use[] {
   ];
 }
 
-function usesOfUtility(name: string, entry: Program, args: Argv, invocation: Invocation): Use[] {
+function usesOfUtility(name: string, entry: PathRoles, args: Argv, invocation: Invocation): Use[] {
   const { folders } = invocation;
   const syntax = { isUtility: true, takesAssignments: name === 'export' };
   const { program, operands, values, moves } = readArguments(args, entry, syntax);
@@ -182,7 +177,7 @@ function usesOfUtility(name: string, entry: Program, args: Argv, invocation: Inv
   ];
 }
 
-function usesOfTool(entry: Program, args: Argv, invocation: Invocation): Use[] {
+function usesOfTool(entry: PathRoles, args: Argv, invocation: Invocation): Use[] {
   const { folders, onlyRunsOthers } = invocation;
   const syntax = { isUtility: false, takesAssignments: true };
   const { program, operands, values, moves } = readArguments(args, entry, syntax);
@@ -209,7 +204,7 @@ function directoryAfter(moves: Argv, folders: Paths): CommandArg {
 }
 
 /** An interpreter takes its here-document as code. */
-function usesOfHereDoc(program: Program, { hereDoc, folders }: Invocation): Use[] {
+function usesOfHereDoc(program: PathRoles, { hereDoc, folders }: Invocation): Use[] {
   if (hereDoc === null || program.code === undefined) return [];
   return [{ word: literal(hereDoc), role: 'code', folders }];
 }

@@ -1,52 +1,10 @@
 // Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
-// says for each where among its words that command stands.
+// says for each where among its words that command stands. Those of a toolchain stand in
+// `src/toolchains`.
 import { byNames, phrasesIn, wordsIn } from '../../../util/index.ts';
+import { TASKS, type Wrapper } from '../../../toolchains/forms/wrapper.ts';
+import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { taskCallsThat } from '../classes/task-tools.ts';
-
-export interface Wrapper {
-  /** Options whose value is the next word. */
-  readonly valueOptions?: readonly string[];
-  /** Options whose value is a shell line, such as `-c` of su. */
-  readonly lineOptions?: readonly string[];
-  /** Options that the inner command follows, such as `-m` of `uv run`. */
-  readonly commandOptions?: readonly string[];
-  /** Number of words before the inner command, such as the duration of timeout. */
-  readonly operands?: number;
-  /**
-   * A version may stand before the command, as in `nvm exec 22 npm test` and
-   * `hatch run +py=3.12 test`.
-   */
-  readonly mayNameVersion?: boolean;
-  /** Assignments may stand before the command, as in `env A=1 make`. */
-  readonly assignments?: boolean;
-  /** Absent if the inner command is always an argv. */
-  readonly lines?: WordsAsLines;
-  /**
-   * The inner command may come from node_modules, a virtualenv or the like, so PATH need not have
-   * it.
-   */
-  readonly hasOwnSearchPath?: boolean;
-  /** That environment also has its own compilers and other basic tools. */
-  readonly bringsTools?: boolean;
-  /** The inner word may name a task from the project's settings, as in `poetry run`. */
-  readonly runsTasks?: boolean;
-  /**
-   * The inner word may as well be a subcommand or any program of that name, so it counts only if it
-   * is a known check or a known tool's subcommand.
-   */
-  readonly needsKnownTool?: boolean;
-  /** Finds the tool's name in the inner word. Without it, that word is a tool or its package. */
-  readonly toolInWord?: RegExp;
-}
-
-/** Which of a wrapper's words a shell reads as lines. */
-type WordsAsLines =
-  /** All words together are one line. */
-  | 'joined'
-  /** Each word is a line. */
-  | 'each'
-  /** The first word is a line. */
-  | 'first';
 
 const SUDO_VALUE_OPTIONS = wordsIn(`-u --user -g --group -h --host -p --prompt -C -r -t -U -D
   --chdir -R --chroot -T`);
@@ -65,7 +23,6 @@ const UV_RUN = {
     --allow-insecure-host --from -c --constraints -b --overrides`),
   hasOwnSearchPath: true,
 } as const;
-const TASKS = { hasOwnSearchPath: true, runsTasks: true } as const;
 const OWN_TOOLS = { hasOwnSearchPath: true, bringsTools: true } as const;
 const CONDA_RUN = {
   ...OWN_TOOLS,
@@ -227,4 +184,10 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   },
   'cargo watch': { lineOptions: ['-s', '--shell'] },
 };
-export const WRAPPERS = byNames(BY_NAMES, phrasesIn);
+export const WRAPPERS = byNames<Wrapper>(
+  {
+    ...BY_NAMES,
+    ...Object.fromEntries(fromToolchains(({ wrappers = {} }) => Object.entries(wrappers))),
+  },
+  phrasesIn,
+);

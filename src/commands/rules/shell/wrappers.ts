@@ -1,8 +1,9 @@
 // Finds the command that a wrapper runs, by the entries of wrapper-table.ts.
+import type { Wrapper } from '../../../toolchains/forms/wrapper.ts';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { nextOperand } from '../operands.ts';
 import { splitAtEquals } from '../../../util/index.ts';
-import { type Wrapper, WRAPPERS } from './wrapper-table.ts';
+import { WRAPPERS } from './wrapper-table.ts';
 
 export const wrappersThat = (trait: keyof Wrapper): readonly string[] =>
   [...WRAPPERS].flatMap(([key, wrapper]) =>

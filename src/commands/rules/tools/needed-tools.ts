@@ -1,5 +1,6 @@
 // Lists the executables that a node must have on its PATH to run a command line.
-import { byNames, wordSet } from '../../../util/index.ts';
+import { byNames, wordSet, wordsIn } from '../../../util/index.ts';
+import { fromPrograms, programsThat } from '../../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 
@@ -22,15 +23,18 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'gradle mvn sbt ant lein': ['java'],
   bunx: ['bun'],
   uvx: ['uv'],
+  ...Object.fromEntries(fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs]))),
 });
 
 /**
  * Tools that never come from node_modules or a virtualenv, so PATH must have them for package
  * scripts, too.
  */
-const NEVER_PRIVATE =
-  wordSet(`make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
-  ffmpeg ruby php node npm npx yarn pnpm`);
+const NEVER_PRIVATE = new Set([
+  ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
+  ...wordsIn(`make cmake ninja cargo rustc go gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
+  ffmpeg ruby php node npm npx yarn pnpm`),
+]);
 
 /** The executables that PATH must have, in order. */
 export function toolsOf(invocations: readonly Invocation[]): string[] {

@@ -1,8 +1,26 @@
 // A table of the config files, output folders and compilers that each tool uses without its
-// arguments naming them.
+// arguments naming them. The entries of a toolchain stand in `src/toolchains`.
 import { append, wordsIn } from '../../../util/index.ts';
-import { plainValueOf, quotedValueOf, valuesIn } from './setting-values.ts';
-import type { Files, Manifest, Search, ToolChoice, ToolReads } from './tool-entry.ts';
+import { plainValueOf, quotedValueOf, valuesIn } from '../../../toolchains/forms/setting-values.ts';
+import {
+  ANY_TEXT,
+  eachVariable,
+  EDITORCONFIG,
+  endings,
+  type Files,
+  type Manifest,
+  named,
+  nearest,
+  SCRIPTS,
+  type Search,
+  sshAfter,
+  TOML_MEMBERS,
+  TOML_PATH,
+  TOML_SSH,
+  type ToolChoice,
+  type ToolReads,
+} from '../../../toolchains/forms/tool-reads.ts';
+import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import {
   CARGO_SETTINGS,
   GO_SETTINGS,
@@ -11,23 +29,6 @@ import {
   NPM_SETTINGS,
   OTHER_SETTINGS,
 } from './tool-settings.ts';
-
-const ANY_TEXT = /^/;
-const named = (names: string): Files =>
-  Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY_TEXT]));
-const nearest = (names: string, more: Files = {}): Search => ({
-  finds: { ...named(names), ...more },
-});
-/** Gives a stem each of these extensions: `a.js a.ts`. */
-const endings = (stem: string, all: string): string => all.replaceAll(/\S+/g, `${stem}.$&`);
-const SCRIPTS = 'js mjs cjs ts mts cts';
-
-const SSH = String.raw`(?:(?:git\+)?ssh:\/\/|[\w.-]+@[\w.-]+:[\w~/])`;
-export const SSH_ADDRESS = new RegExp(`^${SSH}`);
-const sshAfter = (before: RegExp): RegExp => new RegExp(`${before.source}${SSH}`, 'm');
-const TOML_PATH = /^[^#\n]*\bpath[ \t]*=[ \t]*["']([^"'\n]+)["']/gm;
-const TOML_MEMBERS = /^members[ \t]*=[ \t]*\[([^[\]]*)\]/gm;
-const TOML_SSH = sshAfter(/^[^#\n]*(?:\bgit[ \t]*=[ \t]*["']|@ *(?=git\+))/);
 
 const CARGO_CONFIG: Manifest = {
   paths: [
@@ -50,10 +51,6 @@ const TSCONFIG: Manifest = {
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
-const EDITORCONFIG: Search = {
-  finds: named('.editorconfig'),
-  until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im },
-};
 export const PYTEST_INI: Files = {
   ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
   'pyproject.toml': /^\[tool\.pytest\b/m,
@@ -70,8 +67,6 @@ const ofClang = (names: string): Search => ({
     names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
   ),
 });
-const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
-  names.split(' ').map((variables) => ({ ...more, variables }));
 
 /** The variables that name a program to makefiles, and to scripts that run `$CC`. */
 export const COMPILERS: readonly ToolChoice[] = eachVariable(
@@ -121,6 +116,7 @@ const GIT_FILTERS =
 
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
+  ...fromToolchains(({ reads }) => reads),
   {
     readBy: 'cargo',
     above: [

@@ -1,6 +1,7 @@
 // What a command's virtualenvs and conda environments outside of the project ask of its node.
 import { homedir } from 'node:os';
 import { join } from 'node:path';
+import { familyOf, MANAGED_TOOLS } from '../../../toolchains/tables/managed-tools.ts';
 import {
   type EnvironmentNeeds,
   findOutsideEnvironments,
@@ -8,7 +9,7 @@ import {
   NO_ENVIRONMENTS,
 } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { familyOf, MANAGED_TOOLS, namesOf } from '../../../util/index.ts';
+import { namesOf } from '../../../util/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
 import { needOf, newestNeed } from './release-needs.ts';

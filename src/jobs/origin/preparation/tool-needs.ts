@@ -1,9 +1,9 @@
 // Finds the tools that a job needs, with their versions here and those that its project pins.
+import { familyOf, MANAGED_TOOLS } from '../../../toolchains/tables/managed-tools.ts';
 import { type Caller, programsChosen, readPins, toolsAsCalled } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
 import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
-import { familyOf, MANAGED_TOOLS } from '../../../util/index.ts';
 import { requiredTools, toolsHere } from '../../executor/tools-here.ts';
 import {
   type ExaminedCommand,

@@ -1,11 +1,11 @@
-import type { Facts } from '../../../protocol/mesh/facts.ts';
 import {
   companionsOf,
   familyOf,
   installedName,
   MANAGED_TOOLS,
   managedVersions,
-} from '../../../util/index.ts';
+} from '../../../toolchains/tables/managed-tools.ts';
+import type { Facts } from '../../../protocol/mesh/facts.ts';
 import type { PlacementRequest, ToolRules } from '../../../commands/rules/placement-request.ts';
 import { versionHere, versionOf } from './requirements.ts';
 

@@ -1,4 +1,5 @@
 // Builds `job.reserve`, the message that asks a node for a slot.
+import { isProvidedBy } from '../../../toolchains/tables/managed-tools.ts';
 import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
 import {
@@ -6,7 +7,7 @@ import {
   TOOL_CHARS_MAX,
   TOOLS_WANTED_MAX,
 } from '../../../protocol/jobs/jobs.ts';
-import { isProvidedBy, type JobId } from '../../../util/index.ts';
+import type { JobId } from '../../../util/index.ts';
 import type { Submission } from './origin-job.ts';
 
 export const sendsProject = ({ placement }: Submission, isSelf: boolean): boolean =>

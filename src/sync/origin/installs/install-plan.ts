@@ -1,6 +1,7 @@
 // Plans and announces the commands, such as `npm ci`, by which a node installs the dependencies
 // that are not sent.
 import { bytesOfText, MIB, namesOf, type NodeId, ok, type Result } from '../../../util/index.ts';
+import type { DependencyRecipe } from '../../../toolchains/forms/dependency-recipe.ts';
 import type { Classification } from '../../../commands/rules/classify.ts';
 import type { TypedCommands } from '../../../commands/rules/shell/command-walk.ts';
 import { UNREADABLE, whenThere } from '../../../platform/files/if-there.ts';
@@ -10,7 +11,7 @@ import { childPath, folderOf, nameOf, shownPath } from '../../../protocol/sync/t
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { labelOf } from '../../executor/prepare-texts.ts';
 import { hashOf } from '../../files/file-content.ts';
-import { type DependencyRecipe, RECIPES, recipesFor } from '../../rules/dependency-recipes.ts';
+import { RECIPES, recipesFor } from '../../rules/dependency-recipes.ts';
 import {
   type PrepareRefusal,
   prepareSteps,

@@ -1,5 +1,6 @@
 // An install on another node often fails for want of a password. This finds out which it lacked.
-import { bytesOfText, MIB, namesOf, type Variables } from '../../../util/index.ts';
+import { bytesOfText, MIB, namesOf, type Variables, wordsIn } from '../../../util/index.ts';
+import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
 import {
   isAgentCredential,
   looksSecret,
@@ -15,15 +16,26 @@ import { secretsCommand } from '../secret-decisions.ts';
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
 
+const MANAGER_PREFIXES = [
+  ...namesFromToolchains(({ logins }) => logins?.variablePrefixes),
+  ...wordsIn('npm pnpm yarn bun deno node_auth uv pip pipenv poetry composer bundle hex cocoapods'),
+];
 /**
  * Variables from which package managers take passwords and private registries, although no file
  * names them.
  */
-const MANAGER_VARIABLE =
-  /^(?:npm|pnpm|yarn|bun|deno|node_auth|uv|pip|pipenv|poetry|composer|bundle|hex|cocoapods)_/i;
+const MANAGER_VARIABLE = new RegExp(`^(?:${anyOfNames(MANAGER_PREFIXES)})_`, 'i');
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
-const AUTH_FILES = ['.npmrc', '.yarnrc', '.yarnrc.yml', 'bunfig.toml', 'auth.json', '.netrc'];
+const AUTH_FILES = [
+  ...namesFromToolchains(({ logins }) => logins?.files),
+  '.npmrc',
+  '.yarnrc',
+  '.yarnrc.yml',
+  'bunfig.toml',
+  'auth.json',
+  '.netrc',
+];
 const NAME_AFTER_DOLLAR = /(?<=\$\{?)\w+/g;
 const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 

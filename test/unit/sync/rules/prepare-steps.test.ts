@@ -1,18 +1,18 @@
 import { describe, expect, it } from 'vitest';
+import type { DependencyRecipe } from '../../../../src/toolchains/forms/dependency-recipe.ts';
 import {
-  type DependencyRecipe,
   excludesBeside,
+  identifyingLockfiles,
   isDependencyFile,
   isDependencyFolder,
   PLAIN_EXCLUDES,
   PLAIN_IGNORED,
-  RECIPES,
   recipeOf,
-  identifyingLockfiles,
+  RECIPES,
 } from '../../../../src/sync/rules/dependency-recipes.ts';
 import {
-  prepareSteps,
   type PrepareSettings,
+  prepareSteps,
   withoutTypedInstall,
 } from '../../../../src/sync/rules/prepare-steps.ts';
 import {

@@ -1,6 +1,11 @@
 // How version managers, such as asdf and mise, group programs into "families" that are installed
 // together. A node reports each version that these managers have installed as one of its tools,
 // with a name such as `node@22.1.0`.
+import { wordsIn } from '../../util/index.ts';
+import { fromToolchains } from './collect.ts';
+
+const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [family]));
+
 /**
  * The programs that share a version number, by the name of their family. Any other program is a
  * family by itself.
@@ -12,6 +17,7 @@ export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['go', ['go']],
   ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
+  ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
 ]);
 
 /** Programs that come with a family, and have versions of their own or none. */
@@ -21,6 +27,7 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ['go', ['gofmt']],
   ['java', ['jar']],
   ['ruby', ['gem', 'bundle']],
+  ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),
 ]);
 
 const PLUGINS: ReadonlyMap<string, string> = new Map([
@@ -28,6 +35,9 @@ const PLUGINS: ReadonlyMap<string, string> = new Map([
   ['golang', 'go'],
   ['rust', 'rustc'],
   ['openjdk', 'java'],
+  ...DESCRIBED.flatMap(({ name, plugin }) =>
+    plugin === undefined ? [] : [[plugin, name] as const],
+  ),
 ]);
 
 const FAMILIES = new Map(

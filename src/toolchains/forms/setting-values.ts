@@ -1,5 +1,5 @@
 // Finds values and paths in the text of a tool's settings file or manifest.
-import type { Manifest } from './tool-entry.ts';
+import type { Manifest } from './tool-reads.ts';
 
 /**
  * Finds `key = "value"` and `"key": "value"`, as TOML, JSON and scripts have it, also after

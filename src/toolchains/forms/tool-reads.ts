@@ -1,5 +1,6 @@
-// The form of an entry in the table of tool-reads.ts.
-import type { UserSettings } from './tool-settings.ts';
+// The form in which a toolchain says which config files, output folders and compilers a tool uses
+// without its arguments naming them.
+import type { UserSettings } from './user-settings.ts';
 
 /**
  * What a tool reads, writes and runs beyond its arguments (docs/reference/placement.md, "What tools
@@ -87,3 +88,27 @@ export interface Manifest {
   /** Finds a dependency that git fetches by ssh. */
   readonly ssh?: RegExp;
 }
+
+export const ANY_TEXT = /^/;
+export const named = (names: string): Files =>
+  Object.fromEntries(names.split(/\s+/).map((name) => [name, ANY_TEXT]));
+export const nearest = (names: string, more: Files = {}): Search => ({
+  finds: { ...named(names), ...more },
+});
+/** Gives a stem each of these extensions: `a.js a.ts`. */
+export const endings = (stem: string, all: string): string => all.replaceAll(/\S+/g, `${stem}.$&`);
+export const eachVariable = (names: string, more: ToolChoice = {}): ToolChoice[] =>
+  names.split(' ').map((variables) => ({ ...more, variables }));
+export const SCRIPTS = 'js mjs cjs ts mts cts';
+
+const SSH = String.raw`(?:(?:git\+)?ssh:\/\/|[\w.-]+@[\w.-]+:[\w~/])`;
+export const SSH_ADDRESS = new RegExp(`^${SSH}`);
+export const sshAfter = (before: RegExp): RegExp => new RegExp(`${before.source}${SSH}`, 'm');
+export const TOML_PATH = /^[^#\n]*\bpath[ \t]*=[ \t]*["']([^"'\n]+)["']/gm;
+export const TOML_MEMBERS = /^members[ \t]*=[ \t]*\[([^[\]]*)\]/gm;
+export const TOML_SSH = sshAfter(/^[^#\n]*(?:\bgit[ \t]*=[ \t]*["']|@ *(?=git\+))/);
+
+export const EDITORCONFIG: Search = {
+  finds: named('.editorconfig'),
+  until: { '.editorconfig': /^[ \t]*root\s*=\s*true/im },
+};

@@ -1,0 +1,76 @@
+// The form in which a toolchain says what its commands are for.
+import { phrasesIn } from '../../util/index.ts';
+
+/**
+ * Patterns by class. A pattern is a program's name and the first operands, such as `go mod vendor`.
+ * A word with `-` is an option that must be there, `*` stands for any text, and a last `$` means that
+ * no operand follows. The longest pattern that fits wins. A command that none fits stays here until
+ * it has passed and computed for long. See CommandPattern.
+ */
+export interface Commands {
+  /**
+   * Heavy work that is worth sending. One whose subcommand is named like a check, as `test`, `lint`
+   * and `analyze` are, counts as a check.
+   */
+  readonly builds: readonly string[];
+  /** Heavy commands that are run to pass or fail, and not for the files that they make. */
+  readonly checks: readonly string[];
+  /** Checks that only read sources, and start no program of the project. */
+  readonly linters?: readonly string[];
+  /** Compilers that a script such as `./configure` calls hundreds of times. They get no shim. */
+  readonly compileSteps?: readonly string[];
+  /** Heavy commands that neither build nor check. */
+  readonly benchmarks?: readonly string[];
+  /** Too quick to be worth sending. */
+  readonly light: readonly string[];
+  /**
+   * They stay here: installs and downloads, whose result would stay on the other node, and all that
+   * publishes, or uses a device or a login.
+   */
+  readonly bound: readonly string[];
+  /** Servers and watchers. They stay here, too, and run until somebody ends them. */
+  readonly live: readonly string[];
+  /** Exceptions from shorter patterns above. What they will run is unknown. */
+  readonly other?: readonly string[];
+}
+
+/** The patterns for some subcommands of one program, which commas or line breaks separate. */
+export const of = (program: string, subcommands: string): string[] =>
+  phrasesIn(subcommands).map((words) => `${program} ${words}`);
+
+/** How a program such as make or Gradle runs tasks. */
+export interface Tasks {
+  /**
+   * Which of its words are tasks. A name of a tool stands for that tool's own reader in
+   * `src/commands/rules/classes/task-tools.ts`.
+   */
+  readonly are: 'all operands' | 'first operand' | 'make' | 'cmake' | 'composer';
+  /** If given, it runs tasks only after one of these, and `are` is about its other words. */
+  readonly subcommands?: readonly string[];
+  /** The list of `Commands` to which its calls with tasks are added. */
+  readonly listedAmong?: 'builds' | 'checks' | 'other';
+  /** It knows goals such as `test` and `install`. Otherwise, only a task's name tells its class. */
+  readonly isBuildTool?: boolean;
+  /** It counts as a build of machine code, unless all its tasks are checks. */
+  readonly makesMachineCode?: boolean;
+  /** A task's name without its project or plugin. */
+  readonly plainName?: (task: string) => string;
+  /** Tasks of usual plugins that only check, although their names don't say so. */
+  readonly checksOfPlugins?: RegExp;
+}
+
+/**
+ * How the words of a test runner choose among its tests. The patterns for options match a single
+ * word, or else two words with a blank between them.
+ */
+export interface TestSyntax {
+  readonly subcommand?: string;
+  /** These options only change what is printed, or when the run stops. */
+  readonly prints: RegExp;
+  readonly namesTests: RegExp;
+  readonly operands: 'paths' | 'names';
+  /** The paths that stand for the whole suite. */
+  readonly allPaths?: readonly string[];
+  /** An option such as `--selectProjects` takes all the operands that follow it. */
+  readonly hasListOptions?: true;
+}

@@ -1,0 +1,162 @@
+// What meshwork can know of a toolchain. A list of names is one text, with blanks between the names.
+import type { Commands, Tasks, TestSyntax } from './commands.ts';
+import type { DependencyRecipe } from './dependency-recipe.ts';
+import type { PathRoles } from './path-roles.ts';
+import type { ToolReads } from './tool-reads.ts';
+import type { VersionProbe } from './version-probe.ts';
+import type { Wrapper } from './wrapper.ts';
+
+/** A field is required if a command would get a wrong route without it. */
+export interface Toolchain {
+  /** Its programs. A key may have several names, and no name stands in two keys. */
+  readonly programs: Readonly<Record<string, Program>>;
+  readonly commands: Commands;
+  /** Its commands that run another command, as `go run` does. Commas separate those of one key. */
+  readonly wrappers?: Readonly<Record<string, Wrapper>>;
+  /** Null if its products run on every platform, as bundles and Java's classes do. */
+  readonly machineCode: MachineCode | null;
+  /**
+   * The folders in a project that it fills with packages, and its lockfiles. Empty if it keeps all
+   * packages in the user's home, and fetches them when it needs them.
+   */
+  readonly dependencies: readonly DependencyRecipe[];
+  /**
+   * Its manifests and settings. A command stays here if one of them lies above the project or names a
+   * path outside of it, and avoids a node whose settings in the home differ.
+   */
+  readonly reads: readonly ToolReads[];
+  readonly caches?: Caches;
+  readonly variables?: VariableNames;
+  readonly logins?: Logins;
+  readonly family?: Family;
+}
+
+export interface Program {
+  /**
+   * Other names of it. Short commands need these, so they also stand in `ALIASES` of
+   * `src/settings/rules/command-pattern.ts`. A test compares the two.
+   */
+  readonly aliases?: string;
+  /**
+   * How a node asks for its version, so that a command avoids nodes with another one. Without this, any
+   * version will do. Leave it out if the question may download something, as it may with yarn.
+   */
+  readonly version?: VersionProbe;
+  /** Its minor releases promise to be compatible, so only major versions are compared. */
+  readonly comparesMajorOnly?: true;
+  /** Words with which it prints its version and does nothing else, so that it needs no project. */
+  readonly printsVersionFor?: string;
+  /** Nodes don't list it among their tools. A node is asked for it when a job needs it. */
+  readonly isUnlisted?: true;
+  /** The program that it runs on, which a node must have, too. */
+  readonly needs?: string;
+  /** It never comes from `node_modules` or a virtualenv, so a script needs it in the PATH. */
+  readonly isAlwaysInPath?: true;
+  /** The options that take the next word, so that `go -C web test` is seen as `go test`. */
+  readonly valuedOptions?: string;
+  /**
+   * How its words can move it to another folder: by an option such as `-C` or `--directory`, or also
+   * by `-f`, `--file` or `--manifest-path`.
+   */
+  readonly changesFolderBy?: 'option' | 'option or manifest';
+  /** Without this, it may read or write each path among its words. */
+  readonly paths?: PathRoles;
+  /** Its `install` writes to places that its words need not name. */
+  readonly installsOutside?: true;
+  readonly tasks?: Tasks;
+  /** With this, a run of some tests is trusted on a node that has passed all of them. */
+  readonly tests?: TestSyntax;
+  /** With `--browser`, it needs a browser, and stays here. */
+  readonly hasBrowserOption?: true;
+  /**
+   * It leaves a server running. The runner needs to know that, so it also has a row in
+   * `src/commands/rules/environment/server-tools.ts`. A test compares the two.
+   */
+  readonly leavesServer?: true;
+}
+
+/** A build of machine code goes only to a node of the same platform. */
+interface MachineCode {
+  /**
+   * The extensions of the sources, without their dots. In a project that has such a file, a build
+   * script is taken to make machine code.
+   */
+  readonly sources: string;
+  /** The programs that make it. */
+  readonly madeBy: Readonly<Record<string, Maker>>;
+  /** The last names of the files in which a build notes its platform, or absolute paths. */
+  readonly buildState?: string;
+}
+
+/**
+ * Each call of a `compiler` or a `build system` counts as a build. Only the latter may run scripts of
+ * the project.
+ */
+export type Maker = 'compiler' | 'build system' | Subcommands;
+
+/** The subcommands of a program that compiles what it needs before it does anything else. */
+export interface Subcommands {
+  /** They are run for their machine code. */
+  readonly build: string;
+  /** They link programs on their way, as `test` and `run` do. Any other check only reads sources. */
+  readonly link: string;
+  /** They are checks, although their names don't say so. */
+  readonly check?: string;
+  /** They make no bundle for a browser, so the variables of a front end don't matter to them. */
+  readonly onlyCompile?: string;
+}
+
+/** The words that such programs mostly use. */
+export const USUAL_SUBCOMMANDS: Subcommands = {
+  build: 'build b rustc zigbuild clean build-exe build-lib cc c++ v2-build publish',
+  link: 'build b rustc test t nextest llvm-cov runtest bench run r',
+};
+
+/** The names of files and folders that it keeps in a project. */
+interface Caches {
+  /** They validate each entry against its inputs, and record nothing else. They are not sent. */
+  readonly selfChecking?: string;
+  /** They may hold a record of what was built or tested, or the only copy of a download. They travel. */
+  readonly others?: string;
+}
+
+/** Its environment variables. In the first four lists, `*` stands for any text. */
+export interface VariableNames {
+  /** Its own folders. Another node has its own, so they are not sent, and no notice mentions them. */
+  readonly ownFolders?: string;
+  /** If a login sets these, they say what its machine has, and are not sent. */
+  readonly ofMachine?: string;
+  /** They choose compilers, flags, targets or libraries, and are not sent to another platform. */
+  readonly ofPlatform?: string;
+  /** They name a stand-in for a compiler. If a login sets them, they count like `ofPlatform`. */
+  readonly buildHelpers?: string;
+  /** They say where products go, so a path in them counts as written. */
+  readonly outputs?: string;
+  /** If a line sets them, their path is not the project's concern: each node fills its own. */
+  readonly perNode?: string;
+  /** Values that keep it from downloading anything when it is asked for its version. */
+  readonly whileAsked?: Readonly<Record<string, string>>;
+}
+
+/** Where it finds the passwords of registries. */
+interface Logins {
+  /** The starts of variables, up to a `_`. A failed install names those that were not sent. */
+  readonly variablePrefixes?: string;
+  /** Settings files that may hold a password. A failed install names those that were not sent. */
+  readonly files?: string;
+  /** The ends of paths of files that hold nothing else. They count as secrets. */
+  readonly secretFiles?: string;
+}
+
+/** The programs that a version manager, such as mise, installs together. */
+interface Family {
+  readonly name: string;
+  /** They share the version number. */
+  readonly programs: string;
+  /** They come along, and have versions of their own or none. */
+  readonly companions?: string;
+  /** The name of its plugin in asdf and mise, if that is another. */
+  readonly plugin?: string;
+  /** A pin of the family, as in `.tool-versions`, also holds for this program. */
+  readonly alsoPins?: string;
+}

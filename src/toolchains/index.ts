@@ -1,0 +1,6 @@
+// What meshwork knows of each toolchain, as pure data: one file, and one line here.
+//
+// `forms/toolchain.ts` explains what such a file can say. Other subjects derive their tables from
+// these files, through `tables/`. Short commands and the runner load none of this.
+
+export {};

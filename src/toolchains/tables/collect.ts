@@ -1,0 +1,35 @@
+// Collects one fact from all toolchains, for the table that needs it.
+import { byNames } from '../../util/index.ts';
+import type { Program, Toolchain, VariableNames } from '../forms/toolchain.ts';
+
+import * as byName from '../index.ts';
+
+/** In the order of their names, since the order of a module's exports differs between bundlers. */
+export const TOOLCHAINS: readonly Toolchain[] = Object.entries<Toolchain>(byName)
+  .toSorted(([one], [other]) => (one < other ? -1 : 1))
+  .map(([, toolchain]) => toolchain);
+
+export const fromToolchains = <T>(pick: (toolchain: Toolchain) => readonly T[] | undefined): T[] =>
+  TOOLCHAINS.flatMap((toolchain) => pick(toolchain) ?? []);
+
+export const namesFromToolchains = (pick: (toolchain: Toolchain) => string | undefined): string[] =>
+  fromToolchains((toolchain) => pick(toolchain)?.match(/\S+/g) ?? []);
+
+export const variablesOfToolchains = (kind: Exclude<keyof VariableNames, 'whileAsked'>): string[] =>
+  namesFromToolchains(({ variables }) => variables?.[kind]);
+
+const PROGRAMS = fromToolchains(({ programs }) => [...byNames(programs)]);
+
+/** The entries of a table by program, for those programs of which `pick` gives a value. */
+export const fromPrograms = <T>(pick: (program: Program) => T | undefined): [string, T][] =>
+  PROGRAMS.flatMap(([name, program]): [string, T][] => {
+    const value = pick(program);
+    return value === undefined ? [] : [[name, value]];
+  });
+
+export const programsThat = (fits: (program: Program) => boolean | undefined): string[] =>
+  PROGRAMS.flatMap(([name, program]) => (fits(program) === true ? name : []));
+
+/** The source of a regular expression for any of these names. */
+export const anyOfNames = (names: readonly string[]): string =>
+  names.map((name) => name.replaceAll(/[^\w-]/g, String.raw`\$&`)).join('|');
