@@ -3,4 +3,4 @@
 // `forms/toolchain.ts` explains what such a file can say. Other subjects derive their tables from
 // these files, through `tables/`. Short commands and the runner load none of this.
 
-export {};
+export { cargo } from './cargo.ts';

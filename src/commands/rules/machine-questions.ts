@@ -72,7 +72,7 @@ const QUESTIONS = byNames<Form>({
     rest: ' (ps|images|info|version|--version)',
   },
   'node npm bun ruby': { rest: ' (--version|-v)' },
-  'python python3 cargo rustc uv': { rest: ' (--version|-V)' },
+  'python python3 uv': { rest: ' (--version|-V)' },
   'bash cc clang cmake g++ gcc git make nvcc pip pip3 swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },

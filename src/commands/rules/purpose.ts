@@ -32,12 +32,11 @@ export type ProgramUse = 'compiles' | 'tests';
 
 /** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
-  [`gcc g++ cc c++ clang clang++ ld lld gold mold as rustc swiftc nasm yasm ar icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
+  [`gcc g++ cc c++ clang clang++ ld lld gold mold as swiftc nasm yasm ar icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
     'compiler',
   'cmake cpack configure cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
-  'cross swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
-  cargo: { ...USUAL_SUBCOMMANDS, check: 't c', onlyCompile: 'build b' },
+  'swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
   go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' },
   ...Object.fromEntries(
     fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),

@@ -17,9 +17,7 @@ const SECRET_NAMES =
   .terraformrc terraform.tfvars terraform.tfstate kubeconfig master.key`);
 const SECRETS_OF_TOOLS = [
   ...namesFromToolchains(({ logins }) => logins?.secretFiles),
-  ...wordsIn(
-    '.docker/config.json .aws/credentials .kube/config .cargo/credentials .cargo/credentials.toml',
-  ),
+  ...wordsIn('.docker/config.json .aws/credentials .kube/config'),
 ];
 const SECRET_IN_TOOL_FOLDER = new RegExp(`(?:^|/)(?:${anyOfNames(SECRETS_OF_TOOLS)})$`, 'i');
 /** Keys and certificates share this ending, so the content decides. */

@@ -50,12 +50,6 @@ const SYNTAXES = byNames<TestSyntax>({
     operands: 'paths',
     allPaths: ['./...'],
   },
-  cargo: {
-    subcommand: 'test',
-    prints: /^(?:--|-q|-v+|--(?:quiet|verbose|no-?capture|show-output|no-fail-fast|color[= ]\w+))$/,
-    namesTests: /^--exact$/,
-    operands: 'names',
-  },
   ...Object.fromEntries(fromPrograms(({ tests }) => tests)),
 });
 

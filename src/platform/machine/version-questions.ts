@@ -5,11 +5,11 @@ import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/v
 import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
-const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran rustc swiftc swift javac kotlinc
+const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc tsc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `node deno bun java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono go
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `npm npx pnpm yarn corepack pip pip3 pipx uv poetry pdm conda mamba gem bundle composer cargo rustup nvm pyenv
+const PACKAGES = `npm npx pnpm yarn corepack pip pip3 pipx uv poetry pdm conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
 const BUILDERS = `make gmake cmake ctest ninja meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
@@ -42,8 +42,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['cc', GNU],
   ['c++', GNU],
   ['make', DASHED],
-  ['cargo', DASHED],
-  ['rustc', DASHED],
   ['go', { args: ['version'], pattern: /go(\d+(?:\.\d+)+)/ }],
   ['clang', { args: ['--version'], pattern: /version (\d+(?:\.\d+)+)/ }],
   ['clang++', { args: ['--version'], pattern: /version (\d+(?:\.\d+)+)/ }],
@@ -79,7 +77,6 @@ export const QUIET_ENVIRONMENT: Readonly<Record<string, string>> = {
   NO_COLOR: '1',
   NO_UPDATE_NOTIFIER: '1',
   npm_config_update_notifier: 'false',
-  RUSTUP_AUTO_INSTALL: '0',
   GOTOOLCHAIN: 'local',
   DOCKER_CLI_HINTS: 'false',
   ...Object.fromEntries(

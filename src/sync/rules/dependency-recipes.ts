@@ -275,18 +275,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     installs: ['install'],
     isProduct: true,
   },
-  {
-    tool: 'cargo',
-    runtime: null,
-    makes: ['target'],
-    hasEverydayName: true,
-    locks: ['Cargo.toml'],
-    inputs: ['Cargo.toml', 'Cargo.lock'],
-    run: null,
-    copy: 'is made again',
-    isProduct: true,
-    leftOut: '/target/',
-  },
 ];
 
 /** Where several recipes fit a folder, their order matters: see `recipeAmong` and `recipeOf`. */

@@ -49,3 +49,22 @@ interface Variant extends Partial<PathRoles> {
 }
 
 export const READS = { operands: ['read*'] } as const;
+/** For a compiler with the options of gcc. */
+export const LIKE_GCC: PathRoles = {
+  ...READS,
+  write: ['-MF'],
+  read: ['-B', '-T', '-include', '-iquote', '-idirafter', '-isysroot'],
+};
+/** For a tool with subcommands, which `-C` moves to another folder. */
+export const LIKE_GO: PathRoles = {
+  operands: ['name*'],
+  folder: ['-C'],
+  text: ['-run', '-bench', '-skip', '-ldflags'],
+};
+/** For an interpreter, which runs a file, or the code after `-c` or `-e`. */
+export const LIKE_PYTHON: PathRoles = {
+  operands: ['read', 'name*'],
+  insteadOfFirstOperand: ['-c', '-e', '-p', '-r', '-m', '--eval'],
+  code: ['-c', '-e', '-p', '-r', '--eval'],
+  text: ['-m', '-W', '-X'],
+};

@@ -13,7 +13,6 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['node']],
   ['python', ['python3', 'python']],
-  ['rustc', ['rustc', 'cargo']],
   ['go', ['go']],
   ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
@@ -33,7 +32,6 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
 const PLUGINS: ReadonlyMap<string, string> = new Map([
   ['nodejs', 'node'],
   ['golang', 'go'],
-  ['rust', 'rustc'],
   ['openjdk', 'java'],
   ...DESCRIBED.flatMap(({ name, plugin }) =>
     plugin === undefined ? [] : [[plugin, name] as const],

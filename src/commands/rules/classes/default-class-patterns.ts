@@ -52,7 +52,7 @@ const live = [
     nginx, httpd, apache2, haproxy, traefik, redis-server, postgres
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
-    task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, cargo watch, dotnet watch
+    task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
     deno serve, deno task dev, mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
   ...of('make', 'dev, serve, server, start, watch'),
   ...of('mvn', 'spring-boot:run, quarkus:dev'),
@@ -112,12 +112,11 @@ const bound = [
   ),
   ...of('west', 'debug, debugserver, attach, rtt, espressif, twister --device-testing'),
   ...of('idf.py', 'erase*, gdb*, dfu-list, efuse*, read*, coredump*'),
-  ...of('cargo', 'flash, embed, espflash, espmonitor, dfu'),
   ...of('esphome', 'run, upload, logs'),
   // packages into the system, tool chains, a project's dependencies
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
-    installer, pkg, pipx, conda, mamba, micromamba, rustup, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
+    installer, pkg, pipx, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
     nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, corepack, virtualenv
     pip, pip install, pip uninstall, pip-sync, ensurepip, venv, python -m venv, pod, carthage, bower`),
   ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
@@ -189,10 +188,6 @@ const bound = [
     'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
   ),
   ...of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
-  ...of(
-    'cargo',
-    'install, fetch, uninstall, binstall, publish, yank, owner, login, logout, release, install-update',
-  ),
   ...list('go install, go mod download, go mod vendor, go work vendor, go env -w, go telemetry'),
   ...list(
     'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
@@ -264,7 +259,7 @@ const linters = [
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
     yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
-    gofumpt, revive, gosec, govulncheck, errcheck, rustfmt, clippy-driver, clang-tidy, clang-format, cppcheck, cpplint, iwyu
+    gofumpt, revive, gosec, govulncheck, errcheck, clang-tidy, clang-format, cppcheck, cpplint, iwyu
     scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
     swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
@@ -293,7 +288,7 @@ const checks = [
 const compileSteps = [
   ...ofToolchains('compileSteps'),
   ...list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
-  yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, rustc, rustdoc, gfortran`),
+    yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, gfortran`),
 ];
 const fileSteps = list(`tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
   bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
@@ -313,14 +308,6 @@ const builds = [
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, please build, redo`),
-  ...of('cargo', 'build, b, test, t, check, c, clippy, bench'),
-  ...of('cargo', 'doc, d, rustc, rustdoc, fix, fmt, nextest, miri, package'),
-  ...of('cargo', 'llvm-cov, tarpaulin, audit, deny, udeps, hack'),
-  ...of('cargo', 'machete, mutants, expand, bloat, cross, zigbuild, insta'),
-  ...of(
-    'cargo',
-    'flamegraph, criterion, fuzz, semver-checks, lipo, ndk, component, geiger, outdated',
-  ),
   ...of('go', 'build, test, vet, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
@@ -394,7 +381,7 @@ const heavy = [
 
 const light = [
   ...ofToolchains('light'),
-  ...list(`ls, ll, la, dir, cat, bat, tac, head, tail, less, more, nl, wc, echo, printf, pwd, true, false, :, test, [, [[, (( 
+  ...list(`ls, ll, la, dir, cat, bat, tac, head, tail, less, more, nl, wc, echo, printf, pwd, true, false, :, test, [, [[, ((
     cd, pushd, popd, dirs, export, unset, set, shift, read, readarray, mapfile, exit, return, local, declare, typeset
     readonly, let, alias, unalias, hash, type, ulimit, umask, wait, jobs, fg, bg, disown, trap, getopts, shopt, break
     continue, times, enable, compgen, complete, compopt, bind, logout, suspend, history, caller, fc, getconf, help, builtin
@@ -411,7 +398,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    node -v, node --version, npm -v, java -version, go version, rustc -V, cargo -V, python -V, ruby -v, perl -v, php -v`),
+    node -v, node --version, npm -v, java -version, go version, python -V, ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -463,12 +450,7 @@ const light = [
   ...list(
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),
-  ...of(
-    'cargo',
-    'metadata, tree, search, version, locate-project, pkgid, help, info, read-manifest, --list',
-  ),
   ...of('go', 'version, env, list, doc, help'),
-  ...of('rustup', 'show, which, doc'),
   ...list(
     'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n',
   ),
@@ -485,10 +467,10 @@ const other = [
   ...taskCallsAmong('other'),
   ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
-  asdf exec, pyenv exec, rbenv exec, nodenv exec, rustup run, nvm exec, fnm exec, volta run, op run, pipx run
-  uv tool run, hatch env run, corepack pnpm, corepack yarn, corepack npm
-  cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
-  pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
+    asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run, pipx run
+    uv tool run, hatch env run, corepack pnpm, corepack yarn, corepack npm
+    cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
+    pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
 ];
 
 export const defaultClassPatterns = { bound, heavy, other, light } as const;

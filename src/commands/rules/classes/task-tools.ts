@@ -267,12 +267,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     format: 'composer',
   },
   deno: { tasksIn: firstOperand, subcommands: ['task'] },
-  cargo: {
-    ...RUNNER,
-    tasksIn: firstOperand,
-    subcommands: ['make', 'xtask'],
-    valuedOptions: '--manifest-path --target-dir --config -Z --color -C',
-  },
   ...Object.fromEntries(fromPrograms(rowOf)),
 });
 

@@ -175,7 +175,7 @@ const ASSIGNMENT = /^(?:-D)?([A-Za-z_][\w.]*)(?::[A-Z]+)?[+:?]?=/;
 /** Settings that say where tools and their caches are. Every node has its own. */
 const PER_NODE_NAMES = [
   ...variablesOfToolchains('perNode'),
-  ...wordsIn('PATH GOPATH CARGO_HOME GRADLE_USER_HOME'),
+  ...wordsIn('PATH GOPATH GRADLE_USER_HOME'),
 ];
 const PER_NODE_SETTING = new RegExp(`^(?:${anyOfNames(PER_NODE_NAMES)})$|cache`, 'i');
 

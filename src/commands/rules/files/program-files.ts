@@ -1,6 +1,13 @@
 // Tables that say what each program does with the paths among its words.
 import { byNames, wordsIn } from '../../../util/index.ts';
-import { type PathRoles, READS, type Role } from '../../../toolchains/forms/path-roles.ts';
+import {
+  LIKE_GCC,
+  LIKE_GO,
+  LIKE_PYTHON,
+  type PathRoles,
+  READS,
+  type Role,
+} from '../../../toolchains/forms/path-roles.ts';
 import {
   anyOfNames,
   fromPrograms,
@@ -259,11 +266,7 @@ export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 
 /** Programs that also write into their working directory. */
 export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
-  'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm rustc': {
-    ...READS,
-    write: ['-MF'],
-    read: ['-B', '-T', '-include', '-iquote', '-idirafter', '-isysroot'],
-  },
+  'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm': LIKE_GCC,
   'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
   'make ninja': {
     operands: ['name*'],
@@ -271,11 +274,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     read: ['-f', '--file', '--makefile'],
     text: ['-o'],
   },
-  'go pnpm cargo': {
-    operands: ['name*'],
-    folder: ['-C'],
-    text: ['-run', '-bench', '-skip', '-ldflags'],
-  },
+  'go pnpm': LIKE_GO,
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'cmake idf.py': {
     operands: ['name*'],
@@ -294,12 +293,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     write: ['--basetemp', '--html'],
   },
   'jest vitest mocha': { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
-  'python node ruby php': {
-    operands: ['read', 'name*'],
-    insteadOfFirstOperand: ['-c', '-e', '-p', '-r', '-m', '--eval'],
-    code: ['-c', '-e', '-p', '-r', '--eval'],
-    text: ['-m', '-W', '-X'],
-  },
+  'python node ruby php': LIKE_PYTHON,
   pip: {
     operands: ['name*'],
     write: ['-t', '--target', '--root', '-d', '-w', '--wheel-dir'],
@@ -333,8 +327,8 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
-    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT GOBIN CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR
-    CARGO_BUILD_BUILD_DIR CARGO_INSTALL_ROOT CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
+    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT GOBIN
+    CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
     COVERAGE_FILE PLATFORMIO_BUILD_DIR`),
 ]);
 
@@ -360,7 +354,7 @@ export const OUTPUT_IN_VALUE =
 
 const INSTALLERS = [
   ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('make ninja meson cargo go gem pipx'),
+  ...wordsIn('make ninja meson go gem pipx'),
 ];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(

@@ -130,7 +130,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'doppler run': { valueOptions: ['-p', '-c', '--project', '--config'] },
   'op run': { valueOptions: ['--env-file'] },
   'infisical run': { valueOptions: ['--env', '--path'] },
-  'direnv exec, rustup run': { operands: 1, hasOwnSearchPath: true },
+  'direnv exec': { operands: 1, hasOwnSearchPath: true },
   'mise exec, mise x': { ...OWN_TOOLS, operands: ANY_NUMBER, lineOptions: ['-c', '--command'] },
   [['nix run', ...taskCallsThat(({ isWrapper }) => isWrapper === true)].join()]: {
     ...TASKS,
@@ -182,7 +182,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     lines: 'each',
     hasOwnSearchPath: true,
   },
-  'cargo watch': { lineOptions: ['-s', '--shell'] },
 };
 export const WRAPPERS = byNames<Wrapper>(
   {

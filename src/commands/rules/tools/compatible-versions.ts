@@ -75,7 +75,6 @@ const PINS_MAX = 64;
 
 /** A pin of the first tool holds for the second, too. */
 const ALSO_PINNED = lookupTable({
-  rustc: 'cargo',
   python: 'python3',
   ...Object.fromEntries(
     fromToolchains(({ family }) =>

@@ -22,7 +22,6 @@ import {
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import {
-  CARGO_SETTINGS,
   GO_SETTINGS,
   GRADLE_SETTINGS,
   MAVEN_SETTINGS,
@@ -30,13 +29,6 @@ import {
   OTHER_SETTINGS,
 } from './tool-settings.ts';
 
-const CARGO_CONFIG: Manifest = {
-  paths: [
-    TOML_PATH,
-    /^paths[ \t]*=[ \t]*\[([^[\]]*)\]/gm,
-    /^(?:directory|local-registry)[ \t]*=[ \t]*["']([^"'\n]+)/gm,
-  ],
-};
 const MAKEFILE: Manifest = {
   // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
   // `../name` or `$`.
@@ -73,30 +65,6 @@ export const COMPILERS: readonly ToolChoice[] = eachVariable(
   'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
 );
 
-const CARGO_BUILDS =
-  /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
-const CARGO_FILES: ToolChoice = {
-  onlyForWords: CARGO_BUILDS,
-  files: '.cargo/config.toml .cargo/config',
-  userSettings: CARGO_SETTINGS,
-};
-const CARGO_OUTPUTS: readonly ToolChoice[] = [
-  {
-    ...CARGO_FILES,
-    variables: 'CARGO_TARGET_DIR CARGO_BUILD_TARGET_DIR',
-    finds: [quotedValueOf('target-dir')],
-  },
-  { ...CARGO_FILES, variables: 'CARGO_BUILD_BUILD_DIR', finds: [quotedValueOf('build-dir')] },
-];
-const CARGO_PROGRAMS = ['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map((key) => {
-  const name = key.toUpperCase().replaceAll('-', '_');
-  return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: [quotedValueOf(key)] };
-});
-const CARGO_COMPILERS = eachVariable('CC CXX', {
-  onlyForWords: CARGO_BUILDS,
-  onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },
-});
-
 const MAVEN_OUTPUT = /<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g;
 /** Folders named in this element lie within an archive or an image. */
 const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
@@ -117,32 +85,6 @@ const GIT_FILTERS =
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   ...fromToolchains(({ reads }) => reads),
-  {
-    readBy: 'cargo',
-    above: [
-      { finds: named('.cargo/config.toml .cargo/config'), until: {}, like: CARGO_SETTINGS },
-      nearest('Cargo.toml'),
-      { finds: { 'Cargo.toml': /^[ \t]*\[workspace[\].]/m } },
-    ],
-    manifests: {
-      'Cargo.toml': {
-        paths: [TOML_PATH, TOML_MEMBERS, /^workspace[ \t]*=[ \t]*"([^"\n]+)"/gm],
-        ssh: TOML_SSH,
-      },
-      'Cargo.lock': { ssh: /^source = "git\+ssh:/m },
-      '.cargo/config.toml': CARGO_CONFIG,
-      '.cargo/config': CARGO_CONFIG,
-    },
-    settings: [CARGO_SETTINGS],
-    outputs: CARGO_OUTPUTS,
-    programs: [...CARGO_PROGRAMS, ...CARGO_COMPILERS],
-  },
-  {
-    readBy: 'cargo rustc',
-    above: [{ ...nearest('rust-toolchain.toml rust-toolchain'), unless: 'RUSTUP_TOOLCHAIN' }],
-  },
-  { readBy: 'cargo:fmt rustfmt', above: [nearest('rustfmt.toml .rustfmt.toml')] },
-  { readBy: 'cargo:clippy', above: [nearest('clippy.toml .clippy.toml')] },
   {
     readBy: 'go golangci-lint',
     above: [{ ...nearest('go.work'), unless: 'GOWORK' }, nearest('go.mod')],

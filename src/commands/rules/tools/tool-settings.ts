@@ -12,28 +12,6 @@ import {
   withoutComments,
 } from '../../../toolchains/forms/user-settings.ts';
 
-const CARGO_HARMLESS_IN_BUILD = /^(?:jobs|incremental|pipelining|rustc(?:-workspace)?-wrapper)$/;
-const CARGO_HARMLESS_SECTION =
-  /^(?:net|http|registr\w+|credential-alias|term|cache|gc|cargo-new|install|doc|future-.*)$/;
-export const CARGO_SETTINGS: UserSettings = {
-  places: [
-    '~/.cargo/config.toml',
-    '~/.cargo/config',
-    '$CARGO_HOME/config.toml',
-    '$CARGO_HOME/config',
-  ],
-  form: 'toml',
-  counts: (key, words) => {
-    const [section = '', name = ''] = key.split('.');
-    if (section === 'alias' || section === 'target')
-      return name.startsWith('cfg(') || words.includes(name);
-    // A mirror serves the same crates, but a local folder that replaces a source may hold anything.
-    if (section === 'source') return /\.(?:directory|local-registry)$/.test(key);
-    if (section === 'build') return !CARGO_HARMLESS_IN_BUILD.test(name);
-    return !CARGO_HARMLESS_SECTION.test(section);
-  },
-};
-
 const npmCounts = allBut(
   /^(?:\/\/|init[.-]|scope$|prefix$|audit$|key$|yes$|browser$|editor$|prefer-o\w+line$|npm-scopes$|last-update-check$)/,
 );
