@@ -4,3 +4,4 @@
 // these files, through `tables/`. Short commands and the runner load none of this.
 
 export { cargo } from './cargo.ts';
+export { go } from './go.ts';

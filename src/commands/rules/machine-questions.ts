@@ -76,7 +76,6 @@ const QUESTIONS = byNames<Form>({
   'bash cc clang cmake g++ gcc git make nvcc pip pip3 swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },
-  go: { rest: ' version' },
   ...Object.fromEntries(
     fromPrograms(({ printsVersionFor: words }) =>
       words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },

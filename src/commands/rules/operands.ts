@@ -10,7 +10,6 @@ import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-to
  */
 const VALUED_OPTIONS = byNames({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
-  go: '-C',
   nix: '--extra-experimental-features --experimental-features',
   npm: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
   yarn: '--cwd',

@@ -37,7 +37,6 @@ const MAKERS = byNames<Maker>({
   'cmake cpack configure cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
   'swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
-  go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' },
   ...Object.fromEntries(
     fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),
   ),

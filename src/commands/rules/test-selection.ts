@@ -42,14 +42,6 @@ const SYNTAXES = byNames<TestSyntax>({
     namesTests: /^-k./,
     operands: 'paths',
   },
-  go: {
-    subcommand: 'test',
-    // `-count=1` is the way to have a result printed that does not come from Go's cache.
-    prints: /^--?(?:v|json|failfast|count[= ]1)$/,
-    namesTests: /^--?run[= ]/,
-    operands: 'paths',
-    allPaths: ['./...'],
-  },
   ...Object.fromEntries(fromPrograms(({ tests }) => tests)),
 });
 

@@ -2,11 +2,11 @@
 // repository.
 import { dirname, join, relative } from 'node:path';
 import type { ToolReads } from '../../toolchains/forms/tool-reads.ts';
+import { GO_SETTINGS } from '../../toolchains/go.ts';
 import { repositoryAt } from '../../platform/files/repository.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { isInProject } from '../outside-files.ts';
-import { GO_SETTINGS } from '../rules/tools/tool-settings.ts';
 import { gradleArtefacts, mavenArtefacts } from './maven-repository.ts';
 import {
   BY_AGENT,

@@ -31,18 +31,6 @@ const YARN_2 = {
 };
 /** These files of Yarn hold paths to packages, mostly outside the project. */
 export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json'];
-/**
- * The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a
- * new install.
- */
-const GO = {
-  tool: 'go',
-  runtime: null,
-  makes: ['vendor'],
-  hasEverydayName: true,
-  copy: 'works',
-  installedListFile: 'modules.txt',
-} as const;
 /** A virtual environment of Python holds its own absolute path. */
 const PYTHON = {
   runtime: 'python3',
@@ -223,19 +211,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     }),
     copy: 'works',
     installs: ['install', 'i'],
-  },
-  {
-    ...GO,
-    locks: ['go.work'],
-    inputs: ['go.work', 'go.work.sum', 'go.mod', 'go.sum'],
-    run: 'go work vendor',
-  },
-  {
-    ...GO,
-    locks: ['go.mod'],
-    inputs: ['go.mod', 'go.sum'],
-    // If a go.work lies above, Go refuses to do this for a single module.
-    run: 'GOWORK=off go mod vendor',
   },
   {
     tool: 'bundle',

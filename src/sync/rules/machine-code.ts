@@ -96,7 +96,7 @@ export const isDotnetProject = (path: string): boolean => /\.(?:cs|fs|vb)proj$/.
 
 const COMPILED_EXTENSIONS = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.sources),
-  ...wordsIn('c cc cpp cxx m mm go swift zig s asm hs ml f f90 cu nim cr cs adb pas vala pyx'),
+  ...wordsIn('c cc cpp cxx m mm swift zig s asm hs ml f f90 cu nim cr cs adb pas vala pyx'),
 ];
 const COMPILED_SOURCE = new RegExp(String.raw`\.(?:${anyOfNames(COMPILED_EXTENSIONS)})$`, 'i');
 

@@ -13,7 +13,6 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['node']],
   ['python', ['python3', 'python']],
-  ['go', ['go']],
   ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
   ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
@@ -23,7 +22,6 @@ export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
   ['node', ['npm', 'npx']],
   ['python', ['pip', 'pip3']],
-  ['go', ['gofmt']],
   ['java', ['jar']],
   ['ruby', ['gem', 'bundle']],
   ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),
@@ -31,7 +29,6 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
 
 const PLUGINS: ReadonlyMap<string, string> = new Map([
   ['nodejs', 'node'],
-  ['golang', 'go'],
   ['openjdk', 'java'],
   ...DESCRIBED.flatMap(({ name, plugin }) =>
     plugin === undefined ? [] : [[plugin, name] as const],

@@ -7,8 +7,6 @@
 //   `go mod download`) are bound, because the result would stay on the other node.
 // - `docker ps` and the like are bound, because elsewhere they show another machine's state.
 // - Small changes of files (`mkdir`, `rm`, `cp`) are light, so that they stay here.
-// - `go generate` rewrites sources with whichever generators a machine has. Maven without a goal
-//   runs the `defaultGoal` of its pom, which is often a server.
 import { phrasesIn as list } from '../../../util/index.ts';
 import { type Commands, of } from '../../../toolchains/forms/commands.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
@@ -72,7 +70,7 @@ const bound = [
   ...taskToolsThat(({ isBuildTool }) => isBuildTool === true).flatMap((tool) =>
     of(tool, BOUND_GOALS),
   ),
-  ...list('go generate, mvn $'),
+  ...list('mvn $'),
   // version control: every command that is not known to be read-only
   ...list(
     'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
@@ -188,7 +186,6 @@ const bound = [
     'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
   ),
   ...of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
-  ...list('go install, go mod download, go mod vendor, go work vendor, go env -w, go telemetry'),
   ...list(
     'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
   ),
@@ -258,7 +255,7 @@ const linters = [
   ...list(`eslint, oxlint, oxfmt, biome, biome check, biome ci, biome lint, biome format, prettier, standard, xo, rome
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
-    yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, golangci-lint, staticcheck, gofmt, goimports
+    yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, staticcheck, goimports
     gofumpt, revive, gosec, govulncheck, errcheck, clang-tidy, clang-format, cppcheck, cpplint, iwyu
     scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
@@ -308,7 +305,6 @@ const builds = [
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, please build, redo`),
-  ...of('go', 'build, test, vet, fmt, fix'),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
@@ -398,7 +394,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    node -v, node --version, npm -v, java -version, go version, python -V, ruby -v, perl -v, php -v`),
+    node -v, node --version, npm -v, java -version, python -V, ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -450,7 +446,6 @@ const light = [
   ...list(
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),
-  ...of('go', 'version, env, list, doc, help'),
   ...list(
     'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n',
   ),

@@ -274,7 +274,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     read: ['-f', '--file', '--makefile'],
     text: ['-o'],
   },
-  'go pnpm': LIKE_GO,
+  pnpm: LIKE_GO,
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'cmake idf.py': {
     operands: ['name*'],
@@ -327,7 +327,7 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
-    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT GOBIN
+    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT
     CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
     COVERAGE_FILE PLATFORMIO_BUILD_DIR`),
 ]);
@@ -354,7 +354,7 @@ export const OUTPUT_IN_VALUE =
 
 const INSTALLERS = [
   ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('make ninja meson go gem pipx'),
+  ...wordsIn('make ninja meson gem pipx'),
 ];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(

@@ -34,14 +34,6 @@ const NPM_EXEC = {
   hasOwnSearchPath: true,
 } as const;
 
-const GO_TOOL = {
-  valueOptions: wordsIn('-C -mod -modfile -overlay -tags -ldflags -gcflags -exec'),
-  hasOwnSearchPath: true,
-  needsKnownTool: true,
-} as const;
-/** A package whose path begins with a host: `example.org/lint/v2/cmd/lint@v2.1`, `…/lint/v2`. */
-const TOOL_IN_GO_PACKAGE = /^[\w-]+\.[^@]*?\/([^/@]+)(?:\/v\d+)?(?:@.*)?$/;
-
 export const PARALLEL: Wrapper = {
   valueOptions: wordsIn(`-j --jobs -P --max-procs --joblog --results --res --delay --retries
     --timeout -a --arg-file -n -N --max-args --max-replace-args -L --max-lines -s --max-chars -d
@@ -159,8 +151,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
     hasOwnSearchPath: true,
   },
-  'go run': { ...GO_TOOL, toolInWord: TOOL_IN_GO_PACKAGE },
-  'go tool': GO_TOOL,
   'fvm, fvm exec': { hasOwnSearchPath: true, needsKnownTool: true },
   'conda run, mamba run, micromamba run': CONDA_RUN,
   'nix develop, nix shell': {

@@ -21,13 +21,7 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import {
-  GO_SETTINGS,
-  GRADLE_SETTINGS,
-  MAVEN_SETTINGS,
-  NPM_SETTINGS,
-  OTHER_SETTINGS,
-} from './tool-settings.ts';
+import { GRADLE_SETTINGS, MAVEN_SETTINGS, NPM_SETTINGS, OTHER_SETTINGS } from './tool-settings.ts';
 
 const MAKEFILE: Manifest = {
   // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
@@ -85,21 +79,6 @@ const GIT_FILTERS =
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   ...fromToolchains(({ reads }) => reads),
-  {
-    readBy: 'go golangci-lint',
-    above: [{ ...nearest('go.work'), unless: 'GOWORK' }, nearest('go.mod')],
-    manifests: {
-      'go.mod': { paths: [/^[^/\n]*(?:\/(?!\/)[^/\n]*)*=>[ \t]*"?([./][^\s"]*)/gm] },
-      'go.work': {
-        paths: [/^[ \t]*(?:use[ \t]+|[^\s/][^\n]*=>[ \t]*)?"?(\.[^\s"]*|\/[^\s"/][^\s"]*)/gm],
-        leadsTo: 'go.mod',
-      },
-    },
-    settings: [GO_SETTINGS],
-    store: 'go by ssh',
-  },
-  { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
-  { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
   {
     readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
     above: [nearest('package.json')],

@@ -25,17 +25,6 @@ export const NPM_SETTINGS: UserSettings = {
       ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word))
       : npmCounts(key),
 };
-export const GO_SETTINGS: UserSettings = {
-  places: [
-    '~/.config/go/env',
-    '~/Library/Application Support/go/env',
-    '$GOENV',
-    '$XDG_CONFIG_HOME/go/env',
-  ],
-  form: assignments,
-  counts: (key) =>
-    !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
-};
 const GRADLE_HARMLESS =
   /^(?:org\.gradle\.(?:daemon|parallel|caching|workers|console|priority|vfs|logging|warning|welcome|configur|java\.)|systemProp\.https?|signing)/;
 export const GRADLE_SETTINGS: UserSettings = {

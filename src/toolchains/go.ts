@@ -1,0 +1,117 @@
+// Go.
+import { wordsIn } from '../util/index.ts';
+import { of } from './forms/commands.ts';
+import { LIKE_GO } from './forms/path-roles.ts';
+import { eachVariable, endings, nearest } from './forms/tool-reads.ts';
+import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
+import { assignments, type UserSettings } from './forms/user-settings.ts';
+
+export const GO_SETTINGS: UserSettings = {
+  places: [
+    '~/.config/go/env',
+    '~/Library/Application Support/go/env',
+    '$GOENV',
+    '$XDG_CONFIG_HOME/go/env',
+  ],
+  form: assignments,
+  counts: (key) =>
+    !/CACHE|PROXY|SUM|^GO(?:PATH|BIN|ROOT|TMPDIR|PRIVATE|INSECURE|VCS|AUTH|TOOLCHAIN)$/.test(key),
+};
+
+const GO_TOOL = {
+  valueOptions: wordsIn('-C -mod -modfile -overlay -tags -ldflags -gcflags -exec'),
+  hasOwnSearchPath: true,
+  needsKnownTool: true,
+} as const;
+/** A package whose path begins with a host: `example.org/lint/v2/cmd/lint@v2.1`, `…/lint/v2`. */
+const TOOL_IN_GO_PACKAGE = /^[\w-]+\.[^@]*?\/([^/@]+)(?:\/v\d+)?(?:@.*)?$/;
+
+/**
+ * The project's imports also decide what is in `vendor`, so a change of its `modules.txt` causes a
+ * new install.
+ */
+const VENDOR = {
+  tool: 'go',
+  runtime: null,
+  makes: ['vendor'],
+  hasEverydayName: true,
+  copy: 'works',
+  installedListFile: 'modules.txt',
+} as const;
+
+export const go: Toolchain = {
+  programs: {
+    go: {
+      version: { args: ['version'], pattern: /go(\d+(?:\.\d+)+)/ },
+      printsVersionFor: 'version',
+      isAlwaysInPath: true,
+      valuedOptions: '-C',
+      changesFolderBy: 'option',
+      paths: LIKE_GO,
+      installsOutside: true,
+      tests: {
+        subcommand: 'test',
+        // `-count=1` is the way to have a result printed that does not come from Go's cache.
+        prints: /^--?(?:v|json|failfast|count[= ]1)$/,
+        namesTests: /^--?run[= ]/,
+        operands: 'paths',
+        allPaths: ['./...'],
+      },
+    },
+    'golangci-lint': {},
+  },
+  commands: {
+    builds: of('go', 'build, test, vet, fmt, fix'),
+    checks: [],
+    linters: ['gofmt', 'golangci-lint'],
+    light: of('go', 'version, env, list, doc, help'),
+    // `go generate` rewrites sources with whichever generators a machine has.
+    bound: of('go', 'generate, install, mod download, mod vendor, work vendor, env -w, telemetry'),
+    live: [],
+  },
+  wrappers: {
+    'go run': { ...GO_TOOL, toolInWord: TOOL_IN_GO_PACKAGE },
+    'go tool': GO_TOOL,
+  },
+  machineCode: { sources: 'go', madeBy: { go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' } } },
+  dependencies: [
+    {
+      ...VENDOR,
+      locks: ['go.work'],
+      inputs: ['go.work', 'go.work.sum', 'go.mod', 'go.sum'],
+      run: 'go work vendor',
+    },
+    {
+      ...VENDOR,
+      locks: ['go.mod'],
+      inputs: ['go.mod', 'go.sum'],
+      // If a go.work lies above, Go refuses to do this for a single module.
+      run: 'GOWORK=off go mod vendor',
+    },
+  ],
+  reads: [
+    {
+      readBy: 'go golangci-lint',
+      above: [{ ...nearest('go.work'), unless: 'GOWORK' }, nearest('go.mod')],
+      manifests: {
+        'go.mod': { paths: [/^[^/\n]*(?:\/(?!\/)[^/\n]*)*=>[ \t]*"?([./][^\s"]*)/gm] },
+        'go.work': {
+          paths: [/^[ \t]*(?:use[ \t]+|[^\s/][^\n]*=>[ \t]*)?"?(\.[^\s"]*|\/[^\s"/][^\s"]*)/gm],
+          leadsTo: 'go.mod',
+        },
+      },
+      settings: [GO_SETTINGS],
+      store: 'go by ssh',
+    },
+    { readBy: 'go:build go:test go:run go:install go:vet', programs: eachVariable('CC') },
+    { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
+  ],
+  variables: {
+    ownFolders: 'GOPATH GOROOT GOBIN',
+    ofPlatform: 'GOROOT',
+    outputs: 'GOBIN',
+    perNode: 'GOPATH',
+    whileAsked: { GOTOOLCHAIN: 'local' },
+  },
+  family: { name: 'go', programs: 'go', companions: 'gofmt', plugin: 'golang' },
+};
