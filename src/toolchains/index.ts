@@ -5,3 +5,4 @@
 
 export { cargo } from './cargo.ts';
 export { go } from './go.ts';
+export { node } from './node.ts';

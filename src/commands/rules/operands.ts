@@ -11,9 +11,6 @@ import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-to
 const VALUED_OPTIONS = byNames({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
   nix: '--extra-experimental-features --experimental-features',
-  npm: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
-  yarn: '--cwd',
-  pnpm: '-C --dir --filter -F --loglevel',
   bun: '--cwd --config -c --filter -F',
   pip: '--python --log --proxy --cache-dir',
   uv: '--project --directory --config-file --cache-dir -p --python --color',
@@ -24,8 +21,6 @@ const VALUED_OPTIONS = byNames({
   terraform: '-chdir',
   dotenv: '-f --file',
   php: '-d -c',
-  node: `-r --require --import --loader -C --conditions --env-file
-      --max-old-space-size`,
   python: '-W -X',
   flask: '--app -A --env-file -e',
   celery: '--app -A --broker -b --config --workdir',

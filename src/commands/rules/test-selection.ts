@@ -24,18 +24,6 @@ export interface TestSelection {
 }
 
 const SYNTAXES = byNames<TestSyntax>({
-  vitest: {
-    prints:
-      /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
-    namesTests: /^(?:-t|--testNamePattern)[= ]/,
-    operands: 'paths',
-  },
-  jest: {
-    prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
-    namesTests: /^(?:-t|--testNamePattern)[= ]/,
-    operands: 'paths',
-    hasListOptions: true,
-  },
   pytest: {
     prints:
       /^(?:-[lqsvx]+|-r[a-zA-Z]+|--(?:quiet|verbose|exitfirst|showlocals|no-header|no-summary|disable-warnings|(?:tb|maxfail|color|durations|capture)[= ][\w-]+))$/,

@@ -7,30 +7,11 @@ import type {
 } from '../../toolchains/forms/dependency-recipe.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, RECIPE_ORDER } from '../../toolchains/tables/orders.ts';
+import { JAVASCRIPT } from '../../toolchains/node.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-const JAVASCRIPT = {
-  runtime: 'node',
-  makes: ['node_modules', '.yarn/cache', '.yarn/unplugged'],
-  copy: 'works',
-  isForAllBelow: true,
-  leftOut: 'node_modules/',
-} as const;
-const YARN = {
-  ...JAVASCRIPT,
-  tool: 'yarn',
-  locks: ['yarn.lock'],
-  installs: ['', 'install'],
-} as const;
-const YARN_2 = {
-  ...YARN,
-  inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
-  run: 'yarn install --immutable',
-};
-/** These files of Yarn hold paths to packages, mostly outside the project. */
-export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json'];
 /** A virtual environment of Python holds its own absolute path. */
 const PYTHON = {
   runtime: 'python3',
@@ -82,51 +63,6 @@ const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
-    ...YARN_2,
-    isMeant: (has) => has('.yarnrc.yml'),
-    markerFile: 'node_modules/.yarn-state.yml',
-    header: '__metadata:',
-  },
-  {
-    ...YARN,
-    inputs: ['package.json', 'yarn.lock', '.yarnrc', '.npmrc'],
-    run: 'yarn install --frozen-lockfile',
-    isMeant: (has) => !has('.yarnrc.yml'),
-    markerFile: 'node_modules/.yarn-integrity',
-    header: 'yarn lockfile v1',
-  },
-  {
-    ...YARN_2,
-    makes: PLUG_N_PLAY_FILES,
-    makesFiles: true,
-    copy: 'is made again',
-    leftOut: '/.pnp.*',
-  },
-  {
-    ...JAVASCRIPT,
-    tool: 'pnpm',
-    locks: ['pnpm-lock.yaml'],
-    inputs: ['package.json', 'pnpm-lock.yaml', 'pnpm-workspace.yaml', '.npmrc', '.pnpmfile.cjs'],
-    run: 'pnpm install --frozen-lockfile',
-    // Up to version 10, pnpm reads npm's variables, of which npm would warn in a command.
-    variables: () => ({ pnpm_config_virtual_store_dir: 'node_modules/.pnpm' }),
-    installVariables: () => ({
-      npm_config_virtual_store_dir: 'node_modules/.pnpm',
-      npm_config_modules_dir: 'node_modules',
-    }),
-    installs: ['install', 'i', 'ci', 'clean-install', 'install-clean', 'ic'],
-    markerFile: 'node_modules/.modules.yaml',
-  },
-  {
-    ...JAVASCRIPT,
-    tool: 'npm',
-    locks: ['npm-shrinkwrap.json', 'package-lock.json'],
-    inputs: ['package.json', 'npm-shrinkwrap.json', 'package-lock.json', '.npmrc'],
-    run: 'npm ci',
-    installs: ['ci', 'install', 'i', 'clean-install', 'install-clean', 'ic'],
-    markerFile: 'node_modules/.package-lock.json',
-  },
-  {
     ...JAVASCRIPT,
     tool: 'bun',
     locks: ['bun.lock', 'bun.lockb'],
@@ -145,16 +81,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     installs: ['install', 'i', 'ci'],
     markerFile: 'node_modules/.deno',
     needsMarker: true,
-  },
-  {
-    tool: 'bower',
-    runtime: null,
-    makes: ['bower_components'],
-    locks: [],
-    inputs: [],
-    run: null,
-    copy: 'is made again',
-    leftOut: 'bower_components/',
   },
   {
     ...PYTHON,

@@ -16,9 +16,6 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
   '.ruff_cache',
   '.tox',
   '.turbo',
-  '.vitest-cache',
-  '.experimental-vitest-cache',
-  'install-state.gz',
   '.DS_Store',
 ]);
 /**

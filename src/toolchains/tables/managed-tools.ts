@@ -11,7 +11,6 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
  * family by itself.
  */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['node', ['node']],
   ['python', ['python3', 'python']],
   ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
@@ -20,7 +19,6 @@ export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
 
 /** Programs that come with a family, and have versions of their own or none. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['node', ['npm', 'npx']],
   ['python', ['pip', 'pip3']],
   ['java', ['jar']],
   ['ruby', ['gem', 'bundle']],
@@ -28,7 +26,6 @@ const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
 ]);
 
 const PLUGINS: ReadonlyMap<string, string> = new Map([
-  ['nodejs', 'node'],
   ['openjdk', 'java'],
   ...DESCRIBED.flatMap(({ name, plugin }) =>
     plugin === undefined ? [] : [[plugin, name] as const],

@@ -125,7 +125,6 @@ const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
 const BROWSER_OPTION = /^--browser(?!=false$)/;
 const MAY_USE_BROWSER = new Set([
   ...programsThat(({ hasBrowserOption }) => hasBrowserOption),
-  'vitest',
   'pytest',
 ]);
 

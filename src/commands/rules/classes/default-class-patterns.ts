@@ -31,9 +31,9 @@ const live = [
     rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
     esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
     snowpack dev, tsup --watch, tsdown --watch, tsdown -w, svelte-package -w, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
-    concurrently --restart-tries, tsx watch, tsx --watch, node --watch, node --inspect-brk, bun --watch, bun --hot
+    concurrently --restart-tries, tsx watch, tsx --watch, bun --watch, bun --hot
     deno --watch, deno run --watch, tsc -w, tsc --watch, tsc -watch, vue-tsc --watch, svelte-check --watch
-    jest --watch, jest --watchAll, vitest --watch, vitest -w, vitest watch, vitest dev, vitest --ui, mocha --watch
+    mocha --watch
     mocha -w, ava --watch, ava -w, karma start, cypress open, playwright show-report, playwright codegen, storybook $
     storybook dev, start-storybook, sb dev, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
     postcss --watch, postcss -w, http-server, serve, live-server, browser-sync, json-server, mockoon-cli, prism mock
@@ -115,7 +115,7 @@ const bound = [
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
     installer, pkg, pipx, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
-    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, corepack, virtualenv
+    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, virtualenv
     pip, pip install, pip uninstall, pip-sync, ensurepip, venv, python -m venv, pod, carthage, bower`),
   ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
   ...of(
@@ -144,42 +144,6 @@ const bound = [
     'install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global',
   ),
   ...of('composer', 'create-project, self-update, dump-autoload, dumpautoload'),
-  ...of(
-    'npm',
-    'i, in, ins*, isn*, add, ci, clean-install*, ic, it, cit, sit, un*, remove, approve-scripts',
-  ),
-  ...of(
-    'npm',
-    'rm, r, up*, udpate, link, ln, dedupe, ddp, prune, rebuild, rb, init, create, innit',
-  ),
-  ...of(
-    'npm',
-    'publ*, deprecate, dist-tag, login, logout, adduser, owner, token, version, config set',
-  ),
-  ...of(
-    'npm',
-    'access, org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set',
-  ),
-  'yarn $',
-  ...of(
-    'yarn',
-    'install, add, remove, up, upgrade, upgrade-interactive, link, unlink, global, publish, login, logout',
-  ),
-  ...of('yarn', 'npm publish, npm login, set, plugin, dedupe, rebuild'),
-  ...of('yarn', 'version, import, init, create, cache, config set'),
-  ...of('yarn', 'workspaces focus, unplug, patch, patch-commit, self-update, policies'),
-  ...of(
-    'pnpm',
-    'install*, i, it, ci, clean-install, ic, approve-builds, self-update, runtime, patch-commit, cache',
-  ),
-  ...of(
-    'pnpm',
-    'add, remove, rm, uninstall, un, update, up, upgrade, link, ln, unlink, publish, import',
-  ),
-  ...of(
-    'pnpm',
-    'rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create, patch, config set',
-  ),
   ...list('ni, nci, nup, nun, sherif --fix, sherif -f'),
   ...of(
     'bun',
@@ -272,7 +236,7 @@ const checks = [
   ...taskCallsAmong('checks'),
   ...ofToolchains('checks'),
   // tests
-  ...list(`jest, vitest, vitest run, mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, node --test
+  ...list(`mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2
     tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
@@ -304,7 +268,7 @@ const builds = [
   ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, gn, colcon
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
-    nix build, nix-build, nix flake check, nix fmt, devenv test, pnpm pack, npm pack, yarn pack, please build, redo`),
+    nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
@@ -364,9 +328,7 @@ const heavy = [
   ...fileSteps,
   // benchmarks and measurements
   ...ofToolchains('benchmarks'),
-  ...list(
-    `vitest bench, locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf`,
-  ),
+  ...list('locust, asv, k6, artillery, autocannon, wrk, ab, hey, hyperfine, criterion, perf'),
   // bulk file work
   ...list(`7z, 7za, 7zz, 7zr, rar, unrar, mksquashfs, unsquashfs, genisoimage, mkisofs, xorriso, ffmpeg
     HandBrakeCLI, x264, x265, SvtAv1EncApp, sox, lame, flac, opusenc, magick, convert, mogrify, montage, gm, vips, cwebp
@@ -394,7 +356,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    node -v, node --version, npm -v, java -version, python -V, ruby -v, perl -v, php -v`),
+    java -version, python -V, ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -422,20 +384,6 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...of(
-    'npm',
-    'ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix, bin, help, why',
-  ),
-  ...of('npm', 'explain, config get, config list, config ls, get, pkg get'),
-  ...of('npm', 'query, fund, docs, run $, help-search, diff'),
-  ...of(
-    'yarn',
-    'list, info, why, outdated, versions, licenses, config get, config list, bin, help, --version',
-  ),
-  ...of(
-    'pnpm',
-    'ls, list, ll, why, outdated, root, bin, licenses, config get, config list, help, run $',
-  ),
   ...list('bun pm ls, bun pm bin, bun pm cache, bun --version, bun outdated, bun why'),
   ...list(
     'pip list, pip show, pip freeze, pip check, pip config list, pip index, pip debug, pip help, uv pip list',
@@ -454,7 +402,7 @@ const light = [
   ),
   ...list('just --list, just -l, just --summary'),
   ...of('tsc', '--version, -v, --showConfig, --init'),
-  ...list('node --check, eslint --print-config, jest --showConfig'),
+  ...list('eslint --print-config'),
 ];
 
 /** Exceptions from shorter patterns of the lists above. What they will run is unknown. */
@@ -463,7 +411,7 @@ const other = [
   ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
     asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run, pipx run
-    uv tool run, hatch env run, corepack pnpm, corepack yarn, corepack npm
+    uv tool run, hatch env run
     cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
 ];

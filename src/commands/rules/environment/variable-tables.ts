@@ -30,8 +30,8 @@ const MACHINE_OR_SESSION = [
 const TOOL_PLACES = [
   ...variablesOfToolchains('ownFolders'),
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
-  'PNPM_HOME BUN_INSTALL DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
-  'NODE npm_execpath npm_node_execpath npm_config_* MANPATH INFOPATH BROWSER',
+  'BUN_INSTALL DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
+  'MANPATH INFOPATH BROWSER',
   // A job that calls meshwork may have got these from its node. The git identity in them is sent
   // separately.
   'GIT_CONFIG_SYSTEM GIT_CONFIG_GLOBAL',
@@ -74,7 +74,7 @@ const TOOLCHAIN = [
   'LD_* DYLD_* PKG_CONFIG PKG_CONFIG_* ACLOCAL_PATH CONFIG_SITE SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
   'CMAKE_OSX_* CMAKE_APPLE_* CMAKE_*_COMPILER CMAKE_*_FLAGS CMAKE_PREFIX_PATH CMAKE_TOOLCHAIN_FILE CONDA_BUILD_SYSROOT',
   'LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR JAVA_HOME NIX_CC',
-  'NIX_CFLAGS_* npm_config_arch npm_config_target_arch npm_config_platform',
+  'NIX_CFLAGS_*',
 ].join(' ');
 /**
  * Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's

@@ -2,7 +2,6 @@
 import { byNames, wordsIn } from '../../../util/index.ts';
 import {
   LIKE_GCC,
-  LIKE_GO,
   LIKE_PYTHON,
   type PathRoles,
   READS,
@@ -274,7 +273,6 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     read: ['-f', '--file', '--makefile'],
     text: ['-o'],
   },
-  pnpm: LIKE_GO,
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'cmake idf.py': {
     operands: ['name*'],
@@ -292,8 +290,8 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     read: ['-c'],
     write: ['--basetemp', '--html'],
   },
-  'jest vitest mocha': { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
-  'python node ruby php': LIKE_PYTHON,
+  mocha: { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
+  'python ruby php': LIKE_PYTHON,
   pip: {
     operands: ['name*'],
     write: ['-t', '--target', '--root', '-d', '-w', '--wheel-dir'],

@@ -28,11 +28,6 @@ const CONDA_RUN = {
   ...OWN_TOOLS,
   valueOptions: ['-n', '-p', '--name', '--prefix', '--cwd'],
 } as const;
-const NPM_EXEC = {
-  valueOptions: ['-p', '--package', '-w', '--workspace'],
-  lineOptions: ['-c', '--call'],
-  hasOwnSearchPath: true,
-} as const;
 
 export const PARALLEL: Wrapper = {
   valueOptions: wordsIn(`-j --jobs -P --max-procs --joblog --results --res --delay --retries
@@ -128,10 +123,9 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     ...TASKS,
     ...OWN_TOOLS,
   },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec, corepack, bundle exec, composer exec, pnpm exec, yarn exec, bun x':
-    {
-      hasOwnSearchPath: true,
-    },
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, bundle exec, composer exec, bun x': {
+    hasOwnSearchPath: true,
+  },
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
   'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
   'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
@@ -162,9 +156,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'guix shell': { ...OWN_TOOLS, operands: ANY_NUMBER },
   'flox activate': { ...OWN_TOOLS, lineOptions: ['-c', '--command'], operands: ANY_NUMBER },
   'devenv shell': OWN_TOOLS,
-  'npx, npm exec, npm x': NPM_EXEC,
-  'pnpx, bunx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
-  'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
+  bunx: { valueOptions: ['--package'], hasOwnSearchPath: true },
   'concurrently, conc': {
     valueOptions: wordsIn(
       '-n --names -c --prefix-colors -p --prefix -s --success -m --max-processes',

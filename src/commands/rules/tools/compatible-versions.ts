@@ -11,11 +11,6 @@ import { byNames } from '../../../util/index.ts';
  */
 const MAJOR_ONLY = new Set([
   ...programsThat(({ comparesMajorOnly }) => comparesMajorOnly),
-  'node',
-  'nodejs',
-  'npm',
-  'npx',
-  'corepack',
   'java',
   'javac',
   'jar',

@@ -19,7 +19,6 @@ export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 
 /** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
-  'npm npx yarn pnpm pnpx corepack': ['node'],
   'gradle mvn sbt ant lein': ['java'],
   bunx: ['bun'],
   uvx: ['uv'],
@@ -33,7 +32,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
 const NEVER_PRIVATE = new Set([
   ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
   ...wordsIn(`make cmake ninja gcc g++ cc c++ clang clang++ java javac mvn gradle dotnet docker podman git bash
-  ffmpeg ruby php node npm npx yarn pnpm`),
+  ffmpeg ruby php`),
 ]);
 
 /** The executables that PATH must have, in order. */

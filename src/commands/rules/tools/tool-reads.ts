@@ -21,7 +21,7 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import { GRADLE_SETTINGS, MAVEN_SETTINGS, NPM_SETTINGS, OTHER_SETTINGS } from './tool-settings.ts';
+import { GRADLE_SETTINGS, MAVEN_SETTINGS, OTHER_SETTINGS } from './tool-settings.ts';
 
 const MAKEFILE: Manifest = {
   // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
@@ -79,35 +79,6 @@ const GIT_FILTERS =
 export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   ...fromToolchains(({ reads }) => reads),
-  {
-    readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
-    above: [nearest('package.json')],
-    manifests: {
-      'pnpm-workspace.yaml': {
-        paths: [/^[ \t]*-[ \t]*["']?([^\s"']+)/gm],
-        leadsTo: 'package.json',
-      },
-      'package.json': {
-        paths: [
-          /"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g,
-          /"workspaces"\s*:\s*\[([^[\]]*)\]/g,
-        ],
-        ssh: sshAfter(/"\w*[dD]ependencies"\s*:\s*\{[^{}]*:\s*"/),
-      },
-    },
-    store: 'node_modules',
-  },
-  {
-    readBy: 'npm npx pnpm yarn bun',
-    above: [
-      {
-        finds: { 'package.json': /"workspaces"\s*:/, 'pnpm-workspace.yaml': ANY_TEXT },
-        until: named('package-lock.json pnpm-workspace.yaml pnpm-lock.yaml yarn.lock bun.lock'),
-      },
-      { finds: named('.npmrc'), until: {}, like: NPM_SETTINGS },
-    ],
-    settings: [NPM_SETTINGS],
-  },
   {
     readBy: 'tsc vue-tsc tsgo',
     outputs: [

@@ -3,7 +3,6 @@
 import {
   allBut,
   assignments,
-  blocks,
   inConfig,
   OF_A_LOGIN,
   pairs,
@@ -12,19 +11,6 @@ import {
   withoutComments,
 } from '../../../toolchains/forms/user-settings.ts';
 
-const npmCounts = allBut(
-  /^(?:\/\/|init[.-]|scope$|prefix$|audit$|key$|yes$|browser$|editor$|prefer-o\w+line$|npm-scopes$|last-update-check$)/,
-);
-/** These npm settings say what an install writes into package.json and the lockfile. */
-const OF_SAVING = /^(?:save|omit-lockfile-)/;
-export const NPM_SETTINGS: UserSettings = {
-  places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],
-  form: assignments,
-  counts: (key, words) =>
-    OF_SAVING.test(key)
-      ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word))
-      : npmCounts(key),
-};
 const GRADLE_HARMLESS =
   /^(?:org\.gradle\.(?:daemon|parallel|caching|workers|console|priority|vfs|logging|warning|welcome|configur|java\.)|systemProp\.https?|signing)/;
 export const GRADLE_SETTINGS: UserSettings = {
@@ -61,9 +47,4 @@ export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> =
     { ...PIP, places: ['$PIP_CONFIG_FILE'] },
   ],
   'uv uvx': [{ ...UV, places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'] }],
-  pnpm: [{ ...NPM_SETTINGS, places: inConfig('pnpm/rc', 'Preferences') }],
-  yarn: [
-    { ...NPM_SETTINGS, places: ['~/.yarnrc'], form: blocks },
-    { ...NPM_SETTINGS, places: ['~/.yarnrc.yml'], form: blocks },
-  ],
 };

@@ -1,11 +1,11 @@
 // Finds the dependencies that lie outside of the project, in a cache of their package manager. No
 // ignored folder shows them to the scan, and they can't be sent, so each node has to install them.
 import { join } from 'node:path';
+import { PLUG_N_PLAY_FILES } from '../../../toolchains/node.ts';
 import { userFiles } from '../../../platform/files/user-files.ts';
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import { bytesOfText } from '../../../util/index.ts';
-import { PLUG_N_PLAY_FILES } from '../../rules/dependency-recipes.ts';
 import { poetryStepOf } from '../../rules/prepare-steps.ts';
 import type { ProjectFacts } from '../../thread/executor-interface.ts';
 import type { ProjectSettings } from '../project-settings.ts';

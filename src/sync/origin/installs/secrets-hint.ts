@@ -18,7 +18,7 @@ const SHOWN_MAX = 5;
 
 const MANAGER_PREFIXES = [
   ...namesFromToolchains(({ logins }) => logins?.variablePrefixes),
-  ...wordsIn('npm pnpm yarn bun deno node_auth uv pip pipenv poetry composer bundle hex cocoapods'),
+  ...wordsIn('bun deno uv pip pipenv poetry composer bundle hex cocoapods'),
 ];
 /**
  * Variables from which package managers take passwords and private registries, although no file
@@ -29,9 +29,6 @@ const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
 const AUTH_FILES = [
   ...namesFromToolchains(({ logins }) => logins?.files),
-  '.npmrc',
-  '.yarnrc',
-  '.yarnrc.yml',
   'bunfig.toml',
   'auth.json',
   '.netrc',

@@ -1,0 +1,274 @@
+// Node.js, with npm, Yarn and pnpm, and the test runners vitest and jest.
+import { of } from './forms/commands.ts';
+import { LIKE_GO, LIKE_PYTHON, type PathRoles } from './forms/path-roles.ts';
+import { ANY_TEXT, named, nearest, sshAfter } from './forms/tool-reads.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { allBut, assignments, blocks, inConfig, type UserSettings } from './forms/user-settings.ts';
+import { DASHED } from './forms/version-probe.ts';
+
+const npmCounts = allBut(
+  /^(?:\/\/|init[.-]|scope$|prefix$|audit$|key$|yes$|browser$|editor$|prefer-o\w+line$|npm-scopes$|last-update-check$)/,
+);
+/** These npm settings say what an install writes into package.json and the lockfile. */
+const OF_SAVING = /^(?:save|omit-lockfile-)/;
+const NPM_SETTINGS: UserSettings = {
+  places: ['~/.npmrc', '$NPM_CONFIG_USERCONFIG', '$npm_config_userconfig'],
+  form: assignments,
+  counts: (key, words) =>
+    OF_SAVING.test(key)
+      ? words.some((word) => /^(?:i|install|add|up\w*)$/.test(word))
+      : npmCounts(key),
+};
+
+export const JAVASCRIPT = {
+  runtime: 'node',
+  makes: ['node_modules', '.yarn/cache', '.yarn/unplugged'],
+  copy: 'works',
+  isForAllBelow: true,
+  leftOut: 'node_modules/',
+} as const;
+const YARN = {
+  ...JAVASCRIPT,
+  tool: 'yarn',
+  locks: ['yarn.lock'],
+  installs: ['', 'install'],
+} as const;
+const YARN_2 = {
+  ...YARN,
+  inputs: ['package.json', 'yarn.lock', '.yarnrc.yml'],
+  run: 'yarn install --immutable',
+};
+/** These files of Yarn hold paths to packages, mostly outside the project. */
+export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json'];
+
+const TEST_PATHS: PathRoles = { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] };
+
+export const node: Toolchain = {
+  programs: {
+    node: {
+      aliases: 'nodejs',
+      version: { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ },
+      comparesMajorOnly: true,
+      printsVersionFor: '--version -v',
+      isAlwaysInPath: true,
+      valuedOptions:
+        '-r --require --import --loader -C --conditions --env-file --max-old-space-size',
+      paths: LIKE_PYTHON,
+    },
+    // Versions are reported and compared under the name that was called.
+    nodejs: { isUnlisted: true, comparesMajorOnly: true },
+    npm: {
+      version: DASHED,
+      comparesMajorOnly: true,
+      printsVersionFor: '--version -v',
+      needs: 'node',
+      isAlwaysInPath: true,
+      valuedOptions: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
+      changesFolderBy: 'option',
+    },
+    npx: { version: DASHED, comparesMajorOnly: true, needs: 'node', isAlwaysInPath: true },
+    yarn: {
+      needs: 'node',
+      isAlwaysInPath: true,
+      valuedOptions: '--cwd',
+      changesFolderBy: 'option',
+    },
+    pnpm: {
+      needs: 'node',
+      isAlwaysInPath: true,
+      valuedOptions: '-C --dir --filter -F --loglevel',
+      changesFolderBy: 'option',
+      paths: LIKE_GO,
+    },
+    pnpx: { isUnlisted: true, needs: 'node' },
+    corepack: { comparesMajorOnly: true, needs: 'node' },
+    vitest: {
+      paths: TEST_PATHS,
+      tests: {
+        prints:
+          /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
+        namesTests: /^(?:-t|--testNamePattern)[= ]/,
+        operands: 'paths',
+      },
+      hasBrowserOption: true,
+    },
+    jest: {
+      paths: TEST_PATHS,
+      tests: {
+        prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
+        namesTests: /^(?:-t|--testNamePattern)[= ]/,
+        operands: 'paths',
+        hasListOptions: true,
+      },
+    },
+  },
+  commands: {
+    builds: ['npm pack', 'yarn pack', 'pnpm pack'],
+    checks: ['node --test', 'vitest', 'vitest run', 'jest'],
+    benchmarks: ['vitest bench'],
+    light: [
+      ...of('node', '-v, --version, --check'),
+      ...of(
+        'npm',
+        `-v, ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix
+        bin, help, why, explain, config get, config list, config ls, get, pkg get, query, fund
+        docs, run $, help-search, diff`,
+      ),
+      ...of(
+        'yarn',
+        `list, info, why, outdated, versions, licenses, config get, config list, bin, help
+        --version`,
+      ),
+      ...of(
+        'pnpm',
+        'ls, list, ll, why, outdated, root, bin, licenses, config get, config list, help, run $',
+      ),
+      'jest --showConfig',
+    ],
+    bound: [
+      ...of(
+        'npm',
+        `i, in, ins*, isn*, add, ci, clean-install*, ic, it, cit, sit, un*, remove, approve-scripts
+        rm, r, up*, udpate, link, ln, dedupe, ddp, prune, rebuild, rb, init, create, innit, publ*
+        deprecate, dist-tag, login, logout, adduser, owner, token, version, config set, access
+        org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set`,
+      ),
+      ...of(
+        'yarn',
+        `$, install, add, remove, up, upgrade, upgrade-interactive, link, unlink, global, publish
+        login, logout, npm publish, npm login, set, plugin, dedupe, rebuild, version, import, init
+        create, cache, config set, workspaces focus, unplug, patch, patch-commit, self-update
+        policies`,
+      ),
+      ...of(
+        'pnpm',
+        `install*, i, it, ci, clean-install, ic, approve-builds, self-update, runtime, patch-commit
+        cache, add, remove, rm, uninstall, un, update, up, upgrade, link, ln, unlink, publish
+        import, rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create
+        patch, config set`,
+      ),
+      'corepack',
+    ],
+    live: [
+      ...of('node', '--watch, --inspect-brk'),
+      ...of('vitest', '--watch, -w, watch, dev, --ui'),
+      ...of('jest', '--watch, --watchAll'),
+    ],
+    other: of('corepack', 'pnpm, yarn, npm'),
+  },
+  wrappers: {
+    'npx, npm exec, npm x': {
+      valueOptions: ['-p', '--package', '-w', '--workspace'],
+      lineOptions: ['-c', '--call'],
+      hasOwnSearchPath: true,
+    },
+    'corepack, pnpm exec, yarn exec': { hasOwnSearchPath: true },
+    'pnpx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
+    'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
+  },
+  machineCode: null,
+  dependencies: [
+    {
+      ...YARN_2,
+      isMeant: (has) => has('.yarnrc.yml'),
+      markerFile: 'node_modules/.yarn-state.yml',
+      header: '__metadata:',
+    },
+    {
+      ...YARN,
+      inputs: ['package.json', 'yarn.lock', '.yarnrc', '.npmrc'],
+      run: 'yarn install --frozen-lockfile',
+      isMeant: (has) => !has('.yarnrc.yml'),
+      markerFile: 'node_modules/.yarn-integrity',
+      header: 'yarn lockfile v1',
+    },
+    {
+      ...YARN_2,
+      makes: PLUG_N_PLAY_FILES,
+      makesFiles: true,
+      copy: 'is made again',
+      leftOut: '/.pnp.*',
+    },
+    {
+      ...JAVASCRIPT,
+      tool: 'pnpm',
+      locks: ['pnpm-lock.yaml'],
+      inputs: ['package.json', 'pnpm-lock.yaml', 'pnpm-workspace.yaml', '.npmrc', '.pnpmfile.cjs'],
+      run: 'pnpm install --frozen-lockfile',
+      // Up to version 10, pnpm reads npm's variables, of which npm would warn in a command.
+      variables: () => ({ pnpm_config_virtual_store_dir: 'node_modules/.pnpm' }),
+      installVariables: () => ({
+        npm_config_virtual_store_dir: 'node_modules/.pnpm',
+        npm_config_modules_dir: 'node_modules',
+      }),
+      installs: ['install', 'i', 'ci', 'clean-install', 'install-clean', 'ic'],
+      markerFile: 'node_modules/.modules.yaml',
+    },
+    {
+      ...JAVASCRIPT,
+      tool: 'npm',
+      locks: ['npm-shrinkwrap.json', 'package-lock.json'],
+      inputs: ['package.json', 'npm-shrinkwrap.json', 'package-lock.json', '.npmrc'],
+      run: 'npm ci',
+      installs: ['ci', 'install', 'i', 'clean-install', 'install-clean', 'ic'],
+      markerFile: 'node_modules/.package-lock.json',
+    },
+    {
+      tool: 'bower',
+      runtime: null,
+      makes: ['bower_components'],
+      locks: [],
+      inputs: [],
+      run: null,
+      copy: 'is made again',
+      leftOut: 'bower_components/',
+    },
+  ],
+  reads: [
+    { readBy: 'pnpm', settings: [{ ...NPM_SETTINGS, places: inConfig('pnpm/rc', 'Preferences') }] },
+    {
+      readBy: 'yarn',
+      settings: [
+        { ...NPM_SETTINGS, places: ['~/.yarnrc'], form: blocks },
+        { ...NPM_SETTINGS, places: ['~/.yarnrc.yml'], form: blocks },
+      ],
+    },
+    {
+      readBy: 'node npm npx pnpm yarn bun tsc tsx vite vitest jest mocha eslint prettier',
+      above: [nearest('package.json')],
+      manifests: {
+        'pnpm-workspace.yaml': {
+          paths: [/^[ \t]*-[ \t]*["']?([^\s"']+)/gm],
+          leadsTo: 'package.json',
+        },
+        'package.json': {
+          paths: [
+            /"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g,
+            /"workspaces"\s*:\s*\[([^[\]]*)\]/g,
+          ],
+          ssh: sshAfter(/"\w*[dD]ependencies"\s*:\s*\{[^{}]*:\s*"/),
+        },
+      },
+      store: 'node_modules',
+    },
+    {
+      readBy: 'npm npx pnpm yarn bun',
+      above: [
+        {
+          finds: { 'package.json': /"workspaces"\s*:/, 'pnpm-workspace.yaml': ANY_TEXT },
+          until: named('package-lock.json pnpm-workspace.yaml pnpm-lock.yaml yarn.lock bun.lock'),
+        },
+        { finds: named('.npmrc'), until: {}, like: NPM_SETTINGS },
+      ],
+      settings: [NPM_SETTINGS],
+    },
+  ],
+  caches: { selfChecking: '.vitest-cache .experimental-vitest-cache install-state.gz' },
+  variables: {
+    ownFolders: 'NODE PNPM_HOME npm_execpath npm_node_execpath npm_config_*',
+    ofPlatform: 'npm_config_arch npm_config_target_arch npm_config_platform',
+    whileAsked: { npm_config_update_notifier: 'false' },
+  },
+  logins: { variablePrefixes: 'npm pnpm yarn node_auth', files: '.npmrc .yarnrc .yarnrc.yml' },
+  family: { name: 'node', programs: 'node', companions: 'npm npx', plugin: 'nodejs' },
+};
