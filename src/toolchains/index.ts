@@ -6,3 +6,4 @@
 export { cargo } from './cargo.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';
+export { typescript } from './typescript.ts';

@@ -31,8 +31,7 @@ const live = [
     rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
     esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
     snowpack dev, tsup --watch, tsdown --watch, tsdown -w, svelte-package -w, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
-    concurrently --restart-tries, tsx watch, tsx --watch, bun --watch, bun --hot
-    deno --watch, deno run --watch, tsc -w, tsc --watch, tsc -watch, vue-tsc --watch, svelte-check --watch
+    concurrently --restart-tries, bun --watch, bun --hot, deno --watch, deno run --watch, svelte-check --watch
     mocha --watch
     mocha -w, ava --watch, ava -w, karma start, cypress open, playwright show-report, playwright codegen, storybook $
     storybook dev, start-storybook, sb dev, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
@@ -237,7 +236,7 @@ const checks = [
   ...ofToolchains('checks'),
   // tests
   ...list(`mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2
-    tsx --test, qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
+    qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
     busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
@@ -300,7 +299,7 @@ const builds = [
   ),
   // compilers
   ...list(`javac, kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
-    dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc, vue-tsc, tsgo, tsc-alias, elm make
+    dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc-alias, elm make
     purs, spago build, elixirc, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
     buf build, buf generate, buf lint, flatc, thrift, swig, cython, cythonize, nuitka, pyinstaller, mypyc, numba, f2py
     latex, pdflatex, xelatex, lualatex, latexmk, tectonic, typst compile, pandoc, sphinx-build, doxygen, javadoc, typedoc
@@ -401,7 +400,6 @@ const light = [
     'make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls',
   ),
   ...list('just --list, just -l, just --summary'),
-  ...of('tsc', '--version, -v, --showConfig, --init'),
   ...list('eslint --print-config'),
 ];
 

@@ -282,7 +282,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   },
   configure: READS,
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
-  'tsc mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
+  'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
   pytest: {
     operands: ['name*'],

@@ -29,11 +29,6 @@ const MAKEFILE: Manifest = {
   paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
   namesFiles: true,
 };
-const OTHER_TSCONFIGS = /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g;
-const TSCONFIG: Manifest = {
-  paths: [/"(\.\.\/[^"\n]+)"/g, OTHER_TSCONFIGS],
-  namesFiles: true,
-};
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
@@ -80,18 +75,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   ...fromToolchains(({ reads }) => reads),
   {
-    readBy: 'tsc vue-tsc tsgo',
-    outputs: [
-      {
-        onlyForWords: /^(?!.*--noEmit(?! false))/,
-        files: 'tsconfig.json',
-        fileOption: /(?:^| )(?:-p|--project|-b|--build)[ =]([^-\s]\S*)/,
-        finds: [quotedValueOf('(?:outDir|outFile|declarationDir|tsBuildInfoFile)')],
-        leadsTo: [OTHER_TSCONFIGS],
-      },
-    ],
-  },
-  {
     readBy: 'vite:build astro:build',
     outputs: [
       {
@@ -124,11 +107,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   },
   { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
   { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { onlyForWords: /--cov\b/ }) },
-  {
-    readBy: 'tsc vue-tsc tsx ts-node vite vitest jest esbuild bun',
-    above: [nearest('tsconfig.json')],
-    manifests: { 'tsconfig.json': TSCONFIG, 'tsconfig.build.json': TSCONFIG },
-  },
   {
     readBy: 'eslint',
     above: [
