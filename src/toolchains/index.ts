@@ -3,6 +3,7 @@
 // `forms/toolchain.ts` explains what such a file can say. Other subjects derive their tables from
 // these files, through `tables/`. Short commands and the runner load none of this.
 
+export { bun } from './bun.ts';
 export { cargo } from './cargo.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';

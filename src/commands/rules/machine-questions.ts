@@ -71,7 +71,7 @@ const QUESTIONS = byNames<Form>({
     withValue: '--(filter|format)',
     rest: ' (ps|images|info|version|--version)',
   },
-  'bun ruby': { rest: ' (--version|-v)' },
+  ruby: { rest: ' (--version|-v)' },
   'python python3 uv': { rest: ' (--version|-V)' },
   'bash cc clang cmake g++ gcc git make nvcc pip pip3 swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },

@@ -64,15 +64,6 @@ const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
     ...JAVASCRIPT,
-    tool: 'bun',
-    locks: ['bun.lock', 'bun.lockb'],
-    inputs: ['package.json', 'bun.lock', 'bun.lockb', 'bunfig.toml'],
-    run: 'bun install --frozen-lockfile',
-    variables: () => ({ BUN_INSTALL_GLOBAL_STORE: '0' }),
-    installs: ['install', 'i', 'ci'],
-  },
-  {
-    ...JAVASCRIPT,
     tool: 'deno',
     runtime: null,
     locks: ['deno.lock'],

@@ -31,8 +31,7 @@ const live = [
     rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
     esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
     snowpack dev, tsup --watch, tsdown --watch, tsdown -w, svelte-package -w, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
-    concurrently --restart-tries, bun --watch, bun --hot, deno --watch, deno run --watch, svelte-check --watch
-    mocha --watch
+    concurrently --restart-tries, deno --watch, deno run --watch, svelte-check --watch, mocha --watch
     mocha -w, ava --watch, ava -w, karma start, cypress open, playwright show-report, playwright codegen, storybook $
     storybook dev, start-storybook, sb dev, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
     postcss --watch, postcss -w, http-server, serve, live-server, browser-sync, json-server, mockoon-cli, prism mock
@@ -144,10 +143,6 @@ const bound = [
   ),
   ...of('composer', 'create-project, self-update, dump-autoload, dumpautoload'),
   ...list('ni, nci, nup, nun, sherif --fix, sherif -f'),
-  ...of(
-    'bun',
-    'install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm, patch',
-  ),
   ...of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
   ...list(
     'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
@@ -279,7 +274,6 @@ const builds = [
   ...of('dart', 'compile, test, analyze, format'),
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
   ...of('deno', 'test, lint, check, compile, bench, fmt, bundle, coverage, doc'),
-  ...of('bun', 'test, build'),
   ...of('uv', 'build, lock'),
   ...of('poetry', 'build, check'),
   ...list(
@@ -383,7 +377,6 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list('bun pm ls, bun pm bin, bun pm cache, bun --version, bun outdated, bun why'),
   ...list(
     'pip list, pip show, pip freeze, pip check, pip config list, pip index, pip debug, pip help, uv pip list',
   ),

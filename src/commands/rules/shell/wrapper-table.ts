@@ -123,7 +123,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     ...TASKS,
     ...OWN_TOOLS,
   },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec, bundle exec, composer exec, bun x': {
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec, bundle exec, composer exec': {
     hasOwnSearchPath: true,
   },
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
@@ -156,7 +156,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'guix shell': { ...OWN_TOOLS, operands: ANY_NUMBER },
   'flox activate': { ...OWN_TOOLS, lineOptions: ['-c', '--command'], operands: ANY_NUMBER },
   'devenv shell': OWN_TOOLS,
-  bunx: { valueOptions: ['--package'], hasOwnSearchPath: true },
   'concurrently, conc': {
     valueOptions: wordsIn(
       '-n --names -c --prefix-colors -p --prefix -s --success -m --max-processes',

@@ -1,0 +1,48 @@
+// Bun.
+import { of } from './forms/commands.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { DASHED } from './forms/version-probe.ts';
+import { JAVASCRIPT } from './node.ts';
+
+export const bun: Toolchain = {
+  programs: {
+    bun: {
+      version: DASHED,
+      printsVersionFor: '--version -v',
+      valuedOptions: '--cwd --config -c --filter -F',
+      changesFolderBy: 'option',
+    },
+    bunx: { isUnlisted: true, needs: 'bun' },
+  },
+  commands: {
+    builds: of('bun', 'test, build'),
+    checks: [],
+    light: of('bun', 'pm ls, pm bin, pm cache, --version, outdated, why'),
+    bound: of(
+      'bun',
+      `install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm
+      patch`,
+    ),
+    live: of('bun', '--watch, --hot'),
+  },
+  wrappers: {
+    'bun x': { hasOwnSearchPath: true },
+    bunx: { valueOptions: ['--package'], hasOwnSearchPath: true },
+  },
+  machineCode: null,
+  dependencies: [
+    {
+      ...JAVASCRIPT,
+      tool: 'bun',
+      locks: ['bun.lock', 'bun.lockb'],
+      inputs: ['package.json', 'bun.lock', 'bun.lockb', 'bunfig.toml'],
+      run: 'bun install --frozen-lockfile',
+      variables: () => ({ BUN_INSTALL_GLOBAL_STORE: '0' }),
+      installs: ['install', 'i', 'ci'],
+    },
+  ],
+  // It reads what npm and tsc read, so node.ts and typescript.ts name it.
+  reads: [],
+  variables: { ownFolders: 'BUN_INSTALL' },
+  logins: { variablePrefixes: 'bun', files: 'bunfig.toml' },
+};
