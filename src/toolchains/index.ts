@@ -5,6 +5,7 @@
 
 export { bun } from './bun.ts';
 export { cargo } from './cargo.ts';
+export { deno } from './deno.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';
 export { typescript } from './typescript.ts';

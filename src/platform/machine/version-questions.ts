@@ -7,7 +7,7 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `deno java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
+const RUNTIMES = `java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `pip pip3 pipx uv poetry pdm conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
@@ -49,7 +49,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['python', DASHED],
   ['java', { args: ['-version'], pattern: /version "([^"]+)"/ }],
   ['javac', { args: ['-version'], pattern: /javac (\S+)/ }],
-  ['deno', { args: ['--version'], pattern: /deno (\d+(?:\.\d+)+)/ }],
   ['ruby', DASHED],
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],

@@ -7,7 +7,6 @@ import type {
 } from '../../toolchains/forms/dependency-recipe.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, RECIPE_ORDER } from '../../toolchains/tables/orders.ts';
-import { JAVASCRIPT } from '../../toolchains/node.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
@@ -62,17 +61,6 @@ const PIP_LISTS_TO_INSTALL =
 const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
-  {
-    ...JAVASCRIPT,
-    tool: 'deno',
-    runtime: null,
-    locks: ['deno.lock'],
-    inputs: ['package.json', 'deno.json', 'deno.jsonc', 'deno.lock', '.npmrc'],
-    run: 'deno install --frozen',
-    installs: ['install', 'i', 'ci'],
-    markerFile: 'node_modules/.deno',
-    needsMarker: true,
-  },
   {
     ...PYTHON,
     tool: 'uv',

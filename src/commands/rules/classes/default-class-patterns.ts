@@ -31,7 +31,7 @@ const live = [
     rspack serve, rspack dev, rsbuild dev, rollup -w, rollup --watch, esbuild --watch, esbuild --serve
     esbuild --servedir, swc --watch, swc -w, babel --watch, babel -w, parcel, parcel serve, parcel watch
     snowpack dev, tsup --watch, tsdown --watch, tsdown -w, svelte-package -w, nodemon, ts-node-dev, tsnd, pm2 logs, pm2 monit, supervisor
-    concurrently --restart-tries, deno --watch, deno run --watch, svelte-check --watch, mocha --watch
+    concurrently --restart-tries, svelte-check --watch, mocha --watch
     mocha -w, ava --watch, ava -w, karma start, cypress open, playwright show-report, playwright codegen, storybook $
     storybook dev, start-storybook, sb dev, stylelint --watch, sass --watch, tailwindcss --watch, tailwindcss -w
     postcss --watch, postcss -w, http-server, serve, live-server, browser-sync, json-server, mockoon-cli, prism mock
@@ -49,7 +49,7 @@ const live = [
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
     task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
-    deno serve, deno task dev, mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
+    mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
   ...of('make', 'dev, serve, server, start, watch'),
   ...of('mvn', 'spring-boot:run, quarkus:dev'),
   ...of(
@@ -143,7 +143,6 @@ const bound = [
   ),
   ...of('composer', 'create-project, self-update, dump-autoload, dumpautoload'),
   ...list('ni, nci, nup, nun, sherif --fix, sherif -f'),
-  ...of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
   ...list(
     'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
   ),
@@ -273,7 +272,6 @@ const builds = [
   ...of('flutter', 'build, test, analyze'),
   ...of('dart', 'compile, test, analyze, format'),
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
-  ...of('deno', 'test, lint, check, compile, bench, fmt, bundle, coverage, doc'),
   ...of('uv', 'build, lock'),
   ...of('poetry', 'build, check'),
   ...list(

@@ -266,7 +266,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     },
     format: 'composer',
   },
-  deno: { tasksIn: firstOperand, subcommands: ['task'] },
   ...Object.fromEntries(fromPrograms(rowOf)),
 });
 

@@ -30,7 +30,7 @@ const MACHINE_OR_SESSION = [
 const TOOL_PLACES = [
   ...variablesOfToolchains('ownFolders'),
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
-  'DENO_INSTALL CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
+  'CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
   'MANPATH INFOPATH BROWSER',
   // A job that calls meshwork may have got these from its node. The git identity in them is sent
   // separately.

@@ -1,0 +1,37 @@
+// Deno.
+import { of } from './forms/commands.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { JAVASCRIPT } from './node.ts';
+
+export const deno: Toolchain = {
+  programs: {
+    deno: {
+      version: { args: ['--version'], pattern: /deno (\d+(?:\.\d+)+)/ },
+      tasks: { are: 'first operand', subcommands: ['task'] },
+    },
+  },
+  commands: {
+    builds: of('deno', 'test, lint, check, compile, bench, fmt, bundle, coverage, doc'),
+    checks: [],
+    light: [],
+    bound: of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
+    live: of('deno', '--watch, run --watch, serve, task dev'),
+  },
+  machineCode: null,
+  dependencies: [
+    {
+      ...JAVASCRIPT,
+      tool: 'deno',
+      runtime: null,
+      locks: ['deno.lock'],
+      inputs: ['package.json', 'deno.json', 'deno.jsonc', 'deno.lock', '.npmrc'],
+      run: 'deno install --frozen',
+      installs: ['install', 'i', 'ci'],
+      markerFile: 'node_modules/.deno',
+      needsMarker: true,
+    },
+  ],
+  reads: [],
+  variables: { ownFolders: 'DENO_INSTALL' },
+  logins: { variablePrefixes: 'deno' },
+};
