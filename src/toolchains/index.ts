@@ -8,4 +8,5 @@ export { cargo } from './cargo.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';
+export { python } from './python.ts';
 export { typescript } from './typescript.ts';

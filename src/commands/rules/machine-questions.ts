@@ -72,8 +72,8 @@ const QUESTIONS = byNames<Form>({
     rest: ' (ps|images|info|version|--version)',
   },
   ruby: { rest: ' (--version|-v)' },
-  'python python3 uv': { rest: ' (--version|-V)' },
-  'bash cc clang cmake g++ gcc git make nvcc pip pip3 swift': { rest: ' --version' },
+  uv: { rest: ' (--version|-V)' },
+  'bash cc clang cmake g++ gcc git make nvcc swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },
   ...Object.fromEntries(

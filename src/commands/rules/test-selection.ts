@@ -24,12 +24,6 @@ export interface TestSelection {
 }
 
 const SYNTAXES = byNames<TestSyntax>({
-  pytest: {
-    prints:
-      /^(?:-[lqsvx]+|-r[a-zA-Z]+|--(?:quiet|verbose|exitfirst|showlocals|no-header|no-summary|disable-warnings|(?:tb|maxfail|color|durations|capture)[= ][\w-]+))$/,
-    namesTests: /^-k./,
-    operands: 'paths',
-  },
   ...Object.fromEntries(fromPrograms(({ tests }) => tests)),
 });
 

@@ -1,6 +1,7 @@
 // vitest and jest only look for a path among the files of their suite. pytest and Go also run a path
 // that their suite leaves out, and a pass of the suite says nothing about such a one.
 import { basename, dirname, join, relative, resolve } from 'node:path';
+import { PYTEST_INI } from '../../toolchains/python.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { holdsPath, matchesPath, pathPattern, wordsIn } from '../../util/index.ts';
@@ -13,7 +14,6 @@ import {
   selectionOf,
   type TestSelection,
 } from '../rules/test-selection.ts';
-import { PYTEST_INI } from '../rules/tools/tool-reads.ts';
 import { readScripts } from './project-files.ts';
 import { type Caller, directoryOf } from './tool-calls.ts';
 

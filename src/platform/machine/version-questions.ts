@@ -7,13 +7,13 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `java python python3 pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
+const RUNTIMES = `java pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `pip pip3 pipx uv poetry pdm conda mamba gem bundle composer nvm pyenv
+const PACKAGES = `uv poetry conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
 const BUILDERS = `make gmake cmake ctest ninja meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
-const CHECKERS = `eslint oxlint biome prettier mocha pytest tox nox mypy ruff black pylint flake8 clang-format
+const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8 clang-format
   clang-tidy cppcheck shellcheck shfmt rubocop valgrind gdb lldb strace perf`;
 const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubectl helm terraform ansible vagrant ssh rsync
   curl wget jq rg fd tar zip unzip gzip xz zstd ffmpeg convert pandoc latexmk pdflatex sqlite3 psql mysql redis-cli
@@ -35,7 +35,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
-  ['python3', DASHED],
   ['gcc', GNU],
   ['g++', GNU],
   ['cc', GNU],
@@ -46,7 +45,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['cmake', DASHED],
   ['ninja', DASHED],
   ['docker', DASHED],
-  ['python', DASHED],
   ['java', { args: ['-version'], pattern: /version "([^"]+)"/ }],
   ['javac', { args: ['-version'], pattern: /javac (\S+)/ }],
   ['ruby', DASHED],

@@ -1,35 +1,13 @@
 // Tells from the recipes of the toolchains which folders hold dependencies, and which package manager
 // makes them.
-import { quoteWord } from '../../util/index.ts';
-import type {
-  DependencyRecipe,
-  VariableChanges,
-} from '../../toolchains/forms/dependency-recipe.ts';
+import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, RECIPE_ORDER } from '../../toolchains/tables/orders.ts';
+import { PYTHON_PINS, VIRTUALENV } from '../../toolchains/python.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-/** A virtual environment of Python holds its own absolute path. */
-const PYTHON = {
-  runtime: 'python3',
-  makes: ['.venv'],
-  copy: 'is removed',
-  leftOut: '.venv/',
-} as const;
-const PYTHON_PINS = ['pyproject.toml', '.python-version'];
-/**
- * pip's variables beat its files: https://red-bean.com/doc/python3-pip/html/topics/configuration.html.
- * No value undoes a `target` that a file sets, but pip refuses that beside a prefix.
- */
-const pipVariables = (path: string | null): VariableChanges => ({
-  PIP_PREFIX: path,
-  PIP_SRC: path && `${path}/src`,
-  PIP_ROOT: '/',
-  PIP_USER: '0',
-  PIP_TARGET: null,
-});
 /**
  * Even with `in-project`, poetry takes an active environment, or one that it has for this path in
  * `virtualenvs.path`, before it makes a `.venv`. See `get` in
@@ -43,7 +21,7 @@ export const POETRY_IN_TREE =
  * when the tree does.
  */
 export const POETRY = {
-  ...PYTHON,
+  ...VIRTUALENV,
   tool: 'poetry',
   locks: ['poetry.lock'],
   inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
@@ -56,13 +34,10 @@ export const POETRY = {
     CONDA_PREFIX: null,
   }),
 } as const;
-const PIP_LISTS_TO_INSTALL =
-  /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
-const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
-    ...PYTHON,
+    ...VIRTUALENV,
     tool: 'uv',
     makes: ['.venv', 'venv'],
     locks: ['uv.lock'],
@@ -73,34 +48,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     installs: ['sync'],
   },
   POETRY,
-  {
-    ...PYTHON,
-    tool: 'pipenv',
-    locks: ['Pipfile.lock'],
-    inputs: ['Pipfile.lock', 'Pipfile', ...PYTHON_PINS],
-    run: 'PIPENV_VENV_IN_PROJECT=1 pipenv sync --dev',
-    // See `location` in https://github.com/pypa/pipenv/blob/main/pipenv/utils/venv_locator.py.
-    variables: () => ({ PIPENV_VENV_IN_PROJECT: '1', PIPENV_IGNORE_VIRTUALENVS: '1' }),
-    installVariables: pipVariables,
-    installs: ['install', 'sync'],
-  },
-  {
-    ...PYTHON,
-    tool: 'python3',
-    runtime: null,
-    makes: ['.venv', 'venv'],
-    locks: ['requirements.txt'],
-    inputs: [PIP_FILES, 'setup.py', 'setup.cfg', ...PYTHON_PINS],
-    // Without --clear, an environment copied from another folder would still run the programs
-    // there.
-    run: (name, beside) => {
-      const lists = beside
-        .filter((file) => PIP_LISTS_TO_INSTALL.test(file))
-        .map((file) => `-r ${quoteWord(file)}`);
-      return `python3 -m venv --clear ${name} && ${name}/bin/python -m pip install --disable-pip-version-check ${lists.join(' ')}`;
-    },
-    installVariables: pipVariables,
-  },
   {
     tool: 'composer',
     runtime: 'php',

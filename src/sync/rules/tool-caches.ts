@@ -9,7 +9,6 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
  */
 const SELF_CHECKING: ReadonlySet<string> = new Set([
   ...namesFromToolchains(({ caches }) => caches?.selfChecking),
-  '__pycache__',
   '.eslintcache',
   '.mypy_cache',
   '.nox',
@@ -27,7 +26,6 @@ const OTHERS: ReadonlySet<string> = new Set([
   '.cache',
   '.gradle',
   '.parcel-cache',
-  '.pytest_cache',
   '.vite',
 ]);
 

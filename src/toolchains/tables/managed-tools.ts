@@ -11,7 +11,6 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
  * family by itself.
  */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['python', ['python3', 'python']],
   ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
   ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
@@ -19,7 +18,6 @@ export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
 
 /** Programs that come with a family, and have versions of their own or none. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['python', ['pip', 'pip3']],
   ['java', ['jar']],
   ['ruby', ['gem', 'bundle']],
   ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),

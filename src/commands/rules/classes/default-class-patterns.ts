@@ -39,8 +39,8 @@ const live = [
     nx run-many --target=serve, flask run, uvicorn, gunicorn, hypercorn, daphne, waitress-serve, fastapi dev
     fastapi run, celery worker, celery beat, celery flower, http.server, jupyter lab, jupyter notebook, jupyter server
     jupyter console, jupyter-lab, jupyter-notebook, ipython $, streamlit run, gradio, panel serve, bokeh serve
-    mlflow ui, tensorboard, dagster dev, prefect server, mkdocs serve, sphinx-autobuild, ptw, pytest-watch, pytest -f
-    pytest --looponfail, watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, puma
+    mlflow ui, tensorboard, dagster dev, prefect server, mkdocs serve, sphinx-autobuild
+    watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, puma
     unicorn, thin, rackup, guard, foreman start, overmind start, overmind s, hivemind, honcho start, goreman start
     sidekiq, php -S, php artisan serve
     mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, watch, chokidar, bacon
@@ -49,7 +49,7 @@ const live = [
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
     task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
-    mill -w, python manage.py runserver, manage.py runserver, rails server, rails s`),
+    mill -w, manage.py runserver, rails server, rails s`),
   ...of('make', 'dev, serve, server, start, watch'),
   ...of('mvn', 'spring-boot:run, quarkus:dev'),
   ...of(
@@ -112,21 +112,17 @@ const bound = [
   // packages into the system, tool chains, a project's dependencies
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
-    installer, pkg, pipx, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
-    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, virtualenv
-    pip, pip install, pip uninstall, pip-sync, ensurepip, venv, python -m venv, pod, carthage, bower`),
+    installer, pkg, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
+    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, pip-sync, pod, carthage, bower`),
   ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
   ...of(
     'poetry',
     'install, sync, add, remove, update, publish, self, lock, config, env, shell, cache',
   ),
-  ...of('pdm', 'install, sync, add, remove, update, publish, venv, use, self, config'),
-  ...of('pipenv', 'install, sync, uninstall, update, upgrade, clean, shell'),
   ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
   ),
-  ...of('hatch', 'publish, env, shell, python, self'),
   ...of('pixi', 'install, add, remove, update, upgrade, global, self-update, shell, upload'),
   ...of('devbox', 'install, add, rm, update, global, services, shell'),
   ...list(
@@ -157,7 +153,6 @@ const bound = [
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...of('make', 'flash*, release*, push*, docker*, stop, up, down'),
   ...list('cmake --install, setup.py, stow, update-initramfs'),
-  ...of('python setup.py', 'install, develop, upload'),
   ...of('mvn', 'site-deploy, release:*, scm:*, nexus-staging:*'),
   ...of(
     'mvn',
@@ -197,10 +192,6 @@ const bound = [
     sequelize db:migrate, typeorm migration:run, alembic upgrade, alembic downgrade, flyway, liquibase, dbmate, goose
     sqlx database, sqlx migrate, diesel, rake db:create, rake db:drop, rake db:setup
     rake db:reset, wasm-pack publish, swift package-registry publish, ollama`),
-  ...of(
-    'python manage.py',
-    'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic',
-  ),
   ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
   ...of('rails', 'test:system, test:all, test:db, test:prepare'),
   ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
@@ -221,7 +212,7 @@ const linters = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc
     sherif, syncpack lint, manypkg check, depcheck, secretlint, ls-lint, prisma validate, prisma format
     pyrefly, deptry, lint-imports, codespell, djlint, golines, gci, ecs check, parallel-lint, twig-cs-fixer, deptrac
-    python manage.py check, manage.py check, console lint:*, php bin/console lint:*`),
+    manage.py check, console lint:*, php bin/console lint:*`),
 ];
 
 /** Heavy commands that are run for their pass or fail result, not for the files that they make. */
@@ -229,8 +220,7 @@ const checks = [
   ...taskCallsAmong('checks'),
   ...ofToolchains('checks'),
   // tests
-  ...list(`mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2
-    qunit, pytest, py.test, unittest, nose, nosetests, nose2, coverage, coverage run
+  ...list(`mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, qunit, nose, nosetests, nose2
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
     busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
@@ -274,14 +264,10 @@ const builds = [
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
   ...of('uv', 'build, lock'),
   ...of('poetry', 'build, check'),
+  ...list('flit build, rye build, rye test, rye lint'),
   ...list(
-    'hatch build, hatch test, hatch fmt, pdm build, flit build, rye build, rye test, rye lint, python -m build',
+    'manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
   ),
-  ...of('python setup.py', 'build, build_ext, bdist_wheel, sdist, test, bdist'),
-  ...list(
-    'python manage.py test, manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
-  ),
-  'python */manage.py test',
   'rake assets:precompile',
   ...list(
     'wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
@@ -347,7 +333,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    java -version, python -V, ruby -v, perl -v, php -v`),
+    java -version, ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -375,9 +361,7 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list(
-    'pip list, pip show, pip freeze, pip check, pip config list, pip index, pip debug, pip help, uv pip list',
-  ),
+  ...list('uv pip list'),
   ...list(
     'uv pip show, uv pip freeze, uv tree, uv version, poetry show, poetry env info, poetry version, gem list',
   ),
@@ -399,8 +383,7 @@ const other = [
   ...taskCallsAmong('other'),
   ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
-    asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run, pipx run
-    uv tool run, hatch env run
+    asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run, uv tool run
     cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
 ];

@@ -284,19 +284,8 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
   'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
-  pytest: {
-    operands: ['name*'],
-    text: ['-k', '-m'],
-    read: ['-c'],
-    write: ['--basetemp', '--html'],
-  },
   mocha: { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
-  'python ruby php': LIKE_PYTHON,
-  pip: {
-    operands: ['name*'],
-    write: ['-t', '--target', '--root', '-d', '-w', '--wheel-dir'],
-    read: ['-r', '-c', '-f', '--requirement', '--find-links'],
-  },
+  'ruby php': LIKE_PYTHON,
   'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
   ...Object.fromEntries(fromPrograms(({ paths }) => paths)),
 });
@@ -326,8 +315,8 @@ export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
     BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT
-    CMAKE_INSTALL_PREFIX PIP_TARGET PIP_PREFIX UV_PROJECT_ENVIRONMENT
-    COVERAGE_FILE PLATFORMIO_BUILD_DIR`),
+    CMAKE_INSTALL_PREFIX UV_PROJECT_ENVIRONMENT
+    PLATFORMIO_BUILD_DIR`),
 ]);
 
 /**
@@ -352,7 +341,7 @@ export const OUTPUT_IN_VALUE =
 
 const INSTALLERS = [
   ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('make ninja meson gem pipx'),
+  ...wordsIn('make ninja meson gem'),
 ];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(

@@ -98,13 +98,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
       --export-json`),
     lines: 'each',
   },
-  'coverage run': {
-    valueOptions: wordsIn(
-      '--source --include --omit --rcfile --data-file --context --concurrency --debug',
-    ),
-    commandOptions: ['-m', '--module'],
-    hasOwnSearchPath: true,
-  },
   bear: { valueOptions: ['--output', '-o'] },
   'scan-build': { valueOptions: ['-o'] },
   'xvfb-run': { valueOptions: ['-s', '-n', '-e', '-f', '--server-args'] },
@@ -129,10 +122,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
   'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
   'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
-  'poetry run, pipenv run, rye run': TASKS,
-  'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
-  'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
-  'hatch env run': { ...TASKS, valueOptions: ['-e', '--env'] },
+  'poetry run, rye run': TASKS,
   'pixi run': { ...TASKS, ...OWN_TOOLS, valueOptions: ['-e', '--environment', '--manifest-path'] },
   'devbox run': {
     ...TASKS,
@@ -141,10 +131,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   },
   'uv run': { ...UV_RUN, commandOptions: ['-m', '--module'], runsTasks: true },
   'uvx, uv tool run': UV_RUN,
-  'pipx run': {
-    valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
-    hasOwnSearchPath: true,
-  },
   'fvm, fvm exec': { hasOwnSearchPath: true, needsKnownTool: true },
   'conda run, mamba run, micromamba run': CONDA_RUN,
   'nix develop, nix shell': {

@@ -70,7 +70,6 @@ const PINS_MAX = 64;
 
 /** A pin of the first tool holds for the second, too. */
 const ALSO_PINNED = lookupTable({
-  python: 'python3',
   ...Object.fromEntries(
     fromToolchains(({ family }) =>
       family?.alsoPins === undefined ? [] : [[family.name, family.alsoPins] as const],

@@ -3,20 +3,15 @@
 import { append, wordsIn } from '../../../util/index.ts';
 import { plainValueOf, quotedValueOf, valuesIn } from '../../../toolchains/forms/setting-values.ts';
 import {
-  ANY_TEXT,
   eachVariable,
   EDITORCONFIG,
   endings,
-  type Files,
   type Manifest,
   named,
   nearest,
   SCRIPTS,
   type Search,
   sshAfter,
-  TOML_MEMBERS,
-  TOML_PATH,
-  TOML_SSH,
   type ToolChoice,
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
@@ -31,12 +26,6 @@ const MAKEFILE: Manifest = {
 };
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
-};
-export const PYTEST_INI: Files = {
-  ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
-  'pyproject.toml': /^\[tool\.pytest\b/m,
-  'tox.ini': /^\[pytest\]/m,
-  'setup.cfg': /^\[tool:pytest\]/m,
 };
 /**
  * The search of clang's tools, which goes on to the parent folders if a file sets
@@ -105,8 +94,6 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     ],
   },
-  { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
-  { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { onlyForWords: /--cov\b/ }) },
   {
     readBy: 'eslint',
     above: [
@@ -126,40 +113,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   { readBy: 'biome', above: [nearest('biome.json biome.jsonc')] },
   { readBy: 'shfmt ktlint editorconfig-checker', above: [EDITORCONFIG] },
   { readBy: 'shellcheck', above: [nearest('.shellcheckrc')] },
-  {
-    readBy: 'python pip uv poetry pdm hatch pytest tox nox',
-    manifests: {
-      'requirements.txt': {
-        paths: [
-          /(?:^|[ \t=]|file:(?:\/\/)?)(\.\.[^\s;[]*|\/[^\s;[/][^\s;[]*)/gm,
-          /^-[rc][ \t]*(\S+)/gm,
-        ],
-        namesFiles: true,
-        ssh: /^[^#\n]*git\+ssh:/m,
-      },
-      'pyproject.toml': { paths: [TOML_PATH, TOML_MEMBERS], ssh: TOML_SSH },
-    },
-  },
-  {
-    readBy: 'uv poetry pdm hatch',
-    above: [
-      nearest('pyproject.toml'),
-      {
-        finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY_TEXT },
-        until: named('uv.lock poetry.lock'),
-      },
-    ],
-  },
-  {
-    readBy: 'pytest',
-    above: [
-      { finds: PYTEST_INI },
-      {
-        finds: named('conftest.py'),
-        until: { ...PYTEST_INI, ...named('pyproject.toml setup.py') },
-      },
-    ],
-  },
   {
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],

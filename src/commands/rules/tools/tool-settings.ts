@@ -3,10 +3,8 @@
 import {
   allBut,
   assignments,
-  inConfig,
   OF_A_LOGIN,
   pairs,
-  sections,
   type UserSettings,
   withoutComments,
 } from '../../../toolchains/forms/user-settings.ts';
@@ -35,16 +33,7 @@ export const MAVEN_SETTINGS: UserSettings = {
 };
 
 const UV = { form: 'toml', counts: allBut(/^(?:index-url|link-mode)$/) } as const;
-const PIP = {
-  form: sections,
-  counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/),
-};
 
 export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
-  'pip pip-compile pip-sync pipx pipenv tox nox': [
-    { ...PIP, places: inConfig('pip/pip.conf', 'Application Support') },
-    { ...PIP, places: ['~/.pip/pip.conf'] },
-    { ...PIP, places: ['$PIP_CONFIG_FILE'] },
-  ],
   'uv uvx': [{ ...UV, places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'] }],
 };

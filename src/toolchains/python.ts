@@ -1,0 +1,236 @@
+// Python, with pip, pipenv, pdm and hatch, and the test runner pytest.
+import { phrasesIn, quoteWord, wordsIn } from '../util/index.ts';
+import { of } from './forms/commands.ts';
+import type { VariableChanges } from './forms/dependency-recipe.ts';
+import { LIKE_PYTHON } from './forms/path-roles.ts';
+import {
+  ANY_TEXT,
+  eachVariable,
+  type Files,
+  named,
+  nearest,
+  TOML_MEMBERS,
+  TOML_PATH,
+  TOML_SSH,
+} from './forms/tool-reads.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { allBut, inConfig, sections } from './forms/user-settings.ts';
+import { DASHED } from './forms/version-probe.ts';
+import { TASKS } from './forms/wrapper.ts';
+
+const PIP = {
+  form: sections,
+  counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/),
+};
+
+export const PYTEST_INI: Files = {
+  ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
+  'pyproject.toml': /^\[tool\.pytest\b/m,
+  'tox.ini': /^\[pytest\]/m,
+  'setup.cfg': /^\[tool:pytest\]/m,
+};
+
+/** A virtual environment of Python holds its own absolute path. */
+export const VIRTUALENV = {
+  runtime: 'python3',
+  makes: ['.venv'],
+  copy: 'is removed',
+  leftOut: '.venv/',
+} as const;
+export const PYTHON_PINS = ['pyproject.toml', '.python-version'];
+/**
+ * pip's variables beat its files: https://red-bean.com/doc/python3-pip/html/topics/configuration.html.
+ * No value undoes a `target` that a file sets, but pip refuses that beside a prefix.
+ */
+const pipVariables = (path: string | null): VariableChanges => ({
+  PIP_PREFIX: path,
+  PIP_SRC: path && `${path}/src`,
+  PIP_ROOT: '/',
+  PIP_USER: '0',
+  PIP_TARGET: null,
+});
+const PIP_LISTS_TO_INSTALL =
+  /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
+const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
+
+export const python: Toolchain = {
+  programs: {
+    python: {
+      aliases: 'pypy py',
+      version: DASHED,
+      printsVersionFor: '--version -V',
+      valuedOptions: '-W -X',
+      paths: LIKE_PYTHON,
+    },
+    // Versions are asked under the name that was called. All other tables know it as `python`.
+    python3: { version: DASHED, printsVersionFor: '--version -V' },
+    pip: {
+      printsVersionFor: '--version',
+      valuedOptions: '--python --log --proxy --cache-dir',
+      paths: {
+        operands: ['name*'],
+        write: ['-t', '--target', '--root', '-d', '-w', '--wheel-dir'],
+        read: ['-r', '-c', '-f', '--requirement', '--find-links'],
+      },
+    },
+    pip3: { printsVersionFor: '--version' },
+    pipx: { installsOutside: true },
+    pdm: { valuedOptions: '-p --project -c --config' },
+    hatch: { isUnlisted: true, valuedOptions: '-e --env -p --project --config' },
+    pytest: {
+      paths: {
+        operands: ['name*'],
+        text: ['-k', '-m'],
+        read: ['-c'],
+        write: ['--basetemp', '--html'],
+      },
+      tests: {
+        prints:
+          /^(?:-[lqsvx]+|-r[a-zA-Z]+|--(?:quiet|verbose|exitfirst|showlocals|no-header|no-summary|disable-warnings|(?:tb|maxfail|color|durations|capture)[= ][\w-]+))$/,
+        namesTests: /^-k./,
+        operands: 'paths',
+      },
+      hasBrowserOption: true,
+    },
+  },
+  commands: {
+    builds: [
+      ...of(
+        'python',
+        `-m build, setup.py build, setup.py build_ext, setup.py bdist_wheel, setup.py sdist
+        setup.py test, setup.py bdist, manage.py test, */manage.py test`,
+      ),
+      ...of('hatch', 'build, test, fmt'),
+      'pdm build',
+    ],
+    checks: phrasesIn('pytest, py.test, unittest, coverage, coverage run'),
+    linters: ['python manage.py check'],
+    light: [
+      ...of('pip', 'list, show, freeze, check, config list, index, debug, help'),
+      'python -V',
+    ],
+    bound: [
+      ...of(
+        'python',
+        `-m venv, setup.py install, setup.py develop, setup.py upload, manage.py migrate
+        manage.py createsuperuser, manage.py shell, manage.py dbshell, manage.py flush
+        manage.py loaddata, manage.py collectstatic`,
+      ),
+      ...of('pip', 'install, uninstall'),
+      ...of('pipenv', 'install, sync, uninstall, update, upgrade, clean, shell'),
+      ...of('pdm', 'install, sync, add, remove, update, publish, venv, use, self, config'),
+      ...of('hatch', 'publish, env, shell, python, self'),
+      ...phrasesIn('pip, pipx, venv, virtualenv, ensurepip'),
+    ],
+    live: [
+      ...of('pytest', '-f, --looponfail'),
+      'python manage.py runserver',
+      'ptw',
+      'pytest-watch',
+    ],
+    other: ['pipx run', 'hatch env run'],
+  },
+  wrappers: {
+    'pipenv run': TASKS,
+    'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },
+    'hatch run': { ...TASKS, mayNameVersion: true, valueOptions: ['-e', '--env'] },
+    'hatch env run': { ...TASKS, valueOptions: ['-e', '--env'] },
+    'pipx run': {
+      valueOptions: ['--spec', '--python', '--with', '--index-url', '-i', '--pip-args'],
+      hasOwnSearchPath: true,
+    },
+    'coverage run': {
+      valueOptions: wordsIn(
+        '--source --include --omit --rcfile --data-file --context --concurrency --debug',
+      ),
+      commandOptions: ['-m', '--module'],
+      hasOwnSearchPath: true,
+    },
+  },
+  machineCode: null,
+  dependencies: [
+    {
+      ...VIRTUALENV,
+      tool: 'pipenv',
+      locks: ['Pipfile.lock'],
+      inputs: ['Pipfile.lock', 'Pipfile', ...PYTHON_PINS],
+      run: 'PIPENV_VENV_IN_PROJECT=1 pipenv sync --dev',
+      // See `location` in https://github.com/pypa/pipenv/blob/main/pipenv/utils/venv_locator.py.
+      variables: () => ({ PIPENV_VENV_IN_PROJECT: '1', PIPENV_IGNORE_VIRTUALENVS: '1' }),
+      installVariables: pipVariables,
+      installs: ['install', 'sync'],
+    },
+    {
+      ...VIRTUALENV,
+      tool: 'python3',
+      runtime: null,
+      makes: ['.venv', 'venv'],
+      locks: ['requirements.txt'],
+      inputs: [PIP_FILES, 'setup.py', 'setup.cfg', ...PYTHON_PINS],
+      // Without --clear, an environment copied from another folder would still run the programs
+      // there.
+      run: (name, beside) => {
+        const lists = beside
+          .filter((file) => PIP_LISTS_TO_INSTALL.test(file))
+          .map((file) => `-r ${quoteWord(file)}`);
+        return `python3 -m venv --clear ${name} && ${name}/bin/python -m pip install --disable-pip-version-check ${lists.join(' ')}`;
+      },
+      installVariables: pipVariables,
+    },
+  ],
+  reads: [
+    {
+      readBy: 'pip pip-compile pip-sync pipx pipenv tox nox',
+      settings: [
+        { ...PIP, places: inConfig('pip/pip.conf', 'Application Support') },
+        { ...PIP, places: ['~/.pip/pip.conf'] },
+        { ...PIP, places: ['$PIP_CONFIG_FILE'] },
+      ],
+    },
+    { readBy: 'coverage', outputs: eachVariable('COVERAGE_FILE') },
+    { readBy: 'pytest', outputs: eachVariable('COVERAGE_FILE', { onlyForWords: /--cov\b/ }) },
+    {
+      readBy: 'python pip uv poetry pdm hatch pytest tox nox',
+      manifests: {
+        'requirements.txt': {
+          paths: [
+            /(?:^|[ \t=]|file:(?:\/\/)?)(\.\.[^\s;[]*|\/[^\s;[/][^\s;[]*)/gm,
+            /^-[rc][ \t]*(\S+)/gm,
+          ],
+          namesFiles: true,
+          ssh: /^[^#\n]*git\+ssh:/m,
+        },
+        'pyproject.toml': { paths: [TOML_PATH, TOML_MEMBERS], ssh: TOML_SSH },
+      },
+    },
+    {
+      readBy: 'uv poetry pdm hatch',
+      above: [
+        nearest('pyproject.toml'),
+        {
+          finds: { 'pyproject.toml': /^\[tool\.uv\.workspace\]/m, 'uv.toml': ANY_TEXT },
+          until: named('uv.lock poetry.lock'),
+        },
+      ],
+    },
+    {
+      readBy: 'pytest',
+      above: [
+        { finds: PYTEST_INI },
+        {
+          finds: named('conftest.py'),
+          until: { ...PYTEST_INI, ...named('pyproject.toml setup.py') },
+        },
+      ],
+    },
+  ],
+  caches: { selfChecking: '__pycache__', others: '.pytest_cache' },
+  variables: { ofMachine: 'VIRTUAL_ENV*', outputs: 'PIP_TARGET PIP_PREFIX COVERAGE_FILE' },
+  logins: { variablePrefixes: 'pip pipenv' },
+  family: {
+    name: 'python',
+    programs: 'python3 python',
+    companions: 'pip pip3',
+    alsoPins: 'python3',
+  },
+};
