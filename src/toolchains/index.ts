@@ -8,5 +8,6 @@ export { cargo } from './cargo.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';
+export { poetry } from './poetry.ts';
 export { python } from './python.ts';
 export { typescript } from './typescript.ts';

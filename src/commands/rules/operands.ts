@@ -12,7 +12,6 @@ const VALUED_OPTIONS = byNames({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
   nix: '--extra-experimental-features --experimental-features',
   uv: '--project --directory --config-file --cache-dir -p --python --color',
-  poetry: '-C --directory -P --project',
   bundle: '--gemfile',
   terraform: '-chdir',
   dotenv: '-f --file',

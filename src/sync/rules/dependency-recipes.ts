@@ -8,33 +8,6 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-/**
- * Even with `in-project`, poetry takes an active environment, or one that it has for this path in
- * `virtualenvs.path`, before it makes a `.venv`. See `get` in
- * https://github.com/python-poetry/poetry/blob/main/src/poetry/utils/env/env_manager.py.
- * These two settings are in the line for nodes up to release 1.2.0, which know no `variables`.
- */
-export const POETRY_IN_TREE =
-  'POETRY_VIRTUALENVS_IN_PROJECT=true POETRY_VIRTUALENVS_PATH=.venv poetry';
-/**
- * The node makes a `.venv` even if the environment lies in poetry's cache here, so that it goes
- * when the tree does.
- */
-export const POETRY = {
-  ...VIRTUALENV,
-  tool: 'poetry',
-  locks: ['poetry.lock'],
-  inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
-  run: `${POETRY_IN_TREE} install --no-interaction`,
-  variables: () => ({
-    POETRY_VIRTUALENVS_CREATE: 'true',
-    POETRY_VIRTUALENVS_IN_PROJECT: 'true',
-    POETRY_VIRTUALENVS_PATH: '.venv',
-    VIRTUAL_ENV: null,
-    CONDA_PREFIX: null,
-  }),
-} as const;
-
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
     ...VIRTUALENV,
@@ -47,7 +20,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     variables: (name) => ({ UV_PROJECT_ENVIRONMENT: name }),
     installs: ['sync'],
   },
-  POETRY,
   {
     tool: 'composer',
     runtime: 'php',

@@ -1,6 +1,7 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
 // project's dependencies.
 import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
+import { POETRY, POETRY_IN_TREE } from '../../toolchains/poetry.ts';
 import { type TypedCommands, walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -18,13 +19,7 @@ import {
   type Result,
   textOfBytes,
 } from '../../util/index.ts';
-import {
-  matchedSuffix,
-  POETRY,
-  POETRY_IN_TREE,
-  recipeOf,
-  recipesFor,
-} from './dependency-recipes.ts';
+import { matchedSuffix, recipeOf, recipesFor } from './dependency-recipes.ts';
 
 /** The dependencies of a project at its origin. Paths are bytes, relative to the root. */
 export interface DependencyFacts {

@@ -116,10 +116,6 @@ const bound = [
     nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, pip-sync, pod, carthage, bower`),
   ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
   ...of(
-    'poetry',
-    'install, sync, add, remove, update, publish, self, lock, config, env, shell, cache',
-  ),
-  ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
   ),
@@ -263,7 +259,6 @@ const builds = [
   ...of('dart', 'compile, test, analyze, format'),
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
   ...of('uv', 'build, lock'),
-  ...of('poetry', 'build, check'),
   ...list('flit build, rye build, rye test, rye lint'),
   ...list(
     'manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
@@ -362,9 +357,7 @@ const light = [
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
   ...list('uv pip list'),
-  ...list(
-    'uv pip show, uv pip freeze, uv tree, uv version, poetry show, poetry env info, poetry version, gem list',
-  ),
+  ...list('uv pip show, uv pip freeze, uv tree, uv version, gem list'),
   ...list(
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),

@@ -122,7 +122,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
   'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
   'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
-  'poetry run, rye run': TASKS,
+  'rye run': TASKS,
   'pixi run': { ...TASKS, ...OWN_TOOLS, valueOptions: ['-e', '--environment', '--manifest-path'] },
   'devbox run': {
     ...TASKS,

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
+import { POETRY_IN_TREE } from '../../../../src/toolchains/poetry.ts';
 import { findOutsideInstalls } from '../../../../src/sync/origin/installs/outside-installs.ts';
-import { POETRY_IN_TREE } from '../../../../src/sync/rules/dependency-recipes.ts';
 import { stepsCalledFor } from '../../../../src/sync/rules/prepare-steps.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 
