@@ -11,3 +11,4 @@ export { node } from './node.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';
 export { typescript } from './typescript.ts';
+export { uv } from './uv.ts';

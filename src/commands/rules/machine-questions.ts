@@ -72,7 +72,6 @@ const QUESTIONS = byNames<Form>({
     rest: ' (ps|images|info|version|--version)',
   },
   ruby: { rest: ' (--version|-v)' },
-  uv: { rest: ' (--version|-V)' },
   'bash cc clang cmake g++ gcc git make nvcc swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },

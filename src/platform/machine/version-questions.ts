@@ -9,7 +9,7 @@ const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdu
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `java pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `uv conda mamba gem bundle composer nvm pyenv
+const PACKAGES = `conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
 const BUILDERS = `make gmake cmake ctest ninja meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;

@@ -3,23 +3,11 @@
 import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, RECIPE_ORDER } from '../../toolchains/tables/orders.ts';
-import { PYTHON_PINS, VIRTUALENV } from '../../toolchains/python.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
-  {
-    ...VIRTUALENV,
-    tool: 'uv',
-    makes: ['.venv', 'venv'],
-    locks: ['uv.lock'],
-    inputs: ['uv.lock', 'uv.toml', ...PYTHON_PINS],
-    run: (name) => `${name === '.venv' ? '' : `UV_PROJECT_ENVIRONMENT=${name} `}uv sync --frozen`,
-    // Only this variable moves the environment: https://github.com/astral-sh/uv/pull/6834.
-    variables: (name) => ({ UV_PROJECT_ENVIRONMENT: name }),
-    installs: ['sync'],
-  },
   {
     tool: 'composer',
     runtime: 'php',

@@ -114,7 +114,6 @@ const bound = [
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
     installer, pkg, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
     nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, pip-sync, pod, carthage, bower`),
-  ...of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
   ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
@@ -258,7 +257,6 @@ const builds = [
   ...of('flutter', 'build, test, analyze'),
   ...of('dart', 'compile, test, analyze, format'),
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
-  ...of('uv', 'build, lock'),
   ...list('flit build, rye build, rye test, rye lint'),
   ...list(
     'manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
@@ -356,8 +354,7 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list('uv pip list'),
-  ...list('uv pip show, uv pip freeze, uv tree, uv version, gem list'),
+  ...list('gem list'),
   ...list(
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),
@@ -376,7 +373,7 @@ const other = [
   ...taskCallsAmong('other'),
   ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
-    asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run, uv tool run
+    asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run
     cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
 ];

@@ -13,16 +13,6 @@ const SUDO_VALUE_OPTIONS = wordsIn(`-u --user -g --group -h --host -p --prompt -
  * environment.
  */
 const ANY_NUMBER = Number.POSITIVE_INFINITY;
-const UV_RUN = {
-  valueOptions: wordsIn(`-w --with --with-editable --with-requirements -p --python
-    --python-platform --extra --no-extra --group --no-group --only-group --package --directory
-    --project --env-file --config-file --cache-dir --color --index --default-index -i
-    --index-url --extra-index-url -f --find-links -P --upgrade-package --reinstall-package
-    --refresh-package --index-strategy --keyring-provider --resolution --prerelease
-    --exclude-newer --link-mode -C --config-setting --no-binary-package --no-build-package
-    --allow-insecure-host --from -c --constraints -b --overrides`),
-  hasOwnSearchPath: true,
-} as const;
 const OWN_TOOLS = { hasOwnSearchPath: true, bringsTools: true } as const;
 const CONDA_RUN = {
   ...OWN_TOOLS,
@@ -129,8 +119,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     ...OWN_TOOLS,
     valueOptions: ['-c', '--config', '-e', '--env', '--env-file', '--environment'],
   },
-  'uv run': { ...UV_RUN, commandOptions: ['-m', '--module'], runsTasks: true },
-  'uvx, uv tool run': UV_RUN,
   'fvm, fvm exec': { hasOwnSearchPath: true, needsKnownTool: true },
   'conda run, mamba run, micromamba run': CONDA_RUN,
   'nix develop, nix shell': {

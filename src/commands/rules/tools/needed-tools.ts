@@ -20,7 +20,6 @@ export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 /** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'gradle mvn sbt ant lein': ['java'],
-  uvx: ['uv'],
   ...Object.fromEntries(fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs]))),
 });
 

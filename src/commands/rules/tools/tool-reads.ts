@@ -16,7 +16,7 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import { GRADLE_SETTINGS, MAVEN_SETTINGS, OTHER_SETTINGS } from './tool-settings.ts';
+import { GRADLE_SETTINGS, MAVEN_SETTINGS } from './tool-settings.ts';
 
 const MAKEFILE: Manifest = {
   // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
@@ -61,7 +61,6 @@ const GIT_FILTERS =
   'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
 export const TOOL_READS: readonly ToolReads[] = [
-  ...Object.entries(OTHER_SETTINGS).map(([readBy, settings]) => ({ readBy, settings })),
   ...fromToolchains(({ reads }) => reads),
   {
     readBy: 'vite:build astro:build',

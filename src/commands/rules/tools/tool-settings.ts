@@ -1,7 +1,6 @@
 // The settings that tools have in a user's home. A setting counts unless it is known to change no
 // result.
 import {
-  allBut,
   assignments,
   OF_A_LOGIN,
   pairs,
@@ -30,10 +29,4 @@ export const MAVEN_SETTINGS: UserSettings = {
       withoutComments(text).replaceAll(MAVEN_HARMLESS, ''),
     ),
   counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
-};
-
-const UV = { form: 'toml', counts: allBut(/^(?:index-url|link-mode)$/) } as const;
-
-export const OTHER_SETTINGS: Readonly<Record<string, readonly UserSettings[]>> = {
-  'uv uvx': [{ ...UV, places: ['~/.config/uv/uv.toml', '$XDG_CONFIG_HOME/uv/uv.toml'] }],
 };
