@@ -4,6 +4,7 @@
 // these files, through `tables/`. Short commands and the runner load none of this.
 
 export { bun } from './bun.ts';
+export { c } from './c.ts';
 export { cargo } from './cargo.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';

@@ -32,9 +32,9 @@ export type ProgramUse = 'compiles' | 'tests';
 
 /** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
-  [`gcc g++ cc c++ clang clang++ ld lld gold mold as swiftc nasm yasm ar icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
+  [`swiftc nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
     'compiler',
-  'cmake cpack configure cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
+  'cmake cpack cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
   'swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
   ...Object.fromEntries(

@@ -2,10 +2,11 @@
 // project names them, such as `CC=clang`. A node must have them, although no word names them.
 import { isAbsolute } from 'node:path';
 import { holdsPath, type Variables, wordsIn } from '../../util/index.ts';
+import { COMPILER_VARIABLES } from '../../toolchains/c.ts';
 import { fitsOnePlatform, loginFitsOnePlatform } from '../rules/environment/variable-tables.ts';
 import { walkCommand } from '../rules/shell/command-walk.ts';
 import { toolsOf } from '../rules/tools/needed-tools.ts';
-import { COMPILERS, readsOf } from '../rules/tools/tool-reads.ts';
+import { readsOf } from '../rules/tools/tool-reads.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 import { chosenFor } from './tool-choices.ts';
 
@@ -56,7 +57,7 @@ async function programsOfCall(
 ): Promise<ChosenProgram[]> {
   const choices = [
     ...readsOf(call.program, call.operands[0]).flatMap(({ programs = [] }) => programs),
-    ...COMPILERS.filter(({ variables = '' }) => call.usedVariables.has(variables)),
+    ...COMPILER_VARIABLES.filter(({ variables = '' }) => call.usedVariables.has(variables)),
   ];
   if (choices.length === 0) return [];
 

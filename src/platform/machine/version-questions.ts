@@ -5,7 +5,7 @@ import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/v
 import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
-const COMPILERS = `cc c++ gcc g++ clang clang++ ld lld mold as ar nm strip objdump nasm gfortran swiftc swift javac kotlinc
+const COMPILERS = `nm strip objdump nasm gfortran swiftc swift javac kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `java pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
@@ -13,8 +13,8 @@ const PACKAGES = `conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
 const BUILDERS = `make gmake cmake ctest ninja meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
-const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8 clang-format
-  clang-tidy cppcheck shellcheck shfmt rubocop valgrind gdb lldb strace perf`;
+const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8
+  cppcheck shellcheck shfmt rubocop valgrind gdb lldb strace perf`;
 const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubectl helm terraform ansible vagrant ssh rsync
   curl wget jq rg fd tar zip unzip gzip xz zstd ffmpeg convert pandoc latexmk pdflatex sqlite3 psql mysql redis-cli
   nvidia-smi parallel tmux ldd sw_vers`;
@@ -24,24 +24,12 @@ export const KNOWN_TOOLS: ReadonlySet<string> = new Set([
   ...[COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap(wordsIn),
 ]);
 
-/**
- * In `gcc (Debian 12.2.0-14) 12.2.0`, the packager's text comes first. On macOS, gcc is clang and
- * says so.
- */
-const GNU: VersionProbe = { args: ['--version'], pattern: /(?:\) |version )(\d+(?:\.\d+)+)/ };
-
 const OTHER_PROBES: readonly [string, VersionProbe][] = [
   // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
   ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
-  ['gcc', GNU],
-  ['g++', GNU],
-  ['cc', GNU],
-  ['c++', GNU],
   ['make', DASHED],
-  ['clang', { args: ['--version'], pattern: /version (\d+(?:\.\d+)+)/ }],
-  ['clang++', { args: ['--version'], pattern: /version (\d+(?:\.\d+)+)/ }],
   ['cmake', DASHED],
   ['ninja', DASHED],
   ['docker', DASHED],

@@ -199,7 +199,7 @@ const linters = [
     stylelint, tslint, markdownlint, markdownlint-cli2, cspell, alex, textlint, vale, commitlint, dprint, ruff, mypy, pyright
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
     yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, staticcheck, goimports
-    gofumpt, revive, gosec, govulncheck, errcheck, clang-tidy, clang-format, cppcheck, cpplint, iwyu
+    gofumpt, revive, gosec, govulncheck, errcheck, cppcheck, cpplint, iwyu
     scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
     swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
@@ -226,8 +226,7 @@ const checks = [
 
 const compileSteps = [
   ...ofToolchains('compileSteps'),
-  ...list(`gcc, g++, cc, c++, clang, clang++, cpp, ld, lld, gold, mold, as, nasm
-    yasm, ar, icc, icx, nvcc, hipcc, emcc, em++, gfortran`),
+  ...list('nasm, yasm, icc, icx, nvcc, hipcc, emcc, em++, gfortran'),
 ];
 const fileSteps = list(`tar, zip, unzip, gzip, gunzip, pigz, unpigz, bzip2
   bunzip2, pbzip2, lbzip2, xz, unxz, pixz, zstd, unzstd, lz4, lzma, brotli, cpio, rsync, dd, split, shred`);
@@ -243,7 +242,7 @@ const builds = [
   ...taskCallsAmong('builds'),
   ...ofToolchains('builds'),
   // builds
-  ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, configure, ccmake, gn, colcon
+  ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, ccmake, gn, colcon
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),

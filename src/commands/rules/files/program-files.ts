@@ -265,7 +265,7 @@ export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 
 /** Programs that also write into their working directory. */
 export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
-  'gcc g++ cc c++ clang clang++ cpp gfortran nvcc as ld nasm': LIKE_GCC,
+  'gfortran nvcc nasm': LIKE_GCC,
   'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
   'make ninja': {
     operands: ['name*'],
@@ -280,7 +280,6 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
     read: ['-S', '-C', '--toolchain'],
     text: ['-G'],
   },
-  configure: READS,
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
   'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },

@@ -7,12 +7,9 @@ import {
   EDITORCONFIG,
   endings,
   type Manifest,
-  named,
   nearest,
   SCRIPTS,
-  type Search,
   sshAfter,
-  type ToolChoice,
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
@@ -27,21 +24,6 @@ const MAKEFILE: Manifest = {
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
-/**
- * The search of clang's tools, which goes on to the parent folders if a file sets
- * `InheritParentConfig`.
- */
-const ofClang = (names: string): Search => ({
-  finds: named(names),
-  until: Object.fromEntries(
-    names.split(' ').map((name) => [name, /^(?![^]*InheritParentConfig(?!: *false))/]),
-  ),
-});
-
-/** The variables that name a program to makefiles, and to scripts that run `$CC`. */
-export const COMPILERS: readonly ToolChoice[] = eachVariable(
-  'CC CXX CPP FC AS AR LD OBJCOPY RANLIB STRIP PKG_CONFIG',
-);
 
 const MAVEN_OUTPUT = /<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g;
 /** Folders named in this element lie within an archive or an image. */
@@ -129,7 +111,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     },
   },
   { readBy: 'make', outputs: eachVariable('KBUILD_OUTPUT') },
-  { readBy: 'configure autogen.sh meson:setup node-gyp', programs: COMPILERS },
   {
     readBy: 'cmake',
     programs: eachVariable(
@@ -147,8 +128,6 @@ export const TOOL_READS: readonly ToolReads[] = [
       },
     ],
   },
-  { readBy: 'clang-format', above: [ofClang('.clang-format _clang-format')] },
-  { readBy: 'clang-tidy run-clang-tidy', above: [ofClang('.clang-tidy')] },
   {
     readBy: 'mvn',
     above: [
