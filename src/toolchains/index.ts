@@ -6,6 +6,7 @@
 export { bun } from './bun.ts';
 export { c } from './c.ts';
 export { cargo } from './cargo.ts';
+export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
 export { node } from './node.ts';

@@ -34,7 +34,7 @@ export type ProgramUse = 'compiles' | 'tests';
 const MAKERS = byNames<Maker>({
   [`swiftc nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
     'compiler',
-  'cmake cpack cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
+  'cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
   'swift zig dotnet stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
   ...Object.fromEntries(

@@ -73,7 +73,7 @@ export function isMachineCode(head: string): boolean {
 const STATE_FILES = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.buildState),
   ...wordsIn(
-    `CMakeCache.txt .ninja_log .ninja_deps XCBuildData/build.db project.assets.json meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`,
+    `XCBuildData/build.db project.assets.json meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`,
   ),
 ];
 const BUILD_STATE = new RegExp(`(?:^|/)(?:${anyOfNames(STATE_FILES)})$`);

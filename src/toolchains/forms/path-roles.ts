@@ -68,3 +68,10 @@ export const LIKE_PYTHON: PathRoles = {
   code: ['-c', '-e', '-p', '-r', '--eval'],
   text: ['-m', '-W', '-X'],
 };
+/** For a build tool with the options `-C` and `-f`. */
+export const LIKE_MAKE: PathRoles = {
+  operands: ['name*'],
+  folder: ['-C', '--directory'],
+  read: ['-f', '--file', '--makefile'],
+  text: ['-o'],
+};

@@ -147,7 +147,7 @@ const bound = [
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...of('make', 'flash*, release*, push*, docker*, stop, up, down'),
-  ...list('cmake --install, setup.py, stow, update-initramfs'),
+  ...list('setup.py, stow, update-initramfs'),
   ...of('mvn', 'site-deploy, release:*, scm:*, nexus-staging:*'),
   ...of(
     'mvn',
@@ -218,7 +218,7 @@ const checks = [
   ...list(`mocha, ava, tap, tape, jasmine, c8, nyc, uvu, bats, shellspec, shunit2, qunit, nose, nosetests, nose2
     doctest, behave, robot, stestr, trial, hypothesis, mutmut, ward, rspec, minitest, cucumber, phpunit, pest
     paratest, infection, behat, codecept, gotestsum, ginkgo, newman
-    busted, prove, ctest, valgrind, meson test, ninja test, knip, publint, attw, size-limit
+    busted, prove, valgrind, meson test, knip, publint, attw, size-limit
     dependency-cruiser, depcruise, madge, stryker, kcov, tsd, tstyche, type-coverage, es-check, gotestfmt, tparse
     go-junit-report, phpspec`),
   ...linters,
@@ -242,7 +242,7 @@ const builds = [
   ...taskCallsAmong('builds'),
   ...ofToolchains('builds'),
   // builds
-  ...list(`ctest, cpack, please, tup, premake, qmake, autoconf, automake, autoreconf, ccmake, gn, colcon
+  ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon
     catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
@@ -373,7 +373,7 @@ const other = [
   ...ofToolchains('other'),
   ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
     asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run
-    cmake -P, jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
+    jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),
 ];
 

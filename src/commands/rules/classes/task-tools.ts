@@ -176,7 +176,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     tasksIn: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)),
     valuedOptions: '-C --directory -f --file --makefile -I -o -W',
   },
-  ninja: { ...NATIVE, valuedOptions: '-C -f -j -k -l -d -t -w' },
   'samu scons waf': NATIVE,
   'b2 bjam': {
     ...NATIVE,
@@ -185,7 +184,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
   },
   'bazel bazelisk buck buck2 xmake': { ...NATIVE, tasksIn: firstOperand, takesSubcommand: true },
   'meson xcodebuild': { ...NATIVE, tasksIn: firstIfCheckOrBuild, takesSubcommand: true },
-  cmake: { ...NATIVE, tasksIn: targetsAfter('--build'), valuedOptions: '--preset' },
   pio: { ...BUILD_TOOL, tasksIn: targetsAfter('run') },
   west: { ...BUILD_TOOL, tasksIn: targetsAfter('build'), valuedOptions: '-z --zephyr-base' },
   'idf.py': {

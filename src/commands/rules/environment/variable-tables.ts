@@ -57,10 +57,7 @@ const ON_THIRD_MACHINE =
   /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
 
 /** These name programs that stand in for a compiler, or build for it. */
-const BUILD_HELPERS = [
-  ...variablesOfToolchains('buildHelpers'),
-  'CMAKE_*_LAUNCHER CMAKE_GENERATOR',
-].join(' ');
+const BUILD_HELPERS = [...variablesOfToolchains('buildHelpers')].join(' ');
 
 /**
  * These choose compilers, their flags, their targets and their libraries, which are right for one
@@ -71,7 +68,7 @@ const TOOLCHAIN = [
   'FC F77 F90',
   'FFLAGS FCFLAGS',
   'LD_* DYLD_* SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
-  'CMAKE_OSX_* CMAKE_APPLE_* CMAKE_*_COMPILER CMAKE_*_FLAGS CMAKE_PREFIX_PATH CMAKE_TOOLCHAIN_FILE CONDA_BUILD_SYSROOT',
+  'CONDA_BUILD_SYSROOT',
   'LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR JAVA_HOME NIX_CC',
   'NIX_CFLAGS_*',
 ].join(' ');

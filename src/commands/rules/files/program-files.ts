@@ -2,6 +2,7 @@
 import { byNames, wordsIn } from '../../../util/index.ts';
 import {
   LIKE_GCC,
+  LIKE_MAKE,
   LIKE_PYTHON,
   type PathRoles,
   READS,
@@ -13,6 +14,7 @@ import {
   programsThat,
   variablesOfToolchains,
 } from '../../../toolchains/tables/collect.ts';
+import { CMAKE_PATHS } from '../../../toolchains/cmake.ts';
 
 const WRITES = { operands: ['write*'] } as const;
 const TARGET = ['-t', '--target', '--target-directory'];
@@ -267,19 +269,9 @@ export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'gfortran nvcc nasm': LIKE_GCC,
   'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
-  'make ninja': {
-    operands: ['name*'],
-    folder: ['-C', '--directory'],
-    read: ['-f', '--file', '--makefile'],
-    text: ['-o'],
-  },
+  make: LIKE_MAKE,
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
-  'cmake idf.py': {
-    operands: ['name*'],
-    write: ['-B', '--build', '--install-prefix'],
-    read: ['-S', '-C', '--toolchain'],
-    text: ['-G'],
-  },
+  'idf.py': CMAKE_PATHS,
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
   'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
@@ -314,7 +306,7 @@ export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
     BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT
-    CMAKE_INSTALL_PREFIX
+   
     PLATFORMIO_BUILD_DIR`),
 ]);
 
@@ -340,7 +332,7 @@ export const OUTPUT_IN_VALUE =
 
 const INSTALLERS = [
   ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('make ninja meson gem'),
+  ...wordsIn('make meson gem'),
 ];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(

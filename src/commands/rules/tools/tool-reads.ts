@@ -13,6 +13,7 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
+import { CMAKE_MANIFESTS } from '../../../toolchains/cmake.ts';
 import { GRADLE_SETTINGS, MAVEN_SETTINGS } from './tool-settings.ts';
 
 const MAKEFILE: Manifest = {
@@ -99,35 +100,8 @@ export const TOOL_READS: readonly ToolReads[] = [
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
   },
   { readBy: 'make', manifests: { GNUmakefile: MAKEFILE, makefile: MAKEFILE, Makefile: MAKEFILE } },
-  {
-    readBy: 'cmake ctest make ninja',
-    manifests: {
-      'CMakeLists.txt': {
-        paths: [
-          /^[ \t]*(?:add_subdirectory|include|include_directories)[ \t]*\([ \t]*"?([^\s")]+)/gim,
-        ],
-        ssh: sshAfter(/^[^#\n]*GIT_REPOSITORY\s+"?/),
-      },
-    },
-  },
+  { readBy: 'make', manifests: CMAKE_MANIFESTS },
   { readBy: 'make', outputs: eachVariable('KBUILD_OUTPUT') },
-  {
-    readBy: 'cmake',
-    programs: eachVariable(
-      'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
-      { onlyForWords: /^(?!-[EP] |--(?:install|version|help))/ },
-    ),
-  },
-  {
-    readBy: 'cmake ctest cpack',
-    outputs: [
-      {
-        onlyForWords: /--preset\b/,
-        files: 'CMakeUserPresets.json CMakePresets.json',
-        finds: [quotedValueOf('binaryDir')],
-      },
-    ],
-  },
   {
     readBy: 'mvn',
     above: [

@@ -1,0 +1,88 @@
+// CMake, with ctest and Ninja.
+import { LIKE_MAKE, type PathRoles } from './forms/path-roles.ts';
+import { quotedValueOf } from './forms/setting-values.ts';
+import { eachVariable, type Manifest, sshAfter } from './forms/tool-reads.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { DASHED } from './forms/version-probe.ts';
+
+export const CMAKE_PATHS: PathRoles = {
+  operands: ['name*'],
+  write: ['-B', '--build', '--install-prefix'],
+  read: ['-S', '-C', '--toolchain'],
+  text: ['-G'],
+};
+export const CMAKE_MANIFESTS: Readonly<Record<string, Manifest>> = {
+  'CMakeLists.txt': {
+    paths: [/^[ \t]*(?:add_subdirectory|include|include_directories)[ \t]*\([ \t]*"?([^\s")]+)/gim],
+    ssh: sshAfter(/^[^#\n]*GIT_REPOSITORY\s+"?/),
+  },
+};
+
+export const cmake: Toolchain = {
+  programs: {
+    cmake: {
+      version: DASHED,
+      printsVersionFor: '--version',
+      isAlwaysInPath: true,
+      valuedOptions: '--preset',
+      paths: CMAKE_PATHS,
+      tasks: { are: 'cmake', listedAmong: 'builds', isBuildTool: true, makesMachineCode: true },
+    },
+    ctest: {},
+    ninja: {
+      aliases: 'ninja-build',
+      version: DASHED,
+      isAlwaysInPath: true,
+      valuedOptions: '-C -f -j -k -l -d -t -w',
+      paths: LIKE_MAKE,
+      installsOutside: true,
+      tasks: {
+        are: 'all operands',
+        listedAmong: 'builds',
+        isBuildTool: true,
+        makesMachineCode: true,
+      },
+    },
+  },
+  commands: {
+    builds: ['ctest', 'cpack', 'ccmake'],
+    checks: ['ctest', 'ninja test'],
+    light: [],
+    bound: ['cmake --install'],
+    live: [],
+    other: ['cmake -P'],
+  },
+  machineCode: {
+    // Its sources are those of the compilers that it runs.
+    sources: '',
+    madeBy: { 'cmake cpack': 'build system' },
+    buildState: 'CMakeCache.txt .ninja_log .ninja_deps',
+  },
+  dependencies: [],
+  reads: [
+    { readBy: 'cmake ctest ninja', manifests: CMAKE_MANIFESTS },
+    {
+      readBy: 'cmake',
+      programs: eachVariable(
+        'CC CXX CMAKE_C_COMPILER CMAKE_CXX_COMPILER CMAKE_C_COMPILER_LAUNCHER CMAKE_CXX_COMPILER_LAUNCHER',
+        { onlyForWords: /^(?!-[EP] |--(?:install|version|help))/ },
+      ),
+    },
+    {
+      readBy: 'cmake ctest cpack',
+      outputs: [
+        {
+          onlyForWords: /--preset\b/,
+          files: 'CMakeUserPresets.json CMakePresets.json',
+          finds: [quotedValueOf('binaryDir')],
+        },
+      ],
+    },
+  ],
+  variables: {
+    ofPlatform: `CMAKE_OSX_* CMAKE_APPLE_* CMAKE_*_COMPILER CMAKE_*_FLAGS CMAKE_PREFIX_PATH
+      CMAKE_TOOLCHAIN_FILE`,
+    buildHelpers: 'CMAKE_*_LAUNCHER CMAKE_GENERATOR',
+    outputs: 'CMAKE_INSTALL_PREFIX',
+  },
+};
