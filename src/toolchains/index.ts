@@ -9,6 +9,7 @@ export { cargo } from './cargo.ts';
 export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
+export { make } from './make.ts';
 export { node } from './node.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';

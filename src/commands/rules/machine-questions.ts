@@ -72,7 +72,7 @@ const QUESTIONS = byNames<Form>({
     rest: ' (ps|images|info|version|--version)',
   },
   ruby: { rest: ' (--version|-v)' },
-  'bash git make nvcc swift': { rest: ' --version' },
+  'bash git nvcc swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   java: { rest: ' --?version' },
   ...Object.fromEntries(

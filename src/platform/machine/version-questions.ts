@@ -11,7 +11,7 @@ const RUNTIMES = `java pypy3 ruby perl php lua luajit R Rscript julia erl elixir
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
-const BUILDERS = `make gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
+const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8
   cppcheck shellcheck shfmt rubocop valgrind gdb lldb strace perf`;
@@ -29,7 +29,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
-  ['make', DASHED],
   ['docker', DASHED],
   ['java', { args: ['-version'], pattern: /version "([^"]+)"/ }],
   ['javac', { args: ['-version'], pattern: /javac (\S+)/ }],

@@ -50,7 +50,6 @@ const live = [
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
     task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
     mill -w, manage.py runserver, rails server, rails s`),
-  ...of('make', 'dev, serve, server, start, watch'),
   ...of('mvn', 'spring-boot:run, quarkus:dev'),
   ...of(
     'gradle',
@@ -146,7 +145,6 @@ const bound = [
   ),
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
-  ...of('make', 'flash*, release*, push*, docker*, stop, up, down'),
   ...list('setup.py, stow, update-initramfs'),
   ...of('mvn', 'site-deploy, release:*, scm:*, nexus-staging:*'),
   ...of(
@@ -358,11 +356,9 @@ const light = [
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),
   ...list(
-    'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version, make -n',
+    'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version',
   ),
-  ...list(
-    'make --dry-run, nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls',
-  ),
+  ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
   ...list('just --list, just -l, just --summary'),
   ...list('eslint --print-config'),
 ];
@@ -371,7 +367,7 @@ const light = [
 const other = [
   ...taskCallsAmong('other'),
   ...ofToolchains('other'),
-  ...list(`osascript -e, make help, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
+  ...list(`osascript -e, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
     asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run
     jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),

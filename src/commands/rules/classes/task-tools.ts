@@ -171,11 +171,6 @@ const NATIVE = { ...BUILDS, makesMachineCode: true };
 const RUNNER = { tasksIn: tasksAmongArguments, listedAmong: 'builds' } as const;
 
 export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
-  make: {
-    ...NATIVE,
-    tasksIn: (tool, args) => allOperands(tool, args.flatMap(splitMakeOption)),
-    valuedOptions: '-C --directory -f --file --makefile -I -o -W',
-  },
   'samu scons waf': NATIVE,
   'b2 bjam': {
     ...NATIVE,

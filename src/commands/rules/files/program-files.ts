@@ -2,7 +2,6 @@
 import { byNames, wordsIn } from '../../../util/index.ts';
 import {
   LIKE_GCC,
-  LIKE_MAKE,
   LIKE_PYTHON,
   type PathRoles,
   READS,
@@ -269,7 +268,6 @@ export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'gfortran nvcc nasm': LIKE_GCC,
   'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
-  make: LIKE_MAKE,
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'idf.py': CMAKE_PATHS,
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },
@@ -305,7 +303,7 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
-    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR KBUILD_OUTPUT
+    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR
    
     PLATFORMIO_BUILD_DIR`),
 ]);
@@ -332,7 +330,7 @@ export const OUTPUT_IN_VALUE =
 
 const INSTALLERS = [
   ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('make meson gem'),
+  ...wordsIn('meson gem'),
 ];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(

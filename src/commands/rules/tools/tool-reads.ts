@@ -13,15 +13,8 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import { CMAKE_MANIFESTS } from '../../../toolchains/cmake.ts';
 import { GRADLE_SETTINGS, MAVEN_SETTINGS } from './tool-settings.ts';
 
-const MAKEFILE: Manifest = {
-  // Recipes may hold `-I..` after a `cd`, or `tar -C /tmp`, so -C, -I and -L count only before
-  // `../name` or `$`.
-  paths: [/(?:^[-s]?include[ \t]+|[ \t=]-[CIL][ \t]*(?=\.\.\/\w|\$))([^\s#]+)/gm],
-  namesFiles: true,
-};
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
@@ -99,9 +92,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
   },
-  { readBy: 'make', manifests: { GNUmakefile: MAKEFILE, makefile: MAKEFILE, Makefile: MAKEFILE } },
-  { readBy: 'make', manifests: CMAKE_MANIFESTS },
-  { readBy: 'make', outputs: eachVariable('KBUILD_OUTPUT') },
   {
     readBy: 'mvn',
     above: [
