@@ -9,6 +9,7 @@ export { cargo } from './cargo.ts';
 export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
+export { java } from './java.ts';
 export { make } from './make.ts';
 export { node } from './node.ts';
 export { poetry } from './poetry.ts';

@@ -74,7 +74,6 @@ const QUESTIONS = byNames<Form>({
   ruby: { rest: ' (--version|-v)' },
   'bash git nvcc swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
-  java: { rest: ' --?version' },
   ...Object.fromEntries(
     fromPrograms(({ printsVersionFor: words }) =>
       words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },

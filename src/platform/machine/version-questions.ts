@@ -5,9 +5,9 @@ import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/v
 import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
-const COMPILERS = `nm strip objdump nasm gfortran swiftc swift javac kotlinc
+const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `java pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
+const RUNTIMES = `pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt mvn gradle lein mix rebar3 vcpkg conan`;
@@ -30,8 +30,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
   ['docker', DASHED],
-  ['java', { args: ['-version'], pattern: /version "([^"]+)"/ }],
-  ['javac', { args: ['-version'], pattern: /javac (\S+)/ }],
   ['ruby', DASHED],
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],

@@ -11,20 +11,17 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
  * family by itself.
  */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['java', ['java', 'javac']],
   ['ruby', ['ruby']],
   ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
 ]);
 
 /** Programs that come with a family, and have versions of their own or none. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['java', ['jar']],
   ['ruby', ['gem', 'bundle']],
   ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),
 ]);
 
 const PLUGINS: ReadonlyMap<string, string> = new Map([
-  ['openjdk', 'java'],
   ...DESCRIBED.flatMap(({ name, plugin }) =>
     plugin === undefined ? [] : [[plugin, name] as const],
   ),

@@ -266,11 +266,11 @@ const builds = [
     'pio run, pio ci, pio check, idf.py build, idf.py all, idf.py app, west build, arduino-cli compile',
   ),
   // compilers
-  ...list(`javac, kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
+  ...list(`kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
     dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc-alias, elm make
     purs, spago build, elixirc, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
     buf build, buf generate, buf lint, flatc, thrift, swig, cython, cythonize, nuitka, pyinstaller, mypyc, numba, f2py
-    latex, pdflatex, xelatex, lualatex, latexmk, tectonic, typst compile, pandoc, sphinx-build, doxygen, javadoc, typedoc
+    latex, pdflatex, xelatex, lualatex, latexmk, tectonic, typst compile, pandoc, sphinx-build, doxygen, typedoc
     jsdoc, mdbook build, mkdocs build, hugo, jekyll build, asciidoctor, quarto render, context, dot`),
   // bundlers
   ...list(`webpack, rollup, esbuild, swc, babel, parcel build, vite build, vite build --ssr, next build, next lint
@@ -323,7 +323,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    java -version, ruby -v, perl -v, php -v`),
+    ruby -v, perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(

@@ -267,7 +267,7 @@ export const UNLISTED_TOOL: PathRoles = { operands: ['name*'] };
 /** Programs that also write into their working directory. */
 export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'gfortran nvcc nasm': LIKE_GCC,
-  'javac kotlinc': { ...READS, write: ['-d', '-s', '-h'] },
+  kotlinc: { ...READS, write: ['-d', '-s', '-h'] },
   git: { operands: ['name*'], folder: ['-C'], text: ['-m', '-S', '-G', '-c'] },
   'idf.py': CMAKE_PATHS,
   xargs: { operands: ['text*'], text: ['-I', '-J', '-d', '-E'], read: ['-a', '--arg-file'] },

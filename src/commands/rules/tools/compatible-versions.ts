@@ -9,12 +9,7 @@ import { byNames } from '../../../util/index.ts';
  * Only the major versions of these are compared, because their minor releases promise to be
  * compatible.
  */
-const MAJOR_ONLY = new Set([
-  ...programsThat(({ comparesMajorOnly }) => comparesMajorOnly),
-  'java',
-  'javac',
-  'jar',
-]);
+const MAJOR_ONLY = new Set([...programsThat(({ comparesMajorOnly }) => comparesMajorOnly)]);
 const JAVA = new Set(['java', 'javac', 'jar']);
 
 /** The numbers of a version, or null if it has none. Java's `1.8.0_392` gives 8.0.392. */
