@@ -11,6 +11,7 @@ export { deno } from './deno.ts';
 export { go } from './go.ts';
 export { java } from './java.ts';
 export { make } from './make.ts';
+export { maven } from './maven.ts';
 export { node } from './node.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';

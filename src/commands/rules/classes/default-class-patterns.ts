@@ -50,7 +50,6 @@ const live = [
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
     task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
     mill -w, manage.py runserver, rails server, rails s`),
-  ...of('mvn', 'spring-boot:run, quarkus:dev'),
   ...of(
     'gradle',
     'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
@@ -67,7 +66,6 @@ const bound = [
   ...taskToolsThat(({ isBuildTool }) => isBuildTool === true).flatMap((tool) =>
     of(tool, BOUND_GOALS),
   ),
-  ...list('mvn $'),
   // version control: every command that is not known to be read-only
   ...list(
     'git, hg, svn, jj, gh, glab, hub, git-lfs, lazygit, tig, pre-commit install, pre-commit uninstall',
@@ -146,17 +144,6 @@ const bound = [
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...list('setup.py, stow, update-initramfs'),
-  ...of('mvn', 'site-deploy, release:*, scm:*, nexus-staging:*'),
-  ...of(
-    'mvn',
-    'central-publishing:*, dependency:go-offline, dependency:get, dependency:purge-local-repository',
-  ),
-  ...of('mvn', 'spring-boot:start, spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*'),
-  ...of('mvn', 'quarkus:run, quarkus:test, liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run'),
-  ...of(
-    'mvn',
-    'jib:*, docker:*, k8s:*, oc:*, appengine:*, azure-*, heroku:*, flyway:*, liquibase:*',
-  ),
   ...of('gradle', 'release, releaseSonatype*, closeAndRelease*, closeSonatype*, connected*, jib*'),
   ...of('gradle', 'docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
   ...of(
@@ -241,7 +228,7 @@ const builds = [
   ...ofToolchains('builds'),
   // builds
   ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon
-    catkin_make, mvn jib:buildTar, gradle installDist, gradle installShadowDist, gradle installBootDist
+    catkin_make, gradle installDist, gradle installShadowDist, gradle installBootDist
     gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
@@ -367,7 +354,7 @@ const light = [
 const other = [
   ...taskCallsAmong('other'),
   ...ofToolchains('other'),
-  ...list(`osascript -e, mvn exec:*, conda run, mamba run, micromamba run, mise exec, mise x
+  ...list(`osascript -e, conda run, mamba run, micromamba run, mise exec, mise x
     asdf exec, pyenv exec, rbenv exec, nodenv exec, nvm exec, fnm exec, volta run, op run
     jupyter nbconvert --execute, prisma generate, prek auto-update, prek autoupdate, prek clean, prek gc
     pre-commit autoupdate, pre-commit install-hooks, pre-commit init-templatedir, pre-commit clean, pre-commit gc`),

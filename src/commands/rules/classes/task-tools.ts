@@ -118,16 +118,6 @@ const sbtTasks: TaskReader = (tool, args) =>
     .flatMap((line) => line.split(';'))
     .flatMap((command) => /^\s*(?:\+\+\S+\s+)?\+?\s*(\S+)/.exec(command)?.[1] ?? []);
 
-/** `org.apache.maven.plugins:maven-deploy-plugin:3.1:deploy-file@here` is `deploy:deploy-file`. */
-function mavenGoal(goal: string): string {
-  const coordinates = goal.replace(/@.*/, '').split(':');
-  if (coordinates.length <= 2) return coordinates.join(':');
-
-  const [, artefact = ''] = coordinates;
-  const plugin = artefact.replace(/^maven-(?=.*-plugin$)|(?:-maven)?-plugin$/g, '');
-  return `${plugin}:${coordinates.at(-1) ?? ''}`;
-}
-
 const lastPart = (path: string): string => path.replace(/^.*[:/.]/, '');
 
 /** Bound tasks that Gradle also takes in a short form, such as `iD` for installDebug. */
@@ -193,12 +183,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
       --build-file --settings-file --init-script --gradle-user-home --project-cache-dir
       --include-build --console --warning-mode --max-workers --priority --tests --args
       --configuration --image --task`,
-  },
-  mvn: {
-    ...BUILDS,
-    plainName: mavenGoal,
-    valuedOptions: `-f -pl -P -s -gs -T -t -l -b -rf -D --file --projects --settings
-      --threads --log-file --resume-from --color`,
   },
   sbt: {
     ...BUILDS,

@@ -13,15 +13,11 @@ import {
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import { GRADLE_SETTINGS, MAVEN_SETTINGS } from './tool-settings.ts';
+import { GRADLE_SETTINGS } from './tool-settings.ts';
 
 const GRADLE: Manifest = {
   paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
 };
-
-const MAVEN_OUTPUT = /<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g;
-/** Folders named in this element lie within an archive or an image. */
-const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
 
 /** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
 function outputsOfVite(text: string): string[] {
@@ -91,26 +87,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
-  },
-  {
-    readBy: 'mvn',
-    above: [
-      nearest(
-        '.mvn/maven.config .mvn/jvm.config .mvn/extensions.xml .mvn/wrapper/maven-wrapper.properties',
-      ),
-    ],
-    manifests: {
-      'pom.xml': { paths: [/<(?:module|relativePath|systemPath)>\s*([^<\s]+)/g], namesFiles: true },
-    },
-    settings: [MAVEN_SETTINGS],
-    store: 'maven',
-    outputs: [
-      {
-        files: 'pom.xml',
-        finds: (text) => valuesIn([MAVEN_OUTPUT], text.replaceAll(MAVEN_ARCHIVE, '')),
-        leadsTo: [/<module>\s*([^<\s]+)/g],
-      },
-    ],
   },
   {
     readBy: 'gradle',

@@ -3,9 +3,7 @@
 import {
   assignments,
   OF_A_LOGIN,
-  pairs,
   type UserSettings,
-  withoutComments,
 } from '../../../toolchains/forms/user-settings.ts';
 
 const GRADLE_HARMLESS =
@@ -19,14 +17,4 @@ export const GRADLE_SETTINGS: UserSettings = {
     key.endsWith('.jvmargs')
       ? /-D(?!file\.encoding=UTF-8)/.test(value)
       : !GRADLE_HARMLESS.test(key) && !OF_A_LOGIN.test(key),
-};
-const MAVEN_HARMLESS =
-  /<(servers|mirrors|proxies|repositories|pluginRepositories|localRepository|id)>[^]*?(?:<\/\1>|$)/g;
-export const MAVEN_SETTINGS: UserSettings = {
-  places: ['~/.m2/settings.xml'],
-  form: (text) =>
-    pairs(/<(?<key>[\w.-]+)>(?<value>[^<]*)<\/\1>/g)(
-      withoutComments(text).replaceAll(MAVEN_HARMLESS, ''),
-    ),
-  counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
 };
