@@ -69,7 +69,7 @@ const OPTION_PREFIX = /^-[\w-]+=/;
 const JAVA_RESOURCE = /(?:^|\/)src\/\w+\/resources\//;
 const JAVA_PROGRAMS = new Set([
   ...programsThat(({ needs }) => needs === 'java'),
-  ...wordsIn('java gradle gradlew sbt ant bazel'),
+  ...wordsIn('java sbt ant bazel'),
 ]);
 
 interface OutgoingJob {

@@ -9,6 +9,7 @@ export { cargo } from './cargo.ts';
 export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
 export { go } from './go.ts';
+export { gradle } from './gradle.ts';
 export { java } from './java.ts';
 export { make } from './make.ts';
 export { maven } from './maven.ts';

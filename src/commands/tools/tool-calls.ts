@@ -85,7 +85,7 @@ const VARIABLE_IN_WORD = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/;
 /** These programs have an option such as `-C`, which names the folder in which they work. */
 export const ACCEPTS_FOLDER = new Set([
   ...programsThat(({ changesFolderBy }) => changesFolderBy !== undefined),
-  ...wordsIn('git gradle'),
+  ...wordsIn('git'),
 ]);
 const WORKS_AT_MANIFEST = new Set([
   ...programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),

@@ -10,7 +10,7 @@ const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
 const RUNTIMES = `pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba gem bundle composer nvm pyenv
-  rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt gradle lein mix rebar3 vcpkg conan`;
+  rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein mix rebar3 vcpkg conan`;
 const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8

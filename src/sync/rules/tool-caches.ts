@@ -24,7 +24,6 @@ const SELF_CHECKING: ReadonlySet<string> = new Set([
 const OTHERS: ReadonlySet<string> = new Set([
   ...namesFromToolchains(({ caches }) => caches?.others),
   '.cache',
-  '.gradle',
   '.parcel-cache',
   '.vite',
 ]);

@@ -50,10 +50,6 @@ const live = [
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
     task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
     mill -w, manage.py runserver, rails server, rails s`),
-  ...of(
-    'gradle',
-    'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
-  ),
   'sbt ~*',
   ...ofToolchains('live'),
 ];
@@ -144,14 +140,6 @@ const bound = [
   ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
   ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...list('setup.py, stow, update-initramfs'),
-  ...of('gradle', 'release, releaseSonatype*, closeAndRelease*, closeSonatype*, connected*, jib*'),
-  ...of('gradle', 'docker*, bootBuildImage, composeUp, composeDown, flyway*, liquibase*'),
-  ...of(
-    'gradle',
-    'run, runIde, runServer, runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun',
-  ),
-  ...of('gradle', 'quarkusRun, jsBrowserRun, wasmJsBrowserRun'),
-  ...of('gradle', '--stop'),
   ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
   ...list('mill run*, lein install, lein deploy, lein repl'),
   // publish and deploy
@@ -227,9 +215,8 @@ const builds = [
   ...taskCallsAmong('builds'),
   ...ofToolchains('builds'),
   // builds
-  ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon
-    catkin_make, gradle installDist, gradle installShadowDist, gradle installBootDist
-    gradle jibBuildTar, lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
+  ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon, catkin_make
+    lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
   ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),

@@ -120,21 +120,6 @@ const sbtTasks: TaskReader = (tool, args) =>
 
 const lastPart = (path: string): string => path.replace(/^.*[:/.]/, '');
 
-/** Bound tasks that Gradle also takes in a short form, such as `iD` for installDebug. */
-const ABBREVIATED_TASKS =
-  wordsIn(`bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease
-  uninstallAll connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishPlugins
-  publishToMavenCentral publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`);
-
-const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
-
-function gradleTask(path: string): string {
-  const typed = camelWords(lastPart(path));
-  const isMeant = (words: readonly string[]): boolean =>
-    words.length === typed.length && typed.every((start, at) => words[at]?.startsWith(start));
-  return ABBREVIATED_TASKS.find((task) => isMeant(camelWords(task))) ?? lastPart(path);
-}
-
 const READERS: Readonly<Record<Tasks['are'], Pick<TaskTool, 'tasksIn' | 'format'>>> = {
   'all operands': { tasksIn: allOperands },
   'first operand': { tasksIn: firstOperand },
@@ -176,14 +161,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     valuedOptions: '-C --project-dir -B --build-dir -p --port -b --baud -D -G',
   },
   ant: BUILDS,
-  gradle: {
-    ...BUILDS,
-    plainName: gradleTask,
-    valuedOptions: `-p -x -b -c -I -g -D -P -F -M --project-dir --exclude-task
-      --build-file --settings-file --init-script --gradle-user-home --project-cache-dir
-      --include-build --console --warning-mode --max-workers --priority --tests --args
-      --configuration --image --task`,
-  },
   sbt: {
     ...BUILDS,
     tasksIn: sbtTasks,

@@ -37,8 +37,6 @@ export function isOwnGoal(tool: string, task: string): boolean {
   const goal = plainNameOf(tool, task);
   if (tool === 'cmake' && isPlainTarget(goal)) return true;
   if (TASK_TOOLS.get(tool)?.checksOfPlugins?.test(goal) === true) return true;
-  if (tool === 'gradle' && /^(?:ktlint|spotless)\w*Check$|^detekt(?:[A-Z]|$)/.test(goal))
-    return true;
 
   const isListed = isListedAmong('builds', `${tool} ${goal}`);
   return TASK_TOOLS.get(tool)?.isBuildTool === true && (isListed || isUsualGoal(goal));

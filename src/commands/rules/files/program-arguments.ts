@@ -173,7 +173,7 @@ function valueOfOption(
 /** `CC=gcc`, and `-DCC=gcc` or `-DCC:PATH=gcc` of cmake. */
 const ASSIGNMENT = /^(?:-D)?([A-Za-z_][\w.]*)(?::[A-Z]+)?[+:?]?=/;
 /** Settings that say where tools and their caches are. Every node has its own. */
-const PER_NODE_NAMES = [...variablesOfToolchains('perNode'), ...wordsIn('PATH GRADLE_USER_HOME')];
+const PER_NODE_NAMES = [...variablesOfToolchains('perNode'), ...wordsIn('PATH')];
 const PER_NODE_SETTING = new RegExp(`^(?:${anyOfNames(PER_NODE_NAMES)})$|cache`, 'i');
 
 /** The value in a word such as `DESTDIR=/x`, with the role that the variable's name suggests. */

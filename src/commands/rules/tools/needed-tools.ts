@@ -19,7 +19,7 @@ export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 
 /** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
-  'gradle sbt ant lein': ['java'],
+  'sbt ant lein': ['java'],
   ...Object.fromEntries(fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs]))),
 });
 
@@ -29,7 +29,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
  */
 const NEVER_PRIVATE = new Set([
   ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
-  ...wordsIn(`gradle dotnet docker podman git bash
+  ...wordsIn(`dotnet docker podman git bash
   ffmpeg ruby php`),
 ]);
 

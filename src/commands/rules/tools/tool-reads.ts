@@ -6,18 +6,12 @@ import {
   eachVariable,
   EDITORCONFIG,
   endings,
-  type Manifest,
   nearest,
   SCRIPTS,
   sshAfter,
   type ToolReads,
 } from '../../../toolchains/forms/tool-reads.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
-import { GRADLE_SETTINGS } from './tool-settings.ts';
-
-const GRADLE: Manifest = {
-  paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
-};
 
 /** A plain path begins at `root`, and one in a call such as `resolve(__dirname, …)` at the file. */
 function outputsOfVite(text: string): string[] {
@@ -87,26 +81,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
-  },
-  {
-    readBy: 'gradle',
-    above: [nearest('settings.gradle settings.gradle.kts')],
-    manifests: { 'settings.gradle': GRADLE, 'settings.gradle.kts': GRADLE },
-    settings: [GRADLE_SETTINGS],
-    store: 'mavenLocal',
-    outputs: [
-      {
-        files: 'build.gradle build.gradle.kts',
-        finds: [
-          /\b(?:buildDir|buildDirectory|destinationDirectory)(?:\.set)?[ \t]*[=(][^"'\n]{0,80}("[^"\n]+"|'[^'\n]+')/g,
-        ],
-      },
-      {
-        files: 'gradle.properties',
-        userSettings: GRADLE_SETTINGS,
-        finds: [plainValueOf('buildDir')],
-      },
-    ],
   },
   {
     readBy: 'dotnet',

@@ -1,0 +1,106 @@
+// Gradle.
+import { wordsIn } from '../util/index.ts';
+import { of } from './forms/commands.ts';
+import { plainValueOf } from './forms/setting-values.ts';
+import { type Manifest, nearest } from './forms/tool-reads.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { assignments, OF_A_LOGIN, type UserSettings } from './forms/user-settings.ts';
+
+/** Bound tasks that Gradle also takes in a short form, such as `iD` for installDebug. */
+const ABBREVIATED_TASKS =
+  wordsIn(`bootRun bootTestRun bootBuildImage quarkusDev installDebug installRelease
+  uninstallAll connectedCheck connectedAndroidTest connectedDebugAndroidTest publishToMavenLocal publishPlugins
+  publishToMavenCentral publishAllPublicationsToMavenRepository publishAndReleaseToMavenCentral jibDockerBuild`);
+
+const camelWords = (task: string): readonly string[] => task.split(/(?=[A-Z])/);
+
+/** The task that is meant by a path such as `:app:iD`. */
+function gradleTask(path: string): string {
+  const name = path.replace(/^.*[:/.]/, '');
+  const typed = camelWords(name);
+  const isMeant = (words: readonly string[]): boolean =>
+    words.length === typed.length && typed.every((start, at) => words[at]?.startsWith(start));
+  return ABBREVIATED_TASKS.find((task) => isMeant(camelWords(task))) ?? name;
+}
+
+const GRADLE_HARMLESS =
+  /^(?:org\.gradle\.(?:daemon|parallel|caching|workers|console|priority|vfs|logging|warning|welcome|configur|java\.)|systemProp\.https?|signing)/;
+const GRADLE_SETTINGS: UserSettings = {
+  places: ['~/.gradle/gradle.properties', '$GRADLE_USER_HOME/gradle.properties'],
+  form: assignments,
+  // The arguments of a daemon's JVM mostly give it memory, but may set properties.
+  // A value that is not known counts as setting one.
+  counts: (key, _, value = '-D') =>
+    key.endsWith('.jvmargs')
+      ? /-D(?!file\.encoding=UTF-8)/.test(value)
+      : !GRADLE_HARMLESS.test(key) && !OF_A_LOGIN.test(key),
+};
+
+const SETTINGS_SCRIPT: Manifest = {
+  paths: [/\b(?:includeBuild|file)[ \t]*(?:\([ \t]*)?["']([^"'\n]+)["']/g],
+};
+
+export const gradle: Toolchain = {
+  programs: {
+    gradle: {
+      aliases: 'gradlew gw',
+      needs: 'java',
+      isAlwaysInPath: true,
+      valuedOptions: `-p -x -b -c -I -g -D -P -F -M --project-dir --exclude-task
+        --build-file --settings-file --init-script --gradle-user-home --project-cache-dir
+        --include-build --console --warning-mode --max-workers --priority --tests --args
+        --configuration --image --task`,
+      changesFolderBy: 'option',
+      tasks: {
+        are: 'all operands',
+        listedAmong: 'builds',
+        isBuildTool: true,
+        plainName: gradleTask,
+        checksOfPlugins: /^(?:ktlint|spotless)\w*Check$|^detekt(?:[A-Z]|$)/,
+      },
+      leavesServer: true,
+    },
+  },
+  commands: {
+    builds: of('gradle', 'installDist, installShadowDist, installBootDist, jibBuildTar'),
+    checks: [],
+    light: [],
+    bound: of(
+      'gradle',
+      `release, releaseSonatype*, closeAndRelease*, closeSonatype*, connected*, jib*, docker*
+      bootBuildImage, composeUp, composeDown, flyway*, liquibase*, run, runIde, runServer
+      runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun, quarkusRun, jsBrowserRun
+      wasmJsBrowserRun, --stop`,
+    ),
+    live: of(
+      'gradle',
+      'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
+    ),
+  },
+  machineCode: null,
+  dependencies: [],
+  reads: [
+    {
+      readBy: 'gradle',
+      above: [nearest('settings.gradle settings.gradle.kts')],
+      manifests: { 'settings.gradle': SETTINGS_SCRIPT, 'settings.gradle.kts': SETTINGS_SCRIPT },
+      settings: [GRADLE_SETTINGS],
+      store: 'mavenLocal',
+      outputs: [
+        {
+          files: 'build.gradle build.gradle.kts',
+          finds: [
+            /\b(?:buildDir|buildDirectory|destinationDirectory)(?:\.set)?[ \t]*[=(][^"'\n]{0,80}("[^"\n]+"|'[^'\n]+')/g,
+          ],
+        },
+        {
+          files: 'gradle.properties',
+          userSettings: GRADLE_SETTINGS,
+          finds: [plainValueOf('buildDir')],
+        },
+      ],
+    },
+  ],
+  caches: { others: '.gradle' },
+  variables: { perNode: 'GRADLE_USER_HOME' },
+};
