@@ -8,6 +8,7 @@ export { c } from './c.ts';
 export { cargo } from './cargo.ts';
 export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
+export { dotnet } from './dotnet.ts';
 export { go } from './go.ts';
 export { gradle } from './gradle.ts';
 export { java } from './java.ts';

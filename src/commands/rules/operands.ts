@@ -17,7 +17,6 @@ const VALUED_OPTIONS = byNames({
   php: '-d -c',
   flask: '--app -A --env-file -e',
   celery: '--app -A --broker -b --config --workdir',
-  dotnet: '--project',
   'arduino-cli': '--config-file --config-dir --log-level --format',
   ...Object.fromEntries(
     fromPrograms(({ valuedOptions, tasks }) => (tasks ? undefined : valuedOptions)),

@@ -7,7 +7,7 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 ruby perl php lua luajit R Rscript julia erl elixir dotnet mono
+const RUNTIMES = `pypy3 ruby perl php lua luajit R Rscript julia erl elixir mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba gem bundle composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein mix rebar3 vcpkg conan`;

@@ -48,7 +48,7 @@ const live = [
     nginx, httpd, apache2, haproxy, traefik, redis-server, postgres
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
     tail -fn, less +F, electron, tauri dev, flutter run, flutter attach, just dev, just serve, just watch, just start
-    task dev, task serve, task watch, llama-server, vllm, expo start, react-native start, dotnet watch
+    task dev, task serve, task watch, llama-server, vllm, expo start, react-native start
     mill -w, manage.py runserver, rails server, rails s`),
   'sbt ~*',
   ...ofToolchains('live'),
@@ -137,8 +137,6 @@ const bound = [
     'mix',
     'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install',
   ),
-  ...of('dotnet', 'restore, ef, publish -p:PublishProfile, nuget push'),
-  ...of('dotnet', 'nuget delete, tool, workload, dev-certs, user-secrets'),
   ...list('setup.py, stow, update-initramfs'),
   ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
   ...list('mill run*, lein install, lein deploy, lein repl'),
@@ -218,7 +216,6 @@ const builds = [
   ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon, catkin_make
     lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
-  ...of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
   ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
   ...of('mix', 'test, compile, credo, dialyzer, format, release'),
@@ -329,9 +326,7 @@ const light = [
   ...list(
     'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
   ),
-  ...list(
-    'dotnet --info, dotnet --list-sdks, dotnet --list-runtimes, swift --version, terraform version',
-  ),
+  ...list('swift --version, terraform version'),
   ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
   ...list('just --list, just -l, just --summary'),
   ...list('eslint --print-config'),

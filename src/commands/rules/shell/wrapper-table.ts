@@ -43,7 +43,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
   'chrt, taskset, aws-vault exec': { operands: 1 },
   numactl: { valueOptions: ['-N', '-m', '-C', '-i', '-l'] },
   [`nohup, setsid, command, builtin, unbuffer, chronic, arch, entr, fakeroot
-    bwrap, unshare, shx, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, dotnet exec, git bisect run`]:
+    bwrap, unshare, shx, valgrind, ccache, sccache, distcc, dbus-run-session, firejail, git bisect run`]:
     {},
   stdbuf: { valueOptions: ['-i', '-o', '-e', '--input', '--output', '--error'] },
   timeout: { valueOptions: ['-k', '--kill-after', '-s', '--signal'], operands: 1 },

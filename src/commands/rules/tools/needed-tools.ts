@@ -29,7 +29,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
  */
 const NEVER_PRIVATE = new Set([
   ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
-  ...wordsIn(`dotnet docker podman git bash
+  ...wordsIn(`docker podman git bash
   ffmpeg ruby php`),
 ]);
 

@@ -1,6 +1,6 @@
 // A table of the config files, output folders and compilers that each tool uses without its
 // arguments naming them. The entries of a toolchain stand in `src/toolchains`.
-import { append, wordsIn } from '../../../util/index.ts';
+import { append } from '../../../util/index.ts';
 import { plainValueOf, quotedValueOf, valuesIn } from '../../../toolchains/forms/setting-values.ts';
 import {
   eachVariable,
@@ -21,8 +21,6 @@ function outputsOfVite(text: string): string[] {
   return [...plain.map((path) => (path.startsWith('/') ? path : `${root}/${path}`)), ...inCalls];
 }
 
-const DOTNET_FILES =
-  'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
 const GIT_FILTERS =
   'lfs checkout restore switch reset stash merge pull rebase cherry-pick revert worktree archive add commit';
 
@@ -81,16 +79,6 @@ export const TOOL_READS: readonly ToolReads[] = [
   {
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
-  },
-  {
-    readBy: 'dotnet',
-    above: [EDITORCONFIG, ...wordsIn(DOTNET_FILES).map((name) => nearest(name))],
-    outputs: [
-      {
-        files: 'Directory.Build.props',
-        finds: [/<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g],
-      },
-    ],
   },
   {
     readBy: 'bundle',

@@ -1,0 +1,42 @@
+// .NET.
+import { wordsIn } from '../util/index.ts';
+import { of } from './forms/commands.ts';
+import { EDITORCONFIG, nearest } from './forms/tool-reads.ts';
+import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
+
+const DOTNET_FILES =
+  'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
+
+export const dotnet: Toolchain = {
+  programs: { dotnet: { isAlwaysInPath: true, valuedOptions: '--project', leavesServer: true } },
+  commands: {
+    builds: of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
+    checks: [],
+    light: of('dotnet', '--info, --list-sdks, --list-runtimes'),
+    bound: of(
+      'dotnet',
+      `restore, ef, publish -p:PublishProfile, nuget push, nuget delete, tool, workload, dev-certs
+      user-secrets`,
+    ),
+    live: ['dotnet watch'],
+  },
+  wrappers: { 'dotnet exec': {} },
+  machineCode: {
+    sources: 'cs',
+    madeBy: { dotnet: USUAL_SUBCOMMANDS },
+    buildState: 'project.assets.json',
+  },
+  dependencies: [],
+  reads: [
+    {
+      readBy: 'dotnet',
+      above: [EDITORCONFIG, ...wordsIn(DOTNET_FILES).map((name) => nearest(name))],
+      outputs: [
+        {
+          files: 'Directory.Build.props',
+          finds: [/<(?:(?:Base)?OutputPath|OutDir|ArtifactsPath)>([^<]+)/g],
+        },
+      ],
+    },
+  ],
+};
