@@ -17,5 +17,6 @@ export { maven } from './maven.ts';
 export { node } from './node.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';
+export { ruby } from './ruby.ts';
 export { typescript } from './typescript.ts';
 export { uv } from './uv.ts';

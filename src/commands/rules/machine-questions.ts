@@ -71,7 +71,6 @@ const QUESTIONS = byNames<Form>({
     withValue: '--(filter|format)',
     rest: ' (ps|images|info|version|--version)',
   },
-  ruby: { rest: ' (--version|-v)' },
   'bash git nvcc swift': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   ...Object.fromEntries(

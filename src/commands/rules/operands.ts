@@ -11,7 +11,6 @@ import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-to
 const VALUED_OPTIONS = byNames({
   git: '-C -c --git-dir --work-tree --namespace --exec-path --config-env',
   nix: '--extra-experimental-features --experimental-features',
-  bundle: '--gemfile',
   terraform: '-chdir',
   dotenv: '-f --file',
   php: '-d -c',

@@ -7,14 +7,14 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 ruby perl php lua luajit R Rscript julia erl elixir mono
+const RUNTIMES = `pypy3 perl php lua luajit R Rscript julia erl elixir mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `conda mamba gem bundle composer nvm pyenv
+const PACKAGES = `conda mamba composer nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein mix rebar3 vcpkg conan`;
 const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8
-  cppcheck shellcheck shfmt rubocop valgrind gdb lldb strace perf`;
+  cppcheck shellcheck shfmt valgrind gdb lldb strace perf`;
 const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubectl helm terraform ansible vagrant ssh rsync
   curl wget jq rg fd tar zip unzip gzip xz zstd ffmpeg convert pandoc latexmk pdflatex sqlite3 psql mysql redis-cli
   nvidia-smi parallel tmux ldd sw_vers`;
@@ -30,7 +30,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
   ['docker', DASHED],
-  ['ruby', DASHED],
   ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],

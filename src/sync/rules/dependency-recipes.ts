@@ -25,19 +25,6 @@ const OTHER_RECIPES: readonly DependencyRecipe[] = [
     installs: ['install', 'i'],
   },
   {
-    tool: 'bundle',
-    runtime: 'ruby',
-    makes: ['vendor', 'vendor/bundle'],
-    hasEverydayName: true,
-    locks: ['Gemfile.lock'],
-    inputs: ['Gemfile', 'Gemfile.lock', '.ruby-version'],
-    // The setting stays in .bundle, where `bundle exec` finds it, and beats those of the user.
-    run: 'bundle config set --local path vendor/bundle && BUNDLE_FROZEN=true bundle install',
-    variables: () => ({ BUNDLE_APP_CONFIG: '.bundle', BUNDLE_BIN: null }),
-    copy: 'is made again',
-    installs: ['', 'install'],
-  },
-  {
     tool: 'mix',
     runtime: 'elixir',
     makes: ['deps'],

@@ -11,13 +11,11 @@ const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [f
  * family by itself.
  */
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['ruby', ['ruby']],
   ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
 ]);
 
 /** Programs that come with a family, and have versions of their own or none. */
 const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
-  ['ruby', ['gem', 'bundle']],
   ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),
 ]);
 

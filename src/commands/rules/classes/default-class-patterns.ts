@@ -106,7 +106,7 @@ const bound = [
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
     installer, pkg, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
-    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, gem, easy_install, pip-sync, pod, carthage, bower`),
+    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, easy_install, pip-sync, pod, carthage, bower`),
   ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
@@ -116,11 +116,6 @@ const bound = [
   ...list(
     'devenv up, devenv shell $, guix install, guix pull, guix system, guix home, flox install',
   ),
-  ...of(
-    'bundle',
-    'install, i, update, add, remove, config, clean, pristine, binstubs, cache, package',
-  ),
-  'bundle $',
   ...of(
     'composer',
     'install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global',
@@ -141,7 +136,7 @@ const bound = [
   ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
   ...list('mill run*, lein install, lein deploy, lein repl'),
   // publish and deploy
-  ...list(`twine upload, flit publish, gem push, goreleaser, vsce publish, ovsx publish, changeset publish
+  ...list(`twine upload, flit publish, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
     mix hex.publish, cap, capistrano, mina, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),
@@ -171,7 +166,7 @@ const linters = [
     basedpyright, pyre, pytype, ty, black, isort, flake8, pylint, pyflakes, pycodestyle, pydocstyle, bandit, vulture, autopep8
     yapf, pyupgrade, autoflake, radon, refurb, pre-commit, pre-commit run, staticcheck, goimports
     gofumpt, revive, gosec, govulncheck, errcheck, cppcheck, cpplint, iwyu
-    scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, rubocop, standardrb
+    scan-build, infer, checkstyle, pmd, spotbugs, ktlint, detekt, google-java-format, scalafmt, scalafix, standardrb
     reek, brakeman, sorbet, srb, steep, phpstan, psalm, php-cs-fixer, phpcs, phpcbf, phpmd, rector, pint, swiftlint
     swiftformat, shellcheck, shfmt, hadolint, yamllint, ansible-lint, tflint, checkov, tfsec, trivy, semgrep, codeql, sonar
     sonar-scanner, snyk test, gitleaks, trufflehog, actionlint, sqlfluff, luacheck, stylua, selene, hlint, ormolu, fourmolu
@@ -294,7 +289,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    ruby -v, perl -v, php -v`),
+    perl -v, php -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -322,10 +317,7 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list('gem list'),
-  ...list(
-    'gem which, gem env, bundle list, bundle show, bundle info, bundle outdated, composer show, conda list',
-  ),
+  ...list('composer show, conda list'),
   ...list('swift --version, terraform version'),
   ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
   ...list('just --list, just -l, just --summary'),

@@ -274,7 +274,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
   mocha: { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
-  'ruby php': LIKE_PYTHON,
+  php: LIKE_PYTHON,
   'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
   ...Object.fromEntries(fromPrograms(({ paths }) => paths)),
 });
@@ -328,10 +328,7 @@ export const LIKE_INPUT =
 export const OUTPUT_IN_VALUE =
   /(?:\b(?:target|build)-dir ?= ?["']|,-Map[=,]|,-o,|^(?:html|xml|json|lcov):(?=[./\0]))([^"',]+)/;
 
-const INSTALLERS = [
-  ...programsThat(({ installsOutside }) => installsOutside),
-  ...wordsIn('meson gem'),
-];
+const INSTALLERS = [...programsThat(({ installsOutside }) => installsOutside), ...wordsIn('meson')];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(
   String.raw`^(?:(?:${anyOfNames(INSTALLERS)}) (?:.* )?(?:un)?install\b|cmake .*(?:--|-t |--target )install\b|p?npm (?:.* )?(?:-g|--global)\b)`,

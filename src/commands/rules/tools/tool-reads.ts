@@ -80,17 +80,6 @@ export const TOOL_READS: readonly ToolReads[] = [
     readBy: 'ruff',
     above: [nearest('ruff.toml .ruff.toml', { 'pyproject.toml': /^\[tool\.ruff\b/m })],
   },
-  {
-    readBy: 'bundle',
-    above: [nearest('Gemfile')],
-    manifests: {
-      Gemfile: {
-        paths: [/^[^#\n]*\bpath:[ \t]*["']([^"'\n]+)/gm],
-        ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/),
-      },
-    },
-  },
-  { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
   { readBy: 'git:submodule', manifests: { '.gitmodules': { ssh: sshAfter(/^[ \t]*url\s*=\s*/) } } },
   { readBy: `${GIT_FILTERS.replaceAll(/\S+/g, 'git:$&')} git-lfs`, store: 'lfs' },
 ];

@@ -1,0 +1,71 @@
+// Ruby, with RubyGems and Bundler.
+import { of } from './forms/commands.ts';
+import { LIKE_PYTHON } from './forms/path-roles.ts';
+import { nearest, sshAfter } from './forms/tool-reads.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { DASHED } from './forms/version-probe.ts';
+
+export const ruby: Toolchain = {
+  programs: {
+    ruby: {
+      version: DASHED,
+      printsVersionFor: '--version -v',
+      isAlwaysInPath: true,
+      paths: LIKE_PYTHON,
+    },
+    gem: { installsOutside: true },
+    bundle: { valuedOptions: '--gemfile' },
+    rubocop: {},
+  },
+  commands: {
+    builds: [],
+    checks: [],
+    linters: ['rubocop'],
+    light: [
+      ...of('gem', 'list, which, env'),
+      ...of('bundle', 'list, show, info, outdated'),
+      'ruby -v',
+    ],
+    bound: [
+      ...of(
+        'bundle',
+        'install, i, update, add, remove, config, clean, pristine, binstubs, cache, package, $',
+      ),
+      'gem',
+      'gem push',
+    ],
+    live: [],
+  },
+  wrappers: { 'bundle exec': { hasOwnSearchPath: true } },
+  machineCode: null,
+  dependencies: [
+    {
+      tool: 'bundle',
+      runtime: 'ruby',
+      makes: ['vendor', 'vendor/bundle'],
+      hasEverydayName: true,
+      locks: ['Gemfile.lock'],
+      inputs: ['Gemfile', 'Gemfile.lock', '.ruby-version'],
+      // The setting stays in .bundle, where `bundle exec` finds it, and beats those of the user.
+      run: 'bundle config set --local path vendor/bundle && BUNDLE_FROZEN=true bundle install',
+      variables: () => ({ BUNDLE_APP_CONFIG: '.bundle', BUNDLE_BIN: null }),
+      copy: 'is made again',
+      installs: ['', 'install'],
+    },
+  ],
+  reads: [
+    {
+      readBy: 'bundle',
+      above: [nearest('Gemfile')],
+      manifests: {
+        Gemfile: {
+          paths: [/^[^#\n]*\bpath:[ \t]*["']([^"'\n]+)/gm],
+          ssh: sshAfter(/^[^#\n]*\bgit:\s*["']/),
+        },
+      },
+    },
+    { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
+  ],
+  logins: { variablePrefixes: 'bundle' },
+  family: { name: 'ruby', programs: 'ruby', companions: 'gem bundle' },
+};
