@@ -15,6 +15,7 @@ export { java } from './java.ts';
 export { make } from './make.ts';
 export { maven } from './maven.ts';
 export { node } from './node.ts';
+export { php } from './php.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';
 export { ruby } from './ruby.ts';

@@ -13,7 +13,6 @@ const VALUED_OPTIONS = byNames({
   nix: '--extra-experimental-features --experimental-features',
   terraform: '-chdir',
   dotenv: '-f --file',
-  php: '-d -c',
   flask: '--app -A --env-file -e',
   celery: '--app -A --broker -b --config --workdir',
   'arduino-cli': '--config-file --config-dir --log-level --format',

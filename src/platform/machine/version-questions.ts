@@ -7,9 +7,9 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 perl php lua luajit R Rscript julia erl elixir mono
+const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl elixir mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `conda mamba composer nvm pyenv
+const PACKAGES = `conda mamba nvm pyenv
   rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein mix rebar3 vcpkg conan`;
 const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
@@ -30,7 +30,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
   ['docker', DASHED],
-  ['php', DASHED],
   ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],
 ];

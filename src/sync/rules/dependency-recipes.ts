@@ -9,22 +9,6 @@ import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
-    tool: 'composer',
-    runtime: 'php',
-    makes: ['vendor'],
-    hasEverydayName: true,
-    locks: ['composer.lock'],
-    inputs: ['composer.json', 'composer.lock'],
-    run: 'composer install --no-interaction',
-    // Many projects set `bin-dir` themselves, and one with its own line may set `vendor-dir`.
-    variables: (name, step) => ({
-      COMPOSER_VENDOR_DIR: step.is_configured === true ? null : name,
-      COMPOSER_BIN_DIR: null,
-    }),
-    copy: 'works',
-    installs: ['install', 'i'],
-  },
-  {
     tool: 'mix',
     runtime: 'elixir',
     makes: ['deps'],

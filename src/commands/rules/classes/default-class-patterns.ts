@@ -42,8 +42,7 @@ const live = [
     mlflow ui, tensorboard, dagster dev, prefect server, mkdocs serve, sphinx-autobuild
     watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, puma
     unicorn, thin, rackup, guard, foreman start, overmind start, overmind s, hivemind, honcho start, goreman start
-    sidekiq, php -S, php artisan serve
-    mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, watch, chokidar, bacon
+    sidekiq, mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, watch, chokidar, bacon
     trunk serve, dx serve, leptos watch, caddy run, caddy file-server, caddy reverse-proxy
     nginx, httpd, apache2, haproxy, traefik, redis-server, postgres
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
@@ -116,11 +115,6 @@ const bound = [
   ...list(
     'devenv up, devenv shell $, guix install, guix pull, guix system, guix home, flox install',
   ),
-  ...of(
-    'composer',
-    'install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global',
-  ),
-  ...of('composer', 'create-project, self-update, dump-autoload, dumpautoload'),
   ...list('ni, nci, nup, nun, sherif --fix, sherif -f'),
   ...list(
     'flutter pub, dart pub, stack install, stack setup, stack upgrade, cabal install, cabal update',
@@ -155,7 +149,6 @@ const bound = [
     rake db:reset, wasm-pack publish, swift package-registry publish, ollama`),
   ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
   ...of('rails', 'test:system, test:all, test:db, test:prepare'),
-  ...of('php artisan', 'migrate, tinker, queue:work, db:seed'),
 ];
 
 /** With formatters and type checkers. */
@@ -173,7 +166,7 @@ const linters = [
     credo, dialyzer, elm-format, elm-test, buildifier, taplo, lint-staged, prek, lefthook run, cloc, tokei, scc
     sherif, syncpack lint, manypkg check, depcheck, secretlint, ls-lint, prisma validate, prisma format
     pyrefly, deptry, lint-imports, codespell, djlint, golines, gci, ecs check, parallel-lint, twig-cs-fixer, deptrac
-    manage.py check, console lint:*, php bin/console lint:*`),
+    manage.py check, console lint:*`),
 ];
 
 /** Heavy commands that are run for their pass or fail result, not for the files that they make. */
@@ -221,9 +214,7 @@ const builds = [
   ...of('dart', 'compile, test, analyze, format'),
   ...of('rebar3', 'compile, ct, eunit, dialyzer'),
   ...list('flit build, rye build, rye test, rye lint'),
-  ...list(
-    'manage.py test, php artisan test, rails test, rails test:*, rails spec, rails assets:precompile',
-  ),
+  ...list('manage.py test, rails test, rails test:*, rails spec, rails assets:precompile'),
   'rake assets:precompile',
   ...list(
     'wasm-pack build, wasm-pack test, wasm-opt, trunk build, tauri build, electron-builder, dx build',
@@ -289,7 +280,7 @@ const light = [
     numfmt, uuidgen, jot, time, nice, ionice, nohup, timeout, stdbuf, setsid, exec, eval, fzf, sk, gum, figlet, cowsay, toe
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
-    perl -v, php -v`),
+    perl -v`),
   ...of('git', 'status, log, diff, show, blame, annotate'),
   ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
@@ -317,7 +308,7 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list('composer show, conda list'),
+  ...list('conda list'),
   ...list('swift --version, terraform version'),
   ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
   ...list('just --list, just -l, just --summary'),

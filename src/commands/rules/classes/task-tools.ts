@@ -213,13 +213,6 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     isWrapper: true,
     valuedOptions: '-C --cd -E --env -j --jobs',
   },
-  composer: {
-    tasksIn: (tool, args) => {
-      const rest = wordsAfter(['run', 'run-script'], tool, args);
-      return rest === null ? firstIfCheckOrBuild(tool, args) : firstOperand(tool, rest);
-    },
-    format: 'composer',
-  },
   ...Object.fromEntries(fromPrograms(rowOf)),
 });
 

@@ -2,7 +2,6 @@
 import { byNames, wordsIn } from '../../../util/index.ts';
 import {
   LIKE_GCC,
-  LIKE_PYTHON,
   type PathRoles,
   READS,
   type Role,
@@ -274,7 +273,6 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   'mypy flake8 pylint': { ...READS, write: ['--tsBuildInfoFile'] },
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
   mocha: { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
-  php: LIKE_PYTHON,
   'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
   ...Object.fromEntries(fromPrograms(({ paths }) => paths)),
 });

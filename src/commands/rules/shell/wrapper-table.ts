@@ -106,7 +106,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     ...TASKS,
     ...OWN_TOOLS,
   },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec, composer exec': {
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec': {
     hasOwnSearchPath: true,
   },
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },

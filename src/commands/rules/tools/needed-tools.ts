@@ -30,7 +30,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
 const NEVER_PRIVATE = new Set([
   ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
   ...wordsIn(`docker podman git bash
-  ffmpeg php`),
+  ffmpeg`),
 ]);
 
 /** The executables that PATH must have, in order. */

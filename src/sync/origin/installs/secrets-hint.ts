@@ -18,7 +18,7 @@ const SHOWN_MAX = 5;
 
 const MANAGER_PREFIXES = [
   ...namesFromToolchains(({ logins }) => logins?.variablePrefixes),
-  ...wordsIn('composer hex cocoapods'),
+  ...wordsIn('hex cocoapods'),
 ];
 /**
  * Variables from which package managers take passwords and private registries, although no file
@@ -27,7 +27,7 @@ const MANAGER_PREFIXES = [
 const MANAGER_VARIABLE = new RegExp(`^(?:${anyOfNames(MANAGER_PREFIXES)})_`, 'i');
 const REGISTRY_SETTING = /index|registry|auth|username|^BUNDLE_\w+__/i;
 /** The files in which package managers look for passwords, in the project or in the home folder. */
-const AUTH_FILES = [...namesFromToolchains(({ logins }) => logins?.files), 'auth.json', '.netrc'];
+const AUTH_FILES = [...namesFromToolchains(({ logins }) => logins?.files), '.netrc'];
 const NAME_AFTER_DOLLAR = /(?<=\$\{?)\w+/g;
 const AUTH_ERROR = /\bE?40[13]\b|unauthori[sz]ed|forbidden|authenticat|credentials/i;
 

@@ -1,0 +1,49 @@
+// PHP, with Composer.
+import { of } from './forms/commands.ts';
+import { LIKE_PYTHON } from './forms/path-roles.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+import { DASHED } from './forms/version-probe.ts';
+
+export const php: Toolchain = {
+  programs: {
+    php: { version: DASHED, isAlwaysInPath: true, valuedOptions: '-d -c', paths: LIKE_PYTHON },
+    composer: { tasks: { are: 'composer' } },
+  },
+  commands: {
+    builds: ['php artisan test'],
+    checks: [],
+    linters: ['php bin/console lint:*'],
+    light: ['php -v', 'composer show'],
+    bound: [
+      ...of('php', 'artisan migrate, artisan tinker, artisan queue:work, artisan db:seed'),
+      ...of(
+        'composer',
+        `install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global
+        create-project, self-update, dump-autoload, dumpautoload`,
+      ),
+    ],
+    live: of('php', '-S, artisan serve'),
+  },
+  wrappers: { 'composer exec': { hasOwnSearchPath: true } },
+  machineCode: null,
+  dependencies: [
+    {
+      tool: 'composer',
+      runtime: 'php',
+      makes: ['vendor'],
+      hasEverydayName: true,
+      locks: ['composer.lock'],
+      inputs: ['composer.json', 'composer.lock'],
+      run: 'composer install --no-interaction',
+      // Many projects set `bin-dir` themselves, and one with its own line may set `vendor-dir`.
+      variables: (name, step) => ({
+        COMPOSER_VENDOR_DIR: step.is_configured === true ? null : name,
+        COMPOSER_BIN_DIR: null,
+      }),
+      copy: 'works',
+      installs: ['install', 'i'],
+    },
+  ],
+  reads: [],
+  logins: { variablePrefixes: 'composer', files: 'auth.json' },
+};
