@@ -9,6 +9,7 @@ export { cargo } from './cargo.ts';
 export { cmake } from './cmake.ts';
 export { deno } from './deno.ts';
 export { dotnet } from './dotnet.ts';
+export { elixir } from './elixir.ts';
 export { go } from './go.ts';
 export { gradle } from './gradle.ts';
 export { java } from './java.ts';

@@ -7,10 +7,10 @@ import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl elixir mono
+const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba nvm pyenv
-  rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein mix rebar3 vcpkg conan`;
+  rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein rebar3 vcpkg conan`;
 const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
   sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8

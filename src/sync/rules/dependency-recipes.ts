@@ -9,20 +9,6 @@ import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
 const OTHER_RECIPES: readonly DependencyRecipe[] = [
   {
-    tool: 'mix',
-    runtime: 'elixir',
-    makes: ['deps'],
-    locks: ['mix.lock'],
-    inputs: ['mix.exs', 'mix.lock'],
-    run: 'mix deps.get',
-    // A value would be wrong in the folders of an umbrella's applications.
-    variables: () => ({ MIX_DEPS_PATH: null }),
-    copy: 'works',
-    installs: ['deps.get'],
-    onlyBesideLock: true,
-    isProduct: true,
-  },
-  {
     tool: 'pod',
     runtime: 'ruby',
     makes: ['Pods'],

@@ -42,7 +42,7 @@ const live = [
     mlflow ui, tensorboard, dagster dev, prefect server, mkdocs serve, sphinx-autobuild
     watchmedo, django-admin runserver, hugo server, hugo serve, jekyll serve, jekyll s, puma
     unicorn, thin, rackup, guard, foreman start, overmind start, overmind s, hivemind, honcho start, goreman start
-    sidekiq, mix phx.server, mix test.watch, iex, air, reflex, gin, watchexec, entr, fswatch, watch, chokidar, bacon
+    sidekiq, air, reflex, gin, watchexec, entr, fswatch, watch, chokidar, bacon
     trunk serve, dx serve, leptos watch, caddy run, caddy file-server, caddy reverse-proxy
     nginx, httpd, apache2, haproxy, traefik, redis-server, postgres
     mysqld, mongod, memcached, minio server, localstack start, prisma studio, drizzle-kit studio, tail -f, tail -F, tail --follow
@@ -122,17 +122,13 @@ const bound = [
   ...list(
     'conan install, vcpkg install, nimble install, shards install, elm install, spago install, rush install',
   ),
-  ...of(
-    'mix',
-    'deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install',
-  ),
   ...list('setup.py, stow, update-initramfs'),
   ...of('sbt', 'release*, sonatype*, ci-release, docker*, run, runMain, bgRun*, reStart'),
   ...list('mill run*, lein install, lein deploy, lein repl'),
   // publish and deploy
   ...list(`twine upload, flit publish, goreleaser, vsce publish, ovsx publish, changeset publish
     changeset version, semantic-release, release-it, np, lerna publish, lerna version, nx release, standard-version
-    mix hex.publish, cap, capistrano, mina, deploy, jreleaser
+    cap, capistrano, mina, deploy, jreleaser
     hugo deploy, mkdocs gh-deploy, ng deploy, truffle migrate, forge create, anchor deploy, ko, dagger`),
   ...ofToolchains('bound'),
   ...live,
@@ -206,7 +202,6 @@ const builds = [
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
   ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
-  ...of('mix', 'test, compile, credo, dialyzer, format, release'),
   ...of('stack', 'build, test, bench, haddock'),
   ...of('cabal', 'build, test, bench, haddock, v2-build, v2-test'),
   ...of('dune', 'build, test, runtest, fmt'),
@@ -225,7 +220,7 @@ const builds = [
   // compilers
   ...list(`kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
     dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc-alias, elm make
-    purs, spago build, elixirc, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
+    purs, spago build, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
     buf build, buf generate, buf lint, flatc, thrift, swig, cython, cythonize, nuitka, pyinstaller, mypyc, numba, f2py
     latex, pdflatex, xelatex, lualatex, latexmk, tectonic, typst compile, pandoc, sphinx-build, doxygen, typedoc
     jsdoc, mdbook build, mkdocs build, hugo, jekyll build, asciidoctor, quarto render, context, dot`),

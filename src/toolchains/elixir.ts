@@ -1,0 +1,37 @@
+// Elixir, with Mix.
+import { of } from './forms/commands.ts';
+import type { Toolchain } from './forms/toolchain.ts';
+
+export const elixir: Toolchain = {
+  programs: { 'elixir mix': {} },
+  commands: {
+    builds: [...of('mix', 'test, compile, credo, dialyzer, format, release'), 'elixirc'],
+    checks: [],
+    light: [],
+    bound: of(
+      'mix',
+      `deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install
+      hex.publish`,
+    ),
+    live: [...of('mix', 'phx.server, test.watch'), 'iex'],
+  },
+  machineCode: null,
+  dependencies: [
+    {
+      tool: 'mix',
+      runtime: 'elixir',
+      makes: ['deps'],
+      locks: ['mix.lock'],
+      inputs: ['mix.exs', 'mix.lock'],
+      run: 'mix deps.get',
+      // A value would be wrong in the folders of an umbrella's applications.
+      variables: () => ({ MIX_DEPS_PATH: null }),
+      copy: 'works',
+      installs: ['deps.get'],
+      onlyBesideLock: true,
+      isProduct: true,
+    },
+  ],
+  reads: [],
+  logins: { variablePrefixes: 'hex' },
+};
