@@ -20,5 +20,6 @@ export { php } from './php.ts';
 export { poetry } from './poetry.ts';
 export { python } from './python.ts';
 export { ruby } from './ruby.ts';
+export { swift } from './swift.ts';
 export { typescript } from './typescript.ts';
 export { uv } from './uv.ts';

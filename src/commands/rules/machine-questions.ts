@@ -71,7 +71,7 @@ const QUESTIONS = byNames<Form>({
     withValue: '--(filter|format)',
     rest: ' (ps|images|info|version|--version)',
   },
-  'bash git nvcc swift': { rest: ' --version' },
+  'bash git nvcc': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
   ...Object.fromEntries(
     fromPrograms(({ printsVersionFor: words }) =>

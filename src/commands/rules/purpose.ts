@@ -32,11 +32,11 @@ export type ProgramUse = 'compiles' | 'tests';
 
 /** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
-  [`swiftc nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
+  [`nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
     'compiler',
   'cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
-  'swift zig stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
+  'zig stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
   ...Object.fromEntries(
     fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),
   ),

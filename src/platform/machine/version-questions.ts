@@ -5,7 +5,7 @@ import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/v
 import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
-const COMPILERS = `nm strip objdump nasm gfortran swiftc swift kotlinc
+const COMPILERS = `nm strip objdump nasm gfortran kotlinc
   scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
@@ -30,7 +30,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
   ['docker', DASHED],
-  ['swift', { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ }],
   ['zig', { args: ['version'], pattern: ANY_VERSION }],
 ];
 

@@ -7,19 +7,7 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-const OTHER_RECIPES: readonly DependencyRecipe[] = [
-  {
-    tool: 'pod',
-    runtime: 'ruby',
-    makes: ['Pods'],
-    locks: ['Podfile.lock'],
-    inputs: ['Podfile', 'Podfile.lock'],
-    run: 'pod install',
-    copy: 'works',
-    installs: ['install'],
-    isProduct: true,
-  },
-];
+const OTHER_RECIPES: readonly DependencyRecipe[] = [];
 
 /** Where several recipes fit a folder, their order matters: see `recipeAmong` and `recipeOf`. */
 export const RECIPES: readonly DependencyRecipe[] = inOrderOf(

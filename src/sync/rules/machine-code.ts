@@ -72,7 +72,7 @@ export function isMachineCode(head: string): boolean {
 
 const STATE_FILES = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.buildState),
-  ...wordsIn(`XCBuildData/build.db meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`),
+  ...wordsIn(`meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`),
 ];
 const BUILD_STATE = new RegExp(`(?:^|/)(?:${anyOfNames(STATE_FILES)})$`);
 
@@ -94,7 +94,7 @@ export const isDotnetProject = (path: string): boolean => /\.(?:cs|fs|vb)proj$/.
 
 const COMPILED_EXTENSIONS = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.sources),
-  ...wordsIn('swift zig asm hs ml f f90 cu nim cr adb pas vala pyx'),
+  ...wordsIn('zig asm hs ml f f90 cu nim cr adb pas vala pyx'),
 ];
 const COMPILED_SOURCE = new RegExp(String.raw`\.(?:${anyOfNames(COMPILED_EXTENSIONS)})$`, 'i');
 

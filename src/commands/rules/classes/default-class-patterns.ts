@@ -105,7 +105,7 @@ const bound = [
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
     installer, pkg, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
-    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, easy_install, pip-sync, pod, carthage, bower`),
+    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, easy_install, pip-sync, carthage, bower`),
   ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',
@@ -142,7 +142,7 @@ const bound = [
     rabbitmqctl, kafka-topics, etcdctl, mc, prisma migrate, prisma db, drizzle-kit push, knex migrate:latest
     sequelize db:migrate, typeorm migration:run, alembic upgrade, alembic downgrade, flyway, liquibase, dbmate, goose
     sqlx database, sqlx migrate, diesel, rake db:create, rake db:drop, rake db:setup
-    rake db:reset, wasm-pack publish, swift package-registry publish, ollama`),
+    rake db:reset, wasm-pack publish, ollama`),
   ...of('manage.py', 'migrate, createsuperuser, shell, dbshell, flush, loaddata, collectstatic'),
   ...of('rails', 'test:system, test:all, test:db, test:prepare'),
 ];
@@ -200,7 +200,6 @@ const builds = [
   ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon, catkin_make
     lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
-  ...of('swift', 'build, test'),
   ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
   ...of('stack', 'build, test, bench, haddock'),
   ...of('cabal', 'build, test, bench, haddock, v2-build, v2-test'),
@@ -218,7 +217,7 @@ const builds = [
     'pio run, pio ci, pio check, idf.py build, idf.py all, idf.py app, west build, arduino-cli compile',
   ),
   // compilers
-  ...list(`kotlinc-native, groovyc, swiftc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
+  ...list(`kotlinc-native, groovyc, ghc, ocamlc, ocamlopt, ocamlfind, fpc, gnatmake
     dmd, ldc2, nim, crystal build, crystal spec, v, odin build, vala, valac, mcs, csc, fsc, tsc-alias, elm make
     purs, spago build, erlc, solc, forge build, forge test, hardhat compile, hardhat test, anchor build, protoc
     buf build, buf generate, buf lint, flatc, thrift, swig, cython, cythonize, nuitka, pyinstaller, mypyc, numba, f2py
@@ -304,7 +303,7 @@ const light = [
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
   ...list('conda list'),
-  ...list('swift --version, terraform version'),
+  ...list('terraform version'),
   ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
   ...list('just --list, just -l, just --summary'),
   ...list('eslint --print-config'),

@@ -18,7 +18,7 @@ const SHOWN_MAX = 5;
 
 const MANAGER_PREFIXES = [
   ...namesFromToolchains(({ logins }) => logins?.variablePrefixes),
-  ...wordsIn('cocoapods'),
+  ...wordsIn(''),
 ];
 /**
  * Variables from which package managers take passwords and private registries, although no file

@@ -1,0 +1,40 @@
+// Swift, with its package manager and CocoaPods.
+import { of } from './forms/commands.ts';
+import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
+
+export const swift: Toolchain = {
+  programs: {
+    swift: {
+      version: { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ },
+      printsVersionFor: '--version',
+    },
+    swiftc: {},
+  },
+  commands: {
+    builds: [...of('swift', 'build, test'), 'swiftc'],
+    checks: [],
+    light: ['swift --version'],
+    bound: ['swift package-registry publish', 'pod'],
+    live: [],
+  },
+  machineCode: {
+    sources: 'swift',
+    madeBy: { swift: USUAL_SUBCOMMANDS, swiftc: 'compiler' },
+    buildState: 'XCBuildData/build.db',
+  },
+  dependencies: [
+    {
+      tool: 'pod',
+      runtime: 'ruby',
+      makes: ['Pods'],
+      locks: ['Podfile.lock'],
+      inputs: ['Podfile', 'Podfile.lock'],
+      run: 'pod install',
+      copy: 'works',
+      installs: ['install'],
+      isProduct: true,
+    },
+  ],
+  reads: [],
+  logins: { variablePrefixes: 'cocoapods' },
+};
