@@ -23,3 +23,4 @@ export { ruby } from './ruby.ts';
 export { swift } from './swift.ts';
 export { typescript } from './typescript.ts';
 export { uv } from './uv.ts';
+export { zig } from './zig.ts';

@@ -36,7 +36,7 @@ const MAKERS = byNames<Maker>({
     'compiler',
   'cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
-  'zig stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
+  'stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
   ...Object.fromEntries(
     fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),
   ),

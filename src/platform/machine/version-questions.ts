@@ -6,7 +6,7 @@ import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tab
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran kotlinc
-  scalac ghc ocamlfind nvcc zig fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
+  scalac ghc ocamlfind nvcc fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
 const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono
   guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba nvm pyenv
@@ -30,7 +30,6 @@ const OTHER_PROBES: readonly [string, VersionProbe][] = [
   ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
   ['git', DASHED],
   ['docker', DASHED],
-  ['zig', { args: ['version'], pattern: ANY_VERSION }],
 ];
 
 /** Only these programs are run for their versions, in this order. */

@@ -94,7 +94,7 @@ export const isDotnetProject = (path: string): boolean => /\.(?:cs|fs|vb)proj$/.
 
 const COMPILED_EXTENSIONS = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.sources),
-  ...wordsIn('zig asm hs ml f f90 cu nim cr adb pas vala pyx'),
+  ...wordsIn('asm hs ml f f90 cu nim cr adb pas vala pyx'),
 ];
 const COMPILED_SOURCE = new RegExp(String.raw`\.(?:${anyOfNames(COMPILED_EXTENSIONS)})$`, 'i');
 

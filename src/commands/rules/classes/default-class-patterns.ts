@@ -200,7 +200,6 @@ const builds = [
   ...list(`please, tup, premake, qmake, autoconf, automake, autoreconf, gn, colcon, catkin_make
     lein test, lein compile, lein uberjar, kotlinc, scalac, scala-cli
     nix build, nix-build, nix flake check, nix fmt, devenv test, please build, redo`),
-  ...of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
   ...of('stack', 'build, test, bench, haddock'),
   ...of('cabal', 'build, test, bench, haddock, v2-build, v2-test'),
   ...of('dune', 'build, test, runtest, fmt'),

@@ -1,0 +1,18 @@
+// Zig.
+import { of } from './forms/commands.ts';
+import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
+import { ANY_VERSION } from './forms/version-probe.ts';
+
+export const zig: Toolchain = {
+  programs: { zig: { version: { args: ['version'], pattern: ANY_VERSION } } },
+  commands: {
+    builds: of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
+    checks: [],
+    light: [],
+    bound: [],
+    live: [],
+  },
+  machineCode: { sources: 'zig', madeBy: { zig: USUAL_SUBCOMMANDS } },
+  dependencies: [],
+  reads: [],
+};
