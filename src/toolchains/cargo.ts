@@ -47,6 +47,7 @@ const CARGO_CONFIG: Manifest = {
   ],
 };
 
+/** The words of a call that may compile. */
 const CARGO_BUILDS =
   /^(?!(?:\+\S+ )?(?:fmt|tree|metadata|update|fetch|add|remove|new|init|search|help|version|-V|--version)\b)/;
 const CARGO_FILES: ToolChoice = {
@@ -66,6 +67,7 @@ const CARGO_PROGRAMS = ['rustc', 'rustc-wrapper', 'rustc-workspace-wrapper'].map
   const name = key.toUpperCase().replaceAll('-', '_');
   return { ...CARGO_FILES, variables: `${name} CARGO_BUILD_${name}`, finds: [quotedValueOf(key)] };
 });
+/** A build script may run a compiler of C. */
 const CARGO_COMPILERS = eachVariable('CC CXX', {
   onlyForWords: CARGO_BUILDS,
   onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },

@@ -62,6 +62,7 @@ export const gradle: Toolchain = {
     },
   },
   commands: {
+    // All its calls are builds, by `tasks`. These only write into the project, despite their names.
     builds: of('gradle', 'installDist, installShadowDist, installBootDist, jibBuildTar'),
     checks: [],
     light: [],

@@ -73,10 +73,8 @@ const QUESTIONS = byNames<Form>({
   },
   'bash git nvcc': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
-  ...Object.fromEntries(
-    fromPrograms(({ printsVersionFor: words }) =>
-      words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },
-    ),
+  ...fromPrograms(({ printsVersionFor: words }) =>
+    words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },
   ),
 });
 

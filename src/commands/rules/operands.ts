@@ -16,9 +16,7 @@ const VALUED_OPTIONS = byNames({
   flask: '--app -A --env-file -e',
   celery: '--app -A --broker -b --config --workdir',
   'arduino-cli': '--config-file --config-dir --log-level --format',
-  ...Object.fromEntries(
-    fromPrograms(({ valuedOptions, tasks }) => (tasks ? undefined : valuedOptions)),
-  ),
+  ...fromPrograms(({ valuedOptions, tasks }) => (tasks ? undefined : valuedOptions)),
 });
 
 const valuedOptionsOf = (name: string): readonly string[] =>

@@ -6,7 +6,7 @@ import {
   type Subcommands,
   USUAL_SUBCOMMANDS,
 } from '../../toolchains/forms/toolchain.ts';
-import { fromToolchains } from '../../toolchains/tables/collect.ts';
+import { rowsFromToolchains } from '../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
@@ -32,14 +32,11 @@ export type ProgramUse = 'compiles' | 'tests';
 
 /** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
-  [`nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim`]:
-    'compiler',
+  'nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim': 'compiler',
   'cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':
     'build system',
   'stack cabal dune crystal odin tauri': USUAL_SUBCOMMANDS,
-  ...Object.fromEntries(
-    fromToolchains(({ machineCode }) => Object.entries(machineCode?.madeBy ?? {})),
-  ),
+  ...rowsFromToolchains(({ machineCode }) => machineCode?.madeBy),
 });
 /**
  * These tools make machine code, or the state of a build tool, whatever their operands are called.

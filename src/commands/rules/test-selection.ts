@@ -23,9 +23,7 @@ export interface TestSelection {
   readonly wholes: readonly Words[];
 }
 
-const SYNTAXES = byNames<TestSyntax>({
-  ...Object.fromEntries(fromPrograms(({ tests }) => tests)),
-});
+const SYNTAXES = byNames(fromPrograms(({ tests }) => tests));
 
 /** These do something else than run the tests that their operands choose. */
 const OTHER_VITEST_COMMAND = /^(?:bench|dev|init|list|related|typecheck|watch)$/;

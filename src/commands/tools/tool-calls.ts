@@ -7,7 +7,7 @@ import type { SmallFileReader } from '../../platform/files/small-file-reader.ts'
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../rules/operands.ts';
-import { type Variables, wordsIn } from '../../util/index.ts';
+import type { Variables } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/containers.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
@@ -85,12 +85,11 @@ const VARIABLE_IN_WORD = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/;
 /** These programs have an option such as `-C`, which names the folder in which they work. */
 export const ACCEPTS_FOLDER = new Set([
   ...programsThat(({ changesFolderBy }) => changesFolderBy !== undefined),
-  ...wordsIn('git'),
+  'git',
 ]);
-const WORKS_AT_MANIFEST = new Set([
-  ...programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),
-  ...wordsIn(''),
-]);
+const WORKS_AT_MANIFEST = new Set(
+  programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),
+);
 
 /** The state in which the line of a call begins. */
 export interface LineStart {

@@ -2,17 +2,17 @@
 // in the PATH. The programs of a toolchain stand in `src/toolchains`.
 import { wordsIn } from '../../util/index.ts';
 import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/version-probe.ts';
-import { fromPrograms, fromToolchains, programsThat } from '../../toolchains/tables/collect.ts';
+import { fromPrograms, programsThat, rowsFromToolchains } from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
-const COMPILERS = `nm strip objdump nasm gfortran kotlinc
-  scalac ghc ocamlfind nvcc fpc gnat dmd ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono
-  guile racket sbcl wasmtime octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `conda mamba nvm pyenv
-  rbenv mise asdf brew apt-get dnf apk nix opam stack cabal sbt lein rebar3 vcpkg conan`;
-const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config ccache
-  sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
+const COMPILERS = `nm strip objdump nasm gfortran kotlinc scalac ghc ocamlfind nvcc fpc gnat dmd
+  ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
+const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono guile racket sbcl wasmtime
+  octave bash zsh fish pwsh qemu-system-x86_64`;
+const PACKAGES = `conda mamba nvm pyenv rbenv mise asdf brew apt-get dnf apk nix opam stack cabal
+  sbt lein rebar3 vcpkg conan`;
+const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config
+  ccache sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8
   cppcheck shellcheck shfmt valgrind gdb lldb strace perf`;
 const SYSTEM = `git git-lfs hg svn gh docker docker-compose podman buildah kubectl helm terraform ansible vagrant ssh rsync
@@ -24,21 +24,18 @@ export const KNOWN_TOOLS: ReadonlySet<string> = new Set([
   ...[COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap(wordsIn),
 ]);
 
-const OTHER_PROBES: readonly [string, VersionProbe][] = [
+const PROBES: Readonly<Record<string, VersionProbe>> = {
   // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.
-  ['ldd', { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 }],
-  ['sw_vers', { args: ['-productVersion'], pattern: ANY_VERSION }],
-  ['git', DASHED],
-  ['docker', DASHED],
-];
+  ldd: { args: ['--version'], pattern: /(?:\) |Version )(\d+(?:\.\d+)+)/, code: 1 },
+  sw_vers: { args: ['-productVersion'], pattern: ANY_VERSION },
+  git: DASHED,
+  docker: DASHED,
+  ...fromPrograms(({ version }) => version),
+};
 
 /** Only these programs are run for their versions, in this order. */
 export const VERSION_PROBES: ReadonlyMap<string, VersionProbe> = new Map(
-  inOrderOf(
-    VERSION_ORDER,
-    [...OTHER_PROBES, ...fromPrograms(({ version }) => version)],
-    ([name]) => name,
-  ),
+  inOrderOf(VERSION_ORDER, Object.entries(PROBES), ([name]) => name),
 );
 
 /** Added to the environment, so that asking for a version starts and downloads nothing. */
@@ -47,7 +44,5 @@ export const QUIET_ENVIRONMENT: Readonly<Record<string, string>> = {
   NO_COLOR: '1',
   NO_UPDATE_NOTIFIER: '1',
   DOCKER_CLI_HINTS: 'false',
-  ...Object.fromEntries(
-    fromToolchains(({ variables }) => Object.entries(variables?.whileAsked ?? {})),
-  ),
+  ...rowsFromToolchains(({ variables }) => variables?.whileAsked),
 };

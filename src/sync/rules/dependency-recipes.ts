@@ -7,12 +7,10 @@ import { nameOf } from '../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../protocol/sync/tree-session.ts';
 import { OTHER_CACHE_PATTERNS, SELF_CHECKING_PATTERNS } from './tool-caches.ts';
 
-const OTHER_RECIPES: readonly DependencyRecipe[] = [];
-
 /** Where several recipes fit a folder, their order matters: see `recipeAmong` and `recipeOf`. */
 export const RECIPES: readonly DependencyRecipe[] = inOrderOf(
   RECIPE_ORDER,
-  [...fromToolchains(({ dependencies }) => dependencies), ...OTHER_RECIPES],
+  fromToolchains(({ dependencies }) => dependencies),
   ({ tool }) => tool,
 );
 

@@ -72,7 +72,7 @@ export function isMachineCode(head: string): boolean {
 
 const STATE_FILES = [
   ...namesFromToolchains(({ machineCode }) => machineCode?.buildState),
-  ...wordsIn(`meson-private/coredata.dat .sconsign.dblite c4che/_cache.py`),
+  ...wordsIn('meson-private/coredata.dat .sconsign.dblite c4che/_cache.py'),
 ];
 const BUILD_STATE = new RegExp(`(?:^|/)(?:${anyOfNames(STATE_FILES)})$`);
 

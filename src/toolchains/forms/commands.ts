@@ -49,7 +49,10 @@ export interface Tasks {
   readonly subcommands?: readonly string[];
   /** The list of `Commands` to which its calls with tasks are added. */
   readonly listedAmong?: 'builds' | 'checks' | 'other';
-  /** It knows goals such as `test` and `install`. Otherwise, only a task's name tells its class. */
+  /**
+   * It knows goals such as `test`, and such as `install*` and `deploy*`, which are bound. Otherwise,
+   * only a task's name tells its class.
+   */
   readonly isBuildTool?: boolean;
   /** It counts as a build of machine code, unless all its tasks are checks. */
   readonly makesMachineCode?: boolean;

@@ -12,6 +12,11 @@ export const TOOLCHAINS: readonly Toolchain[] = Object.entries<Toolchain>(byName
 export const fromToolchains = <T>(pick: (toolchain: Toolchain) => readonly T[] | undefined): T[] =>
   TOOLCHAINS.flatMap((toolchain) => pick(toolchain) ?? []);
 
+export const rowsFromToolchains = <T>(
+  pick: (toolchain: Toolchain) => Readonly<Record<string, T>> | undefined,
+): Record<string, T> =>
+  Object.fromEntries(fromToolchains((toolchain) => Object.entries(pick(toolchain) ?? {})));
+
 export const namesFromToolchains = (pick: (toolchain: Toolchain) => string | undefined): string[] =>
   fromToolchains((toolchain) => pick(toolchain)?.match(/\S+/g) ?? []);
 
@@ -20,12 +25,14 @@ export const variablesOfToolchains = (kind: Exclude<keyof VariableNames, 'whileA
 
 const PROGRAMS = fromToolchains(({ programs }) => [...byNames(programs)]);
 
-/** The entries of a table by program, for those programs of which `pick` gives a value. */
-export const fromPrograms = <T>(pick: (program: Program) => T | undefined): [string, T][] =>
-  PROGRAMS.flatMap(([name, program]): [string, T][] => {
-    const value = pick(program);
-    return value === undefined ? [] : [[name, value]];
-  });
+/** The rows of a table by program, for those programs of which `pick` gives a value. */
+export const fromPrograms = <T>(pick: (program: Program) => T | undefined): Record<string, T> =>
+  Object.fromEntries(
+    PROGRAMS.flatMap(([name, program]) => {
+      const value = pick(program);
+      return value === undefined ? [] : [[name, value] as const];
+    }),
+  );
 
 export const programsThat = (fits: (program: Program) => boolean | undefined): string[] =>
   PROGRAMS.flatMap(([name, program]) => (fits(program) === true ? name : []));

@@ -4,32 +4,21 @@
 import { wordsIn } from '../../util/index.ts';
 import { fromToolchains } from './collect.ts';
 
-const DESCRIBED = fromToolchains(({ family }) => (family === undefined ? [] : [family]));
+export const FAMILIES = fromToolchains(({ family }) => (family === undefined ? [] : [family]));
 
 /**
  * The programs that share a version number, by the name of their family. Any other program is a
  * family by itself.
  */
-export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map([
-  ...DESCRIBED.map(({ name, programs }) => [name, wordsIn(programs)] as const),
-]);
-
-/** Programs that come with a family, and have versions of their own or none. */
-const COMPANIONS: ReadonlyMap<string, readonly string[]> = new Map([
-  ...DESCRIBED.map(({ name, companions }) => [name, companions?.split(' ') ?? []] as const),
-]);
-
-const PLUGINS: ReadonlyMap<string, string> = new Map([
-  ...DESCRIBED.flatMap(({ name, plugin }) =>
-    plugin === undefined ? [] : [[plugin, name] as const],
-  ),
-]);
-
-const FAMILIES = new Map(
+export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map(
+  FAMILIES.map(({ name, programs }) => [name, wordsIn(programs)]),
+);
+const COMPANIONS = new Map(FAMILIES.map(({ name, companions }) => [name, companions?.split(' ')]));
+const FAMILY_OF_TOOL = new Map(
   [...MANAGED_TOOLS].flatMap(([family, tools]) => tools.map((tool) => [tool, family])),
 );
 
-export const familyOf = (tool: string): string => FAMILIES.get(tool) ?? tool;
+export const familyOf = (tool: string): string => FAMILY_OF_TOOL.get(tool) ?? tool;
 export const companionsOf = (family: string): readonly string[] => COMPANIONS.get(family) ?? [];
 export const installedName = (family: string, version: string): string => `${family}@${version}`;
 
@@ -42,7 +31,8 @@ export function managedVersions(tools: Readonly<Record<string, string>>, family:
 }
 
 /** Turns the name of an asdf or mise plugin, such as `nodejs`, into the name of its family. */
-export const familyOfPlugin = (plugin: string): string => PLUGINS.get(plugin) ?? plugin;
+export const familyOfPlugin = (plugin: string): string =>
+  FAMILIES.find((family) => family.plugin === plugin)?.name ?? plugin;
 
 /** Whether one of these installed versions, such as `node@22.1.0`, provides the tool. */
 export const isProvidedBy = (installed: readonly string[], tool: string): boolean =>

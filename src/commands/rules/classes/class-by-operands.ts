@@ -123,7 +123,7 @@ const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
   'test-storybook testcafe nightwatch wdio wtr web-test-runner lost-pixel': null,
 });
 const BROWSER_OPTION = /^--browser(?!=false$)/;
-const MAY_USE_BROWSER = new Set([...programsThat(({ hasBrowserOption }) => hasBrowserOption)]);
+const MAY_USE_BROWSER = new Set(programsThat(({ hasBrowserOption }) => hasBrowserOption));
 
 /**
  * Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that

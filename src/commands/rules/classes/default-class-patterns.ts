@@ -301,11 +301,8 @@ const light = [
   ...of('git', '$, --version, verify-commit, verify-tag'),
   ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
-  ...list('conda list'),
-  ...list('terraform version'),
-  ...list('nvm ls, nvm current, pyenv versions, pyenv version, asdf list, asdf current, mise ls'),
-  ...list('just --list, just -l, just --summary'),
-  ...list('eslint --print-config'),
+  ...list(`conda list, terraform version, nvm ls, nvm current, pyenv versions, pyenv version, asdf list
+    asdf current, mise ls, just --list, just -l, just --summary, eslint --print-config`),
 ];
 
 /** Exceptions from shorter patterns of the lists above. What they will run is unknown. */

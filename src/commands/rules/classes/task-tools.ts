@@ -213,7 +213,7 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
     isWrapper: true,
     valuedOptions: '-C --cd -E --env -j --jobs',
   },
-  ...Object.fromEntries(fromPrograms(rowOf)),
+  ...fromPrograms(rowOf),
 });
 
 /** None means the tool's default task, and null that the call runs no tasks. */

@@ -30,8 +30,7 @@ const MACHINE_OR_SESSION = [
 const TOOL_PLACES = [
   ...variablesOfToolchains('ownFolders'),
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
-  'CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA',
-  'MANPATH INFOPATH BROWSER',
+  'CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA MANPATH INFOPATH BROWSER',
   // A job that calls meshwork may have got these from its node. The git identity in them is sent
   // separately.
   'GIT_CONFIG_SYSTEM GIT_CONFIG_GLOBAL',
@@ -57,7 +56,7 @@ const ON_THIRD_MACHINE =
   /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
 
 /** These name programs that stand in for a compiler, or build for it. */
-const BUILD_HELPERS = [...variablesOfToolchains('buildHelpers')].join(' ');
+const BUILD_HELPERS = variablesOfToolchains('buildHelpers').join(' ');
 
 /**
  * These choose compilers, their flags, their targets and their libraries, which are right for one
@@ -65,12 +64,8 @@ const BUILD_HELPERS = [...variablesOfToolchains('buildHelpers')].join(' ');
  */
 const TOOLCHAIN = [
   ...variablesOfToolchains('ofPlatform'),
-  'FC F77 F90',
-  'FFLAGS FCFLAGS',
-  'LD_* DYLD_* SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
-  'CONDA_BUILD_SYSROOT',
-  'LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR NIX_CC',
-  'NIX_CFLAGS_*',
+  'FC F77 F90 FFLAGS FCFLAGS LD_* DYLD_* SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
+  'CONDA_BUILD_SYSROOT LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR NIX_CC NIX_CFLAGS_*',
 ].join(' ');
 /**
  * Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's

@@ -2,7 +2,7 @@
 import type { PathRoles, Role } from '../../../toolchains/forms/path-roles.ts';
 import { anyOfNames, variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
 import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
-import { splitAtEquals, wordsIn } from '../../../util/index.ts';
+import { splitAtEquals } from '../../../util/index.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { pathsOf, PLACEHOLDER } from '../shell/word-paths.ts';
 import { COMMON_OPTIONS, LIKE_INPUT, LIKE_OUTPUT, OUTPUT_VARIABLES } from './program-files.ts';
@@ -173,7 +173,7 @@ function valueOfOption(
 /** `CC=gcc`, and `-DCC=gcc` or `-DCC:PATH=gcc` of cmake. */
 const ASSIGNMENT = /^(?:-D)?([A-Za-z_][\w.]*)(?::[A-Z]+)?[+:?]?=/;
 /** Settings that say where tools and their caches are. Every node has its own. */
-const PER_NODE_NAMES = [...variablesOfToolchains('perNode'), ...wordsIn('PATH')];
+const PER_NODE_NAMES = [...variablesOfToolchains('perNode'), 'PATH'];
 const PER_NODE_SETTING = new RegExp(`^(?:${anyOfNames(PER_NODE_NAMES)})$|cache`, 'i');
 
 /** The value in a word such as `DESTDIR=/x`, with the role that the variable's name suggests. */

@@ -274,7 +274,7 @@ export const TOOLS: ReadonlyMap<string, PathRoles> = byNames<PathRoles>({
   eslint: { ...READS, variants: [{ given: ['--fix'], operands: ['name*'] }] },
   mocha: { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] },
   'ffmpeg sox convert magick': { operands: ['name*'], read: ['-i'] },
-  ...Object.fromEntries(fromPrograms(({ paths }) => paths)),
+  ...fromPrograms(({ paths }) => paths),
 });
 
 /**
@@ -301,9 +301,7 @@ export const COMMON_OPTIONS: readonly (readonly [RegExp, Role])[] = [
 export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
   ...variablesOfToolchains('outputs'),
   ...wordsIn(`DESTDIR PREFIX INSTALL_ROOT INSTALL_PREFIX INSTALL_DIR INSTALL_PATH INSTALL_MOD_PATH BINDIR LIBDIR BUILDDIR
-    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR
-   
-    PLATFORMIO_BUILD_DIR`),
+    BUILD_DIR BUILD_PATH OBJDIR OUTDIR OUT_DIR OUTPUT_DIR PLATFORMIO_BUILD_DIR`),
 ]);
 
 /**
@@ -326,7 +324,7 @@ export const LIKE_INPUT =
 export const OUTPUT_IN_VALUE =
   /(?:\b(?:target|build)-dir ?= ?["']|,-Map[=,]|,-o,|^(?:html|xml|json|lcov):(?=[./\0]))([^"',]+)/;
 
-const INSTALLERS = [...programsThat(({ installsOutside }) => installsOutside), ...wordsIn('meson')];
+const INSTALLERS = [...programsThat(({ installsOutside }) => installsOutside), 'meson'];
 /** Commands that install into places which their words need not name. */
 export const INSTALLS = new RegExp(
   String.raw`^(?:(?:${anyOfNames(INSTALLERS)}) (?:.* )?(?:un)?install\b|cmake .*(?:--|-t |--target )install\b|p?npm (?:.* )?(?:-g|--global)\b)`,

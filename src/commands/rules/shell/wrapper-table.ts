@@ -3,7 +3,7 @@
 // `src/toolchains`.
 import { byNames, phrasesIn, wordsIn } from '../../../util/index.ts';
 import { TASKS, type Wrapper } from '../../../toolchains/forms/wrapper.ts';
-import { fromToolchains } from '../../../toolchains/tables/collect.ts';
+import { rowsFromToolchains } from '../../../toolchains/tables/collect.ts';
 import { taskCallsThat } from '../classes/task-tools.ts';
 
 const SUDO_VALUE_OPTIONS = wordsIn(`-u --user -g --group -h --host -p --prompt -C -r -t -U -D
@@ -106,9 +106,7 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     ...TASKS,
     ...OWN_TOOLS,
   },
-  'asdf exec, pyenv exec, rbenv exec, nodenv exec': {
-    hasOwnSearchPath: true,
-  },
+  'asdf exec, pyenv exec, rbenv exec, nodenv exec': { hasOwnSearchPath: true },
   'volta run': { valueOptions: ['--node', '--npm', '--yarn', '--pnpm'], hasOwnSearchPath: true },
   'fnm exec': { valueOptions: ['--using'], hasOwnSearchPath: true },
   'nvm exec': { mayNameVersion: true, hasOwnSearchPath: true },
@@ -137,11 +135,6 @@ const BY_NAMES: Readonly<Record<string, Wrapper>> = {
     lines: 'each',
     hasOwnSearchPath: true,
   },
+  ...rowsFromToolchains(({ wrappers }) => wrappers),
 };
-export const WRAPPERS = byNames<Wrapper>(
-  {
-    ...BY_NAMES,
-    ...Object.fromEntries(fromToolchains(({ wrappers = {} }) => Object.entries(wrappers))),
-  },
-  phrasesIn,
-);
+export const WRAPPERS = byNames(BY_NAMES, phrasesIn);

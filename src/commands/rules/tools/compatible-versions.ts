@@ -1,7 +1,7 @@
 // Compares versions (docs/reference/placement.md) as tools print them: `v20.11.1`,
 // `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
-import { fromToolchains, programsThat } from '../../../toolchains/tables/collect.ts';
-import { familyOfPlugin } from '../../../toolchains/tables/managed-tools.ts';
+import { programsThat } from '../../../toolchains/tables/collect.ts';
+import { FAMILIES, familyOfPlugin } from '../../../toolchains/tables/managed-tools.ts';
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../../../util/index.ts';
 
@@ -9,7 +9,7 @@ import { byNames } from '../../../util/index.ts';
  * Only the major versions of these are compared, because their minor releases promise to be
  * compatible.
  */
-const MAJOR_ONLY = new Set([...programsThat(({ comparesMajorOnly }) => comparesMajorOnly)]);
+const MAJOR_ONLY = new Set(programsThat(({ comparesMajorOnly }) => comparesMajorOnly));
 const JAVA = new Set(['java', 'javac', 'jar']);
 
 /** The numbers of a version, or null if it has none. Java's `1.8.0_392` gives 8.0.392. */
@@ -64,13 +64,7 @@ const PIN_FILE_CHARS_MAX = 65_536;
 const PINS_MAX = 64;
 
 /** A pin of the first tool holds for the second, too. */
-const ALSO_PINNED = lookupTable({
-  ...Object.fromEntries(
-    fromToolchains(({ family }) =>
-      family?.alsoPins === undefined ? [] : [[family.name, family.alsoPins] as const],
-    ),
-  ),
-});
+const ALSO_PINNED = new Map(FAMILIES.map(({ name, alsoPins }) => [name, alsoPins]));
 
 /**
  * The versions a project pins, as prefixes by tool:

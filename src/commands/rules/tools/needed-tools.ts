@@ -20,7 +20,7 @@ export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 /** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'sbt ant lein': ['java'],
-  ...Object.fromEntries(fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs]))),
+  ...fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs])),
 });
 
 /**
@@ -29,8 +29,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
  */
 const NEVER_PRIVATE = new Set([
   ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
-  ...wordsIn(`docker podman git bash
-  ffmpeg`),
+  ...wordsIn('docker podman git bash ffmpeg'),
 ]);
 
 /** The executables that PATH must have, in order. */

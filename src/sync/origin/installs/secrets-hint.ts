@@ -1,5 +1,5 @@
 // An install on another node often fails for want of a password. This finds out which it lacked.
-import { bytesOfText, MIB, namesOf, type Variables, wordsIn } from '../../../util/index.ts';
+import { bytesOfText, MIB, namesOf, type Variables } from '../../../util/index.ts';
 import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
 import {
   isAgentCredential,
@@ -16,10 +16,7 @@ import { secretsCommand } from '../secret-decisions.ts';
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;
 
-const MANAGER_PREFIXES = [
-  ...namesFromToolchains(({ logins }) => logins?.variablePrefixes),
-  ...wordsIn(''),
-];
+const MANAGER_PREFIXES = namesFromToolchains(({ logins }) => logins?.variablePrefixes);
 /**
  * Variables from which package managers take passwords and private registries, although no file
  * names them.
