@@ -202,6 +202,18 @@ const importsWhere = (isWrong: (from: string, target: string) => boolean): strin
     ({ from, target }) => `${from} imports ${target}`,
   );
 
+/** The files and packages that are loaded as soon as these files are. */
+function loadedBy(...entries: string[]): string[] {
+  const loaded = new Set(entries);
+  for (const path of loaded) {
+    const source = sources.find((one) => one.path === path);
+    for (const { specifier, typeOnly, isLate } of source?.imports ?? []) {
+      if (!typeOnly && !isLate) loaded.add((source && targetOf(source, specifier)) ?? specifier);
+    }
+  }
+  return [...loaded];
+}
+
 describe('the subjects', () => {
   it('the subjects of the source are the folders of src', () => {
     expect(readdirSync(ROOT).toSorted()).toEqual(
@@ -257,17 +269,17 @@ describe('the subjects', () => {
   });
 
   it("the CLI's way to the daemon loads only three small packages", () => {
-    const loaded = new Set(['main.ts', 'cli/program.ts']);
-    for (const path of loaded) {
-      const source = sources.find((one) => one.path === path);
-      for (const { specifier, typeOnly, isLate } of source?.imports ?? []) {
-        if (!typeOnly && !isLate) loaded.add((source && targetOf(source, specifier)) ?? specifier);
-      }
-    }
-    const packages = [...loaded].filter(
+    const packages = loadedBy('main.ts', 'cli/program.ts').filter(
       (name) => !/\.(ts|sh|fish)$/.test(name) && !name.startsWith('node:'),
     );
     expect(packages.sort()).toEqual(['commander', 'env-paths', 'get-east-asian-width']);
+  });
+
+  it.each([
+    ['short commands load', ['main.ts', 'cli/program.ts']],
+    ['the runner loads', ['processes/runner/main.ts']],
+  ])('%s no toolchain', (_, entries) => {
+    expect(loadedBy(...entries).filter((path) => under(path, 'toolchains'))).toEqual([]);
   });
 
   it('the subjects of the source have no import cycles, not even of types', () => {

@@ -44,7 +44,6 @@ const USES: Readonly<Record<string, string>> = {
   'client/kept-name.ts': 'has it parsed, and gives it to saveName',
   'client/node-settings.ts': 'has it parsed, and gives it to saveSettings',
   'split/project-split.ts': 'asks whether it exists',
-  'commands/rules/tools/tool-reads.ts': 'means the config.toml of Hugo',
   'toolchains/cargo.ts': 'means the config.toml of Cargo',
   'daemon/daemon.ts': 'has it parsed',
   'daemon/doctor/doctor.ts': 'names it in advice',

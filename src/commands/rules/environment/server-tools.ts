@@ -45,7 +45,7 @@ interface ServerTool {
  */
 export const WITHOUT_NX_DAEMON = { NX_DAEMON: 'false' };
 
-const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
+export const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   sccache: {
     // The socket is abstract (it has no file), since under `make -j` each compiler would replace a
     // socket file with that of its own server. Old versions of sccache know only the port. Two
