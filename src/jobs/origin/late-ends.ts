@@ -41,8 +41,8 @@ interface LateEnd {
 export class LateEnds {
   readonly #shared: SharedState;
   readonly #returns: LateEndsOptions['projects']['returns'];
-  /** The jobs whose changes are to come home or be held, with the linked nodes that were asked for the ends. */
-  readonly #expected = new Map<JobId, NodeId>();
+  /** The jobs whose changes are to come home or be held, with their nodes and when those were back. */
+  readonly #expected = new Map<JobId, { readonly node: NodeId; readonly backMs: number }>();
   /** The ends that wait for a round, by the names of their attempts. */
   readonly #returning = new Map<string, LateEnd>();
   readonly #daemonStartMs = Date.now();
@@ -84,15 +84,16 @@ export class LateEnds {
     const record = this.#recordIfWanted(key);
     if (record === null) return;
 
-    this.#expected.set(key.job, node);
-    if (this.#wasStartedAgain(record)) this.#returns.noteRepeated(key);
+    const backMs = this.#expected.get(key.job)?.backMs ?? Date.now();
+    this.#expected.set(key.job, { node, backMs });
+    if (this.#wasStartedAgain(record, backMs)) this.#returns.noteRepeated(key);
     else this.#returns.expectEnd(key);
   }
 
   /** @param heardMs when the node was last heard, by the wall clock */
   onLinkDown(node: NodeId, heardMs: number): void {
     this.#returns.noteContactLost(node, heardMs);
-    for (const [job, askedNode] of this.#expected) if (askedNode === node) this.stopExpecting(job);
+    for (const [job, asked] of this.#expected) if (asked.node === node) this.stopExpecting(job);
   }
 
   /** No end of the job will come for now, so its attempt counts as lost again. */
@@ -104,6 +105,7 @@ export class LateEnds {
   async onEnded(end: LateEnd): Promise<void> {
     const { projects, isDaemonEnding } = this.#shared;
     const { unresolved, ended } = end;
+    const backMs = this.#expected.get(ended.job)?.backMs ?? Date.now();
     this.#expected.delete(ended.job);
 
     if (projects.returns.nodeOf(ended) !== unresolved.place.node) {
@@ -114,7 +116,7 @@ export class LateEnds {
     }
 
     this.#returning.set(attemptName(ended), end);
-    const updated = await this.#settleChanges(end);
+    const updated = await this.#settleChanges(end, backMs);
     if (isDaemonEnding()) return;
 
     this.#returning.delete(attemptName(ended));
@@ -125,11 +127,11 @@ export class LateEnds {
    * Brings the attempt's changes home, or has them held.
    * @returns the function that notes the end and the changes in the job's record
    */
-  async #settleChanges(end: LateEnd): Promise<(record: JobRecord) => JobRecord> {
+  async #settleChanges(end: LateEnd, backMs: number): Promise<(record: JobRecord) => JobRecord> {
     const { ended } = end;
     const { returns } = this.#shared.projects;
     const wanted = endedByItself(ended.outcome) ? this.#recordIfWanted(ended) : null;
-    const wasStartedAgain = wanted !== null && this.#wasStartedAgain(wanted);
+    const wasStartedAgain = wanted !== null && this.#wasStartedAgain(wanted, backMs);
 
     if (wanted !== null && !wasStartedAgain) {
       const returned = await returns.bringBack(ended);
@@ -172,9 +174,9 @@ export class LateEnds {
 
   /**
    * Whoever has taken a job for lost and repeated it, does not expect its files any more. The same
-   * words from before the gap are no repeat, but other jobs of a sweep.
+   * words from before or after the gap are no repeat, but other jobs of a sweep.
    */
-  #wasStartedAgain(record: JobRecord): boolean {
+  #wasStartedAgain(record: JobRecord, backMs: number): boolean {
     const { jobs, store } = this.#shared;
     const { command, project, subfolder } = record;
     const sinceMs = Math.max(record.submitted_ms, this.#contactLostMs(record));
@@ -185,6 +187,7 @@ export class LateEnds {
         other.project === project &&
         other.subfolder === subfolder &&
         other.submitted_ms > sinceMs &&
+        other.submitted_ms <= backMs &&
         other.attempts > 0 &&
         other.reason !== 'refused',
     );
