@@ -285,7 +285,7 @@ export function lostTryToRepeat(
   const { place, attempts: attempt } = result;
   const wasLostToSilence =
     result.kind === 'ended'
-      ? result.ended.origin_away_ms !== undefined && isSingleCheckOn(shared, active, place.node)
+      ? result.ended.origin_away_ms !== undefined && mayGiveUpEarly(shared, active, place, attempt)
       : result.tookMs !== undefined;
   if (!wasLostToSilence && !isLostCheck(active.spec, active.prepared ?? {}, result)) return null;
 
@@ -304,14 +304,24 @@ export function mayRunHereIfSilent(
   place: AttemptPlace,
   tookMs: number,
 ): boolean {
-  if (!isSingleCheckOn(shared, active, place.node)) return false;
   const { attempt } = shared.store.open.get(active.job) ?? active.entry;
+  if (!mayGiveUpEarly(shared, active, place, attempt)) return false;
   return mayFollowLostTry(shared, active, lostTryOf(place, attempt, tookMs));
 }
 
-/** A job on a cluster has waited for its place there, and does not depend on the node's link. */
-function isSingleCheckOn({ origin }: SharedState, active: ActiveJob, node: NodeId): boolean {
-  if (active.prepared === null || !isSingleCheck(active.entry.spec, active.prepared)) return false;
+function mayGiveUpEarly(
+  { origin, projects }: SharedState,
+  { job, entry: { spec }, prepared, streams }: ActiveJob,
+  { node }: AttemptPlace,
+  attempt: number,
+): boolean {
+  if (prepared === null || !isSingleCheck(spec, prepared)) return false;
+  // A file or program that gets only stdout would take two beginnings for one output.
+  const seesNotices = spec.terminal !== null || spec.merge || spec.from_mcp === true;
+  if (!seesNotices && (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0) return false;
+  // Its half-written files would come home with the other job.
+  if (projects.returns.sharesTree({ job, attempt })) return false;
+  // A job on a cluster has waited for its place there, and does not depend on the node's link.
   return origin.candidates().find(({ id }) => id === node)?.load?.cluster === undefined;
 }
 

@@ -39,6 +39,7 @@ export interface ProjectSync {
     | 'notStarted'
     | 'bringBack'
     | 'bringBackSoFar'
+    | 'sharesTree'
     | 'abandon'
     | 'holdLateChanges'
     | 'noticesOnUnknownOutcome'

@@ -121,6 +121,12 @@ export class JobEnds {
     return { there: job.treePath, here: job.terms.scan.project.root, bundles: job.bundles ?? [] };
   }
 
+  /** Whether the attempt's changes would be mixed with those of another. */
+  sharesTree(key: AttemptKey): boolean {
+    const job = this.#jobs.get(key);
+    return job !== null && this.#rounds.jobsIn(job.terms).length > 1;
+  }
+
   notStarted(key: AttemptKey): void {
     this.#jobs.forget(key);
   }

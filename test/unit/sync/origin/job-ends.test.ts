@@ -231,3 +231,13 @@ test('a repeated job whose outputs are too large to be held says that they stay 
   expect(rig.requests.at(-1)).toMatchObject({ jobs: [{ outputs: [] }] });
   expect(result?.missing).toContain('what it made of out stays on beta');
 });
+
+test('a job shares its tree until the changes of the other job there have come home', async () => {
+  const rig = newRig();
+  const key = { job: JOB, attempt: 1 };
+  await rig.start(1);
+  await rig.start(2);
+  const before = rig.ends.sharesTree(key);
+  await awaited(rig.end(2));
+  expect([before, rig.ends.sharesTree(key)]).toEqual([true, false]);
+});

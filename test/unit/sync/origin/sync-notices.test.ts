@@ -28,6 +28,7 @@ function fakeSync({
       abandon: () => null,
       holdLateChanges: () => null,
       resultOfHolding: () => Promise.resolve(null),
+      sharesTree: () => false,
       noteContactLost: () => undefined,
       contactLostMs: () => null,
       noteRepeated: () => undefined,

@@ -1,0 +1,58 @@
+import { expect, test, vi } from 'vitest';
+import type { AttemptPlace } from '../../../../src/jobs/rules/scheduling/origin-job.ts';
+import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
+import { IDLE_AT_ORIGIN } from '../../../fixtures/idle-services.ts';
+import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
+import { LEASE, submissionOf } from '../rules/scheduling/origin-world.ts';
+import { BETA, OriginRig, specOf } from './origin-rig.ts';
+
+interface Scene {
+  readonly spec?: Partial<JobSpec>;
+  readonly stdout?: string;
+  /** Otherwise the check has passed on its node before, so that its stdout flows at once. */
+  readonly isFirstTry?: boolean;
+  readonly sharesTree?: boolean;
+}
+
+async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
+  const { spec, stdout = '', isFirstTry = false, sharesTree = false } = scene;
+  const { projects, track } = IDLE_AT_ORIGIN;
+  const rig = new OriginRig(new MemoryJournalFile(), {
+    projects: { ...projects, returns: { ...projects.returns, sharesTree: () => sharesTree } },
+    services: {
+      track: { ...track, isRuleOn: true, hasPassedOn: () => !isFirstTry },
+      prepare: async (job) => ({
+        ...submissionOf(1),
+        job,
+        isCheckOrBuild: true,
+        isRunToCheck: true,
+      }),
+    },
+  });
+  vi.spyOn(rig.origin, 'canRunHere').mockReturnValue(true);
+
+  const check = specOf({ target: { kind: 'any' }, ...spec });
+  const { job } = rig.service.submit(check, rig.front().streams, () => undefined);
+  const outputs = await rig.run(job);
+  outputs.stdout?.write(Buffer.from(stdout));
+  await rig.settle();
+
+  return rig.service.mayRunHereIfSilent(job, { node: BETA, lease: LEASE } as AttemptPlace, 1000);
+}
+
+test.each<Scene & { readonly when: string }>([
+  { when: 'it has written nothing' },
+  { when: 'its stdout still waits', stdout: '{', isFirstTry: true },
+  { when: 'it writes to a terminal', stdout: '{', spec: { terminal: { columns: 80, rows: 24 } } },
+  { when: 'its stdout and stderr go to one reader', stdout: '{', spec: { merge: true } },
+  { when: 'it is a call of an MCP tool', stdout: '{', spec: { from_mcp: true } },
+])('a check on a silent node may run again here if $when', async (scene) => {
+  expect(await mayRunHereIfSilent(scene)).toBe(true);
+});
+
+test.each<Scene & { readonly when: string }>([
+  { when: 'a file or a program has got a part of its stdout', stdout: '{' },
+  { when: 'another job works in its tree', sharesTree: true },
+])('a check on a silent node waits as any job if $when', async (scene) => {
+  expect(await mayRunHereIfSilent(scene)).toBe(false);
+});
