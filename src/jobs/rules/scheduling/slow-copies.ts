@@ -76,11 +76,13 @@ export class SlowCopies {
 
       const expected = expectationOfAll(item, placement.expected);
       const { leftS, runS } = estimateThere(item, there, expected, nowMs);
-      const hereS = finishHereS(here, expected, takenCount);
+      const hereS = scoreOf({ ...here, inFlight: here.inFlight + takenCount }, expected).runS;
       if (leftS < LEFT_S_MIN || hereS * (1 + TIE_SHARE) >= leftS + runS) continue;
 
       this.#sync.takeBack(item, item.state);
       takenCount += 1;
+      // Durations are guesses, so no item gives up its place there only to wait here.
+      if (takenCount >= freeSlots(here)) return;
     }
   }
 }
@@ -125,12 +127,4 @@ function estimateThere(
 
   const arrivesAtMs = state.arrivesAtMs ?? state.sinceMs + syncS * MS_PER_SECOND;
   return { leftS: (arrivesAtMs - nowMs) / MS_PER_SECOND, runS };
-}
-
-/** @param aheadCount how many items have been taken back before, and get the free slots first */
-function finishHereS(here: Candidate, expected: Expectation, aheadCount: number): number {
-  const slots = freeSlots(here);
-  const besideCount = Math.min(aheadCount, slots - 1);
-  const { runS } = scoreOf({ ...here, inFlight: here.inFlight + besideCount }, expected);
-  return runS * (1 + Math.floor(aheadCount / slots));
 }

@@ -98,19 +98,30 @@ test('an item that is taken back starts only here, even if its copy has just arr
   expect(starts.map(({ place }) => place.node)).toEqual([idOf('here')]);
 });
 
-test('short items are all taken back at once, and wait for this machine although tower has slots', () => {
+test('no more items are taken back than there are free slots here, so the copy goes on', () => {
   const world = waitingForTower({ items: 3 });
   idleHere(world);
-  world.receive('tower', { t: 'job.slot_free', load: LOAD });
-
-  expect(statesOf(world, 3)).toEqual(['reserving', 'queued', 'queued']);
-  expect(world.asked()).toEqual(['1@here']);
+  expect(statesOf(world, 3)).toEqual(['syncing', 'syncing', 'reserving']);
 });
 
-test('of several long items, only those are taken back that end sooner here', () => {
-  const world = waitingForTower({ items: 3, itemS: 200 });
-  idleHere(world);
-  expect(statesOf(world, 3)).toEqual(['syncing', 'syncing', 'reserving']);
+test('40 items with a slow copy take at most 1.2 times as long as here alone', () => {
+  const items = 40;
+  const waiting = 4;
+  const itemMs = 1000;
+  const world = waitingForTower({ items: waiting });
+  const beganMs = world.nowMs;
+  world.waitFor(beganMs + (items - waiting) * itemMs);
+
+  for (let number = waiting; number > 0; number--) {
+    setLoadHere(world, {});
+    const mayWait = (): boolean => world.nowMs - beganMs < 2 * items * itemMs;
+    while (!world.asked().includes(`${number}@here`) && mayWait()) world.waitFor(world.nowMs + 10);
+    world.run('here', jobId(number));
+    setLoadHere(world, FULL);
+    world.waitFor(world.nowMs + itemMs);
+    world.end('here', jobId(number));
+  }
+  expect(world.nowMs - beganMs).toBeLessThan(1.2 * items * itemMs);
 });
 
 test('a slot that is free only between two items takes nothing back', () => {
