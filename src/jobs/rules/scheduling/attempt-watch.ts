@@ -225,7 +225,7 @@ export class AttemptWatch {
     const job = this.#shared.table.get(id);
     if (job === undefined || !wasSent(job.state)) return;
     const { state } = job;
-    if (nowMs >= this.#limits.cancelEndsAtMs(state))
+    if (nowMs >= this.#limits.cancelEndsAtMs(id, state))
       this.#giveUp({ job, state }, this.#limits.whyCancelIsGivenUp(state, nowMs), nowMs);
     else if (nowMs >= (this.#limits.runsHereAtMs(job, nowMs) ?? Number.POSITIVE_INFINITY))
       this.#giveUpIfLost(id, nowMs);

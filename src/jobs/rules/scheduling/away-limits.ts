@@ -34,7 +34,7 @@ export class AwayLimits {
   forecastOf(job: OriginJob, nowMs: number): AwayForecast | null {
     const { state } = job;
     if (!wasSent(state) || (state.kind === 'detached' && state.isAttachSent)) return null;
-    const cancelEndsAtMs = this.cancelEndsAtMs(state);
+    const cancelEndsAtMs = this.cancelEndsAtMs(job.submission.job, state);
     if (state.kind === 'cancelling') return { fate: 'given_up', atMs: cancelEndsAtMs };
     const silentSinceMs = this.#reach.silentSinceMs(state.place.node);
     if (silentSinceMs === null) return null;
@@ -89,12 +89,13 @@ export class AwayLimits {
   }
 
   /**
-   * When a cancelled job stops waiting for its node; infinity if it is not cancelled. Whoever has
-   * cancelled it wants to leave, so a node is not waited for once it is suspect.
+   * When a cancelled job stops waiting for its node; infinity if it is not cancelled. The client of a
+   * job in the foreground wants to leave, so its node is not waited for once it is suspect.
    */
-  cancelEndsAtMs(state: SentState): number {
+  cancelEndsAtMs(job: JobId, state: SentState): number {
     const deadlineMs = cancelDeadlineOf(state);
     if (deadlineMs === null) return Number.POSITIVE_INFINITY;
+    if (this.#shared.options.endsWithClient?.(job) === false) return deadlineMs;
 
     const { node } = state.place;
     const silentSinceMs = this.#reach.silentSinceMs(node);
@@ -149,7 +150,7 @@ export class AwayLimits {
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
     }
-    if (nowMs >= this.cancelEndsAtMs(state)) return this.whyCancelIsGivenUp(state, nowMs);
+    if (nowMs >= this.cancelEndsAtMs(job, state)) return this.whyCancelIsGivenUp(state, nowMs);
     if (state.isAttachSent) {
       if (nowMs < state.deadlineMs) return null;
       return `${at.name} does not say what became of the command: it may have run`;

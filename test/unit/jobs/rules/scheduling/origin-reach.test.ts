@@ -269,6 +269,16 @@ describe('a cancelled job whose node is silent', () => {
     expect(endedAtMs()).toBe(cutAtMs + 5000);
   });
 
+  test('a background job outwaits a stall of 8 s, and ends as its node says', () => {
+    const { world, job, link, pass } = running({ isBackground: true });
+    link.isCut = true;
+    pass(3000);
+    world.step({ kind: 'cancel', job });
+    pass(5000);
+    world.end('beta', job, 1, { kind: 'cancelled', code: null, signal: 'SIGTERM' });
+    expect(world.result(job)).toMatchObject({ kind: 'ended' });
+  });
+
   test('a job whose node has announced a restart waits for its answer', () => {
     const { world, job, pass, close } = running();
     world.set('beta', { restarting: true, refusedSinceMs: world.nowMs + 40_000 });
