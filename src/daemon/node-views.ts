@@ -52,6 +52,7 @@ export function nodeViews(
       ...optionalField('mismatch', mesh.obstacles.mismatchOf(member.id)),
       ...optionalField('barred', mesh.doubles.whyBarred(member.id)),
       ...absenceFields(mesh, member.id),
+      isDownOnRequest: mesh.diagnostics.isDownOnRequest(member.id),
       id: member.id,
       name: member.facts.name,
       isSelf: false,

@@ -33,7 +33,7 @@ export class PeerDiagnostics {
   readonly #dials = new RecentMap<string, RecentMap<string, DialAnswer>>(PEERS_MAX);
   readonly #clockSamples = new RecentMap<NodeId, readonly number[]>(PEERS_MAX);
   readonly #overloadedSince = new RecentMap<NodeId, number>(PEERS_MAX);
-  readonly #stopped = new RecentMap<NodeId, true>(PEERS_MAX);
+  readonly #stopped = new RecentMap<NodeId, string>(PEERS_MAX);
 
   /**
    * Records a dial.
@@ -67,12 +67,16 @@ export class PeerDiagnostics {
     return this.#stopped.has(peer);
   }
 
+  isDownOnRequest(peer: NodeId): boolean {
+    return this.#stopped.get(peer) === STOPPED_ON_REQUEST;
+  }
+
   /**
    * Forgets the peer's clock, its load and the results of earlier dials, since a lost link outdates
    * them.
    */
   linkDown(peer: NodeId, reason: string): void {
-    if (isStopReason(reason)) this.#stopped.set(peer, true);
+    if (isStopReason(reason)) this.#stopped.set(peer, reason);
     this.#dials.delete(peer);
     this.#clockSamples.delete(peer);
     this.#overloadedSince.delete(peer);

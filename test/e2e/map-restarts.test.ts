@@ -60,6 +60,19 @@ it.each(someOf(Object.keys(STOPS), 1))(
   },
 );
 
+it('the rest of a map is refused if its node stays stopped after `down`', async () => {
+  const running = desk().start(['map', '--on', 'peer', '--', 'echo {}'], {
+    cwd: project(),
+    input: 'pipe',
+  });
+  running.child.stdin?.write('1\n');
+  await until('the first item is done', () => running.stdoutSoFar().length > 0);
+  await peer().down();
+  running.child.stdin?.end('2\n');
+  const { stderr } = await running.done;
+  expect(stderr.toString()).toContain('peer: is stopped (start meshwork there)');
+});
+
 it('a restart in the middle of a batch costs no item, and runs none twice', async () => {
   const cwd = project();
   const log = join(mesh.folder('restart'), 'log');

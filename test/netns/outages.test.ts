@@ -47,7 +47,11 @@ const DRAIN: Outage = {
   end: () => mesh.node('desk').must(['undrain', 'tower']),
 };
 const REBOOT: Outage = {
-  begin: () => mesh.node('tower').down(),
+  // The system ends the daemon by a signal. After `down`, a map would not wait.
+  begin: () => {
+    process.kill(Number(mesh.node('tower').pid), 'SIGTERM');
+    return mesh.node('tower').gone();
+  },
   end: () => mesh.node('tower').up(),
 };
 const PULLED_CABLE: Outage = {

@@ -52,7 +52,11 @@ export class AwaitedNodes {
     const patience = this.#patienceOf(job);
     if (patience === null) return null;
 
-    const away = rejected.filter((node) => this.#isAway(node) && this.#couldTake(node.id, job));
+    const mayComeBack = ({ id }: Rejection): boolean =>
+      patience !== OF_MAP || this.#shared.nodeView(id)?.isDownOnRequest !== true;
+    const away = rejected.filter(
+      (node) => this.#isAway(node) && mayComeBack(node) && this.#couldTake(node.id, job),
+    );
     if (away.length === 0) return null;
 
     const awaited = away.filter(

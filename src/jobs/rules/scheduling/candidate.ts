@@ -25,6 +25,8 @@ export interface NodeView extends LinkSpeed {
   readonly refusedSinceMs?: number;
   /** The node's daemon closed the last link because it was told to stop. */
   readonly stopped?: true;
+  /** It was told so by `down`, and not by a signal, as at a reboot. */
+  readonly isDownOnRequest?: boolean;
   /** The node's daemon closed the last link to make way for another, which is not overdue yet. */
   readonly restarting?: true;
   /**

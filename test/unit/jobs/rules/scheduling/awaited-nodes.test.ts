@@ -107,6 +107,22 @@ test('a queued job in the foreground is refused soon after its only node has gon
   expect(world.result(job)).toMatchObject({ kind: 'refused' });
 });
 
+test.each([
+  { kind: 'map', how: '`down`', view: { isDownOnRequest: true }, result: 'refused' },
+  { kind: 'map', how: 'a reboot', view: {}, result: undefined },
+  { kind: 'background', how: '`down`', view: { isDownOnRequest: true }, result: undefined },
+] as const)(
+  'a queued job ($kind) whose only node was stopped by $how ends as $result',
+  ({ kind, view, result }) => {
+    const { world, submit, goAway, pass } = busyTower(kind);
+    const job = submit(2);
+    goAway();
+    world.set('tower', { stopped: true, ...view });
+    pass(MINUTE_MS);
+    expect(world.result(job)?.kind).toBe(result);
+  },
+);
+
 test('a background job that no node can take when it is submitted is refused at once', () => {
   const { world, submit, goAway } = busyTower('background');
   goAway();
