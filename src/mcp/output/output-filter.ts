@@ -12,8 +12,12 @@ const HELD_BYTES_MAX = 64 * KIB;
 const COLOUR_OR_ERASING = /\u001b(?:\[[\d;:]*[mKJ]|\(B)/g;
 /** In a line that a diff adds or removes, escapes are the file's. git's colour precedes the sign. */
 const LINE_OF_DIFF = /^[+-]/;
-/** What changes from one redraw of a bar to the next. */
-const NUMBERS_AND_PADDING = /[\d\s]/g;
+/** A bar begins with a carriage return, or has `45%` or `3/7`. Rows that end in one seldom do. */
+const SIGN_OF_BAR = /^\r| [\d.]+(?:%|\/\d+\b(?!\/))/;
+/** What changes from one redraw of a bar to the next: numbers, padding and the bar itself. */
+const ALL_BUT_LETTERS = /\P{L}+/gu;
+/** A piece that is more than so many times as long as the next has other text, too. */
+const LENGTH_RATIO_MAX = 2;
 /** In this encoding a character is a byte, so lengths are offsets and any bytes pass unchanged. */
 const BYTEWISE = 'latin1';
 
@@ -52,22 +56,21 @@ interface Edit {
   readonly rawEnd: number;
 }
 
-/** The beginning of a redrawn line, which is no longer held. */
-interface Dropped {
-  readonly bytes: number;
-  readonly redraws: number;
-  /** Other text before the bar, such as a test's name. It counts in `bytes`, but will be shown. */
-  readonly lead: string;
+/** What a piece between two carriage returns is compared by. */
+interface Shape {
+  readonly letters: string;
+  readonly length: number;
 }
-
-const NOTHING_DROPPED: Dropped = { bytes: 0, redraws: 0, lead: '' };
 
 class RedrawFilter implements OutputFilter {
   hasLeftOutRedraws = false;
   readonly #mappedBytesMax: number;
   readonly #edits: Edit[] = [];
   #line = '';
-  #dropped = NOTHING_DROPPED;
+  /** The line is a bar, whose beginning is no longer held. */
+  #isWithinBar = false;
+  /** What was dropped since the last piece that was shown. */
+  #dropped = { bytes: 0, redraws: 0 };
   #ready: string[] = [];
   #shownBytes = 0;
   #rawBytes = 0;
@@ -82,7 +85,7 @@ class RedrawFilter implements OutputFilter {
     if (wholeLinesEnd > 0) this.#showLines(this.#line + text.slice(0, wholeLinesEnd));
     this.#line = wholeLinesEnd > 0 ? text.slice(wholeLinesEnd) : this.#line + text;
 
-    if (this.#line.length > HELD_BYTES_MAX) this.#dropEarlierRedraws();
+    if (this.#line.length > HELD_BYTES_MAX) this.#passEarlierPieces();
     return this.#line.length > HELD_BYTES_MAX ? this.flush() : this.#takeReady();
   }
 
@@ -110,7 +113,7 @@ class RedrawFilter implements OutputFilter {
   /** @param text whole lines */
   #showLines(text: string): void {
     const isPlain = !text.includes('\r') && !text.includes('\u001b');
-    if (isPlain && this.#dropped.bytes === 0) return this.#show(text);
+    if (isPlain && !this.#isWithinBar) return this.#show(text);
     for (const line of text.split('\n').slice(0, -1)) {
       this.#showLine(line);
       this.#show('\n');
@@ -119,52 +122,58 @@ class RedrawFilter implements OutputFilter {
 
   /** @param line without its newline */
   #showLine(line: string): void {
-    const redraws = line.split('\r');
-    if (!this.#isRedrawn(redraws))
+    if (!this.#isBar(line))
       return LINE_OF_DIFF.test(line) ? this.#show(line) : this.#showWithoutColours(line);
 
-    const keptAt = Math.max(0, redraws.findLastIndex(isVisible));
-    const kept = redraws[keptAt] ?? '';
-    const keptFrom = this.#dropBefore(keptAt, redraws);
-    const { bytes, redraws: count, lead } = this.#dropped;
-    const marker = count === 0 ? '' : `[${countOf(count, 'redraw')} left out] `;
-    this.hasLeftOutRedraws ||= count > 0;
-
-    this.#showWithoutColours(lead);
-    this.#replace(bytes - lead.length, lead === '' ? marker : ` ${marker}`);
-    this.#showWithoutColours(kept);
-    this.#replace(line.length - keptFrom - kept.length, '');
-    this.#dropped = NOTHING_DROPPED;
+    const rest = this.#passAllButLast(line.split('\r'));
+    const [last = ''] = rest;
+    this.#showPiece(last);
+    this.#replace(rest.join('\r').length - last.length, '');
+    this.#isWithinBar = false;
   }
 
-  #isRedrawn(redraws: readonly string[]): boolean {
-    return this.#dropped.bytes > 0 || redraws.length - 1 > RETURNS_KEPT_MAX;
+  #isBar(line: string): boolean {
+    if (this.#isWithinBar) return true;
+    return line.split('\r').length - 1 > RETURNS_KEPT_MAX && SIGN_OF_BAR.test(line);
   }
 
-  #dropEarlierRedraws(): void {
-    const redraws = this.#line.split('\r');
-    if (!this.#isRedrawn(redraws)) return;
+  #passEarlierPieces(): void {
+    if (!this.#isBar(this.#line)) return;
 
-    // The last redraw is unfinished, and may turn out to be empty.
-    const keptAt = Math.max(0, redraws.slice(0, -1).findLastIndex(isVisible));
-    this.#line = this.#line.slice(this.#dropBefore(keptAt, redraws));
+    const pieces = this.#line.split('\r');
+    const unfinished = pieces.splice(-1);
+    this.#line = [...this.#passAllButLast(pieces), ...unfinished].join('\r');
+    this.#isWithinBar = true;
   }
 
   /**
-   * Notes the redraws before the kept one as dropped. Empty ones are not counted.
-   * @returns their bytes, each with its carriage return
+   * Drops each piece that is empty or that the next one redraws, and shows the others.
+   * @returns the last piece that is not empty, and those after it
    */
-  #dropBefore(keptAt: number, redraws: readonly string[]): number {
-    const earlier = redraws.slice(0, keptAt);
-    const bytes = sumOf(earlier, ({ length }) => length + 1);
-    const lead = this.#dropped.bytes === 0 && keptAt > 0 ? leadOf(redraws) : null;
-    const count = earlier.slice(lead === null ? 0 : 1).filter(isVisible).length;
-    this.#dropped = {
-      bytes: this.#dropped.bytes + bytes,
-      redraws: this.#dropped.redraws + count,
-      lead: lead ?? this.#dropped.lead,
-    };
-    return bytes;
+  #passAllButLast(pieces: readonly string[]): string[] {
+    let heldAt = 0;
+    let held: Shape | null = null;
+    for (const [at, piece] of pieces.entries()) {
+      const shape = shapeOf(piece);
+      if (shape === null) continue;
+
+      if (held !== null && !isRedrawnBy(held, shape)) {
+        this.#showPiece(pieces[heldAt++] ?? '');
+        this.#show('\r');
+      } else if (held !== null) this.#dropped.redraws += 1;
+      this.#dropped.bytes += sumOf(pieces.slice(heldAt, at), ({ length }) => length + 1);
+      heldAt = at;
+      held = shape;
+    }
+    return pieces.slice(heldAt);
+  }
+
+  #showPiece(piece: string): void {
+    const { bytes, redraws } = this.#dropped;
+    this.hasLeftOutRedraws ||= redraws > 0;
+    this.#replace(bytes, redraws === 0 ? '' : `[${countOf(redraws, 'redraw')} left out] `);
+    this.#showWithoutColours(piece);
+    this.#dropped = { bytes: 0, redraws: 0 };
   }
 
   #showWithoutColours(text: string): void {
@@ -203,12 +212,12 @@ class RedrawFilter implements OutputFilter {
   }
 }
 
-const isVisible = (redraw: string): boolean => stripVTControlCharacters(redraw).trim() !== '';
-
-/** The text before the first carriage return; null if it is empty, or is a redraw like the next. */
-function leadOf([first = '', ...later]: readonly string[]): string | null {
-  const shapeOf = (text: string): string =>
-    stripVTControlCharacters(text).replaceAll(NUMBERS_AND_PADDING, '');
-  const isRedraw = shapeOf(first) === shapeOf(later.find(isVisible) ?? '');
-  return isVisible(first) && !isRedraw ? first : null;
+/** Null if the piece shows nothing. */
+function shapeOf(piece: string): Shape | null {
+  const text = stripVTControlCharacters(Buffer.from(piece, BYTEWISE).toString());
+  if (text.trim() === '') return null;
+  return { letters: text.replaceAll(ALL_BUT_LETTERS, ''), length: text.length };
 }
+
+const isRedrawnBy = (shape: Shape, next: Shape): boolean =>
+  shape.letters === next.letters && shape.length <= LENGTH_RATIO_MAX * next.length;

@@ -10,7 +10,6 @@ import {
 import type { Gap } from '../../client/logs.ts';
 import type { DaemonApi } from '../daemon-connection.ts';
 import { type Piece, type Reading, readOutput, type ReadQuery } from './output-reading.ts';
-import { type OutputFilter, outputFilter } from './output-filter.ts';
 import { clip, textChars } from '../results/shown-text.ts';
 
 /** After this time a search returns what it has found, and where to go on. */
@@ -27,10 +26,7 @@ interface ShownLine {
 }
 
 /** What one read of the output has found. */
-interface Searched extends Pick<
-  Piece,
-  'job' | 'attempt' | 'hasEnded' | 'gaps' | 'hasLeftOutRedraws'
-> {
+interface Searched extends Pick<Piece, 'job' | 'attempt' | 'hasEnded' | 'gaps'> {
   readonly lines: readonly ShownLine[];
   /** Whether all output so far was searched. */
   readonly isThrough: boolean;
@@ -74,10 +70,10 @@ const mayMatchLater = ({ isThrough, lines, hasEnded }: Searched): boolean =>
 
 async function searchOnce(
   api: DaemonApi,
-  { job, stream, offset, bytesMax, isForModel, signal }: ReadQuery,
+  { job, stream, offset, bytesMax, signal }: ReadQuery,
   terms: SearchTerms,
 ): Promise<Searched> {
-  const search = new FilteredSearch(terms, offset, isForModel);
+  const search = new LogSearch(terms, offset);
   const lines: ShownLine[] = [];
   const gaps: Gap[] = [];
   const enough = new AbortController();
@@ -113,63 +109,11 @@ async function searchOnce(
     attempt: read.attempt,
     hasEnded,
     gaps,
-    hasLeftOutRedraws: search.hasLeftOutRedraws,
     lines,
     isThrough,
     searchedUpTo: hasEnded ? search.searchedUpTo : wholeLinesEnd,
     readUpTo: read.next_offset,
   };
-}
-
-/** Searches what is shown of the output, and gives the offsets of the raw output. */
-class FilteredSearch {
-  readonly #search: LogSearch;
-  readonly #isForModel: boolean;
-  #filter: OutputFilter;
-  /** Where the filter has begun. The search counts shown bytes from there. */
-  #start: number;
-  #hasLeftOutBeforeGap = false;
-
-  constructor(terms: SearchTerms, offset: number, isForModel: boolean) {
-    this.#search = new LogSearch(terms, offset);
-    this.#isForModel = isForModel;
-    this.#filter = outputFilter(isForModel);
-    this.#start = offset;
-  }
-
-  get hasLeftOutRedraws(): boolean {
-    return this.#hasLeftOutBeforeGap || this.#filter.hasLeftOutRedraws;
-  }
-
-  get searchedUpTo(): number {
-    return this.#rawOffsetOf(this.#search.searchedUpTo);
-  }
-
-  take(bytes: Uint8Array): FoundLine[] {
-    return this.#withRawOffsets(this.#search.take(this.#filter.take(bytes)));
-  }
-
-  finish(): FoundLine[] {
-    const found = [...this.#search.take(this.#filter.flush()), ...this.#search.finish()];
-    return this.#withRawOffsets(found);
-  }
-
-  skipTo(offset: number): FoundLine[] {
-    const found = this.finish();
-    this.#search.skipTo(offset);
-    this.#hasLeftOutBeforeGap = this.hasLeftOutRedraws;
-    this.#filter = outputFilter(this.#isForModel);
-    this.#start = offset;
-    return found;
-  }
-
-  #withRawOffsets(found: readonly FoundLine[]): FoundLine[] {
-    return found.map((line) => ({ ...line, offset: this.#rawOffsetOf(line.offset) }));
-  }
-
-  #rawOffsetOf(offset: number): number {
-    return this.#start + this.#filter.rawBytesOf(offset - this.#start);
-  }
 }
 
 /** The first lines that were found, as many as fit. */
@@ -190,7 +134,7 @@ function pieceOf(searched: Searched, offset: number, charsMax: number): Piece {
     isEnd: hasEnded && firstLeftOut === undefined,
     isCut: !searched.isThrough || firstLeftOut !== undefined,
     gaps,
-    hasLeftOutRedraws: searched.hasLeftOutRedraws,
+    hasLeftOutRedraws: false,
     runAgain: null,
   };
 }

@@ -40,17 +40,43 @@ it.each([
     raw: `${bar(11)}\r   \r\u001b[2K\r\nb\n`,
     shown: '[10 redraws left out] █ 11/11\nb\n',
   },
+  {
+    what: 'a warning between redraws stays',
+    raw: `${bar(11)}\rWARNING: 1 is corrupt${bar(9000)}\n`,
+    shown:
+      '[10 redraws left out] █ 11/11\rWARNING: 1 is corrupt\r[8999 redraws left out] █ 9000/9000\n',
+  },
+  {
+    what: 'words that are written behind a redraw stay',
+    raw: `${bar(11)}{"a":42}\r█ 11/11\n`,
+    shown: '[9 redraws left out] █ 10/11\r█ 11/11{"a":42}\r█ 11/11\n',
+  },
+  {
+    what: 'numbers that are written behind a redraw stay',
+    raw: `${bar(11)}[1,2,3,4,5,6]\r█ 11/11\n`,
+    shown: '[10 redraws left out] █ 11/11[1,2,3,4,5,6]\r█ 11/11\n',
+  },
+  ...['7,Ann\r\r8,Bob\r', '1/2/2020,20.5,7%\r'].map((rows) => ({
+    what: `the rows ${JSON.stringify(rows)} of a file stay`,
+    raw: rows.repeat(16),
+    shown: rows.repeat(16),
+  })),
+  {
+    what: 'redraws that end in a return go, as those of git',
+    raw: `${'Receiving objects:   9% (1/11)\r'.repeat(11)}Receiving objects: 100% (11/11)\n`,
+    shown: '[11 redraws left out] Receiving objects: 100% (11/11)\n',
+  },
   { what: 'a line of nothing but returns is empty', raw: `${'\r'.repeat(20)}\n`, shown: '\n' },
   { what: 'colours and erasing go', raw: `${red('é')}\u001b[K!\n`, shown: 'é!\n' },
   {
     what: 'text before a bar stays',
     raw: `${red('test_a')} 42${bar(11)}\n`,
-    shown: 'test_a 42 [10 redraws left out] █ 11/11\n',
+    shown: 'test_a 42\r[10 redraws left out] █ 11/11\n',
   },
   {
     what: 'text before a very long bar stays',
     raw: `test_a${bar(9000)}`,
-    shown: 'test_a [8999 redraws left out] █ 9000/9000',
+    shown: 'test_a\r[8999 redraws left out] █ 9000/9000',
   },
   {
     what: 'a first redraw without a return before it goes',
@@ -158,14 +184,11 @@ it('`tail` gives a model the end of a log whose middle was dropped', async () =>
   expect(document).toMatchObject({ output: 'last\n', at_end: true });
 });
 
-it('`grep` searches only the last redraw, and gives raw offsets', async () => {
-  expect(await read({ grep: '^warning| 17/|9000/', context: 0 })).toMatchObject({
-    output: `6:[8999 redraws left out] █ 9000/9000\n${WARNING_AT}:warning: x\n`,
-    next_offset: Buffer.byteLength(RAW),
-  });
+it('`grep` searches the redraws that are left out, too', async () => {
+  expect((await read({ grep: ' 17/9000', context: 0 }))['output']).toContain('█ 17/9000');
 });
 
-it.each([{}, { tail: 3 }, { grep: '9000/' }, { until: 'end' }])(
+it.each([{}, { tail: 3 }, { until: 'end' }])(
   'job_output with %o says once where the redraws are',
   async (args) => {
     expect((await read(args))['notices']).toEqual([expect.stringMatching(/`meshwork logs \w+`/)]);
