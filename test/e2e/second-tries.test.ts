@@ -35,7 +35,8 @@ const TOWER = { cpu_percent: 1 };
 const LISTED = { MESHWORK_CLASSES_HEAVY: 'node check.cjs,own-linter' };
 const LEFT_OUT =
   "it failed on tower (exit 2) and passed here, which counts. tower does not get this command until its tools or the project's lockfiles change";
-const ON_REPEAT = 'it failed on tower; if that machine is in doubt, an unchanged repeat runs here';
+const ON_REPEAT =
+  'it failed on tower; if that machine is in doubt, an unchanged repeat runs here while a slot is free';
 
 let mesh: TestMesh;
 let desk: TestNode;
@@ -373,6 +374,21 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     expect((await made.explain()).route).toMatch(
       /^Runs locally: it has failed on tower, and no file has changed since/,
     );
+  });
+
+  it('a repeat does not wait for a slot here', async () => {
+    const made = await afterCountedFailure();
+    const busy = project("waitFor('go');");
+    const slots = [1, 2, 3, 4];
+    const builds = slots.map(() => busy.run('--local'));
+    try {
+      await busy.untilRan(slots.length);
+      expect((await made.explain()).route).toMatch(/^Runs on tower/);
+      expect(await made.run()).toMatchObject({ executed_on: 'tower' });
+    } finally {
+      busy.signal('go');
+      await Promise.all(builds);
+    }
   });
 
   it('repeats that fail stay here until an edit', async () => {

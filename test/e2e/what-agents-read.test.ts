@@ -51,7 +51,8 @@ function start(cwd: string, line: string, env: Readonly<Record<string, string>> 
 const typed = async (...words: Parameters<typeof start>): Promise<string> =>
   (await start(...words).done).stdout.toString().replaceAll(/^make: .*\n| --home [^`]*/gm, '');
 
-const FAILED = 'it failed on tower; if that machine is in doubt, an unchanged repeat runs here';
+const FAILED =
+  'it failed on tower; if that machine is in doubt, an unchanged repeat runs here while a slot is free';
 
 const failedOnTowerOnly = sharedRun(async () => {
   const cwd = project(

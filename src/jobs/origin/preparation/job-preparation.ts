@@ -161,11 +161,11 @@ const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedComma
   classified.purpose === 'check' &&
   programUseOf('check', caller.calls, projectLists) === 'compiles';
 
-/** A repeat stands for a second try, so it stays here only where one could follow. */
+/** A repeat stands for a second try, so it stays only where one could follow. It waits for no slot. */
 async function whyRepeatStays(
   command: ExaminedCommand,
   placement: PlacementRequest,
-  { triesByHand, origin, environments }: PreparationContext,
+  { triesByHand, origin, environments, ownLoad }: PreparationContext,
 ): Promise<ReasonToStay | null> {
   const { spec, routing, checks, states, mayRunTwice: isCheckOrBuild } = command;
   const mayLeave = routing.isFreeToChoose && placement.reasonToStay === undefined;
@@ -176,7 +176,7 @@ async function whyRepeatStays(
     // Behind a shim, `RUN_E2E=1` is not on the line.
     const names = environments.forNode(node, command)?.names ?? [];
     if (names.toSorted().join() !== variables.toSorted().join()) return false;
-    return !readsStateOn(node, states) && origin.canRunHere(placement);
+    return !readsStateOn(node, states) && origin.canRunHere(placement) && ownLoad().slots_free > 0;
   };
   return triesByHand.whyHere(trackedSpecOf(spec, checks), spec.command, mayReplace);
 }

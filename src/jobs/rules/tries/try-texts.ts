@@ -64,7 +64,7 @@ export const countedFailureText = (name: string, reason: TrustReason): string =>
 
 /** It only tells what would happen, since most failures are real, and want an edit. */
 export const repeatRunsHereText = (name: string): string =>
-  `it failed on ${name}; if that machine is in doubt, an unchanged repeat runs here`;
+  `it failed on ${name}; if that machine is in doubt, an unchanged repeat runs here while a slot is free`;
 
 export const countedFailureTexts = (name: string): string[] => [
   repeatRunsHereText(name),
