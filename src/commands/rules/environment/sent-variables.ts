@@ -196,10 +196,9 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
   const verdict: Verdict =
     fate === null ? verdictByPaths(variable, submitter) : { name, value, fate, outside: null };
 
-  // A variable that stays for another reason, such as a path outside the project, needs no decision.
-  // Nor does one of the login, which has its value without the file.
-  const isOfSession = decision === undefined && !variable.isOfLogin;
-  const needsDecision = fate === 'secrets' || (isSent(verdict) && isOfSession);
+  // A variable that stays for another reason, such as its name or a path, keeps that reason. One of
+  // the login has its value without the file.
+  const needsDecision = isSent(verdict) && decision === undefined && !variable.isOfLogin;
   if (!needsDecision || !submitter.ofSkippedFiles?.includes(name)) return verdict;
   return { name, value, fate: 'ofSkippedFiles', outside: null };
 }

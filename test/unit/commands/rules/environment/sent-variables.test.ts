@@ -59,6 +59,11 @@ describe('what goes to another node', () => {
     expect(sent(region, { login: region, ofSkippedFiles: ['REGION'] })).toEqual(region);
   });
 
+  test('a variable that is named like a secret is treated as one, although a skipped file has it', () => {
+    const given = submitter({ DB_PASSWORD: 'hunter2hunter2' }, { ofSkippedFiles: ['DB_PASSWORD'] });
+    expect(filterEnv(given)).toMatchObject({ secrets: ['DB_PASSWORD'], ofSkippedFiles: [] });
+  });
+
   test('the variables that are sent are those that the session has beyond the logins of both nodes', () => {
     expect(sent({ MODE: 'fast', LANG: 'C', EDITOR: 'emacs', EMPTY: '' })).toEqual({
       MODE: 'fast',
