@@ -63,6 +63,14 @@ describe.skipIf(lacks('direnv'))('with a skipped .env that direnv loads', () => 
     });
   });
 
+  it('each command that leaves without the values is told so', async () => {
+    const meshwork = await shopIn('again');
+    for (const options of [[], [], ['--no-sync'], ['--no-sync']])
+      expect(await meshwork('run', '--on', 'tower', ...options, '--', 'true')).toMatchObject({
+        notices: expect.arrayContaining([expect.stringContaining(SKIP_BOTH)]),
+      });
+  });
+
   it('a check leaves once the user has decided, with only the variable that is to be sent', async () => {
     const meshwork = await shopIn('decided');
     await meshwork('secrets', 'skip', 'SHOP_DSN');

@@ -255,12 +255,15 @@ export class EnvironmentFilter {
 
     return {
       notices: ({ hasFailed }) => {
-        const { notices, aboutSecrets, onFailure } = noticesOf(filtered, mentions.has);
+        const { notices, aboutSecrets, aboutSkipped, onFailure } = noticesOf(
+          filtered,
+          mentions.has,
+        );
         if (hasFailed) return [...notices, ...onFailure];
 
         const due = this.#recurringNotices.takeDue(job, spec, root, notices, nowMs());
         const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : null;
-        return notices.filter((notice) => notice === repeated || due.includes(notice));
+        return notices.filter((notice) => [...due, repeated, aboutSkipped].includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {

@@ -27,6 +27,8 @@ interface VariableNotices {
   readonly notices: readonly string[];
   /** The one of them that asks for a decision about secrets, if any. */
   readonly aboutSecrets: string | null;
+  /** The one of them on the values of skipped files, if any. */
+  readonly aboutSkipped: string | null;
   /** These are shown only if the command fails. */
   readonly onFailure: readonly string[];
 }
@@ -59,6 +61,10 @@ export function noticesOf(
     secrets,
     remedyForSecrets(secrets, option) ?? remedyByOption,
   );
+  const aboutSkipped =
+    passed.ofSkippedFiles.length === 0
+      ? null
+      : `variables not sent, since a skipped file has their values: ${choiceForSkipped(passed.ofSkippedFiles)}`;
   const notices = [
     notSent('they name places outside the project', outside.map(withPath), remedyByOption),
     noticeOf(
@@ -70,9 +76,7 @@ export function noticesOf(
     notSent('they are too long or too many', tooMuch, ''),
     notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
     aboutSecrets,
-    passed.ofSkippedFiles.length === 0
-      ? null
-      : `variables not sent, since a skipped file has their values: ${choiceForSkipped(passed.ofSkippedFiles)}`,
+    aboutSkipped,
   ];
   const onFailure = [
     notSent(
@@ -86,6 +90,7 @@ export function noticesOf(
   return {
     notices: notices.filter((notice) => notice !== null),
     aboutSecrets,
+    aboutSkipped,
     onFailure: onFailure.filter((notice) => notice !== null),
   };
 }
