@@ -19,10 +19,10 @@ import { painter } from '../output/text-table.ts';
 
 const LEFT_SHOWN_MAX = 3;
 const NAMES_SHOWN_MAX = 3;
-const NAMES_KEPT_MAX = 256;
+const NAMES_KEPT_MAX = 1024;
 const ROOT_MARKERS = ['.git', '.meshwork.toml', '.meshworkignore'] as const;
 
-/** A number of files, and the names of the first ones. */
+/** A number of files, and the names of the first and of the latest ones. */
 interface SomeFiles {
   readonly count: number;
   readonly names: readonly string[];
@@ -82,13 +82,17 @@ export function addChanges(
   };
 }
 
-/** A file that several jobs have changed counts once, as far as its name is known. */
+/**
+ * A file that several jobs report counts once, as far as its name is known. All jobs of a round
+ * report its files, so the latest names are kept.
+ */
 function withFiles(soFar: SomeFiles, names: readonly string[], count: number): SomeFiles {
   const fresh = names.filter((name) => !soFar.names.includes(name));
   const repeated = names.length - fresh.length;
+  const all = [...soFar.names, ...fresh];
   return {
     count: soFar.count + count - repeated,
-    names: [...soFar.names, ...fresh].slice(0, NAMES_KEPT_MAX),
+    names: all.toSpliced(NAMES_SHOWN_MAX, Math.max(0, all.length - NAMES_KEPT_MAX)),
   };
 }
 

@@ -35,6 +35,16 @@ describe('what became of the files, on a terminal', () => {
     expect(changesLines(addChanges(EMPTY_TOTALS, NONE, 'b'), '')).toEqual([]);
   });
 
+  test('files that came home in one round with several items of a large batch count once', () => {
+    let totals = EMPTY_TOTALS;
+    for (let item = 0; item < 2000; item += 1) {
+      const round = item - (item % 10);
+      const returned = Array.from({ length: 10 }, (_, index) => `out-${round + index}`);
+      totals = addChanges(totals, { ...NONE, returned }, 'b');
+    }
+    expect(returnedLine(totals)).toBe('2000 files came back (out-0, out-1, out-2 and 1997 more)');
+  });
+
   const ofEachKind = addChanges(
     EMPTY_TOTALS,
     {
