@@ -224,6 +224,12 @@ export function stateText(record: JobRecord): string {
   return isLate ? `${endText(record)} (late)` : endText(record);
 }
 
+/** The state of a job that has not begun, and why. The reason has its own position in the queue. */
+export function notYetText(record: JobRecord): string {
+  if (record.detail === '') return stateText(record);
+  return `${stateText({ ...record, queue_position: null })} (${record.detail})`;
+}
+
 function endText(record: JobRecord): string {
   if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}`;
   if (record.reason === 'signaled') return record.signal ?? 'signal';

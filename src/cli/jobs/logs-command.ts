@@ -16,7 +16,7 @@ import {
   USUAL_CONTEXT_LINES,
 } from '../../client/log-search.ts';
 import { foundLines, jsonLines, type LogPrinter, plainOutput } from './log-printers.ts';
-import { stateText } from './jobs-view.ts';
+import { notYetText } from './jobs-view.ts';
 
 export interface LogsOptions {
   readonly follow?: boolean;
@@ -104,8 +104,7 @@ function printNothingYet(record: JobRecord, printer: LogPrinter): number {
 async function printWaitReason(api: ApiClient, job: string): Promise<void> {
   const record = await api.call('job', { job });
   if (record.state === 'finished' || record.state === 'running' || isReturning(record)) return;
-  const detail = record.detail === '' ? '' : ` (${record.detail})`;
-  printError(`not running yet: ${stateText(record)}${detail}`);
+  printError(`not running yet: ${notYetText(record)}`);
 }
 
 /**

@@ -42,7 +42,7 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
   const notices = await runnerNotices(api).finally(() => api.close());
   for (const notice of await keepName(context.home, options.name)) printError(notice);
 
-  const ran = jobs === 0 ? 'no job was running' : `${countOf(jobs, 'job')} ran on meanwhile`;
+  const ran = jobs === 0 ? 'no job was running' : `${countOf(jobs, 'job')} ran on or stayed queued`;
   printAnswer(
     context,
     {

@@ -12,6 +12,7 @@ import type { Candidate, NodeView, UnseenMember } from './candidate.ts';
 import { JobTable, type OriginJob, termsOf } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
+import { NONE_IN_REACH } from './wait-text.ts';
 import {
   type AttemptPlace,
   type JobEnd,
@@ -236,7 +237,7 @@ export class OriginState {
     const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
     const why = this.#waitReasons.get(job.signature)?.text;
     const forSlot = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
-    const detail = job.awaitedText ?? forSlot;
+    const detail = job.awaitedText ?? (why === NONE_IN_REACH ? `waits: ${why}` : forSlot);
 
     const id = job.submission.job;
     if (this.#reportedDetails.get(id) === detail) return;

@@ -7,6 +7,8 @@ import type { OriginJob } from './job-table.ts';
 import type { NodeReplies } from './node-replies.ts';
 import type { Placement } from './placement.ts';
 
+export const NONE_IN_REACH = 'no node that could take it is in reach now';
+
 export const drainedText = ({ name, reasons }: Rejection): string =>
   `waits for a slot: no other node can take it than ${name}, which ${reasonsText(reasons)}`;
 
@@ -15,7 +17,7 @@ export function whyWaitingText(
   placement: Placement,
   replies: NodeReplies,
 ): string {
-  if (placement.kind === 'impossible') return 'no node that could take it is in reach now';
+  if (placement.kind === 'impossible') return NONE_IN_REACH;
 
   const { ordered, expected } = placement;
   const lockReasons = ordered.flatMap(({ id, name }) => {

@@ -7,7 +7,7 @@ import { summaryOf } from '../../../../src/cli/run/run-report.ts';
 import type { JobRecord } from '../../../../src/client/types.ts';
 import { runObject } from '../../../fixtures/fake-batch-api.ts';
 import { jobRecord } from '../../../fixtures/job-record.ts';
-import { idCharsOf, jobsView, stateText } from '../../../../src/cli/jobs/jobs-view.ts';
+import { idCharsOf, jobsView, notYetText, stateText } from '../../../../src/cli/jobs/jobs-view.ts';
 
 const NOW_MS = 1_800_000_000_000;
 
@@ -280,4 +280,11 @@ describe('the last line of a run on a terminal', () => {
   ])('a run with %j gets no last line on a terminal', (facts) => {
     expect(summaryOf(ran(facts), null)).toBeNull();
   });
+});
+
+test('the line on a queued job has one position', () => {
+  const detail = 'waits for a slot: 1st of 1';
+  expect(notYetText(record({ state: 'queued', queue_position: 2, detail }))).toBe(
+    `queued (${detail})`,
+  );
 });

@@ -449,6 +449,17 @@ describe('a nested job', () => {
 });
 
 describe('what a waiting job is told', () => {
+  test('a job whose only node is out of reach is not told of slots', () => {
+    const world = new OriginWorld([slotless, one('beta')]);
+    const job = world.submit(1);
+    world.set('beta', { reachable: false, state: 'suspect' });
+    world.link('beta', 'link_down');
+    world.waitFor(world.nowMs + 1300);
+    expect(world.origin.statusOf(job, world.nowMs)?.detail).toBe(
+      'waits: no node that could take it is in reach now',
+    );
+  });
+
   test('a waiting job is told its place, of how many, and why', () => {
     const world = new OriginWorld([slotless, one('beta'), one('gamma')]);
     for (let number = 1; number <= 4; number++) world.submit(number, { submitter: `s${number}` });
