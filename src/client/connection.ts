@@ -207,7 +207,7 @@ const requestTooLarge = (): MeshError =>
 export const connectionLost = (reason: string): MeshError =>
   new MeshError(
     'lost',
-    `the connection to this machine's daemon was lost (${reason}); the jobs of this connection are ended`,
+    `the connection to this machine's daemon was lost (${reason}); that ends its jobs in the foreground, but none in the background: \`${cliCommand('jobs')}\` shows them once the daemon runs`,
   );
 
 /**

@@ -7,7 +7,7 @@ import { waitCommand } from '../jobs/job-commands.ts';
 import { printError } from '../output/print.ts';
 import { reportDetached } from '../run/run-report.ts';
 import { outputExitCode } from '../run/own-failures.ts';
-import { stateText } from '../jobs/jobs-view.ts';
+import { notYetText, stateText } from '../jobs/jobs-view.ts';
 import { LEAVE_KEYS } from './leave-keys.ts';
 import { followJob } from './follow-job.ts';
 
@@ -57,7 +57,10 @@ async function attachCommand(
       typedId === undefined ? await lastJob(api) : await api.call('job', { job: typedId });
     const { job } = found;
     if (found.state === 'finished' && !fromStart) {
-      const text = `job ${job} has ended (${stateText(found)}): \`${cliCommand(`logs ${job}`)}\` shows its output`;
+      const text =
+        found.reason === 'unknown'
+          ? `job ${job} can't be reached on ${found.executed_on}, and may still run there: try again once that node is back`
+          : `job ${job} has ended (${stateText(found)}): \`${cliCommand(`logs ${job}`)}\` shows its output`;
       throw new MeshError('job_finished', text);
     }
 
@@ -112,12 +115,10 @@ async function lastJob(api: ApiClient): Promise<JobRecord> {
 
 async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord> {
   const waits = ({ state }: JobRecord): boolean => state !== 'running' && state !== 'finished';
-  if (waits(found)) {
-    const detail = found.detail === '' ? '' : ` (${found.detail})`;
+  if (waits(found))
     printError(
-      `job ${found.job} does not run yet: ${stateText(found)}${detail}; waiting for it, Ctrl-C leaves`,
+      `job ${found.job} does not run yet: ${notYetText(found)}; waiting for it, Ctrl-C leaves`,
     );
-  }
 
   let record = found;
   while (waits(record)) record = await api.call('wait', { job: record.job, wait_ms: RECHECK_MS });

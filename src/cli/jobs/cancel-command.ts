@@ -75,8 +75,11 @@ function reportCancelled(record: JobRecord, { nodes }: StatusReport): void {
   const ofProcesses = nodes.some(({ name, is_cluster }) => name === node && is_cluster)
     ? 'a process that it has detached may still run on the cluster'
     : 'its process tree is gone';
-  if (record.reason !== 'cancelled') {
-    // The job ended by itself just as it was cancelled, or its node is gone.
+  if (record.reason === 'unknown') {
+    const where = escapeControls(node ?? 'its node');
+    printLine(`may still run on ${where}: ${job}; it is ended once that node answers`);
+  } else if (record.reason !== 'cancelled') {
+    // The job ended by itself just as it was cancelled, or its node went down.
     printLine(`ended (${escapeControls(stateText(record))}): ${job}`);
   } else if (node === null) printLine(`cancelled before it ran: ${job}`);
   else printLine(`cancelled on ${escapeControls(node)}: ${job}; ${ofProcesses}`);

@@ -193,11 +193,11 @@ export class OriginEnds {
 
   /** Names the command that helps with the job, if any does. */
   #adviceOnUnknownOutcome(
-    { job, spec }: ActiveJob,
+    { job, spec, endRequest }: ActiveJob,
     { node, name }: AttemptPlace,
   ): readonly string[] {
     const { projects, jobLinks } = this.#shared;
-    const mayStillRun = runsInBackground(spec);
+    const mayStillRun = runsInBackground(spec) && endRequest === null;
     const adviceOnChanges = projects.returns.noticesOnUnknownOutcome(job, node, mayStillRun);
     if (adviceOnChanges.length > 0) return adviceOnChanges;
 

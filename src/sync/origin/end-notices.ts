@@ -25,8 +25,10 @@ export function whyInterrupted({ kind }: Outcome, isNodeDown = false): string {
 }
 
 export function lostNotice(job: JobId, name: string, mayStillRun = false): string {
-  const when = `${name} is back${mayStillRun ? ' and the command has ended' : ''}`;
-  return `what it may have changed on ${name} stays there; once ${when}, \`${cliCommand(`apply ${job}`)}\` applies it`;
+  const remedy = `\`${cliCommand(`apply ${job}`)}\` applies it`;
+  return mayStillRun
+    ? `if it runs to its end on ${name}, what it changes comes home by itself once that node is back; if not, ${remedy}`
+    : `what it may have changed on ${name} stays there; once ${name} is back, ${remedy}`;
 }
 
 export function lateNotice(job: JobId, name: string): string {
