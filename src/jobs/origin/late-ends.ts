@@ -3,15 +3,16 @@
 // forget it. The user is told of it with the next job of the same project.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { endedByItself, type JobEnded } from '../../protocol/jobs/jobs.ts';
-import type { JobEnds } from '../../sync/index.ts';
+import type { JobEnd, JobEnds } from '../../sync/index.ts';
 import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../util/index.ts';
-import { lateText } from '../rules/node-away-text.ts';
+import { hasPendingChanges, lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
 import { recordOfActive } from './client-answers.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { SharedState } from './shared-state.ts';
 import { lateRecordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { type Holding, withHolding, withNoticeIfHeld } from './records/late-changes.ts';
+import { withoutApplyAdvice } from './records/record-notices.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
@@ -27,6 +28,7 @@ export interface LateEndsOptions {
       | 'contactLostMs'
       | 'noteRepeated'
       | 'expectEnd'
+      | 'cutOffAt'
       | 'resultOfHolding'
       | 'finished'
     >;
@@ -45,6 +47,8 @@ export class LateEnds {
   readonly #expected = new Map<JobId, { readonly node: NodeId; readonly backMs: number }>();
   /** The ends that wait for a round, by the names of their attempts. */
   readonly #returning = new Map<string, LateEnd>();
+  /** The jobs whose changes were cut off on their way home, and are on it again. */
+  readonly #refetched = new Set<JobId>();
   readonly #daemonStartMs = Date.now();
 
   constructor(shared: SharedState, { projects }: LateEndsOptions) {
@@ -55,15 +59,16 @@ export class LateEnds {
   /** Whether rounds still have to reckon with the job, although it was given up. */
   isOpen(job: JobId): boolean {
     const isReturning = [...this.#returning.values()].some(({ ended }) => ended.job === job);
-    return isReturning || this.#expected.has(job);
+    return isReturning || this.#expected.has(job) || this.#refetched.has(job);
   }
 
-  /** The record that is shown while the job's late end waits for a round; else null. */
+  /** The record that is shown while the job's late changes wait for a round; else null. */
   returningRecord(record: JobRecord): JobRecord | null {
+    const detail = `brings changes back from ${record.executed_on}`;
+    if (this.#refetched.has(record.job)) return returningRecordOf(record, detail);
+
     const end = this.#returning.get(attemptName(record));
     if (end === undefined || !awaitsOutcome(record, end.ended)) return null;
-
-    const detail = `brings changes back from ${end.unresolved.place.name}`;
     return returningRecordOf(withLateOutcome(record, end), detail);
   }
 
@@ -88,6 +93,29 @@ export class LateEnds {
     this.#expected.set(key.job, { node, backMs });
     if (this.#wasStartedAgain(record, backMs)) this.#returns.noteRepeated(key);
     else this.#returns.expectEnd(key);
+  }
+
+  /** Fetches the changes of background jobs that the loss of the earlier link has cut off. */
+  onLinkUp(node: NodeId): void {
+    for (const end of this.#returns.cutOffAt(node)) {
+      if (this.#refetched.has(end.job)) continue;
+
+      const record = this.#shared.store.finished.get(end.job);
+      const isWanted = record?.background === true && hasPendingChanges(record);
+      if (isWanted && !this.#wasStartedAgain(record, Date.now())) void this.#refetch(record, end);
+    }
+  }
+
+  async #refetch(record: JobRecord, end: JobEnd): Promise<void> {
+    const { projects, store, isDaemonEnding, answerWaits } = this.#shared;
+    this.#refetched.add(end.job);
+    const returned = await projects.returns.bringBack(end);
+    if (isDaemonEnding()) return;
+
+    this.#refetched.delete(end.job);
+    store.replaceRecord(withChanges(withoutApplyAdvice(record), returned));
+    this.#returns.finished(end.job);
+    answerWaits(end.job);
   }
 
   /** @param heardMs when the node was last heard, by the wall clock */

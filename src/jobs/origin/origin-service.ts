@@ -374,12 +374,12 @@ export class OriginService {
   }
 
   /**
-   * Shows a job with an unknown outcome as unfinished, as long as its executor says that it runs,
-   * or its changes are on their way.
+   * Shows a closed job as unfinished, as long as its executor says that it runs, or its changes are
+   * on their way.
    */
   #asOfNow(record: JobRecord, resumed: readonly JobId[]): JobRecord {
-    if (record.reason !== 'unknown') return record;
-    if (resumed.includes(record.job)) return resumedRecordOf(record, Date.now());
+    if (record.reason === 'unknown' && resumed.includes(record.job))
+      return resumedRecordOf(record, Date.now());
     return this.#shared.lateEnds.returningRecord(record) ?? record;
   }
 
@@ -567,6 +567,7 @@ export class OriginService {
     this.#shared.acks.repeatTo(node);
     this.post({ kind: 'link_up', node });
     this.followed.linkUp(node);
+    this.#shared.lateEnds.onLinkUp(node);
   }
 
   linkDown(node: NodeId, heardAtMs = nowMs()): void {

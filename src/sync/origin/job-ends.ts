@@ -160,7 +160,7 @@ export class JobEnds {
     const job = this.#jobs.get(key) ?? beforeEnd;
     const result = resultSoFar(job, outcome);
 
-    this.#jobs.updateInMemory(key, { awaitsProducts: false });
+    this.#jobs.updateInMemory(key, { awaitsProducts: false, cutOffEnd: undefined });
     if (job.stage === 'done' && awaitsBusyBuild(job, round)) {
       // Whatever is built here from now on must not be replaced when these products come at last.
       this.#jobs.update(key, { purpose: undefined });
@@ -177,7 +177,8 @@ export class JobEnds {
     // Even an empty update writes the job's end to disk. The executor does not report that end
     // again after a restart.
     const isTreeGone = round.fault.code === 'gone';
-    this.#jobs.update(key, isTreeGone ? { stage: 'returned' } : {});
+    const cutOffEnd = round.fault.code === 'away' ? outcome : undefined;
+    this.#jobs.update(key, isTreeGone ? { stage: 'returned' } : { cutOffEnd });
     return withFault(result, job, round.fault);
   }
 
@@ -188,6 +189,15 @@ export class JobEnds {
     const stage = job.returns ? stageBeforeRound : 'returned';
     const awaitsProducts = job.purpose === 'build' && needsProducts(job, outcome);
     this.#jobs.updateInMemory(job, { stage, whyInterrupted: why, awaitsProducts });
+  }
+
+  /** The jobs that have ended by themselves, and whose changes a lost link has left on the node. */
+  cutOffAt(node: NodeId): JobEnd[] {
+    return this.#jobs.all.flatMap(({ job, attempt, terms, stage, cutOffEnd: outcome }) =>
+      terms.node === node && stage === 'done' && outcome !== undefined
+        ? { job, attempt, outcome }
+        : [],
+    );
   }
 
   /**
@@ -241,11 +251,10 @@ export class JobEnds {
     return job === null ? null : { changes: job.changes, notices: [], missing: null };
   }
 
-  /** Notes the time, by the wall clock, for all attempts that run on the node. */
+  /** Notes the time, by the wall clock, for all attempts that run on the node or come home. */
   noteContactLost(node: NodeId, contactLostMs: number): void {
     for (const job of this.#jobs.all)
-      if (job.terms.node === node && job.stage === 'running')
-        this.#jobs.update(job, { contactLostMs });
+      if (job.terms.node === node && isUnderWay(job)) this.#jobs.update(job, { contactLostMs });
   }
 
   contactLostMs(key: AttemptKey): number | null {
@@ -408,6 +417,9 @@ export class JobEnds {
   }
 }
 
+const isUnderWay = ({ stage, cutOffEnd }: TreeJob): boolean =>
+  stage === 'running' || (stage === 'done' && cutOffEnd === undefined);
+
 function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
   // A batch gives a slow job a second copy, and stops that if the first one ends sooner.
   const isStoppedCopy = terms.isSecondCopy && !endedByItself(outcome);
@@ -476,7 +488,7 @@ function withFault(
 
   if (code === 'away') {
     const remedy = `once ${nodeName} is back, \`${cliCommand(`apply ${job}`)}\` applies it`;
-    const missing = `what it changed is still on ${nodeName}, which is unreachable; ${remedy}`;
+    const missing = `what it changed is still on ${nodeName}, which went out of reach; ${remedy}`;
     return { ...result, missing, fate: { kind: 'waiting', job } };
   }
 

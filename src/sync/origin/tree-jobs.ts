@@ -11,6 +11,7 @@ import {
 } from '../../util/index.ts';
 import { explainingFaults } from '../../platform/files/file-fault.ts';
 import { writeJsonFile } from '../../platform/files/json-file.ts';
+import type { Outcome } from '../../protocol/jobs/jobs.ts';
 import type { Changes } from '../../protocol/sync/changes.ts';
 import type { NoticeFact, RoundJob, RoundOutcome, TreeTerms } from '../thread/origin-interface.ts';
 
@@ -39,6 +40,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly isFollower?: boolean;
   /** When its node was last heard before the latest loss of the link, by the wall clock. */
   readonly contactLostMs?: number;
+  /** How the job has ended, if its node then went out of reach with its changes. */
+  readonly cutOffEnd?: Outcome | undefined;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   readonly asked: readonly string[];

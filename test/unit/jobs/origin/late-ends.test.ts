@@ -1,5 +1,6 @@
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { NO_CHANGES } from '../../../../src/protocol/sync/changes.ts';
+import type { ReturnResult } from '../../../../src/sync/index.ts';
 import { IDLE_AT_ORIGIN } from '../../../fixtures/idle-services.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { BETA, OriginRig, specOf } from './origin-rig.ts';
@@ -59,4 +60,61 @@ test('a link that replaces another makes no repeat of a command that was started
   vi.advanceTimersByTime(1000);
   rig.service.linkUp(BETA);
   expect(await bringsChangesAtEnd()).toBe(true);
+});
+
+/** A job that has ended, and was closed without its changes since its link broke. */
+async function cutOff({ durable }: { readonly durable: boolean }) {
+  vi.useFakeTimers({ toFake: ['Date'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const bringBack = vi.fn<() => Promise<ReturnResult>>();
+  const outcome = { kind: 'exited', code: 0 } as const;
+  const cutOffAt = () => (bringBack.mock.calls.length === 1 ? [{ job, attempt: 1, outcome }] : []);
+  const { projects } = IDLE_AT_ORIGIN;
+  const returns = { ...projects.returns, nodeOf: () => BETA, bringBack, cutOffAt };
+  const rig = new OriginRig(new MemoryJournalFile(), { projects: { ...projects, returns } });
+  const submit = () => {
+    vi.advanceTimersByTime(1000);
+    return rig.service.submit(specOf({ durable }), rig.front().streams, () => undefined).job;
+  };
+
+  const job = submit();
+  const fate = { kind: 'waiting', job } as const;
+  bringBack.mockResolvedValueOnce({ changes: NO_CHANGES, notices: [], missing: 'away', fate });
+  const changes = { ...NO_CHANGES, returned: ['a'] };
+  bringBack.mockResolvedValue({ changes, notices: [], missing: null });
+  const { stdout, stderr } = await rig.run(job);
+  stdout?.end();
+  stderr?.end();
+  rig.end(job, {}, outcome);
+  await rig.settle();
+  await rig.service.wait(job, 5000);
+
+  const waitOnceBack = () => {
+    vi.advanceTimersByTime(1000);
+    rig.cut();
+    rig.heal();
+    return rig.service.wait(job, 5000);
+  };
+  return { waitOnceBack, repeat: () => rig.run(submit()) };
+}
+
+test('`wait` has the changes of a background job that were cut off, once its node is back', async () => {
+  const { waitOnceBack } = await cutOff({ durable: true });
+  expect(await waitOnceBack()).toMatchObject({
+    state: 'finished',
+    return_code: 0,
+    error: null,
+    changes: { returned: ['a'] },
+  });
+});
+
+test('changes that were cut off are not fetched if the command was started again', async () => {
+  const { waitOnceBack, repeat } = await cutOff({ durable: true });
+  await repeat();
+  expect((await waitOnceBack())?.error?.kind).toBe('changes_wait');
+});
+
+test('the changes of a foreground job that were cut off are not fetched unasked', async () => {
+  const { waitOnceBack } = await cutOff({ durable: false });
+  expect((await waitOnceBack())?.error?.kind).toBe('changes_wait');
 });

@@ -88,6 +88,34 @@ test.each([
   },
 );
 
+test('an end whose changes a lost link has cut off is kept across a restart, until they are brought', async () => {
+  const restarted = newRig((await endWhileAway()).rig);
+  const end = { job: JOB, attempt: 1, outcome: EXITED };
+  expect(restarted.ends.cutOffAt(idOf('beta'))).toEqual([end]);
+
+  restarted.tell = () => bringing('a');
+  expect((await awaited(restarted.ends.bringBack(end))).changes.returned).toEqual(['a']);
+  expect(restarted.ends.cutOffAt(idOf('beta'))).toEqual([]);
+});
+
+test('a job that was cancelled on its way home does not count as cut off', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  rig.away.add('beta');
+  const ended = rig.end(1);
+  rig.ends.giveUp(JOB);
+  await awaited(ended);
+  expect(rig.ends.cutOffAt(idOf('beta'))).toEqual([]);
+});
+
+test('a lost job that goes on is told that its changes come by themselves', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  expect(rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'), true)).toEqual([
+    expect.stringContaining('comes home by itself'),
+  ]);
+});
+
 test('apply fails while the node with the changes is away', async () => {
   const { rig } = await endWhileAway();
   await expect(awaited(rig.ends.catchUp(JOB))).rejects.toMatchObject({ code: 'job_unreachable' });

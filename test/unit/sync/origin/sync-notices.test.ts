@@ -32,6 +32,7 @@ function fakeSync({
       noteContactLost: () => undefined,
       contactLostMs: () => null,
       noteRepeated: () => undefined,
+      cutOffAt: () => [],
       expectEnd: () => undefined,
       finished: () => undefined,
       noticesOnUnknownOutcome: () => [],
