@@ -59,7 +59,7 @@ async function attachCommand(
     if (found.state === 'finished' && !fromStart) {
       const text =
         found.reason === 'unknown'
-          ? `job ${job} can't be reached on ${found.executed_on}, and may still run there: try again once that node is back`
+          ? `job ${job} has an unknown outcome. If ${found.executed_on} is away, it may still run there: try again once that node is back`
           : `job ${job} has ended (${stateText(found)}): \`${cliCommand(`logs ${job}`)}\` shows its output`;
       throw new MeshError('job_finished', text);
     }

@@ -142,7 +142,7 @@ export function endText(record: JobRecord): string {
     case 'lost':
       return `was lost${where}${record.error === null ? '' : ` (${record.error.message})`}`;
     case 'unknown':
-      return `has an unknown outcome${where}: it may still run, but can't be reached`;
+      return `has an unknown outcome${where}: it can't be reached, and may still run if that node is away`;
     case null:
       return 'has ended';
   }
