@@ -15,7 +15,7 @@ export interface Commands {
   readonly builds: readonly string[];
   /** Heavy commands that are run to pass or fail, and not for the files that they make. */
   readonly checks: readonly string[];
-  /** Checks that only read sources, and start no program of the project. */
+  /** Checks that start no program of the project. Formatters are among them. */
   readonly linters?: readonly string[];
   /** Compilers that a script such as `./configure` calls hundreds of times. They get no shim. */
   readonly compileSteps?: readonly string[];

@@ -16,7 +16,8 @@ export interface DependencyRecipe {
   readonly runtime: string | null;
   /**
    * The folders (with `makesFiles`, the files) that the tool makes, by the last names of their
-   * paths.
+   * paths. They count in every project, so give a common name `onlyBesideLock`. A folder below an
+   * ignored one is not seen.
    */
   readonly makes: readonly string[];
   /**
@@ -25,8 +26,8 @@ export interface DependencyRecipe {
    */
   readonly onlyBesideLock?: true;
   /**
-   * People use the folder's name for their own files, too. It is deleted only if one of `inputs`
-   * lies beside it.
+   * People use the folder's name for their own files, too. It still counts as dependencies anywhere,
+   * but is deleted only if one of `inputs` lies beside it.
    */
   readonly hasEverydayName?: true;
   readonly makesFiles?: true;
@@ -51,8 +52,8 @@ export interface DependencyRecipe {
    */
   readonly installVariables?: (path: string | null) => VariableChanges;
   /**
-   * What happens to a copy of the folder at another path: it works, needs a new install, or must be
-   * removed first.
+   * What happens if a node copies its own install to another tree: it works, needs a new install, or
+   * must be removed first.
    */
   readonly copy: 'works' | 'is made again' | 'is removed';
   /** Subcommands with which users install everything; '' is the tool without a subcommand. */

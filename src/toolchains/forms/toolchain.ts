@@ -1,4 +1,5 @@
-// What meshwork can know of a toolchain. A list of names is one text, with blanks between the names.
+// What meshwork can know of a toolchain. The files that this one imports explain the inner fields. In
+// a `string` that lists names, blanks separate them.
 import type { Commands, Tasks, TestSyntax } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { PathRoles } from './path-roles.ts';
@@ -75,7 +76,10 @@ export interface Program {
   readonly leavesServer?: true;
 }
 
-/** A build of machine code goes only to a node of the same platform. */
+/**
+ * A build of machine code goes only to a node of the same platform. A task that is named as a check,
+ * such as `make test`, stays a check whatever it compiles.
+ */
 interface MachineCode {
   /**
    * The extensions of the sources, without their dots. In a project that has such a file, a build
@@ -94,7 +98,7 @@ interface MachineCode {
  */
 export type Maker = 'compiler' | 'build system' | Subcommands;
 
-/** The subcommands of a program that compiles what it needs before it does anything else. */
+/** The first operands of a program that compiles what it needs before it does anything else. */
 export interface Subcommands {
   /** They are run for their machine code. */
   readonly build: string;
@@ -114,7 +118,10 @@ export const USUAL_SUBCOMMANDS: Subcommands = {
 
 /** The names of files and folders that it keeps in a project. */
 interface Caches {
-  /** They validate each entry against its inputs, and record nothing else. They are not sent. */
+  /**
+   * They are not sent, since the tool checks them and makes them again when it needs them. A folder
+   * that only points to packages in the user's home belongs here, too.
+   */
   readonly selfChecking?: string;
   /** They may hold a record of what was built or tested, or the only copy of a download. They travel. */
   readonly others?: string;
@@ -132,7 +139,7 @@ export interface VariableNames {
   readonly buildHelpers?: string;
   /** They say where products go, so a path in them counts as written. */
   readonly outputs?: string;
-  /** If a line sets them, their path is not the project's concern: each node fills its own. */
+  /** Caches among `ownFolders`. A line that sets one to a path outside the project may still leave. */
   readonly perNode?: string;
   /** Values that keep it from downloading anything when it is asked for its version. */
   readonly whileAsked?: Readonly<Record<string, string>>;
