@@ -90,7 +90,7 @@ function rewrite(file: string, change: (bytes: string) => string): void {
   const draft = `${target}.lock`;
   const descriptor = ifThere(() => openSync(draft, 'wx', 0o600), ['EEXIST']);
   if (descriptor === null) {
-    const text = `another command is changing ${file}; nothing was changed. Try again, or remove ${draft} if none runs`;
+    const text = `another command is changing ${file}, so this one has left the file alone. Try again, or remove ${draft} if none runs`;
     throw new MeshError('refused', text);
   }
 

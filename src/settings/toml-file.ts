@@ -160,4 +160,4 @@ function asValidToml(line: string): string | null {
 export const tableOf = (value: unknown): Table => (isTable(value) ? { ...value } : {});
 
 export const valueAt = (values: Table, path: readonly string[]): unknown =>
-  path.reduce<unknown>((value, key) => tableOf(value)[key], values);
+  path.reduce<unknown>((value, key) => new Map(Object.entries(tableOf(value))).get(key), values);

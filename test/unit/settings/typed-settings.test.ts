@@ -1,5 +1,6 @@
 import { expect, it } from 'vitest';
-import { changesOf } from '../../../src/settings/typed-settings.ts';
+import { valueAt } from '../../../src/settings/toml-file.ts';
+import { changesOf, pathOf } from '../../../src/settings/typed-settings.ts';
 
 it.each<[string, string[], unknown]>([
   ['slots', ['4'], 4],
@@ -32,4 +33,8 @@ it('`config set labels` removes the labels that it does not name', () => {
     { path: ['labels', 'room'], value: undefined },
     { path: ['labels', 'disk'], value: 'ssd' },
   ]);
+});
+
+it('a label that is named like a member of every object is absent', () => {
+  expect(valueAt({ labels: {} }, pathOf('labels.constructor'))).toBeUndefined();
 });
