@@ -104,6 +104,8 @@ export class LocalNode {
     const { loadReporter, probe, originJobs, projects, ports } = this.#services;
     const { views, runnerHost, executorJobs, joinAndLeave, loop, syncThread } = this.#services;
 
+    // The jobs that end now free their slots, which must not be granted again.
+    this.isGoingDown = true;
     loadReporter.stop();
     probe.stop();
     originJobs.cancelAll();
