@@ -41,6 +41,10 @@ export class CommandOutput implements JobOutput {
     return this.#stderr.collected;
   }
 
+  get isOutOfReach(): boolean {
+    return this.#outOfReach !== null;
+  }
+
   readonly onStdout = (bytes: Uint8Array): void => this.#pushAsLatest(this.#stdout, bytes);
   readonly onStderr = (bytes: Uint8Array): void => this.#pushAsLatest(this.#stderr, bytes);
 

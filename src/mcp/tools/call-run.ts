@@ -98,7 +98,8 @@ class CallRun {
   readonly #items: readonly Numbered[];
   readonly #batch: Batch<Numbered, CommandOutput>;
   readonly #entriesByIndex: BatchEntry[] = [];
-  #latestOutput: CommandOutput | undefined;
+  /** Those of the commands that have no entry yet, in the order of their submission. */
+  readonly #openOutputs = new Set<CommandOutput>();
   #begunCount = 0;
   #streamFileCount = 0;
   #waitTimer: NodeJS.Timeout | undefined;
@@ -130,6 +131,7 @@ class CallRun {
       },
       print: async ({ item, ended, output }) => {
         this.#entriesByIndex[item.index] = entryOf(item, await ended, output);
+        this.#openOutputs.delete(output);
       },
     });
   }
@@ -140,9 +142,7 @@ class CallRun {
     const onAbort = (): void => (isOutOfTime(signal) ? this.#leaveInBackground() : this.#cancel());
     signal.addEventListener('abort', onAbort, { once: true });
     if (signal.aborted) this.#cancel();
-    progress(() =>
-      progressText(this.#latestOutput?.describe() ?? '', commands.length, this.#batch.progress),
-    );
+    progress(() => progressText(this.#describe(), commands.length, this.#batch.progress));
 
     await this.#batch.run();
     signal.removeEventListener('abort', onAbort);
@@ -152,6 +152,12 @@ class CallRun {
       (item) => this.#entriesByIndex[item.index] ?? this.#notStarted(item),
     );
     return { entries, progress: this.#batch.progress };
+  }
+
+  /** A silent node says more about the wait than the latest command does. */
+  #describe(): string {
+    const outputs = [...this.#openOutputs];
+    return (outputs.find(({ isOutOfReach }) => isOutOfReach) ?? outputs.at(-1))?.describe() ?? '';
   }
 
   #begin(command: unknown): JobSpec {
@@ -198,12 +204,9 @@ class CallRun {
     };
 
     const keptBytesMax = Math.min(KEPT_BYTES_MAX, shareBytes);
-    this.#latestOutput = new CommandOutput(
-      keptBytesMax,
-      openFile,
-      this.#call.client.showsResultsToModel,
-    );
-    return this.#latestOutput;
+    const output = new CommandOutput(keptBytesMax, openFile, this.#call.client.showsResultsToModel);
+    this.#openOutputs.add(output);
+    return output;
   }
 
   /** An invalid command gets its own error, even if something else kept it from being started. */

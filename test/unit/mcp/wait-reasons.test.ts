@@ -62,6 +62,21 @@ it('a batch has one notice for a silent node', async () => {
   expect(document['notices']).toEqual([SILENCE]);
 });
 
+it('the progress of a batch names a silent node that has an earlier command', async () => {
+  let describe: (() => string) | undefined;
+  let progress: string | undefined;
+  const daemon: FakeDaemon = new FakeDaemon(async (_, io) => {
+    if (daemon.specs.length === 1) io.onEvent?.({ kind: 'state', ...SILENT } as never);
+    await expect.poll(() => daemon.specs).toHaveLength(2);
+    progress ??= describe?.();
+    return RUNNING;
+  });
+
+  const call = { ...quiet(), progress: (given: () => string) => void (describe = given) };
+  await parallelExecute(of(daemon)).run({ commands: ['make a', 'make b'] }, call);
+  expect(progress).toMatch(/^0 of 2 done; tower .*silent for 12 s/);
+});
+
 it('job_output names a silent node in its first notice', async () => {
   const { document } = await jobOutput(knowing(SILENT)).run({ job_id: 'J' }, quiet());
   expect(document).toMatchObject({
