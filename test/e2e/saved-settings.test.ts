@@ -115,5 +115,5 @@ it('rename keeps the other settings of a config.toml in UTF-16', async () => {
     Buffer.from('\uFEFF"name" = "old"\r\n[labels]\r\nroom = "attic"\r\n', 'utf16le'),
   );
   await desk.must(['rename', 'desk']);
-  expect(readFileSync(file, 'utf8')).toBe('name = "desk"\r\n[labels]\r\nroom = "attic"\r\n');
+  expect(readFileSync(file, 'utf8')).toBe('"name" = "desk"\r\n[labels]\r\nroom = "attic"\r\n');
 });
