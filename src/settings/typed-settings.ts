@@ -56,7 +56,7 @@ function valueOf(key: string, words: readonly string[]): unknown {
   if (asToml.ok && Array.isArray(asToml.value['list'])) return asToml.value['list'];
 
   const { fromText } = SETTINGS.get(key) ?? { fromText: String };
-  // The commas of an option, such as `--partition=a,b`, are its own.
+  // A word such as `--partition=a,b` is one item of the list, so it is not split at its commas.
   if (fromText === asList && word.startsWith('-')) return words;
 
   const value = fromText(word);

@@ -37,7 +37,7 @@ type OperandRole = Role | `${Role}*` | 'writes here';
 export interface PathRoles extends Partial<Readonly<Record<Role, readonly string[]>>> {
   /** The roles of the operands in order, such as `read*` and `write` for `cp a b c`. */
   readonly operands: readonly OperandRole[];
-  /** With one of these options, there is no operand for the first role. */
+  /** These options take the place of the first operand, as `-e` does for the pattern of grep. */
   readonly insteadOfFirstOperand?: readonly string[];
   /** Later variants win. */
   readonly variants?: readonly Variant[];

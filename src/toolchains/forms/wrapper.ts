@@ -1,6 +1,9 @@
-// The form of a wrapper: a program that runs another command, such as `timeout`, `env` or `npx`. It
-// says where among the wrapper's words that command stands.
+// The form in which a table describes a wrapper.
 
+/**
+ * A wrapper is a program that runs another command, such as `timeout`, `env` or `npx`. These fields
+ * say where that command stands among the wrapper's words.
+ */
 export interface Wrapper {
   /** Options whose value is the next word. */
   readonly valueOptions?: readonly string[];

@@ -1,5 +1,5 @@
 // Collects one fact from all toolchains, for the table that needs it.
-import { byNames } from '../../util/index.ts';
+import { byNames, literalPattern } from '../../util/index.ts';
 import type { Program, Toolchain, VariableNames } from '../forms/toolchain.ts';
 
 import * as byName from '../index.ts';
@@ -37,6 +37,5 @@ export const fromPrograms = <T>(pick: (program: Program) => T | undefined): Reco
 export const programsThat = (fits: (program: Program) => boolean | undefined): string[] =>
   PROGRAMS.flatMap(([name, program]) => (fits(program) === true ? name : []));
 
-/** The source of a regular expression for any of these names. */
-export const anyOfNames = (names: readonly string[]): string =>
-  names.map((name) => name.replaceAll(/[^\w-]/g, String.raw`\$&`)).join('|');
+/** Makes the text of a regular expression that matches any one of these names literally. */
+export const anyOfNames = (names: readonly string[]): string => names.map(literalPattern).join('|');

@@ -1,6 +1,4 @@
-// Wrappers are programs that run another command, such as `timeout`, `env` or `npx`. This table
-// says for each where among its words that command stands. Those of a toolchain stand in
-// `src/toolchains`.
+// Lists the programs that run another command. Those of a toolchain stand in `src/toolchains`.
 import { byNames, phrasesIn, wordsIn } from '../../../util/index.ts';
 import { TASKS, type Wrapper } from '../../../toolchains/forms/wrapper.ts';
 import { rowsFromToolchains } from '../../../toolchains/tables/collect.ts';
