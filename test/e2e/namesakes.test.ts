@@ -7,7 +7,7 @@ import { stepsInOrder } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
 
 /** Machines whose hosts are all called `ubuntu`, and join the mesh of `desk` one by one. */
-const UBUNTUS = ['first', 'second', 'third', 'supervised', 'reinstalled', 'chosen'];
+const UBUNTUS = ['first', 'second', 'third', 'supervised', 'renamed', 'reinstalled', 'chosen'];
 
 let mesh: TestMesh;
 const node = (name: string): TestNode => mesh.node(name);
@@ -114,6 +114,21 @@ describe('join', () => {
     const { said, name } = await joinsInForeground();
     expect(said).toContain('it is called ubuntu-4 only from its next start on');
     expect(name).toBe('ubuntu-4');
+  });
+
+  const isRenamedInSettings = step(async () => {
+    const renamed = node('renamed');
+    const { name: numbered } = await startAndJoin(renamed);
+    await renamed.must(['config', 'set', 'name', 'tower']);
+    await renamed.must(['restart']);
+    const names = [numbered, await ownName(renamed)];
+    await renamed.must(['leave']);
+    await renamed.down();
+    return names;
+  });
+
+  it('a name in the settings replaces a numbered name at `restart`', async () => {
+    expect(await isRenamedInSettings()).toEqual(['ubuntu-4', 'tower']);
   });
 
   const joinsWithChosenName = step(async () => {

@@ -14,7 +14,7 @@ import { printAnswer, printReport, nameAndId } from '../output/print.ts';
 import { INVITE_TTL_MS_MAX } from '../../protocol/limits.ts';
 import { flagWords } from './up-flags.ts';
 import { offerOtherPlatforms } from './platform-offer.ts';
-import { restartDaemon } from './restart-command.ts';
+import { isStartedOtherwise, restartDaemon } from './restart-command.ts';
 import { tokenOf } from './token-input.ts';
 
 const TTL_MS_MIN = 1000;
@@ -133,16 +133,16 @@ function checkPeers(peers: readonly string[]): void {
  */
 async function takeNumberedName(context: CliContext, name: string | undefined): Promise<string[]> {
   if (name === undefined) return [];
-  try {
-    const { api } = await restartDaemon(context, { name });
-    api.close();
-    return [];
-  } catch (error) {
-    if (!(error instanceof MeshError) || error.code !== 'refused') throw error;
+  if (await isStartedOtherwise(context)) {
     return [
       `something else has started this node's daemon, so it is called ${name} only from its next start on: restart it`,
     ];
   }
+
+  // As a flag, the name would outlast each restart, and win over a later one in the settings.
+  const { api } = await restartDaemon(context, {});
+  api.close();
+  return [];
 }
 
 /** Stores the name, and restarts a daemon that has another. */

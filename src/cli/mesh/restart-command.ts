@@ -19,6 +19,7 @@ import {
 } from './up-flags.ts';
 import { keepName } from '../../client/kept-name.ts';
 import { noteWishOfRestart } from '../../client/network-wish.ts';
+import type { SystemService } from '../../client/system-service.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
 
@@ -95,9 +96,9 @@ export async function restartDaemon(
     await checkSettings(context.home, daemonFlagsOf(options));
     if (options.noPeer !== undefined)
       requireGivenPeers(options.noPeer, await oldApi.call('settings', {}));
-    const isOfService = service !== null && (await service.host.state()).pid === oldApi.daemon.pid;
+    const isOfService = await isDaemonOf(service, oldApi);
     const hasNewFlags = changesFlags(options);
-    if (isOfService) {
+    if (service !== null && isOfService) {
       if (hasNewFlags) service.requireOwnFile();
       service.requireDiskSpace();
     } else if (hasNewFlags) await refuseIfInForeground(oldApi);
@@ -113,9 +114,25 @@ export async function restartDaemon(
   return { api, jobs: handedOver.jobs_running };
 }
 
+/** Whether neither `up` nor our service has started the daemon, so that we can't start the next one. */
+export async function isStartedOtherwise(context: CliContext): Promise<boolean> {
+  const service = await installedService(context.home);
+  return withApi(
+    context.connect,
+    async (api) => !(await isDaemonOf(service, api)) && (await isInForeground(api)),
+  );
+}
+
+async function isDaemonOf(service: SystemService | null, api: ApiClient): Promise<boolean> {
+  return service !== null && (await service.host.state()).pid === api.daemon.pid;
+}
+
+async function isInForeground(api: ApiClient): Promise<boolean> {
+  return (await api.call('settings', {})).detached === false;
+}
+
 async function refuseIfInForeground(api: ApiClient): Promise<void> {
-  const { detached } = await api.call('settings', {});
-  if (detached !== false) return;
+  if (!(await isInForeground(api))) return;
   const text =
     'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
   throw new MeshError('refused', text);
