@@ -22,7 +22,7 @@ export function endJob(
   if (active === undefined) {
     const wasWaitingForClient = restore.endIfWaiting(job, request);
     if (wasWaitingForClient) return true;
-    return endResumedJob(shared, job);
+    return endUnresolvedJob(shared, job);
   }
 
   if (active.endRequest === null) shared.store.note({ e: 'cancel', job });
@@ -46,16 +46,15 @@ function interruptStage(shared: SharedStateWithEnds, { job, stage }: ActiveJob):
 }
 
 /**
- * Ends a job that was reported with an unknown outcome, but whose node has since said that it runs.
- * @returns false for any other job
+ * Ends a job that was reported with an unknown outcome, at once or when its node is back. Its changes
+ * are held, also if it has ended by itself meanwhile.
+ * @returns false if the job is known to have ended, or is to be ended anyway and not known to run
  */
-function endResumedJob({ origin, store, post }: SharedState, job: JobId): boolean {
-  if (!origin.resumedJobs.includes(job)) return false;
+function endUnresolvedJob({ origin, store, post }: SharedState, job: JobId): boolean {
+  const wanted = store.unresolved.find((attempt) => attempt.job === job && !attempt.mustBeEnded);
+  if (wanted === undefined) return origin.resumedJobs.includes(job);
 
-  const unresolved = store.unresolved.find(
-    (attempt) => attempt.job === job && !attempt.mustBeEnded,
-  );
-  if (unresolved !== undefined) store.noteUnresolved({ ...unresolved, mustBeEnded: true });
+  store.noteUnresolved({ ...wanted, mustBeEnded: true });
   post({ kind: 'cancel', job });
   return true;
 }

@@ -172,7 +172,7 @@ export class JobDirectory {
   async cancel(name: string, signal: AbortSignal): Promise<ApiResults['cancel']> {
     const { record, by } = await this.locate(name, signal);
     const { job } = record;
-    if (record.state === 'finished') {
+    if (record.state === 'finished' && record.reason !== 'unknown') {
       throw new MeshError('job_finished', `job ${job} ${endText(record)}; nothing was done`);
     }
     // Ask the node that reported the job first: it is the origin (even if its id has changed) or

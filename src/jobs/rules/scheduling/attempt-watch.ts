@@ -270,12 +270,12 @@ export class AttemptWatch {
     }
   }
 
-  /** Ends a resumed attempt, at once or when its node is back. */
-  onCancelResumed(job: JobId): void {
-    const resumed = this.#unresolved.resumed.find(({ unresolved }) => unresolved.job === job);
-    if (resumed === undefined || resumed.unresolved.mustBeEnded) return;
-    this.#unresolved.markUnwanted(resumed.unresolved);
-    this.#sendCancel(resumed.unresolved, resumed.unresolved.place.node);
+  /** Ends an attempt with an unknown outcome, at once or when its node is back. */
+  onCancelUnresolved(job: JobId): void {
+    const wanted = this.#unresolved.wantedOf(job);
+    if (wanted === undefined) return;
+    this.#unresolved.markUnwanted(wanted);
+    this.#sendCancel(wanted, wanted.place.node);
   }
 
   /**

@@ -270,7 +270,7 @@ export class Origin {
    */
   #onCancel(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
-    if (job === undefined) return this.#attempts.onCancelResumed(id);
+    if (job === undefined) return this.#attempts.onCancelUnresolved(id);
     const { state } = job;
     // A grant that comes later finds no job and is released.
     if (state.kind === 'queued' || state.kind === 'reserving')

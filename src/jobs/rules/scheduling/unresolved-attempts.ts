@@ -1,4 +1,4 @@
-import { type AttemptKey, attemptName, type NodeId } from '../../../util/index.ts';
+import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../../util/index.ts';
 import type { UnresolvedAttempt } from './origin-job.ts';
 
 const UNRESOLVED_MAX = 4096;
@@ -30,6 +30,11 @@ export class UnresolvedAttempts {
 
   at(node: NodeId): UnresolvedAttempt[] {
     return [...this.#attempts.values()].filter(({ place }) => place.node === node);
+  }
+
+  /** The job's attempt that is left to run. */
+  wantedOf(job: JobId): UnresolvedAttempt | undefined {
+    return [...this.#attempts.values()].find((one) => one.job === job && !one.mustBeEnded);
   }
 
   /** Removes and returns an attempt; null if it is unknown or was sent to another node. */

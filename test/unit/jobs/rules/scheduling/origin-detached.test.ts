@@ -261,6 +261,20 @@ describe('a job of unknown outcome whose node says that it runs', () => {
     ]);
   });
 
+  test('a job that is cancelled while its outcome is unknown again is ended when its node is back', () => {
+    const { world, job } = resumedWorld();
+    world.set('beta', AWAY);
+    world.link('beta', 'link_down');
+    world.waitFor(world.nowMs + DEFAULT_TIMINGS.reconnectMs);
+    world.step({ kind: 'cancel', job });
+
+    world.set('beta', { reachable: true, state: 'alive' });
+    expect(world.sent(world.link('beta', 'link_up'))).toEqual([
+      'job.cancel beta',
+      'attach beta #1',
+    ]);
+  });
+
   test('a job of unknown outcome whose node says that it runs is not resumed where it is to be ended, because its client is gone', () => {
     const { world, job } = resumedWorld({ endsWithClient: () => true });
     expect(world.origin.resumedJobs).toEqual([]);
