@@ -11,7 +11,7 @@ import { until } from '../fixtures/until.ts';
 const peer = new ForeignPeer({
   hasLan: true,
   env: { MESHWORK_JOBS_RECONNECT_S: '10' },
-  upFlags: { tower: ['--slots', '16'] },
+  upFlags: { tower: ['--slots', '20'] },
 });
 
 async function recordOf(job: string): Promise<JobRecord | undefined> {
@@ -72,7 +72,9 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     second: await begin(rootOfTwo, 'second'),
     edited: await begin(peer.project({ made: 'old\n' }), 'made'),
     repeated: await begin(peer.project({}), 'made'),
+    redoneByHand: await begin(peer.project({}), 'rows.csv'),
     cancelled: await begin(peer.project({}), 'made'),
+    cancelledLate: await begin(peer.project({}), 'made'),
     firstCancelled: await begin(rootOfTwoUnwanted, 'first'),
     secondCancelled: await begin(rootOfTwoUnwanted, 'second'),
   };
@@ -89,7 +91,10 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
   );
   await until('all are given up', () => holdsForAll((record) => record?.reason === 'unknown'));
 
+  const { root: lateRoot, job: lateJob } = jobs.cancelledLate;
+  await peer.type('desk', lateRoot, `meshwork cancel ${lateJob.slice(0, -1)}`);
   writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
+  writeFileSync(join(jobs.redoneByHand.root, 'rows.csv'), 'here\n');
   const products = [productAfter, jobs.productDuring];
   await Promise.all([jobs.repeated, ...products].map((one) => runHere(one)));
   await runHere(jobs.inOtherFolder, 'other');
@@ -146,6 +151,13 @@ describe.each([
     });
   });
 
+  it(`a table that was also made here during ${gap} does not get the rows of the job`, async () => {
+    expect((await results()).redoneByHand).toMatchObject({
+      text: 'here\n',
+      record: { changes: { conflicts: ['rows.csv'] } },
+    });
+  });
+
   it(`the changes of a job whose command was started again during ${gap} are held until apply`, async () => {
     const { repeated, jobs } = await results();
     expect(repeated).toMatchObject({ code: 125, text: null });
@@ -177,12 +189,18 @@ describe.each([
     expect((await results())[name]).toMatchObject({ code: 0, text: 'there\n' });
   });
 
-  it(`the changes of a job that was cancelled during ${gap} are held`, async () => {
-    expect((await results()).cancelled).toMatchObject({
-      text: null,
-      stderr: expect.stringContaining('is held'),
-    });
-  });
+  it.each([
+    { name: 'cancelled', when: 'early' },
+    { name: 'cancelledLate', when: 'after it was given up' },
+  ] as const)(
+    `the changes of a job that was cancelled in ${gap}, $when, are held`,
+    async ({ name }) => {
+      expect((await results())[name]).toMatchObject({
+        text: null,
+        stderr: expect.stringContaining('is held'),
+      });
+    },
+  );
 
   it(`of two jobs that were cancelled during ${gap}, none says "held" of a file that is here`, async () => {
     const { firstCancelled, secondCancelled } = await results();

@@ -275,7 +275,8 @@ export class JobEnds {
    * was cut off.
    */
   expectEnd(key: AttemptKey): void {
-    if (this.#jobs.get(key)?.stage === 'lost') this.#jobs.updateInMemory(key, { stage: 'running' });
+    if (this.#jobs.get(key)?.stage !== 'lost') return;
+    this.#jobs.updateInMemory(key, { stage: 'running', wasGivenUp: true });
   }
 
   /**
