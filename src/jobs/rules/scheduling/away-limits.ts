@@ -1,5 +1,6 @@
 import type { JobId, NodeId } from '../../../util/index.ts';
 import { limitAdvice, mayStillRunText } from '../node-away-text.ts';
+import { freeSlots } from './candidate.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
 import {
   cancelDeadlineOf,
@@ -63,11 +64,13 @@ export class AwayLimits {
   /**
    * When a check is given up for a second try here; null for a job that gets none. Its node may be
    * silent for as long as the check had run there, since no more than that is lost by starting anew.
-   * This time replaces `endsAtMs`.
+   * This time replaces `endsAtMs`, but only while a slot is free here: in a queue, the second try
+   * might wait longer than the node is away.
    */
   runsHereAtMs(job: OriginJob, nowMs: number): number | null {
     const { state } = job;
     if (!wasSent(state) || this.tookMsIfRunsHere(job, state, nowMs) === null) return null;
+    if (!this.#shared.candidates().some((one) => one.isSelf && freeSlots(one) > 0)) return null;
 
     const { node } = state.place;
     const silentSinceMs = this.#reach.silentSinceMs(node) ?? nowMs;

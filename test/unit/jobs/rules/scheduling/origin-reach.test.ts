@@ -9,7 +9,7 @@ import {
   SUSPICION_MS,
   timingsOf,
 } from '../../../../../src/protocol/timings.ts';
-import { idOf, type Overrides } from './nodes.ts';
+import { idOf, type Overrides, self } from './nodes.ts';
 import { jobId, one, OriginWorld, slotless } from './origin-world.ts';
 
 interface Setting {
@@ -21,7 +21,10 @@ interface Setting {
   readonly ranMs?: number;
   /** The job is a check that may run again here, if it has not taken longer than this. */
   readonly repeatsWithinMs?: number;
+  readonly hasFreeSlotHere?: boolean;
 }
+
+const withFreeSlot = self({ facts: { slots: 1 }, load: { slots_free: 1 } });
 
 /** A job that has run on `beta` for a while, over a link that answers each probe unless it is cut. */
 function running({
@@ -32,6 +35,7 @@ function running({
   beta = {},
   ranMs = 10_000,
   repeatsWithinMs = -1,
+  hasFreeSlotHere = true,
 }: Setting = {}) {
   const link = { heardAtMs: 0 as number | null, isCut: false, gotNetworkAtMs: 0 };
   const world = new OriginWorld([slotless, one('beta', beta)], {
@@ -44,6 +48,8 @@ function running({
   });
   const job = world.submit(1, terms);
   world.run('beta', job);
+  const freeSlotHere = (): void => world.set(withFreeSlot.name, withFreeSlot);
+  if (hasFreeSlotHere) freeSlotHere();
   const told: { atMs: number; fate: string; endsAtMs: number }[] = [];
   let endedAtMs: number | null = null;
   let result: JobResult | null = null;
@@ -79,7 +85,7 @@ function running({
   };
   pass(ranMs);
   const ends = { endedAtMs: () => endedAtMs, result: () => result };
-  return { world, job, link, told, pass, close, fallAsleep, ...ends };
+  return { world, job, link, told, pass, close, fallAsleep, freeSlotHere, ...ends };
 }
 
 describe('a node with a job that falls silent', () => {
@@ -202,6 +208,26 @@ describe('a check that may run again here', () => {
     expect(told.map(({ fate }) => fate)).toEqual(['ends']);
     expect(endedAtMs()).toBe(cutAtMs + 60_000);
     expect(result()).not.toHaveProperty('tookMs');
+  });
+
+  test('a check goes on waiting for its node until a slot is free here', () => {
+    const setting = { ...CHECK, hasFreeSlotHere: false };
+    const { world, pass, fallAsleep, freeSlotHere, endedAtMs } = running(setting);
+    fallAsleep();
+    pass(120_000);
+    expect(endedAtMs()).toBeNull();
+
+    freeSlotHere();
+    expect(world.effects).toContainEqual(expect.objectContaining({ kind: 'finish' }));
+  });
+
+  test('a check that finds no free slot here gets its second try when its usual wait is over', () => {
+    const setting = { repeatsWithinMs: Infinity, hasFreeSlotHere: false };
+    const { pass, fallAsleep, endedAtMs, result } = running(setting);
+    const cutAtMs = fallAsleep();
+    pass(120_000);
+    expect(endedAtMs()).toBe(cutAtMs + 60_000);
+    expect(result()).toHaveProperty('tookMs');
   });
 
   test('the silence of its node counts anew when this machine gets a network', () => {
