@@ -31,6 +31,12 @@ export function lostNotice(job: JobId, name: string, mayStillRun = false): strin
     : `what it may have changed on ${name} stays there; once ${name} is back, ${remedy}`;
 }
 
+/** The changes of jobs in one tree can't be told apart, so they are not held. */
+export function lostInSharedTreeNotice(job: JobId, name: string): string {
+  const remedy = `\`${cliCommand(`apply ${job}`)}\` brings what is missing`;
+  return `what it may have changed on ${name} is mixed with the changes of other jobs, and may come home with them; once ${name} is back, ${remedy}`;
+}
+
 export function lateNotice(job: JobId, name: string): string {
   const remedy = `\`${cliCommand(`diff ${job}`)}\` shows it, and \`${cliCommand(`apply ${job}`)}\` applies it here`;
   return `what it may have changed on ${name} is held, since its end came late: ${remedy}`;

@@ -19,6 +19,7 @@ import { otherPlaceText, type RoundFault, type RoundOutcome } from '../thread/or
 import {
   heldNotice,
   lateNotice,
+  lostInSharedTreeNotice,
   lostNotice,
   notSentNotices,
   whyInterrupted,
@@ -237,7 +238,11 @@ export class JobEnds {
     const attempt = this.#jobs
       .attemptsOf(job)
       .findLast(({ terms, returns }) => terms.node === node && returns);
-    return attempt === undefined ? [] : [lostNotice(job, attempt.terms.nodeName, mayStillRun)];
+    if (attempt === undefined) return [];
+
+    const { nodeName } = attempt.terms;
+    if (!mayStillRun && this.sharesTree(attempt)) return [lostInSharedTreeNotice(job, nodeName)];
+    return [lostNotice(job, nodeName, mayStillRun)];
   }
 
   /**

@@ -116,6 +116,15 @@ test('a lost job that goes on is told that its changes come by themselves', asyn
   ]);
 });
 
+test('a lost job that shares its tree is not told that its changes stay there', async () => {
+  const rig = newRig();
+  await rig.start(1);
+  await rig.start(2);
+  expect(rig.ends.noticesOnUnknownOutcome(JOB, idOf('beta'))).toEqual([
+    expect.stringContaining('is mixed with the changes of other jobs'),
+  ]);
+});
+
 test('apply fails while the node with the changes is away', async () => {
   const { rig } = await endWhileAway();
   await expect(awaited(rig.ends.catchUp(JOB))).rejects.toMatchObject({ code: 'job_unreachable' });
