@@ -2,6 +2,7 @@
 import type { JobId } from '../../util/index.ts';
 import { type ActiveJob, type EndRequest, requestEnd } from './active-job.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
+import { withoutApplyAdvice, withRemedies } from './records/record-notices.ts';
 import type { SharedState } from './shared-state.ts';
 import type { OriginRestore } from './restore-jobs.ts';
 import { CANCELLED_BEFORE_PLACEMENT } from './unplaced-results.ts';
@@ -50,11 +51,17 @@ function interruptStage(shared: SharedStateWithEnds, { job, stage }: ActiveJob):
  * are held, also if it has ended by itself meanwhile.
  * @returns false if the job is known to have ended, or is to be ended anyway and not known to run
  */
-function endUnresolvedJob({ origin, store, post }: SharedState, job: JobId): boolean {
+function endUnresolvedJob({ origin, store, projects, post }: SharedState, job: JobId): boolean {
   const wanted = store.unresolved.find((attempt) => attempt.job === job && !attempt.mustBeEnded);
   if (wanted === undefined) return origin.resumedJobs.includes(job);
 
   store.noteUnresolved({ ...wanted, mustBeEnded: true });
   post({ kind: 'cancel', job });
+
+  // The record has said so far that the changes come home by themselves.
+  const record = store.finished.get(job);
+  const advice = projects.returns.noticesOnUnknownOutcome(job, wanted.place.node);
+  if (record !== undefined && advice.length > 0)
+    store.replaceRecord(withRemedies(withoutApplyAdvice(record), advice));
   return true;
 }
