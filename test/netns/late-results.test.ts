@@ -92,7 +92,7 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
   await until('all are given up', () => holdsForAll((record) => record?.reason === 'unknown'));
 
   const { root: lateRoot, job: lateJob } = jobs.cancelledLate;
-  await peer.type('desk', lateRoot, `meshwork cancel ${lateJob.slice(0, -1)}`);
+  const lateCancel = await peer.type('desk', lateRoot, `meshwork cancel ${lateJob.slice(0, -1)}`);
   writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
   writeFileSync(join(jobs.redoneByHand.root, 'rows.csv'), 'here\n');
   const products = [productAfter, jobs.productDuring];
@@ -115,7 +115,8 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
   await after.end();
   await productAfter.end();
   type Waited = Awaited<ReturnType<typeof after.wait>>;
-  return { jobs, ...(Object.fromEntries(await waiting) as Record<keyof typeof jobs, Waited>) };
+  const waited = Object.fromEntries(await waiting) as Record<keyof typeof jobs, Waited>;
+  return { jobs, lateCancel, ...waited };
 }
 
 describe.each([
@@ -151,11 +152,13 @@ describe.each([
     });
   });
 
-  it(`a table that was also made here during ${gap} does not get the rows of the job`, async () => {
-    expect((await results()).redoneByHand).toMatchObject({
-      text: 'here\n',
-      record: { changes: { conflicts: ['rows.csv'] } },
-    });
+  it(`a table that was also made here during ${gap} gets the rows of the job only by apply`, async () => {
+    const { redoneByHand, jobs } = await results();
+    expect(redoneByHand.text).toBe('here\n');
+    expect(redoneByHand.stderr).toContain('is held, since that was made here too');
+
+    await peer.type('desk', jobs.redoneByHand.root, `meshwork apply ${jobs.redoneByHand.job}`);
+    expect((await jobs.redoneByHand.wait()).text).toBe('here\nthere\n');
   });
 
   it(`the changes of a job whose command was started again during ${gap} are held until apply`, async () => {
@@ -201,6 +204,13 @@ describe.each([
       });
     },
   );
+
+  it(`a cancel late in ${gap} does not say that the changes come home by themselves`, async () => {
+    const { stdout, stderr } = (await results()).lateCancel;
+    expect(stdout).toContain('it is ended once that node answers');
+    expect(stderr).toMatch(/stays there; once tower is back/);
+    expect(stderr).not.toContain('by itself');
+  });
 
   it(`of two jobs that were cancelled during ${gap}, none says "held" of a file that is here`, async () => {
     const { firstCancelled, secondCancelled } = await results();

@@ -6,12 +6,7 @@ import { otherNamesOnBothSides } from '../../rules/round/hard-links.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
 import { type PrevailingProducts, prevailingProducts } from '../../rules/round/job-products.ts';
 import { countOfEqualLines, mergeKindOf, type Writing } from '../../rules/round/merge-kinds.ts';
-import {
-  type AtomicUnits,
-  type EndpointName,
-  filesOf,
-  isLog,
-} from '../../rules/round/path-states.ts';
+import { type AtomicUnits, type EndpointName, filesOf } from '../../rules/round/path-states.ts';
 import {
   type Loser,
   reconcile,
@@ -122,8 +117,7 @@ async function mergeConflicts(
     !units.has(path) &&
     !holdReasons.has(path) &&
     !states.unsteady.has(path) &&
-    !isFromSecondCopy(path) &&
-    !mayBeRedoneHere(situation, path, writingAt(path));
+    !isFromSecondCopy(path);
 
   const conflicting = losers
     .map(({ path }) => path)
@@ -151,16 +145,6 @@ async function mergeConflicts(
   const toReport = withEqualLines.filter((path) => !changedSinceScan.has(path));
   reportEqualLines(round.request, round.report, toReport, merged, writingAt);
   return { merged, changedSinceScan };
-}
-
-/**
- * A file that is new on both sides may hold two runs of a job that was taken for lost. Joined, it
- * would have each result twice.
- */
-function mayBeRedoneHere({ states, jobs }: Situation, path: string, writing: Writing): boolean {
-  const isMadeHere = !states.agreed.has(path) && !writing.isFromJob;
-  const collectsRuns = isLog(path) || writing.there === 'appended';
-  return isMadeHere && !collectsRuns && jobs.some(({ wasGivenUp }) => wasGivenUp);
 }
 
 /**

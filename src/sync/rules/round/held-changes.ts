@@ -26,6 +26,7 @@ export type HoldReason =
   | 'cut off'
   | 'failed try'
   | 'repeated'
+  | 'made here too'
   | 'rebase'
   | 'another branch'
   | 'runs things'
@@ -82,6 +83,8 @@ export interface HoldRules extends RunRules {
    * Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it.
    */
   readonly isInDoubt?: (path: string) => boolean;
+  /** Whether a file would be joined with what may be a second run of its job, made here by hand. */
+  readonly mayBeRedoneHere?: (path: string) => boolean;
   /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
   readonly isOnOtherBranch: boolean;
@@ -164,7 +167,8 @@ function doubtAboutCause(states: States, rules: HoldRules, path: string): HoldRe
     const coversProducts = ['no job', 'failed try', 'repeated'].includes(reasonToHoldAll);
     if (coversProducts || isSource(states, path)) return reasonToHoldAll;
   }
-  return rules.isOnOtherBranch && isSource(states, path) ? 'another branch' : null;
+  if (rules.isOnOtherBranch && isSource(states, path)) return 'another branch';
+  return rules.mayBeRedoneHere?.(path) === true ? 'made here too' : null;
 }
 
 function holdLostByLfs(held: HoldReasons, { there }: States, rules: HoldRules): void {
