@@ -141,12 +141,12 @@ function faultAt(
 
   // `<<-` strips the tabs from the beginning of each line.
   const mayBeAltered = isNested ? !isPlain(value) : /^\t/m.test(value);
-  if (!mayBeAltered && !resemblesEndOfDocument(document, values)) return null;
+  if (!mayBeAltered && !wouldEndDocument(document, values)) return null;
   return 'a here-document with a quoted delimiter cannot hold it: take the quotes from the delimiter';
 }
 
-/** Whether a line of a here-document would begin like its delimiter once the values are in it. */
-function resemblesEndOfDocument(
+/** Whether a line of a here-document would begin with its delimiter once the values are in it. */
+function wouldEndDocument(
   { text, delimiter }: NonNullable<Quoting['document']>,
   values: readonly string[],
 ): boolean {
@@ -154,14 +154,7 @@ function resemblesEndOfDocument(
   return markedLines
     .map((line) => line.replaceAll(MARKERS, (marker) => values[indexOfMarker(marker)] ?? ''))
     .flatMap((filled) => filled.split('\n'))
-    .some((line) => beginsLike(line.replace(/^\t+/, ''), delimiter));
-}
-
-/** dash drops the byte that follows a part of the delimiter, unless that byte is ASCII. */
-function beginsLike(line: string, delimiter: string): boolean {
-  const beforeNonAscii = /^\p{ASCII}+(?=\P{ASCII})/u.exec(line)?.[0];
-  if (beforeNonAscii !== undefined && delimiter.startsWith(beforeNonAscii)) return true;
-  return line.startsWith(delimiter);
+    .some((line) => line.replace(/^\t+/, '').startsWith(delimiter));
 }
 
 function needsQuotes(
