@@ -59,6 +59,7 @@ const beginProduct = (): Promise<Begun> =>
 async function throughGap({ restarts }: { readonly restarts: boolean }) {
   const rootOfTwo = peer.project({});
   const rootOfTwoUnwanted = peer.project({});
+  const rootOfTable = peer.project({});
   const ofSweep = await begin(peer.project({}), 'made');
   await runHere(ofSweep);
   const jobs = {
@@ -73,6 +74,8 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     edited: await begin(peer.project({ made: 'old\n' }), 'made'),
     repeated: await begin(peer.project({}), 'made'),
     redoneByHand: await begin(peer.project({}), 'rows.csv'),
+    rowsOfSweep: await begin(rootOfTable, 'rows.csv'),
+    besideRows: await begin(rootOfTable, 'other'),
     cancelled: await begin(peer.project({}), 'made'),
     cancelledLate: await begin(peer.project({}), 'made'),
     firstCancelled: await begin(rootOfTwoUnwanted, 'first'),
@@ -94,7 +97,8 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
   const { root: lateRoot, job: lateJob } = jobs.cancelledLate;
   const lateCancel = await peer.type('desk', lateRoot, `meshwork cancel ${lateJob.slice(0, -1)}`);
   writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
-  writeFileSync(join(jobs.redoneByHand.root, 'rows.csv'), 'here\n');
+  for (const { root } of [jobs.redoneByHand, jobs.rowsOfSweep])
+    writeFileSync(join(root, 'rows.csv'), 'here\n');
   const products = [productAfter, jobs.productDuring];
   await Promise.all([jobs.repeated, ...products].map((one) => runHere(one)));
   await runHere(jobs.inOtherFolder, 'other');
@@ -159,6 +163,10 @@ describe.each([
 
     await peer.type('desk', jobs.redoneByHand.root, `meshwork apply ${jobs.redoneByHand.job}`);
     expect((await jobs.redoneByHand.wait()).text).toBe('here\nthere\n');
+  });
+
+  it(`the rows of jobs that shared a tree during ${gap} are joined with those made here`, async () => {
+    expect((await results()).rowsOfSweep.text).toBe('here\nthere\n');
   });
 
   it(`the changes of a job whose command was started again during ${gap} are held until apply`, async () => {

@@ -67,13 +67,15 @@ export async function findHeldChanges(
 
 /**
  * Whoever takes a job for lost may run it again by hand. A table that is then new on both sides would
- * get each result twice, but one of a sweep would be right, so the user decides.
+ * get each result twice, but one of a sweep would be right, so the user decides. Several
+ * jobs in one tree are a sweep.
  */
 function mayBeRedoneHere(store: ProjectStore, { states, jobs }: Situation, path: string): boolean {
-  if (!jobs.some(({ wasGivenUp }) => wasGivenUp) || states.agreed.has(path)) return false;
+  const [job, ...others] = jobs;
+  if (job?.wasGivenUp !== true || job.isLive || others.length > 0) return false;
+  if (states.agreed.has(path)) return false;
 
-  const collectsRuns =
-    isLog(path) || jobs.some(({ redirected }) => redirected?.appended.includes(path));
+  const collectsRuns = isLog(path) || job.redirected?.appended.includes(path) === true;
   const wouldBeJoined = mergeKindOf(states, path, UNKNOWN_WRITING) !== null;
   return wouldBeJoined && !collectsRuns && provenanceOf(store, states, path) === undefined;
 }
