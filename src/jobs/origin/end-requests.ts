@@ -49,11 +49,15 @@ function interruptStage(shared: SharedStateWithEnds, { job, stage }: ActiveJob):
 /**
  * Ends a job that was reported with an unknown outcome, at once or when its node is back. Its changes
  * are held, also if it has ended by itself meanwhile.
- * @returns false if the job is known to have ended, or is to be ended anyway and not known to run
+ * @returns false if there is nothing to end
  */
-function endUnresolvedJob({ origin, store, projects, post }: SharedState, job: JobId): boolean {
+function endUnresolvedJob(shared: SharedState, job: JobId): boolean {
+  const { origin, store, projects, jobLinks, post } = shared;
+  const isResumed = origin.resumedJobs.includes(job);
   const wanted = store.unresolved.find((attempt) => attempt.job === job && !attempt.mustBeEnded);
-  if (wanted === undefined) return origin.resumedJobs.includes(job);
+  if (wanted === undefined) return isResumed;
+  // A node in reach would have said so if the job ran.
+  if (!isResumed && jobLinks.executor(wanted.place.node) !== null) return false;
 
   store.noteUnresolved({ ...wanted, mustBeEnded: true });
   post({ kind: 'cancel', job });
