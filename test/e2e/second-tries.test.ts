@@ -333,13 +333,14 @@ it('a check that fails with the same output on both machines stays here', async 
 
 describe('a repeat of a check whose failure has counted', () => {
   const PYTEST = { 'bin/pytest': '#!/bin/sh\nexec node check.cjs\n' };
+  const CHECKS_AND_BUILDS = 'check:\n\t@node check.cjs\nbuild:\n\t@true\n';
   /** The note `fixed` stands for a fix in the home of the desk. */
   const NEEDS_FIX = `const isFixed = node === 'desk' && fs.existsSync(notes + '/fixed');
 if (fs.existsSync('red') && !isFixed) fail();`;
 
   /** The line has passed on tower, and then an edit has made it red. */
   async function afterRedEdit(line = 'make check'): Promise<Project> {
-    const made = project(NEEDS_FIX, PYTEST);
+    const made = project(NEEDS_FIX, { ...PYTEST, Makefile: CHECKS_AND_BUILDS });
     chmodSync(join(made.cwd, 'bin/pytest'), 0o755);
     await made.call(line);
     writeTree(made.cwd, { red: '' });
@@ -427,6 +428,12 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     await failing;
     await made.call('make check');
     expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+  });
+
+  it('a check is no repeat if a build has run since the failed one', async () => {
+    const made = await afterCountedFailure();
+    await made.call('make build');
+    expect(await made.run()).toMatchObject({ executed_on: 'tower' });
   });
 
   it('an untracked log that is rewritten before the repeat is no edit', async () => {

@@ -105,6 +105,8 @@ function learnWhetherToStay(
   const { job, spec, prepared, streams } = active;
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const isPass = hasPassed(outcomeOfTry(active, ended));
+  if (prepared?.isRunToBuild === true) triesByHand.onBuilt(spec);
+
   if (place.node === self()) {
     const wasTypedInto = spec.terminal !== null && streams?.hasReceivedInput === true;
     const seconds = ended.duration_ms / MS_PER_SECOND;

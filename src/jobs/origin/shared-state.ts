@@ -112,7 +112,12 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   readonly triesByHand: Pick<
     TriesByHand,
-    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere' | 'onRepeatFailed'
+    | 'onFailedThere'
+    | 'onBeginsHere'
+    | 'onEndedHere'
+    | 'onPassedThere'
+    | 'onRepeatFailed'
+    | 'onBuilt'
   >;
   readonly environments: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports: Pick<PortService, 'held' | 'servers'> & {

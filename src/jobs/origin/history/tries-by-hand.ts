@@ -42,7 +42,7 @@ interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   /** A fingerprint of the project's sources after the failure, or after its last failed repeat. */
   fingerprint: string | null;
   /** Null if a repeat is placed like any other command. */
-  readonly repeats: Repeats | null;
+  repeats: Repeats | null;
   /** A hash of the project's lockfiles, once the command has been started here on the same files. */
   lockfilesOfRetry: string | null;
   hasFailedHere?: true;
@@ -153,6 +153,14 @@ export class TriesByHand {
 
   onPassedThere(spec: JobSpec): void {
     this.#forget(spec);
+  }
+
+  /** A build changes files that the fingerprint leaves out, so the next check is no repeat. */
+  onBuilt({ cwd }: JobSpec): void {
+    const { history } = this.#options;
+    const { root } = history.placeOf(cwd);
+    for (const failure of this.#failures.values())
+      if (history.placeOf(failure.spec.cwd).root === root) failure.repeats = null;
   }
 
   /** The work trees of a repository share the ids of commands, but not their files. */
