@@ -2,7 +2,7 @@
  * Whoever waits is told for what, and how to leave. Every way in meets every bad moment. `desk` is
  * busy, so meshwork chooses `tower` for a check.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
 import { CHECK_MAY_LEAVE, HeldCheck } from '../fixtures/held-check.ts';
@@ -358,6 +358,27 @@ it('in a program on a sleeping node that has got keys, only the keys that are na
 
 it('after Ctrl-C at a sleeping node, the command gets one SIGINT when the node is back', async () => {
   expect((await asleep()).signals).toBe('INT\n');
+});
+
+it('after Ctrl-C in a short stall of its node, the command keeps its terminal while it cleans up', async () => {
+  const { mesh, desk, tower, user } = await sceneWith(1);
+  const saved = join(mesh.folder('notes'), 'saved');
+  const { cwd } = new HeldCheck(mesh);
+  const trap = `trap 'sleep 1; echo saving; touch "${saved}"' INT`;
+  writeFileSync(join(cwd, 'saves.sh'), [trap, 'echo ready', sleepWords()].join('\n'));
+  const typist = user.typed('meshwork run --on tower -- bash saves.sh', cwd);
+  await untilShown(typist, /ready/);
+
+  putToSleep(tower);
+  await untilShown(typist, SILENT);
+  typist.interrupt();
+  await untilShown(typist, MAY_STILL_RUN);
+  wake(tower);
+  await until('its end is known', async () => {
+    const { jobs } = await desk.call('jobs', { all: true });
+    return jobs.some(({ reason }) => reason === 'cancelled');
+  });
+  expect(existsSync(saved)).toBe(true);
 });
 
 it('`cluster_status` shows a sleeping node as unreachable, without a load', async () => {

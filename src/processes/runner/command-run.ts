@@ -152,8 +152,11 @@ export class CommandRun {
   onReaderGone(stream: LogStream): void {
     const { launch } = this.#host;
     const unread = this.#pumps.filter((pump) => stream === 'merged' || pump.stream === stream);
+    // Closing its terminal would send SIGHUP to a command that cleans up after Ctrl-C.
+    const keepsTerminal = this.#stopSignal === 'SIGINT' && this.#host.terminalSize() !== null;
     for (const pump of unread) {
-      if (launch === null) pump.end();
+      if (keepsTerminal) pump.dropRest(() => undefined);
+      else if (launch === null) pump.end();
       // A launcher would swallow the broken pipe, and the command would write for ever.
       else pump.dropRest(() => void launch.signal('SIGPIPE'));
     }
