@@ -360,26 +360,32 @@ it('after Ctrl-C at a sleeping node, the command gets one SIGINT when the node i
   expect((await asleep()).signals).toBe('INT\n');
 });
 
-it('after Ctrl-C in a short stall of its node, the command keeps its terminal while it cleans up', async () => {
-  const { mesh, desk, tower, user } = await sceneWith(1);
-  const saved = join(mesh.folder('notes'), 'saved');
-  const { cwd } = new HeldCheck(mesh);
-  const trap = `trap 'sleep 1; echo saving; touch "${saved}"' INT`;
-  writeFileSync(join(cwd, 'saves.sh'), [trap, 'echo ready', sleepWords()].join('\n'));
-  const typist = user.typed('meshwork run --on tower -- bash saves.sh', cwd);
-  await untilShown(typist, /ready/);
+it.each([
+  { output: 'a terminal', pipe: '' },
+  { output: 'a pipe', pipe: "2>&1 | (trap '' INT; cat)" },
+])(
+  'after Ctrl-C in a short stall of its node, a command that prints to $output cleans up',
+  async ({ pipe }) => {
+    const { mesh, desk, tower, user } = await sceneWith(1);
+    const saved = join(mesh.folder('notes'), 'saved');
+    const { cwd } = new HeldCheck(mesh);
+    const trap = `trap 'sleep 1; echo saving; touch "${saved}"' INT`;
+    writeFileSync(join(cwd, 'saves.sh'), [trap, 'echo ready', sleepWords()].join('\n'));
+    const typist = user.typed(`meshwork run --on tower -- bash saves.sh ${pipe}`, cwd);
+    await untilShown(typist, /ready/);
 
-  putToSleep(tower);
-  await untilShown(typist, SILENT);
-  typist.interrupt();
-  await untilShown(typist, MAY_STILL_RUN);
-  wake(tower);
-  await until('its end is known', async () => {
-    const { jobs } = await desk.call('jobs', { all: true });
-    return jobs.some(({ reason }) => reason === 'cancelled');
-  });
-  expect(existsSync(saved)).toBe(true);
-});
+    putToSleep(tower);
+    await untilShown(typist, SILENT);
+    typist.interrupt();
+    await untilShown(typist, MAY_STILL_RUN);
+    wake(tower);
+    await until('its end is known', async () => {
+      const { jobs } = await desk.call('jobs', { all: true });
+      return jobs.some(({ reason }) => reason === 'cancelled');
+    });
+    expect(existsSync(saved)).toBe(true);
+  },
+);
 
 it('`cluster_status` shows a sleeping node as unreachable, without a load', async () => {
   expect((await asleep()).status['nodes']).toContainEqual(

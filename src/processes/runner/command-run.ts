@@ -152,10 +152,9 @@ export class CommandRun {
   onReaderGone(stream: LogStream): void {
     const { launch } = this.#host;
     const unread = this.#pumps.filter((pump) => stream === 'merged' || pump.stream === stream);
-    // Closing its terminal would send SIGHUP to a command that cleans up after Ctrl-C.
-    const keepsTerminal = this.#stopSignal === 'SIGINT' && this.#host.terminalSize() !== null;
     for (const pump of unread) {
-      if (keepsTerminal) pump.dropRest(() => undefined);
+      // SIGPIPE, or the SIGHUP of a closed terminal, would end a clean-up after Ctrl-C.
+      if (this.#stopSignal === 'SIGINT') pump.dropRest(() => undefined);
       else if (launch === null) pump.end();
       // A launcher would swallow the broken pipe, and the command would write for ever.
       else pump.dropRest(() => void launch.signal('SIGPIPE'));
