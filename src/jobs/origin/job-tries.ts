@@ -154,6 +154,15 @@ function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | nul
   return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
 }
 
+const keepsOwnBuild = ({ prepared }: ActiveJob, node: NodeId): boolean =>
+  prepared?.placement.workspace?.keepsOwnBuild?.(node) === true;
+
+/** Whether an earlier command may have built only there, so that a check here meets an older program. */
+function mayNeedBuildThere(active: ActiveJob, node: NodeId): boolean {
+  const { isInCompiledProject = false, compiles = false } = active.prepared ?? {};
+  return keepsOwnBuild(active, node) && isInCompiledProject && !compiles;
+}
+
 /** Which repeats of a job run here once its failure on that node has counted; null if none does. */
 export function repeatsToRunHere(
   shared: SharedState,
@@ -163,15 +172,11 @@ export function repeatsToRunHere(
 ): Repeats | null {
   const { spec, prepared, sentVariables: variables } = active;
   if (prepared?.isRunToCheck !== true || isItemOfBatch(spec)) return null;
-  if (!mayRunHereAgain(shared, active, node)) return null;
-
-  const keepsOwnBuild = prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
-  // An earlier command may have built only there, and a repeat here might pass on an older program.
-  if (keepsOwnBuild && prepared.isInCompiledProject && !prepared.compiles) return null;
+  if (!mayRunHereAgain(shared, active, node) || mayNeedBuildThere(active, node)) return null;
 
   // Another filter mostly asks for other lines of the output, which is not worth a whole build here.
   const hasBuild = prepared.compiles === true || changes.left_there.length > 0;
-  return { variables, ...(hasBuild && keepsOwnBuild && { onlyLine: spec.command }) };
+  return { variables, ...(hasBuild && keepsOwnBuild(active, node) && { onlyLine: spec.command }) };
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
@@ -311,11 +316,14 @@ export function mayRunHereIfSilent(
 
 function mayGiveUpEarly(
   { origin, projects }: SharedState,
-  { job, entry: { spec }, prepared, streams }: ActiveJob,
+  active: ActiveJob,
   { node }: AttemptPlace,
   attempt: number,
 ): boolean {
+  const { job, prepared, streams } = active;
+  const { spec } = active.entry;
   if (prepared === null || !isSingleCheck(spec, prepared)) return false;
+  if (mayNeedBuildThere(active, node)) return false;
   // A file or program that gets only stdout would take two beginnings for one output.
   const seesNotices = spec.terminal !== null || spec.merge || spec.from_mcp === true;
   if (!seesNotices && (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0) return false;

@@ -1,4 +1,5 @@
 import { expect, test, vi } from 'vitest';
+import { NEUTRAL_TERMS } from '../../../../src/commands/rules/placement-request.ts';
 import type { AttemptPlace } from '../../../../src/jobs/rules/scheduling/origin-job.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import { IDLE_AT_ORIGIN } from '../../../fixtures/idle-services.ts';
@@ -12,10 +13,15 @@ interface Scene {
   /** Otherwise the check has passed on its node before, so that its stdout flows at once. */
   readonly isFirstTry?: boolean;
   readonly sharesTree?: boolean;
+  /** Its project has compiled sources, and their builds stay on the node, as between Macs. */
+  readonly hasBuildThere?: boolean;
+  readonly compiles?: boolean;
 }
 
 async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
   const { spec, stdout = '', isFirstTry = false, sharesTree = false } = scene;
+  const { hasBuildThere = false, compiles = false } = scene;
+  const placement = { ...submissionOf(1).placement };
   const { projects, track } = IDLE_AT_ORIGIN;
   const rig = new OriginRig(new MemoryJournalFile(), {
     projects: { ...projects, returns: { ...projects.returns, sharesTree: () => sharesTree } },
@@ -26,6 +32,9 @@ async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
         job,
         isCheckOrBuild: true,
         isRunToCheck: true,
+        isInCompiledProject: true,
+        compiles,
+        placement,
       }),
     },
   });
@@ -36,6 +45,8 @@ async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
   const outputs = await rig.run(job);
   outputs.stdout?.write(Buffer.from(stdout));
   await rig.settle();
+  // The rig syncs no files, so the job gets its project only once it runs.
+  placement.workspace = { ...NEUTRAL_TERMS, keepsOwnBuild: () => hasBuildThere };
 
   return rig.service.mayRunHereIfSilent(job, { node: BETA, lease: LEASE } as AttemptPlace, 1000);
 }
@@ -46,6 +57,7 @@ test.each<Scene & { readonly when: string }>([
   { when: 'it writes to a terminal', stdout: '{', spec: { terminal: { columns: 80, rows: 24 } } },
   { when: 'its stdout and stderr go to one reader', stdout: '{', spec: { merge: true } },
   { when: 'it is a call of an MCP tool', stdout: '{', spec: { from_mcp: true } },
+  { when: 'it builds what it tests', hasBuildThere: true, compiles: true },
 ])('a check on a silent node may run again here if $when', async (scene) => {
   expect(await mayRunHereIfSilent(scene)).toBe(true);
 });
@@ -53,6 +65,7 @@ test.each<Scene & { readonly when: string }>([
 test.each<Scene & { readonly when: string }>([
   { when: 'a file or a program has got a part of its stdout', stdout: '{' },
   { when: 'another job works in its tree', sharesTree: true },
+  { when: 'it may start a program that was built only there', hasBuildThere: true },
 ])('a check on a silent node waits as any job if $when', async (scene) => {
   expect(await mayRunHereIfSilent(scene)).toBe(false);
 });
