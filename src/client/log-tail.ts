@@ -15,18 +15,19 @@ const FIRST_PIECE_BYTES = 64 * KIB;
 /**
  * Finds the offset of the last `lines` lines of a log. It reads backwards from the end, only as far
  * as needed.
- * @param bytesMax if the lines are longer than this, fewer are taken, or the end of the last one
+ * @param bytesMax if the lines are longer than this, fewer are taken, or the end of the last one. It
+ * is asked again after each piece
  */
 export async function offsetOfTail(
   api: Logs,
   log: Log,
   lines: number,
-  bytesMax = Infinity,
+  bytesMax: () => number = () => Infinity,
 ): Promise<number> {
   const size = await sizeOf(api, log);
   if (lines === 0) return size;
 
-  const lowestOffset = Math.max(0, size - bytesMax);
+  let lowestOffset = Math.max(0, size - bytesMax());
   let firstLineStart: number | undefined;
   let linesWanted = lines;
   // A newline that is the last byte begins no further line.
@@ -40,6 +41,7 @@ export async function offsetOfTail(
     firstLineStart = starts[0] ?? firstLineStart;
     linesWanted -= starts.length;
     to = from;
+    lowestOffset = Math.max(0, size - bytesMax());
   }
 
   // There are fewer lines than were asked for, or they are longer than `bytesMax`.

@@ -24,6 +24,8 @@ export const RECHECK_MS = 1000;
 const CHARACTER_BYTES_MAX = 4;
 /** How far back the last lines are looked for if redraws are left out: hours of a progress bar. */
 const REDRAWN_TAIL_BYTES_MAX = 16 * MIB;
+/** After this long, redraws count for a read's limit, since a slow link may take minutes to bring them. */
+const PAST_REDRAWS_MS_MAX = 500;
 
 export interface ReadQuery {
   readonly job: string;
@@ -109,16 +111,20 @@ export async function startOfTail(
   api: DaemonApi,
   { job, stream, offset }: ReadQuery,
   lines: number,
-  bytesMax?: number,
+  bytesMax?: () => number,
 ): Promise<number> {
   // The read that follows refuses such an offset.
   if (offset < 0) return offset;
   return Math.max(offset, await offsetOfTail(api, { job, stream }, lines, bytesMax));
 }
 
+const isLate = (startMs: number): boolean => performance.now() - startMs > PAST_REDRAWS_MS_MAX;
+
 export async function readTail(api: DaemonApi, query: ReadQuery, lines: number): Promise<Reading> {
   const bytesMax = query.isForModel ? REDRAWN_TAIL_BYTES_MAX : query.bytesMax;
-  const offset = await startOfTail(api, query, lines, bytesMax);
+  const startMs = performance.now();
+  const bytesBackMax = (): number => (isLate(startMs) ? query.bytesMax : bytesMax);
+  const offset = await startOfTail(api, query, lines, bytesBackMax);
   let reading = await readOutput(api, { ...query, offset, bytesMax });
   // So far back, the log may lack a part, and a read ends there.
   while (query.isForModel && reading.behindGap !== null)
@@ -142,14 +148,17 @@ async function readOnce(
   const stopIn = (ms: number): void => void pause(ms, stop.signal).then(() => stop.abort());
   if (followMs !== null) stopIn(followMs);
 
+  let firstBytesMs: number | undefined;
   const io: LogsIo = {
     onBytes: (bytes) => {
       const areFirstBytes = reading.takenBytes === 0;
       if (followMs !== null && areFirstBytes) stopIn(Math.min(GATHER_MS, followMs));
       reading.take(bytes);
+      firstBytesMs ??= performance.now();
+      const countedBytes = isLate(firstBytesMs) ? reading.takenBytes : reading.shownBytes;
       // Reads up to one character beyond the limit, to see where the last character that is shown
       // ends.
-      if (reading.shownBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+      if (countedBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
     onAttempt: (attempt) => {

@@ -1,4 +1,4 @@
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { PastEndError } from '../../../src/util/errors.ts';
 import { clientNamed } from '../../../src/mcp/callers/clients.ts';
 import { OutputCapture } from '../../../src/mcp/output/output-capture.ts';
@@ -182,6 +182,39 @@ it('`tail` gives a model the end of a log whose middle was dropped', async () =>
   };
   const { document } = await jobOutput(of(daemon)).run({ job_id: 'J', tail: 9 }, FOR_MODEL);
   expect(document).toMatchObject({ output: 'last\n', at_end: true });
+});
+
+/** Reads a log of a megabyte of redraws at 2 Mbit/s, by a virtual clock. */
+async function readSlowly(args: object) {
+  vi.useFakeTimers({ toFake: ['performance'] });
+  onTestFinished(() => void vi.useRealTimers());
+  const record = recordOf(FINISHED);
+  const daemon = new FakeDaemon(undefined, { job: () => record, wait: () => record });
+  const bytes = Buffer.from(`${bar(70_000)}\ndone\n`);
+  daemon.onLogs = (request, io) => {
+    if (request.offset > bytes.length) throw new PastEndError('it is past the end', bytes.length);
+    const onBytes = (chunk: Uint8Array) => {
+      vi.advanceTimersByTime(chunk.byteLength / 250);
+      return io.onBytes(chunk);
+    };
+    return logOf(bytes, { ended: true })(request, { ...io, onBytes });
+  };
+
+  const startMs = performance.now();
+  const { document } = await jobOutput(of(daemon)).run({ job_id: 'J', ...args }, FOR_MODEL);
+  return { document, tookMs: performance.now() - startMs };
+}
+
+it.each([{}, { tail: 5 }])(
+  'job_output with %o does not fetch all of a long bar over a slow link',
+  async (args) => {
+    expect((await readSlowly(args)).tookMs).toBeLessThan(2000);
+  },
+);
+
+it('a model that waits for the end gets the last lines behind a bar on a slow link', async () => {
+  const { document } = await readSlowly({ until: 'end' });
+  expect(document).toMatchObject({ at_end: true, output: expect.stringMatching(/done\n$/) });
 });
 
 it('`grep` searches the redraws that are left out, too', async () => {
