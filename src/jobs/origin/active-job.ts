@@ -146,6 +146,11 @@ export interface ActiveJob {
   sentVariables?: readonly string[];
   /** The disk of its node was nearly full when its first try began. */
   beganOnFullDisk?: boolean;
+  /**
+   * Its last attempt may use a build that only its node has. That can be told only while the node has
+   * a link, so this is absent until this daemon has had one.
+   */
+  mayNeedBuildThere?: boolean;
   /** The link at the project's path waited for a dialog of macOS when its last tree was ready. */
   wasLinkPending?: boolean;
   /** What a first try has left of the time limit for the second; absent without a limit. */

@@ -103,6 +103,7 @@ const isHampered = ({ beganOnFullDisk, wasLinkPending }: ActiveJob): boolean =>
  */
 export function beginFirstTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
   const { spec, streams, prepared } = active;
+  active.mayNeedBuildThere = mayNeedBuildThere(active, node);
   if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
   streams?.keepStdin();
   const tracked = trackedSpecOf(spec, prepared?.checks);
@@ -323,7 +324,7 @@ function mayGiveUpEarly(
   const { job, prepared, streams } = active;
   const { spec } = active.entry;
   if (prepared === null || !isSingleCheck(spec, prepared)) return false;
-  if (mayNeedBuildThere(active, node)) return false;
+  if (active.mayNeedBuildThere !== false) return false;
   // A file or program that gets only stdout would take two beginnings for one output.
   const seesNotices = spec.terminal !== null || spec.merge || spec.from_mcp === true;
   if (!seesNotices && (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0) return false;

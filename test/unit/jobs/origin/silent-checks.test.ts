@@ -22,6 +22,9 @@ async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
   const { spec, stdout = '', isFirstTry = false, sharesTree = false } = scene;
   const { hasBuildThere = false, compiles = false } = scene;
   const placement = { ...submissionOf(1).placement };
+  let hasLink = true;
+  // Only its link tells that a node has the project at another path.
+  const workspace = { ...NEUTRAL_TERMS, keepsOwnBuild: () => hasBuildThere && hasLink };
   const { projects, track } = IDLE_AT_ORIGIN;
   const rig = new OriginRig(new MemoryJournalFile(), {
     projects: { ...projects, returns: { ...projects.returns, sharesTree: () => sharesTree } },
@@ -42,11 +45,13 @@ async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
 
   const check = specOf({ target: { kind: 'any' }, ...spec });
   const { job } = rig.service.submit(check, rig.front().streams, () => undefined);
+  await rig.settle();
+  // The rig syncs no files, so the job gets its project only after it has asked for a slot.
+  placement.workspace = workspace;
   const outputs = await rig.run(job);
   outputs.stdout?.write(Buffer.from(stdout));
   await rig.settle();
-  // The rig syncs no files, so the job gets its project only once it runs.
-  placement.workspace = { ...NEUTRAL_TERMS, keepsOwnBuild: () => hasBuildThere };
+  hasLink = false;
 
   return rig.service.mayRunHereIfSilent(job, { node: BETA, lease: LEASE } as AttemptPlace, 1000);
 }
