@@ -158,7 +158,9 @@ async function readOnce(
       const countedBytes = isLate(firstBytesMs) ? reading.takenBytes : reading.shownBytes;
       // Reads up to one character beyond the limit, to see where the last character that is shown
       // ends.
-      if (countedBytes >= query.bytesMax + CHARACTER_BYTES_MAX) stop.abort();
+      if (countedBytes < query.bytesMax + CHARACTER_BYTES_MAX) return;
+      reading.isAtLimit = true;
+      stop.abort();
     },
     onGap: (from, to) => reading.noteGap(from, to),
     onAttempt: (attempt) => {
@@ -184,6 +186,8 @@ class OutputRead implements Reading {
   takenBytes = 0;
   /** How many bytes the filter has left of those. */
   shownBytes = 0;
+  /** The read was stopped at its limit, so more may follow even if the attempt has ended. */
+  isAtLimit = false;
   readonly gaps: Gap[] = [];
   runAgain: number | null = null;
   /** The job's whole id. It and the next two fields are known only after the read. */
@@ -240,7 +244,8 @@ class OutputRead implements Reading {
   /** The beginning that fits. Its first character is shown even if it exceeds the bytes asked for. */
   piece(charsMax: number): Piece {
     const all = Buffer.concat(this.#chunks);
-    const nothingFollows = this.#behindGap !== null || this.runAgain !== null || this.hasEnded;
+    const hasReadAll = this.hasEnded && !this.isAtLimit;
+    const nothingFollows = this.#behindGap !== null || this.runAgain !== null || hasReadAll;
     const slice = textSlice(all, this.#bytesMax, nothingFollows);
     const text = prefixWithin(slice.text, charsMax);
     const shownBytes =
@@ -256,7 +261,7 @@ class OutputRead implements Reading {
       offset,
       text,
       nextOffset: isWhole && this.#behindGap !== null ? this.#behindGap : rawEnd,
-      isEnd: isWhole && this.#behindGap === null && hasEnded,
+      isEnd: isWhole && this.#behindGap === null && hasReadAll,
       isCut: !isWhole,
       gaps,
       hasLeftOutRedraws: this.#filter.hasLeftOutRedraws,

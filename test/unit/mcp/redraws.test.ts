@@ -191,13 +191,14 @@ async function readSlowly(args: object) {
   const record = recordOf(FINISHED);
   const daemon = new FakeDaemon(undefined, { job: () => record, wait: () => record });
   const bytes = Buffer.from(`${bar(70_000)}\ndone\n`);
-  daemon.onLogs = (request, io) => {
+  daemon.onLogs = async (request, io) => {
     if (request.offset > bytes.length) throw new PastEndError('it is past the end', bytes.length);
     const onBytes = (chunk: Uint8Array) => {
       vi.advanceTimersByTime(chunk.byteLength / 250);
       return io.onBytes(chunk);
     };
-    return logOf(bytes, { ended: true })(request, { ...io, onBytes });
+    // The node may have sent all of the log by the time that a read is stopped.
+    return { ...(await logOf(bytes, { ended: true })(request, { ...io, onBytes })), ended: true };
   };
 
   const startMs = performance.now();
@@ -211,6 +212,11 @@ it.each([{}, { tail: 5 }])(
     expect((await readSlowly(args)).tookMs).toBeLessThan(2000);
   },
 );
+
+it('a read that stops within a bar on a slow link says that more follows', async () => {
+  const { document } = await readSlowly({});
+  expect(document).toMatchObject({ at_end: false, next: expect.stringContaining('more output') });
+});
 
 it('a model that waits for the end gets the last lines behind a bar on a slow link', async () => {
   const { document } = await readSlowly({ until: 'end' });
