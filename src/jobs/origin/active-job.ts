@@ -55,6 +55,8 @@ interface ReturningStage {
   readonly shownRecord: JobRecord;
   /** The job's node has ended the command because that node is going down. */
   readonly isNodeDown: boolean;
+  /** The attempt was given up, so nothing is awaited from its node. A second try is prepared. */
+  readonly isGivenUp?: boolean;
 }
 
 /** How far an unfinished job has come, with the facts that exist only in that stage. */

@@ -250,7 +250,7 @@ export class OriginEnds {
     const endedMs = Date.now();
     const key = { job: active.job, attempt: past.ended.attempt };
     const returns = this.#returnsIfRanInTree(key, past.place);
-    enterReturningStage(active, draft, past.place.name);
+    enterReturningStage(active, draft, past.place.name, { isGivenUp: result.kind !== 'ended' });
     active.streams?.abortExecutorStreams();
     // The node may be back with the attempt's end at any time. Unless the attempt is noted by then,
     // that end would be taken for a repeated one, and its changes would not be held.
@@ -434,12 +434,18 @@ export class OriginEnds {
   }
 }
 
-function enterReturningStage(active: ActiveJob, draft: JobRecord, nodeName: string): void {
+function enterReturningStage(
+  active: ActiveJob,
+  draft: JobRecord,
+  nodeName: string,
+  { isGivenUp = false } = {},
+): void {
   const detail = `brings changes back from ${nodeName}`;
   active.stage = {
     at: 'returning',
     shownRecord: returningRecordOf(draft, detail),
     isNodeDown: endedByShutdown(draft),
+    isGivenUp,
   };
 
   active.client?.onEvent({ kind: 'state', state: 'syncing', node: nodeName, detail });

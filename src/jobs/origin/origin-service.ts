@@ -472,7 +472,7 @@ export class OriginService {
   /** The jobs whose changes are being brought back, with the nodes that they come from. */
   get returningJobs(): WatchedJob[] {
     return [...this.#jobs.values()].flatMap(({ job, stage }) => {
-      if (stage.at !== 'returning') return [];
+      if (stage.at !== 'returning' || stage.isGivenUp === true) return [];
       const { executed_on_id: node, executed_on: name } = stage.shownRecord;
       return node === null || name === null ? [] : [{ job, node, name }];
     });

@@ -18,7 +18,7 @@ interface Scene {
   readonly compiles?: boolean;
 }
 
-async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
+async function runningCheck(scene: Scene) {
   const { spec, stdout = '', isFirstTry = false, sharesTree = false } = scene;
   const { hasBuildThere = false, compiles = false } = scene;
   const placement = { ...submissionOf(1).placement };
@@ -52,7 +52,11 @@ async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
   outputs.stdout?.write(Buffer.from(stdout));
   await rig.settle();
   hasLink = false;
+  return { rig, job };
+}
 
+async function mayRunHereIfSilent(scene: Scene): Promise<boolean> {
+  const { rig, job } = await runningCheck(scene);
   return rig.service.mayRunHereIfSilent(job, { node: BETA, lease: LEASE } as AttemptPlace, 1000);
 }
 
@@ -73,4 +77,14 @@ test.each<Scene & { readonly when: string }>([
   { when: 'it may start a program that was built only there', hasBuildThere: true },
 ])('a check on a silent node waits as any job if $when', async (scene) => {
   expect(await mayRunHereIfSilent(scene)).toBe(false);
+});
+
+test('a check that was given up waits for no changes while its second try is prepared', async () => {
+  const { rig, job } = await runningCheck({ spec: { target: { kind: 'bash' } } });
+  rig.cut();
+  rig.heal();
+  rig.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'gone' });
+
+  expect(rig.service.record(job)?.state).toBe('syncing');
+  expect(rig.service.returningJobs).toEqual([]);
 });
