@@ -1,5 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { PROTOCOLS } from '../../src/protocol/version.ts';
 import { RUN_KEYS } from '../fixtures/job-record.ts';
 import {
   CLI,
@@ -366,7 +367,7 @@ describe('help', () => {
     const lines = (await run('/nowhere', ['--version'])).stdout.toString().split('\n');
     expect(lines).toEqual([
       version,
-      expect.stringMatching(/^commit ([0-9a-f]{8}|unknown), protocol 13$/),
+      expect.stringMatching(`^commit ([0-9a-f]{8}|unknown), protocol ${PROTOCOLS.newest}$`),
       '',
     ]);
   });
