@@ -55,7 +55,7 @@ interface ReturningStage {
   readonly shownRecord: JobRecord;
   /** The job's node has ended the command because that node is going down. */
   readonly isNodeDown: boolean;
-  /** The attempt was given up, so nothing is awaited from its node. A second try is prepared. */
+  /** The job's attempt was given up for a second try here, so no changes are awaited from its node. */
   readonly isGivenUp?: boolean;
 }
 
