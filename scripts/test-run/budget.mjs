@@ -3,8 +3,8 @@
 import { createHash } from 'node:crypto';
 import { builtTests, needsOf, readTable } from './test-files.mjs';
 
-/** The commit of 1.8.0. */
-export const LAST_RELEASE = '5ef010859';
+/** The commit of 1.9.0. */
+export const LAST_RELEASE = '93d2841ec';
 
 /** The times of test/times.json are those of a slow machine on which this many files ran at once. */
 const FILES_AT_ONCE = 4;
