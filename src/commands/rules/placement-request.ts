@@ -26,13 +26,6 @@ export type MustLeave =
  */
 export const SHORT_COMMAND_S = 1;
 
-export interface ReleaseNeed {
-  /** The first protocol version that meets it. */
-  readonly since: number;
-  readonly isOlder: (node: NodeId) => boolean;
-  readonly lack: string;
-}
-
 export interface PlacementRequest {
   readonly jobClass: JobClass;
   /** One line for people that says why it has that class. */
@@ -84,11 +77,6 @@ export interface PlacementRequest {
   readonly coreUse?: CoreUse;
   /** Nodes that automatic routing leaves out, because another copy of the job runs there. */
   readonly avoid?: readonly NodeId[];
-  /**
-   * Present if older nodes can't run the job. `lack` completes the message "has an earlier release,
-   * which …".
-   */
-  readonly needsNewer?: ReleaseNeed | undefined;
   /**
    * Present if the project's files are sent. If absent, another node must have the same files
    * already.

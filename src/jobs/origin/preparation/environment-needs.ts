@@ -9,10 +9,8 @@ import {
   NO_ENVIRONMENTS,
 } from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
-import { namesOf } from '../../../util/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import type { ExaminedProject } from './examine-project.ts';
-import { needOf, newestNeed } from './release-needs.ts';
 
 export async function environmentNeedsOf(
   { caller, classified, routing }: ExaminedCommand,
@@ -48,14 +46,10 @@ export function withEnvironments(
   const isStillNeeded = (tool: string): boolean => !brought.includes(tool);
 
   const { tools, innerTools, workspace } = request;
-  const lack = `can't compare your environment ${namesOf(used.map(({ folder }) => folder))}`;
   return {
     ...request,
     tools: tools.filter(isStillNeeded),
     ...(innerTools && { innerTools: innerTools.filter(isStillNeeded) }),
-    ...(!command.routing.isPlacedByUser && {
-      needsNewer: newestNeed([request.needsNewer, needOf('environments', lack, context)]),
-    }),
     ...(workspace && {
       workspace: { ...workspace, needsOwnPath: workspace.needsOwnPath ?? needsOwnPath },
     }),

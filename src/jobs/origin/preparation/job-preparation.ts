@@ -53,7 +53,6 @@ import {
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
 import { locksOf } from './job-locks.ts';
-import { newerReleaseNeed } from './release-needs.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 
@@ -195,7 +194,6 @@ async function requestForPlacement(
   const memoryPeakBytes =
     spec.requires.memory_bytes === null ? context.history.memoryOf(spec.cwd, spec.command) : null;
   const { locks, settingsFault } = await locksOf(command);
-  const needsNewer = newerReleaseNeed({ ...spec, locks }, context);
   const folderAdvice = folderAdviceOf(command, project);
   const canRunHere = routing.isFreeToChoose && !command.caller.toolsOfOthers?.length;
   const workspace =
@@ -209,7 +207,6 @@ async function requestForPlacement(
     ...(routing.isTooShortToSend && { isTooShortToSend: true }),
     ...(memoryPeakBytes != null && { memoryPeakBytes }),
     ...(locks.length > 0 && { locks }),
-    ...(needsNewer !== undefined && { needsNewer }),
     ...(workspace !== null && { workspace }),
     ...(folderAdvice !== null && { folderAdvice }),
     ...(spreadsToHomes(spec) && { spreadsToHomes: true }),

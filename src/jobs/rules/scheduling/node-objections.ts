@@ -69,11 +69,6 @@ export function assessNode(
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
     exclusions.push(reasonOf('other', 'is to be avoided: another copy runs there'));
   }
-  if (request.needsNewer?.isOlder(node.id) === true) {
-    exclusions.push(
-      reasonOf('other', `has an earlier release, which ${request.needsNewer.lack}: update it`),
-    );
-  }
   exclusions.push(...filesReasons(node, request), ...imagesReasons(node, request, context));
 
   const spared = optionalTools(request, self.facts, node.facts);

@@ -238,7 +238,5 @@ function shouldSplitGroup(
   nowMs: number,
 ): boolean {
   if (submission.group === undefined || nowMs - submittedAtMs < GROUP_WAIT_MS_MAX) return false;
-  return rejected.some(
-    ({ id }) => refusals.has(id) || submission.placement.needsNewer?.isOlder(id) === true,
-  );
+  return rejected.some(({ id }) => refusals.has(id));
 }

@@ -73,7 +73,6 @@ function isShortOfMemory({ load, isSelf }: Candidate, expected: Expectation): bo
 
 export const isOverloaded = ({ node }: Scored): boolean => node.load?.overloaded === true;
 
-/** Nodes of 1.4.0 and earlier say nothing, and expect to be spared whenever they are overloaded. */
 const wantsToBeSpared = ({ load }: Candidate): boolean => load?.keep_free !== 'never';
 
 /** Whether the node yields to any that is not overloaded, by its own setting or by this node's. */

@@ -63,7 +63,7 @@ type Place = Pick<Candidate, 'isSelf' | 'name'>;
 export const routeText = ({ isSelf, name }: Place, why: string): string =>
   `Runs ${isSelf ? 'locally' : `on ${name}`}: ${why}`;
 
-/** Takes the place off a route, which in every release has the form `PLACE: SENTENCE`. */
+/** Takes the place off a route, which has the form `PLACE: SENTENCE`. */
 export const sentenceOf = (route: string): string => route.replace(/^[\w. -]+: /, '');
 
 /** The error text that takes the place of a route if no node can take the job. */
