@@ -1,4 +1,4 @@
-import { rmSync } from 'node:fs';
+import { rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { StatusReport } from '../../src/client/types.ts';
@@ -306,4 +306,15 @@ describe('a LAN that breaks and heals', () => {
     lan.setCable(lan.host(2), true);
     await fullMesh(mesh);
   });
+});
+
+it("a daemon that a test's `restart` starts stays in the network of its host", async () => {
+  const lan = startLan(1);
+  // On loopback, it would do no harm if it got out.
+  const mesh = await startNodes(lan, ['a'], { a: ['--listen', '127.0.0.1:0', '--no-mdns'] });
+  await mesh.node('a').must(['restart']);
+  const { daemon_pid: pid } = await mesh.node('a').status();
+  expect(statSync(`/proc/${pid}/ns/net`).ino).toBe(
+    statSync(`/run/netns/${lan.host(0).namespace}`).ino,
+  );
 });

@@ -261,7 +261,8 @@ describe('ports', () => {
   });
 
   it('an agent finds the ports in the result', async () => {
-    const mcp = await McpSession.start(peer.node('desk').home, root());
+    const desk = peer.node('desk');
+    const mcp = await McpSession.start(desk.home, root(), {}, desk.enterHost());
     onTestFinished(() => mcp.close());
     const { document } = await mcp.call('offload_to', {
       command: 'node p.mjs serve 5013',
