@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFailed, onTestFinished } from 'vitest';
 import { AgentMachine } from '../fixtures/agent-machine.ts';
 import { CLAUDE, claudeSession } from '../fixtures/agent-sessions.ts';
-import { buildAt, hasCommit, SECOND_RELEASE } from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, LAST_RELEASE } from '../fixtures/other-builds.ts';
 import type { ToolCall, ToolResult } from '../fixtures/scripted-model.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { readTree, writeTree } from '../fixtures/temporary-folder.ts';
@@ -386,10 +386,10 @@ it('commands go to the idle node after `meshwork setup claude`, until `--remove`
   expect(await check()).toMatch(HERE);
 });
 
-it.runIf(hasCommit(SECOND_RELEASE))(
+it.runIf(hasCommit(LAST_RELEASE))(
   'the plugin that a release set up works after an upgrade, without `setup`',
   async () => {
-    const on = await AgentMachine.start({ cli: buildAt(SECOND_RELEASE).cli });
+    const on = await AgentMachine.start({ cli: buildAt(LAST_RELEASE).cli });
     onTestFinished(() => on.stop());
     const check = async (session: Session) =>
       (await call(['make check'], { ...session, isPluginGiven: false, on }))[0]?.text;
@@ -399,7 +399,6 @@ it.runIf(hasCommit(SECOND_RELEASE))(
     for (const node of on.mesh.nodes) await node.must(['restart']);
     await on.mesh.linked();
     await on.passOnTower();
-    // The released plugin left a command here that no rule allowed.
     expect(await check({ mode: 'auto' })).toMatch(ON_TOWER);
   },
 );

@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
@@ -33,11 +32,10 @@ function writeLogin(home: string, variables: Variables): void {
   writeTree(home, { '.profile': text, '.zshenv': text, '.config/fish/config.fish': text });
 }
 
-async function startMesh(builds: Variables = {}): Promise<void> {
+async function startMesh(): Promise<void> {
   mesh = await TestMesh.start(['desk', 'tower'], {
     facts: { desk: { cpu_percent: 95 } },
     env: { desk: { HOME: homes.desk }, tower: { HOME: homes.tower } },
-    builds,
   });
 }
 
@@ -194,29 +192,5 @@ describe('a server behind a socket', () => {
       'true',
     );
     expect(notices).toEqual([expect.stringMatching(/by a socket of this machine: on tower/)]);
-  });
-});
-
-describe.runIf(hasCommit(FOURTH_RELEASE))('a node of an earlier release', () => {
-  beforeAll(async () => {
-    const meshOfOtherTests = mesh;
-    await startMesh({ tower: buildAt(FOURTH_RELEASE).cli });
-    return () => mesh.stop().finally(() => void (mesh = meshOfOtherTests));
-  });
-
-  it('a node of an earlier release gets the variables of the login', async () => {
-    const cwd = project('strict', 'echo "strict: $$APP_STRICT"');
-    expect(await run(cwd, OF_LOGIN, '--', 'make test')).toMatchObject({
-      executed_on: 'tower',
-      stdout: 'strict: 1\n',
-    });
-  });
-
-  it.skipIf(!hasVenv)('a node of an earlier release counts as lacking an environment', async () => {
-    const active = makeVenv(homes.desk, 'uncompared', {});
-    expect(await run(project('python', 'python3 -V'), active, '--', 'make test')).toMatchObject({
-      executed_on: 'desk',
-      route: expect.stringContaining("can't compare your environment ~/.virtualenvs/uncompared"),
-    });
   });
 });

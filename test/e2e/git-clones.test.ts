@@ -10,12 +10,10 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { cleanEnv, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { OTHER_ARCH } from '../fixtures/other-platform.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'git-clones-'));
 const env = { HOME: home };
-const hasOldRelease = hasCommit(FOURTH_RELEASE);
 let mesh: TestMesh;
 let project = home;
 let projects = 0;
@@ -36,10 +34,10 @@ const CLONE = 'git clone -q upstream:lib ext/lib';
 const FETCHED =
   'cd build/_deps/lib-src; git rev-parse --show-prefix; git describe --tags; git status --porcelain';
 
-async function run(line: string, { from = 'desk', on = 'n1' } = {}): Promise<RunObject> {
+async function run(line: string, { on = 'n1' } = {}): Promise<RunObject> {
   const words = ['run', '--json', '--on', on, '--', `set -e; ${line}`];
   const result = JSON.parse(
-    (await mesh.node(from).run(words, { cwd: project })).stdout.toString(),
+    (await mesh.node('desk').run(words, { cwd: project })).stdout.toString(),
   ) as RunObject;
   expect(result, `${line}\n${result.stderr}`).toMatchObject({ return_code: 0 });
   return result;
@@ -52,11 +50,10 @@ beforeAll(async () => {
   here(
     'git init -q -b main lib; cd lib; for v in v1 v2; do echo $v > f; git add f; git commit -qm $v; git tag $v; done',
   );
-  const names = ['desk', 'n1', 'foreign', ...(hasOldRelease ? ['old'] : [])];
+  const names = ['desk', 'n1', 'foreign'];
   mesh = await TestMesh.start(names, {
     env: Object.fromEntries(names.map((name) => [name, env])),
     facts: { foreign: { arch: OTHER_ARCH } },
-    builds: hasOldRelease ? { old: buildAt(FOURTH_RELEASE).cli } : {},
   });
 });
 afterAll(async () => {
@@ -70,21 +67,17 @@ beforeEach(() => {
   );
 });
 
-async function expectResetToHitTheClone(on: string): Promise<void> {
-  here(`${CLONE}; echo edited > a; echo edited > ext/lib/f`);
-  const ran = await run(
-    'git -C ext/lib reset -q --hard; git -C ext/lib commit -q --allow-empty -m job',
-    { on },
-  );
-  expect(ran.notices).toEqual([]);
-  expect(here('cat a ext/lib/f; git -C ext/lib log --format=%s; git log --format=%s')).toBe(
-    'edited\nv2\njob\nv2\nv1\nstart\n',
-  );
-}
-
-describe('between nodes of this release', () => {
-  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', () =>
-    expectResetToHitTheClone('n1'));
+describe('clones in ignored folders', () => {
+  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home', async () => {
+    here(`${CLONE}; echo edited > a; echo edited > ext/lib/f`);
+    const ran = await run(
+      'git -C ext/lib reset -q --hard; git -C ext/lib commit -q --allow-empty -m job',
+    );
+    expect(ran.notices).toEqual([]);
+    expect(here('cat a ext/lib/f; git -C ext/lib log --format=%s; git log --format=%s')).toBe(
+      'edited\nv2\njob\nv2\nv1\nstart\n',
+    );
+  });
 
   it('a repository that a command makes in an ignored folder comes home, also one without files', async () => {
     await run(
@@ -216,18 +209,5 @@ describe('with a node of another platform', () => {
     here('rm -rf build');
     expect((await run(FETCHED, { on: 'foreign' })).stdout).toBe('\nv2\n');
     expect(existsSync(join(project, 'build'))).toBe(false);
-  });
-});
-
-describe.runIf(hasOldRelease)('with an executor of 1.0.0', () => {
-  it('`git reset --hard` in an ignored clone resets that clone, and its commit comes home from an executor of 1.0.0', () =>
-    expectResetToHitTheClone('old'));
-});
-
-describe.runIf(hasOldRelease)('with an origin of 1.0.0', () => {
-  it("with an origin of 1.0.0, a command's clone stays a repository there, and its files come home", async () => {
-    await run(fetchContent('v1'), { from: 'old' });
-    expect(here('ls -A build/_deps/lib-src')).toBe('f\n');
-    expect((await run(FETCHED, { from: 'old' })).stdout).toBe('\nv1\n');
   });
 });

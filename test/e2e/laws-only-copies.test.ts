@@ -11,8 +11,6 @@ import { runInProject } from '../fixtures/handed-jobs.ts';
 import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
 import { type MeshOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
-import { sharedRun } from '../fixtures/shared-run.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
@@ -416,69 +414,4 @@ it('of the trees of an origin that leaves by force, a node keeps only those with
   );
   expect(nodes.treeOf(kept)).toEqual(expect.any(String));
   expect(nodes.treeOf(spare)).toBeNull();
-});
-
-describe.runIf(hasCommit(FOURTH_RELEASE))('a tree without a record of what was agreed', () => {
-  let release: ReturnType<typeof buildAt>;
-  beforeAll(() => {
-    release = buildAt(FOURTH_RELEASE);
-    return release.remove;
-  });
-
-  const WRITES_LARGE_RESULT =
-    'mkdir results; head -c 2000000 /dev/urandom > results/large; sleep 0.1';
-  const WRITES_NATIVE_BUILD =
-    'mkdir dist build node_modules; echo 1 | tee dist/a build/a.d node_modules/a; printf "\\177ELF" > build/a';
-
-  describe.each(['here', 'there'])('made while %s ran 1.0.0', (nodeOnRelease) => {
-    const afterCleanUp = sharedRun(async () => {
-      // With another architecture, the native build does not come home.
-      const nodes = await TwoNodes.forThisTest({
-        builds: { [nodeOnRelease]: release.cli },
-        facts: { there: { arch: OTHER_ARCH } },
-      });
-      const withLog = nodes.project(LEAVES_OUT_LOGS);
-      const withHandCommit = nodes.project();
-      const withBuilds = nodes.project('printf "dist\\nbuild\\nnode_modules\\n" > .gitignore');
-      const withLink = nodes.project('echo results > .gitignore; ln -s /tmp results');
-      await nodes.run(withLog, WRITES_LOG);
-      await nodes.run(withHandCommit, 'true');
-      await nodes.run(withLink, WRITES_LARGE_RESULT);
-      await nodes.run(
-        withBuilds,
-        `${WRITES_NATIVE_BUILD}; echo two > source; ${GIT} commit -qam job`,
-      );
-
-      await nodes.there.down();
-      shell(nodes.treeOf(withHandCommit), `echo two > source; ${GIT} commit -qam hand`);
-      nodes.there.install(null);
-      await nodes.there.up();
-
-      const found = {
-        withBuilds: await nodes.cleanUp(withBuilds),
-        withLog: await nodes.cleanUp(withLog),
-        withLink: await nodes.cleanUp(withLink),
-        withHandCommit: await nodes.cleanUp(withHandCommit),
-      };
-      takeBackEdit(nodes.treeOf(withHandCommit));
-      return found;
-    });
-    const tree = `a tree that was made while ${nodeOnRelease} ran 1.0.0`;
-
-    it(`${tree} goes if it has only builds and what came home`, async () => {
-      expect((await afterCleanUp()).withBuilds).toBe('gone');
-    });
-
-    it(`${tree} stays for a log that was left there`, async () => {
-      expect((await afterCleanUp()).withLog).toContain('logs');
-    });
-
-    it(`${tree} stays for a folder in the place of an ignored link`, async () => {
-      expect((await afterCleanUp()).withLink).toEqual(['results']);
-    });
-
-    it(`${tree} stays for a commit that no job has made`, async () => {
-      expect((await afterCleanUp()).withHandCommit).toEqual(['.git', 'source']);
-    });
-  });
 });

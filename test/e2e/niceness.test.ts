@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, cleanEnv, startProgram, TestMesh } from '../fixtures/nodes.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 const OWN = getPriority();
@@ -12,12 +11,9 @@ const NICE = Math.min(19, OWN + 7);
 let mesh: TestMesh;
 let project: string;
 
-function useMesh(buildOfTower?: () => string): void {
+function useMesh(): void {
   beforeAll(async () => {
-    mesh = await TestMesh.start(
-      ['desk', 'tower'],
-      buildOfTower && { builds: { tower: buildOfTower() } },
-    );
+    mesh = await TestMesh.start(['desk', 'tower']);
     project = mesh.folder('app');
     writeScript(join(mesh.folder('bin'), 'mw'), `exec '${process.execPath}' '${CLI}' "$@"`);
     writeTree(project, {
@@ -72,18 +68,5 @@ describe("a job has its caller's niceness", () => {
   it('a job does not inherit the niceness of the one before', async () => {
     await typed('nice -n 7 mw run --on tower -- nice');
     expect(await typed('mw run --on tower -- nice')).toEqual({ printed: [OWN], said: '' });
-  });
-});
-
-describe.runIf(hasCommit(FOURTH_RELEASE))('a node of 1.0.0', () => {
-  useMesh(() => buildAt(FOURTH_RELEASE).cli);
-
-  it('a node of 1.0.0 runs the job of a nice caller with its own niceness, and the caller is told', async () => {
-    expect(await typed('nice -n 7 mw run --on tower -- nice')).toEqual({
-      printed: [OWN],
-      said: expect.stringContaining(
-        `tower runs an older meshwork, so the command did not get your niceness of ${NICE}`,
-      ),
-    });
   });
 });

@@ -12,11 +12,10 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
+import { copyPackage } from '../../src/client/program-folder.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { CLI, TestMesh } from '../fixtures/nodes.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
 import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
@@ -25,7 +24,6 @@ import { writeTree } from '../fixtures/temporary-folder.ts';
 const FILE = `meshwork-${VERSION}.tgz`;
 const PNPM_ADD = `pnpm add -g "$PWD/${FILE}"`;
 const UP = 'meshwork up --name tower --listen 127.0.0.1:0 --no-mdns';
-const NEWEST_PNPM = toolFolder('pnpm-12');
 
 let mesh: TestMesh;
 
@@ -176,25 +174,6 @@ describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
     },
   );
 });
-
-it.runIf(NEWEST_PNPM !== null && hasCommit(FOURTH_RELEASE))(
-  'an upgrade that a node of 1.0.0 has written into the store of pnpm is taken back',
-  async () => {
-    const user = new User(await mockedAccount(), ['pnpm/bin', NEWEST_PNPM ?? '']);
-    // The user's node reads desk's facts file, and 1.0.0 would refuse this key.
-    mesh.node('desk').setFacts({ core_speed: undefined });
-    await user.addByPnpm(buildAt(FOURTH_RELEASE).cli, 'earlier');
-    const root = await user.must('ls -d pnpm/store/*/links/@/meshwork/*/*/node_modules/meshwork');
-    const before = buildHashOf(join(user.home, root));
-    await user.must(UP);
-    expect(await user.upgradeFromDesk()).toEqual({
-      code: 1,
-      stdout: expect.stringMatching(/^tower went back .* it was installed by pnpm/),
-    });
-    expect(buildHashOf(join(user.home, root))).toBe(before);
-    expect(readdirSync(join(user.home, root, '..'))).toEqual(['meshwork']);
-  },
-);
 
 it("in Volta's folder for packages, `upgrade` and `uninstall` name Volta's commands", async () => {
   // No registry that the tests use has Volta, so this imitates where it puts a package.

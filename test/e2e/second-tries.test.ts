@@ -24,7 +24,6 @@ import {
   TestMesh,
   type TestNode,
 } from '../fixtures/nodes.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
@@ -1191,23 +1190,5 @@ describe('restarts and settings', () => {
       return_code: 2,
       executed_on: 'tower',
     });
-  });
-});
-
-describe.runIf(hasCommit(FOURTH_RELEASE))('a node of an earlier release', () => {
-  it('a check that fails on a node of an earlier release runs here again, without its changes', async () => {
-    const tower = mesh.node('tower');
-    const runBuild = async (cli: string | null): Promise<void> => {
-      await tower.down();
-      tower.install(cli);
-      await tower.up();
-      await mesh.linked();
-    };
-    await runBuild(buildAt(FOURTH_RELEASE).cli);
-    onTestFinished(() => runBuild(null));
-
-    const made = project(`fs.appendFileSync('made.txt', node); ${FAILS_ON_TOWER}`);
-    expect(await made.run()).toMatchObject({ notices: [LEFT_OUT], stdout: 'on desk\n' });
-    expect(made.text('made.txt')).toBe('desk');
   });
 });

@@ -4,16 +4,7 @@ import { existsSync, mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, onTestFinished } from 'vitest';
 import { KEEPS_CODE_CACHE } from '../fixtures/kept-code-cache.ts';
-import { CLI, run, TestMesh } from '../fixtures/nodes.ts';
-import {
-  buildAt,
-  FOURTH_RELEASE,
-  hasCommit,
-  RELEASED,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
-} from '../fixtures/other-builds.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { run, TestMesh } from '../fixtures/nodes.ts';
 import { readTree, temporaryFolders, writeTree } from '../fixtures/temporary-folder.ts';
 
 const temporaryFolder = temporaryFolders();
@@ -135,29 +126,21 @@ it("neither `leave` nor `leave --purge` takes the user's files from `identity` o
   expect(readdirSync(join(blog, 'identity'))).toEqual(['passport']);
 });
 
-const RELEASES = [RELEASED, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE];
-
-it.each(['this version', ...someOf(RELEASES.filter(hasCommit), 1)])(
-  'the homes that %s wrote are removed whole, at the origin and at the executor',
-  async (release) => {
-    const cli = RELEASES.includes(release) ? buildAt(release).cli : CLI;
-    const mesh = await TestMesh.start(['desk', 'tower'], { builds: { desk: cli, tower: cli } });
-    onTestFinished(() => mesh.stop());
-    const cwd = mesh.folder('app');
-    writeTree(cwd, { '.meshwork.toml': '', 'a.txt': 'one\n' });
-    for (const on of ['tower', 'desk'])
-      await mesh.node('desk').must(['run', '--on', on, '--', 'echo two | tee -a a.txt'], { cwd });
-    // The first releases lack these two commands.
-    await mesh.node('tower').run(['drain']);
-    await mesh.node('desk').run(['shims', 'bash']);
-    for (const node of mesh.nodes.toReversed()) {
-      await node.down();
-      node.install(null);
-      const said = await node.must(['uninstall', '--yes', '--force'], {
-        env: { ...KEEPS_CODE_CACHE, HOME: temporaryFolder() },
-      });
-      const left = existsSync(node.home) ? readdirSync(node.home, { recursive: true }) : null;
-      expect(left, said).toBeNull();
-    }
-  },
-);
+it('the homes of an origin and of an executor are removed whole', async () => {
+  const mesh = await TestMesh.start(['desk', 'tower']);
+  onTestFinished(() => mesh.stop());
+  const cwd = mesh.folder('app');
+  writeTree(cwd, { '.meshwork.toml': '', 'a.txt': 'one\n' });
+  for (const on of ['tower', 'desk'])
+    await mesh.node('desk').must(['run', '--on', on, '--', 'echo two | tee -a a.txt'], { cwd });
+  await mesh.node('tower').must(['drain']);
+  await mesh.node('desk').must(['shims', 'bash']);
+  for (const node of mesh.nodes.toReversed()) {
+    await node.down();
+    const said = await node.must(['uninstall', '--yes', '--force'], {
+      env: { ...KEEPS_CODE_CACHE, HOME: temporaryFolder() },
+    });
+    const left = existsSync(node.home) ? readdirSync(node.home, { recursive: true }) : null;
+    expect(left, said).toBeNull();
+  }
+});

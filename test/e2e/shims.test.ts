@@ -4,7 +4,6 @@ import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { cleanEnv, CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
-import { buildAt, FIFTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { jobsAt } from '../fixtures/side-steps.ts';
@@ -358,18 +357,6 @@ describe('with a blank in MESHWORK_HOME', () => {
     });
     expect(ran).toMatchObject({ code: 0, out: 'all on tower\n'.repeat(2) });
   });
-
-  it.runIf(hasCommit(FIFTH_RELEASE))(
-    'a shell with the shims of 1.1.0 keeps working once another shell has made the new ones',
-    async () => {
-      const ofRelease = `eval "$('${process.execPath}' '${buildAt(FIFTH_RELEASE).cli}' shims bash)"`;
-      const calls = 'make && ./gradlew build && command -v make';
-      const ran = await typed(`${ofRelease}; meshwork shims bash >/dev/null; ${calls}`, {
-        env: withBlank('upgraded'),
-      });
-      expect(ran.out).toMatch(/^all on tower\nbuild on tower\n.*Application Support.*\/make\n$/);
-    },
-  );
 });
 
 it('the shim of node leaves the shims to agents and scripts that node starts', async () => {

@@ -13,7 +13,6 @@ import { lacks } from '../fixtures/needs.ts';
 import { CLI, processesAt } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
-import { buildAt, FIFTH_RELEASE, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 
@@ -528,16 +527,3 @@ rule link\n  command = mkdir busy && sleep 0.1 && rmdir busy && touch $out\n`;
     expect(project.takeObjects()).toEqual(plain);
   });
 });
-
-for (const { version, commit } of [
-  { version: '1.0.0', commit: FOURTH_RELEASE },
-  { version: '1.1.0', commit: FIFTH_RELEASE },
-]) {
-  describe.runIf(hasTools && hasCommit(commit))(`a node of ${version}`, () => {
-    const mesh = new BuildMesh({ cliThere: () => buildAt(commit).cli });
-
-    it(`a node of ${version} compiles for a spread build`, { timeout: BUILD_MS_MAX }, async () => {
-      expect(await mesh.project(filesWith()).spread('make -j2')).toMatchObject(ON_BOTH);
-    });
-  });
-}

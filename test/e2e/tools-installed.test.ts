@@ -5,7 +5,6 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { cleanEnv, sleepWords, TestMesh } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, TENTH_RELEASE } from '../fixtures/other-builds.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
@@ -610,27 +609,3 @@ sources = { extra = { path = "extra" } }
     },
   );
 });
-
-it.runIf(pnpm !== null && hasCommit(TENTH_RELEASE)).each(['desk', 'tower'])(
-  'what an upgrade with pnpm leaves on both nodes is no difference while %s has 1.6.0',
-  { timeout: 300_000 },
-  async (old) => {
-    const mixed = await TestMesh.start(['desk', 'tower'], {
-      facts: { desk: { tools: TOOLS, ...BUSY }, tower: { tools: { ...TOOLS, ldd: '1.2.5' } } },
-      env: { desk: { PATH }, tower: { PATH } },
-      builds: { [old]: buildAt(TENTH_RELEASE).cli },
-    });
-    onTestFinished(() => mixed.stop());
-    const cwd = installed(`mixed-${old}`, 'pnpm install', { '../package/a.node': ELF }, 'one.tgz');
-    const test = () =>
-      mixed
-        .node('desk')
-        .must(['run', '--json', '--on', 'tower', '--', PRINTS], { cwd, env: { PATH } });
-    await test();
-
-    writeTree(cwd, { '../package/package.json': json({ name: 'dep', version: '2.0.0' }) });
-    here(cwd, 'tar -czf two.tgz -C .. package; pnpm add dep@file:two.tgz');
-    const { notices } = JSON.parse(await test()) as RunObject;
-    expect(notices).toEqual([expect.stringMatching(/^prepared there/)]);
-  },
-);

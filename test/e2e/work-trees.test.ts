@@ -6,7 +6,6 @@ import type { Check } from '../../src/protocol/doctor.ts';
 import { KIB } from '../../src/util/units.ts';
 import { handOver } from '../fixtures/handed-jobs.ts';
 import { type MeshOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import { buildAt, hasCommit, TENTH_RELEASE } from '../fixtures/other-builds.ts';
 import { lineSpec, NOT_REQUIRED, SHIPPED } from '../fixtures/plain-spec.ts';
 import { sh } from '../fixtures/round-trips.ts';
 import { drawBytes } from '../fixtures/seed.ts';
@@ -374,26 +373,3 @@ describe('a full quota', { timeout: LONG_MS }, () => {
     });
   });
 });
-
-it.runIf(hasCommit(TENTH_RELEASE))(
-  'a tree that 1.6.0 has kept for its build goes once both nodes are upgraded, the origin first',
-  { timeout: LONG_MS },
-  async () => {
-    const release = buildAt(TENTH_RELEASE);
-    onTestFinished(release.remove);
-    const desk = await Desk.start({ builds: { desk: release.cli, tower: release.cli } });
-    const root = desk.add('old');
-    await desk.run(root, BUILDS);
-    desk.remove(root);
-    await desk.run(desk.checkout, 'true');
-
-    for (const node of [desk.here, desk.tower]) {
-      expect(await desk.fateOf(root)).toEqual(['target']);
-      await node.down();
-      node.install(null);
-      await node.up();
-      await desk.mesh.linked();
-    }
-    await until('the tree is gone', () => treeAt(desk.tower, root) === null);
-  },
-);

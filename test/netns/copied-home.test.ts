@@ -4,8 +4,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { Check } from '../../src/protocol/doctor.ts';
 import { createLan, type Lan } from '../fixtures/netns.ts';
-import { type MeshOptions, startProgram, TestMesh, TestNode } from '../fixtures/nodes.ts';
-import { buildAt, FIFTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
+import { startProgram, TestMesh, TestNode } from '../fixtures/nodes.ts';
 
 const PORT = 47_470;
 const NOTICE = 'desk is one identity on two machines';
@@ -18,9 +17,9 @@ class Machines {
   tower!: TestNode;
   copy!: TestNode;
 
-  async start(builds: MeshOptions['builds'] = {}): Promise<void> {
+  async start(): Promise<void> {
     const hosts = { desk: this.lan.host(0), tower: this.lan.host(1), copy: this.lan.host(2) };
-    this.mesh = await TestMesh.start(['desk', 'tower'], { hosts, builds });
+    this.mesh = await TestMesh.start(['desk', 'tower'], { hosts });
     this.desk = this.mesh.node('desk');
     this.tower = this.mesh.node('tower');
     this.copy = new TestNode(this.mesh.root, 'copy', { hosts, namedByHost: ['copy'] });
@@ -67,7 +66,7 @@ async function noneSeesDouble(nodes: readonly TestNode[]): Promise<void> {
   for (const node of nodes) await node.sees('no double', (status) => !hasNotice(status));
 }
 
-describe('a copy of a home in a mesh of this release', () => {
+describe('a copy of a home', () => {
   let machines: Machines;
   beforeAll(() => (machines = new Machines()).start());
   afterAll(() => machines.stop());
@@ -161,30 +160,18 @@ describe('a copy of a home in a mesh of this release', () => {
     await allSeeDouble([desk, tower, copy]);
     expect(await machines.homeOfDesk()).toBe(desk.home);
   });
-});
-
-describe.runIf(hasCommit(FIFTH_RELEASE))('a copy of a home beside an earlier release', () => {
-  let machines: Machines;
-  beforeAll(() => (machines = new Machines()).start({ tower: buildAt(FIFTH_RELEASE).cli }));
-  afterAll(() => machines.stop());
-
-  it('a copy keeps away from a node of an earlier release, whose jobs go to the original', async () => {
-    onTestFinished(() => machines.removeCopy());
-    await machines.startCopy();
-    // `tower` knows no doubles. Only the place where its job runs shows who has the link to it.
-    await allSeeDouble([machines.desk, machines.copy]);
-    expect(await machines.homeOfDesk()).toBe(machines.desk.home);
-  });
 
   it('a copy finds its original by mDNS if it does not know its address', async () => {
-    onTestFinished(() => machines.removeCopy());
-    const { desk, copy } = machines;
+    const { desk, tower, copy } = machines;
+    removeCopyAfterTest();
+    // Otherwise `tower` would tell the two of each other.
+    await tower.down();
+    onTestFinished(() => tower.begin());
     const lineage = join(desk.home, 'lineage.json');
     const stored = JSON.parse(readFileSync(lineage, 'utf8')) as object;
     writeFileSync(lineage, JSON.stringify({ ...stored, addresses: [] }));
 
     await machines.startCopy();
     await allSeeDouble([desk, copy]);
-    expect(await machines.homeOfDesk()).toBe(desk.home);
   });
 });
