@@ -60,7 +60,7 @@ jobs:
     steps:
       - uses: actions/checkout@v5
         with:
-          # Some suites build earlier releases from the history.
+          # The tests of upgrades build the last release from the history.
           fetch-depth: 0
           persist-credentials: false
       - uses: actions/setup-node@v6

@@ -15,7 +15,7 @@ const FILES_AT_ONCE = 4;
  */
 export const BUDGET_S = 20 * 60;
 
-/** Every run takes these, although they build an earlier release. */
+/** Every run takes these, although they build the last release. */
 const UPGRADES = ['e2e/upgrade-release'];
 
 /** What a new file counts as, unless it is listed as costly. Nine in ten such files take less. */

@@ -1,5 +1,5 @@
 // A reporter for vitest that notes how long each file has held a worker. The report in JSON counts
-// only from the first test to the last, and so misses hooks and the builds of earlier releases.
+// only from the first test to the last, and so misses hooks and the build of the last release.
 import { writeFileSync } from 'node:fs';
 
 export default class FileTimes {
