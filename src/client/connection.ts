@@ -17,7 +17,6 @@ import {
   systemCodeOf,
   withoutShims,
 } from '../util/index.ts';
-import { responseWithKinds } from '../compat/earlier-sentences.ts';
 import { FrameSocket } from '../processes/frame-socket.ts';
 import { withoutJobServer } from '../protocol/jobs/inherited-variables.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
@@ -140,12 +139,7 @@ export class ApiConnection {
     }
   }
 
-  #onResponse(received: ApiResponse): void {
-    const request = this.#pending.contextOf(received.id);
-    if (request === undefined) return;
-
-    const response =
-      this.#hello.kinds === true ? received : responseWithKinds(received, request.method);
+  #onResponse(response: ApiResponse): void {
     this.#pending.settle(
       response.id,
       response.ok ? ok(response.result) : err(refusalOf(response.error)),

@@ -1,13 +1,5 @@
 import { join } from 'node:path';
-import {
-  DAY_MS,
-  HOUR_MS,
-  type JobId,
-  KeyedQueue,
-  messageOf,
-  type NodeId,
-  unreachable,
-} from '../util/index.ts';
+import { DAY_MS, HOUR_MS, type JobId, messageOf, type NodeId, unreachable } from '../util/index.ts';
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
@@ -17,6 +9,7 @@ import {
   DependencyInstaller,
   type ExecutorFiles,
   FirstCopies,
+  JobEnds,
   JobStarts,
   LiveRounds,
   type Project,
@@ -39,20 +32,7 @@ import {
   WorkTrees,
 } from '../sync/index.ts';
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
-import {
-  AllJobEnds,
-  type CompatFiles,
-  decoderRefusal,
-  OldOrigins,
-  OldStarts,
-  ShippedJobs,
-} from '../compat/index.ts';
-import {
-  type ExecutorService,
-  type OriginService,
-  type ProjectSync,
-  steeringRefusal,
-} from '../jobs/index.ts';
+import { type ExecutorService, type OriginService, type ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
@@ -68,7 +48,7 @@ const FIRST_SWEEP_MS = 60_000;
 const REMOVED_CHECK_MS = 15_000;
 
 export interface LocalProjectsOptions extends ThisNode {
-  readonly files: CompatFiles & ProjectFiles & ExecutorFiles;
+  readonly files: ProjectFiles & ExecutorFiles;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
   readonly originJobs: () => Pick<
@@ -100,17 +80,14 @@ export class LocalProjects implements ProjectSync {
   readonly firstCopies: FirstCopies;
   readonly rounds: RoundQueue;
   /** Brings a job's changes home. */
-  readonly returns: AllJobEnds;
+  readonly returns: JobEnds;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly temporary: TemporaryProjects;
-  /** Sends files to executors whose release has no rounds, by way of a stand-in tree here. */
-  readonly #oldStarts: OldStarts;
   readonly #options: LocalProjectsOptions;
   /** By job: restores the times of the files that were dated back for its second try. */
   readonly #timeRestorers = new Map<JobId, () => Promise<void>>();
   readonly #jobs: TreeJobs;
   readonly #liveRounds: LiveRounds;
-  readonly #oldOrigins: OldOrigins;
   #sweepTimer: NodeJS.Timeout | undefined;
   #removedCheckTimer: NodeJS.Timeout | undefined;
 
@@ -133,8 +110,6 @@ export class LocalProjects implements ProjectSync {
       announce: (job: JobId, notice: string, when?: 'if placed again') =>
         options.originJobs().announce(job, notice, when),
       receiverOf: (node: NodeId) => this.#receiverOf(node),
-      decoderRefusal: (node: NodeId) =>
-        decoderRefusal(options, node, steeringRefusal(options, node, options.self()) === null),
     };
 
     const projects = new ProjectService(shared);
@@ -154,19 +129,12 @@ export class LocalProjects implements ProjectSync {
       isAboutToStart: (job) => options.originJobs().isAboutToStart(job),
     });
 
-    const shipped = new ShippedJobs(join(home.workspaces, 'changes'), log);
-    const mirrors = { ...shared, shipped, turns: new KeyedQueue() };
-    this.#oldStarts = new OldStarts({
-      ...mirrors,
-      refuse: (...failure) => this.sync.receive(...failure),
-    });
-    this.returns = new AllJobEnds({ ...mirrors, rounds, starts: this.#oldStarts, projects });
+    this.returns = new JobEnds(rounds, this.#jobs);
 
     this.sync = new JobStarts({
       ...shared,
       projects,
       rounds,
-      old: this.#oldStarts,
       post: (input) => options.originJobs().post(input),
       notify: (...news) => options.originJobs().noteSync(...news),
       pathForSubmitter: (job, path) => this.placeOfParent(job)?.fromTree(path) ?? path,
@@ -180,10 +148,8 @@ export class LocalProjects implements ProjectSync {
     });
 
     this.preparer = new DependencyInstaller(shared);
-    this.#oldOrigins = new OldOrigins({ ...shared, folder: home.workspaces });
     this.sessions = new TreeSessions({
       ...shared,
-      filler: (...session) => this.#oldOrigins.filler(...session),
       preparer: this.preparer,
       visible: [home.path, login.home],
       accountHome: login.home,
@@ -194,15 +160,14 @@ export class LocalProjects implements ProjectSync {
 
   /**
    * The facts that decide which installed dependencies a node may be sent. Null if it may be sent
-   * none, since it has another platform or is an old node.
+   * none, since it has another platform.
    */
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOfNode, probe, hasThisPlatform } = this.#options;
     const linked = link(node);
-    const isOld = linked !== null && this.#oldStarts.isOld(linked);
     const here = probe.facts();
     const there = factsOfNode(node);
-    if (there === null || !hasThisPlatform(node) || isOld) return null;
+    if (there === null || !hasThisPlatform(node)) return null;
     return {
       isOwnPath: linked?.ownPaths !== false,
       libraryDifference: libraryDifference(here, there),
@@ -245,7 +210,6 @@ export class LocalProjects implements ProjectSync {
 
   /** Starts the timers: for rounds with trees in which jobs run, and for cleaning up. */
   start(): void {
-    this.returns.shelveHeld();
     this.#liveRounds.wake();
     const sweep = (): void => {
       void this.#sweep();
@@ -267,7 +231,6 @@ export class LocalProjects implements ProjectSync {
   receive(from: NodeId, message: TreeMessage): void {
     switch (message.t) {
       case 'ws.tree':
-      case 'ws.open':
       case 'ws.filled':
       case 'ws.close':
       case 'ws.channel':
@@ -282,16 +245,8 @@ export class LocalProjects implements ProjectSync {
       case 'ws.progress':
       case 'ws.ready':
       case 'ws.failed':
-        this.#oldStarts.receive(from, message);
-        this.returns.receive(from, message);
         this.firstCopies.receive(from, message);
         return this.sync.receive(from, message);
-      case 'ws.base':
-      case 'ws.want':
-        return this.#oldStarts.receive(from, message);
-      case 'ws.fetch':
-      case 'ws.drop':
-        return this.#oldOrigins.receive(from, message);
       default:
         unreachable(message);
     }
@@ -310,7 +265,6 @@ export class LocalProjects implements ProjectSync {
     });
     this.temporary.linkUp(peer);
     void reportRemovedAgain(peer, this.registry, { ...this.#options, jobs: this.#jobs });
-    this.returns.shelveHeld();
     this.#liveRounds.wake();
   }
 
@@ -387,9 +341,6 @@ export class LocalProjects implements ProjectSync {
   ): Promise<{ remaining: number; kept: readonly OnlyCopies[] }> {
     const { files } = this.#options;
     const { kept } = await files.forgetOrigin(origin, givesUpOnlyCopies);
-    // A change that an old origin has not fetched counts as an only copy just while its pack
-    // exists. Without the packs, a kept tree could lose that protection.
-    if (kept.length === 0) this.#oldOrigins.packs.forget(origin);
     await this.#tidyIfIdle();
     const remaining = (await files.list()).workspaces.filter((one) => one.origin === origin).length;
     return { remaining, kept };
@@ -467,10 +418,6 @@ export class LocalProjects implements ProjectSync {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
       for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
         log.info('the shelf let go of old changes', { jobs });
-      this.#oldOrigins.packs.sweep(
-        { keepDays: shelfDays, quotaBytes: config.workspaces.quota_bytes },
-        Date.now(),
-      );
       await files.sweep(config.workspaces.keep_days);
       if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
     } catch (error) {

@@ -68,13 +68,6 @@ import { type KnownJob, PortService } from '../ports/index.ts';
 import type { LocalDirectories } from '../platform/machine/directory-proofs.ts';
 import type { MachineLists } from '../commands/rules/classes/class-lists.ts';
 import { SyncThread } from '../sync/index.ts';
-import {
-  type CompatFiles,
-  jobMessageWithKinds,
-  queryMessageWithKinds,
-  recordWithKinds,
-  treeMessageWithKinds,
-} from '../compat/index.ts';
 
 const TOOL_RULES: ToolRules = {
   compatible,
@@ -121,8 +114,8 @@ export interface NodeServices extends Shared {
   readonly loadReporter: OwnLoad;
   readonly drain: DrainControl;
   readonly upgrades: UpgradeControl;
-  readonly syncThread: SyncThread<CompatFiles>;
-  readonly files: SyncThread<CompatFiles>['files'];
+  readonly syncThread: SyncThread;
+  readonly files: SyncThread['files'];
   readonly views: PathViews;
   readonly projects: LocalProjects;
   readonly environments: EnvironmentFilter;
@@ -304,7 +297,7 @@ function newJoinAndLeave(node: Shared, later: Later): JoinAndLeave {
   });
 }
 
-function newSyncThread(setup: NodeSetup): SyncThread<CompatFiles> {
+function newSyncThread(setup: NodeSetup): SyncThread {
   const { home, login, user, config, log } = setup;
   return new SyncThread({
     folder: home.workspaces,
@@ -343,7 +336,6 @@ function openJobStore({ home, config, log }: NodeSetup): JobStore {
     keepMax: config.jobs.keep_max,
     keepDays: config.jobs.keep_days,
     wallMs: () => Date.now(),
-    upgradeRecord: recordWithKinds,
   });
 }
 
@@ -467,12 +459,9 @@ function meshOptions(services: NodeServices, seed: MeshSeed): MeshOptions {
     listen: { host: config.listen.host, port: seed.port ?? config.listen.port },
     peers: config.peers,
     discovery: config.mdns ? new Discovery({ workerUrl: services.mdnsWorkerUrl, log }) : null,
-    onJob: (from, message, protocol) =>
-      receiveJobMessage(services, from, jobMessageWithKinds(message, protocol)),
-    onQuery: (from, message, protocol) =>
-      jobs.receive(from, queryMessageWithKinds(message, protocol)),
-    onWorkspace: (from, message, protocol) =>
-      projects.receive(from, treeMessageWithKinds(message, protocol)),
+    onJob: (from, message) => receiveJobMessage(services, from, message),
+    onQuery: (from, message) => jobs.receive(from, message),
+    onWorkspace: (from, message) => projects.receive(from, message),
     onPort: (from, message) => ports.receive(from, message),
     onPeerUp: (peer) => {
       for (const service of [originJobs, jobs.questions, projects, ports.tunnels])

@@ -5,7 +5,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { assert, setCommandHome } from '../util/index.ts';
 import { fullDiskFault } from '../platform/files/file-fault.ts';
 import { syncThreadPosition } from '../platform/thread-position.ts';
-import { MirrorOperations } from '../compat/executors/thread/mirror-operations.ts';
+import { ExecutorOperations } from '../sync/thread/executor-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
 import { setLeftoversFolder, removeLeftovers } from '../sync/repository/leftovers.ts';
 import { unloadUnused } from '../sync/thread/projects-in-use.ts';
@@ -15,7 +15,6 @@ import {
   type ThreadMessage,
   type ThreadSettings,
 } from '../sync/thread/thread-messages.ts';
-import { AllExecutorOperations } from '../compat/origins/thread/old-trees.ts';
 
 assert(parentPort !== null, 'this file runs as a thread of the daemon');
 const port = parentPort;
@@ -26,9 +25,7 @@ setLeftoversFolder(settings.folder);
 removeLeftovers();
 process.on('exit', removeLeftovers);
 const origin = new OriginOperations(settings);
-/** A mirror is a stand-in tree on this machine, for an executor whose release has no rounds. */
-const mirrors = new MirrorOperations(settings, (project, work) => origin.enqueue(project, work));
-let executor: AllExecutorOperations | undefined;
+let executor: ExecutorOperations | undefined;
 
 /** What `SyncThread` asks of the thread itself. */
 const housekeeping = {
@@ -40,8 +37,8 @@ const housekeeping = {
 async function run(op: string, args: readonly unknown[]): Promise<unknown> {
   try {
     const target =
-      [origin, mirrors, housekeeping].find((one) => op in one) ??
-      (executor ??= new AllExecutorOperations(settings));
+      [origin, housekeeping].find((one) => op in one) ??
+      (executor ??= new ExecutorOperations(settings));
     const operation: unknown = Reflect.get(target, op);
     assert(typeof operation === 'function', `the workspace thread has an operation "${op}"`);
     return await Reflect.apply(operation, target, args);

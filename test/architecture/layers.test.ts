@@ -21,7 +21,6 @@ const SUBJECTS = [
   'jobs',
   'client',
   'split',
-  'compat',
   'daemon',
   'agents',
 ];
@@ -41,26 +40,10 @@ const FOR_INTERFACES = [
   'jobs/rules',
 ];
 
-const SENTENCE_READER = 'compat/earlier-sentences.ts';
-/**
- * All that is imported of `compat`. Nothing new may depend on its sync engine, so this list does not
- * grow. A client may meet a daemon of an earlier release, and takes the reader of its sentences.
- */
-const IMPORTERS_OF_COMPAT: Readonly<Record<string, readonly string[]>> = {
-  'client/connection.ts': [SENTENCE_READER],
-  'daemon/local-projects.ts': ['compat/index.ts'],
-  'daemon/node-services.ts': ['compat/index.ts'],
-  'daemon/sync-worker.ts': [
-    'compat/executors/thread/mirror-operations.ts',
-    'compat/origins/thread/old-trees.ts',
-  ],
-};
-
 function mayImport(from: string, target: string): boolean {
   const own = subjectOf(from);
   const other = subjectOf(target);
   if (own === other) return true;
-  if (other === 'compat') return IMPORTERS_OF_COMPAT[from]?.includes(target) === true;
   if (own === 'main.ts') return true;
   if (own === 'cli.ts') return under(target, 'platform', 'main.ts', 'cli/first-word.ts');
   if (INTERFACES.includes(own) || own === 'agents')
@@ -69,7 +52,7 @@ function mayImport(from: string, target: string): boolean {
 }
 
 /** Other subjects use these only through their index.ts and their pure rules. */
-const WITH_INDEX = ['util', 'commands', 'processes', 'mesh', 'sync', 'ports', 'jobs', 'compat'];
+const WITH_INDEX = ['util', 'commands', 'processes', 'mesh', 'sync', 'ports', 'jobs'];
 /**
  * Code in the process of a client, or in the sync thread, takes single files: an index would load
  * the whole daemon.
@@ -92,11 +75,7 @@ function bypassesIndex(from: string, target: string): boolean {
     under(target, `${other}/index.ts`, `${other}/rules`)
   )
     return false;
-  return (
-    target.endsWith('.ts') &&
-    !under(from, ...TAKES_SINGLE_FILES) &&
-    !(own === 'compat' && other === 'sync')
-  );
+  return target.endsWith('.ts') && !under(from, ...TAKES_SINGLE_FILES);
 }
 
 /**
@@ -127,7 +106,6 @@ const MAY_USE: Record<string, RegExp> = {
   mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,
   sync: /^(zod|diff|smol-toml)$/,
   jobs: /^zod$/,
-  compat: /^zod$/,
   daemon: /^(zod|pino)$/,
   client: /^zod$/,
   split: /^(fflate|zod|@rgrove\/parse-xml)$/,
@@ -223,12 +201,6 @@ describe('the subjects', () => {
 
   it('the subjects of the source import only downwards, types too', () => {
     expect(importsWhere((from, target) => !mayImport(from, target))).toEqual([]);
-  });
-
-  it('the reader of earlier sentences needs neither sync engine', () => {
-    const isWrong = (from: string, target: string): boolean =>
-      from === SENTENCE_READER && !under(target, 'util', 'protocol');
-    expect(importsWhere(isWrong)).toEqual([]);
   });
 
   it('the subjects of the source use each other through index.ts', () => {

@@ -7,22 +7,19 @@ import { expect, it } from 'vitest';
 
 /** `user-paths.test.ts` keeps the rest of the daemon away from a project's files. */
 const SOURCES = resolve(import.meta.dirname, '../../src');
-const IN_THREAD = /^(sync\/(?!origin\/|executor\/|rules\/)|compat\/\w+\/thread\/).*\.ts$/;
+const IN_THREAD = /^sync\/(?!origin\/|executor\/|rules\/).*\.ts$/;
 
 /** The files that may remove, replace or write to a file, by what they touch. */
 const MAY_DESTROY: Record<string, string> = {
   "a project's files, for `Endpoint.place` and `Endpoint.clear`":
     'sync/endpoint/placer sync/endpoint/twin-links sync/endpoint/in-place-writer sync/endpoint/replaced-files sync/endpoint/folder-endpoint sync/files/remover',
-  "a project's files, which they only move to a name that is free":
-    'sync/endpoint/renamer compat/origins/thread/placing',
+  "a project's files, which they only move to a name that is free": 'sync/endpoint/renamer',
   'what is in `.git`, by the rules of git':
     'sync/repository/* sync/git/index-file sync/git/node-entries',
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
-  'mirrors, which are copies of trees on older nodes': 'compat/executors/thread/*',
   'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/appended-file sync/files/change-list sync/files/chunk-lists
-    sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/trees/sibling-files sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies
-    compat/origins/thread/object-spool compat/origins/thread/pack-writer compat/origins/thread/tree-state compat/origins/thread/earlier-records compat/origins/thread/old-trees`,
+    sync/shelf/* sync/trees/tree sync/trees/replaced-dependencies sync/trees/scan-request-file sync/trees/sibling-files sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
   'a file that their caller names, who is checked in turn':
     'sync/files/sparse-files sync/files/file-content',
@@ -39,7 +36,6 @@ const MAY_CALL: Record<string, string> = {
   'the one function': 'sync/endpoint/only-copy',
   'what carries out its calls':
     'sync/round/tree-client sync/trees/tree-server sync/endpoint/folder-endpoint sync/endpoint/placer',
-  'its own method of that name': 'compat/origins/thread/fill',
 };
 
 const filesWith = (pattern: RegExp, allowed: Record<string, string>): string[] => {

@@ -22,8 +22,6 @@ const OF_ANOTHER_PROGRAM = 'reads the words of another program';
 
 /** Each file that looks into a sentence, and why it may. Give new code a field instead. */
 const READERS: Readonly<Record<string, string>> = {
-  'compat/earlier-sentences.ts': 'is the reader for earlier releases',
-
   'agents/setup/codex.ts': OF_ANOTHER_PROGRAM,
   'cli/add/ssh-session.ts': OF_ANOTHER_PROGRAM,
   'cli/help/help-texts.ts': OF_ANOTHER_PROGRAM,

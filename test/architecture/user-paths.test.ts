@@ -10,8 +10,8 @@ const ROOT = resolve(import.meta.dirname, '../..');
  * `src/platform/files/user-files.ts`.
  */
 const MAY_TOUCH: Record<string, string> = {
-  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* compat/executors/* jobs/cluster/*
-    compat/origins/change-packs client/api-client split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
+  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* jobs/cluster/*
+    client/api-client split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/executor/check-codes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
     sync/thread/sync-thread platform/files/disk-space platform/files/file-fault platform/files/plain-path platform/files/replace-file platform/ssh
@@ -35,7 +35,7 @@ const LENT: Record<string, string> = {
   readSettingsFile: 'settings/*',
   'namesIn|textIn': Object.values(MAY_TOUCH).join(' '),
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
-    sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs compat/executors/* client/system-service
+    sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs client/system-service
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file platform/machine/core-speed
     jobs/containers/followed-containers sync/origin/work-trees`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':

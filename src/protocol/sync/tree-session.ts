@@ -7,7 +7,7 @@ import {
   REASON_CHARS_MAX,
   streamIdSchema,
 } from '../jobs/jobs.ts';
-import { manifestHashSchema, TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './manifest.ts';
 import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
 
 /**
@@ -21,42 +21,14 @@ import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
  *   ← ws.ready (or ws.failed)              dependencies are prepared
  *   job.start …
  * ```
- * Nodes that speak version 1 or 2 of the protocol carry files for each job, as frames of
- * `workspace-frame.ts`:
- * ```
- * origin                                executor
- *   ws.open (lease, project, manifest) →   a slot's folder is taken
- *   ← ws.base (what it has)
- *   up stream: MANIFEST                →   objects that it lacks
- *   ← ws.want
- *   up stream: PACK … END              →   ← ws.progress …
- *   ← ws.ready (or ws.failed)              files are in place, dependencies prepared
- *   job.start …
- * after job.ended with changes:
- *   ws.fetch (from an offset)          →   the change pack on the down stream, to its end
- *   ws.drop                            →   it need not be kept
- * ```
- * A session ends with its link. Objects that arrived are kept, so the next session needs fewer.
+ * A session ends with its link.
  */
 export const PREPARE_STEPS_MAX = 32;
 export const PREPARE_INPUTS_MAX = 256;
 export const RULE_FILES_MAX = 256;
 /** Limit for all ignore rules of a project together, because one control message holds them. */
 export const RULES_CHARS_MAX = 256 * 1024;
-/**
- * Size of a pack of `object-pack.ts`, also decompressed: about 1 MiB, or one object of up to 2 MiB
- * with its head.
- */
-export const PACK_BYTES_MAX = 2 * 1024 * 1024 + 64 * 1024;
-/** Size of a manifest, compressed, as one frame. Other limits keep manifests far below this. */
-export const MANIFEST_BYTES_MAX = 128 * 1024 * 1024;
-/**
- * Limit for the list of ignored folders that are too large to be sent. Beyond it, the smallest are
- * not listed.
- */
-export const IGNORED_APART_MAX = 256;
 const PARTS_MAX = 16;
-const WANT_CHARS_MAX = 512 * 1024;
 export const GONE_PROJECTS_MAX = 256;
 
 const count = z.int().nonnegative();
@@ -315,46 +287,6 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
    * their answers.
    */
   z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),
-  /** Origin → executor: opens a session for a project, with a lease. */
-  z.object({
-    t: z.literal('ws.open'),
-    ...treeRequestSchema.shape,
-    manifest: manifestHashSchema,
-    files: count,
-    bytes: count,
-    rules: ignoreRulesSchema,
-    /** Whether the .gitignore files in the tree apply. */
-    is_git: z.boolean(),
-    /** Patterns, relative to the root, for ignored products that come back. */
-    outputs: outputGlobsSchema.unwrap(),
-    clean: z.boolean(),
-    /**
-     * Ignored files are sent, too, and come back within these limits, except for `apart`. Absent:
-     * they stay.
-     */
-    ignored: z
-      .object({
-        bytes_max: count,
-        files_max: count,
-        apart: z.array(treePath).max(IGNORED_APART_MAX),
-      })
-      .optional(),
-    up: streamIdSchema,
-  }),
-  /**
-   * Executor → origin: a known manifest of the project, so that a difference suffices. This release
-   * sends null.
-   */
-  attemptMessage('ws.base', { base: manifestHashSchema.nullable() }),
-  /**
-   * Executor → origin: the objects that it lacks, one bit for each (see `encodeWant`). Empty if it
-   * lacks none.
-   */
-  attemptMessage('ws.want', {
-    want: z.base64().max(WANT_CHARS_MAX),
-    objects: count,
-    bytes: count,
-  }),
   /** Executor → origin, every few seconds while it works: how much of `phase` is done. */
   attemptMessage('ws.progress', {
     phase: z.enum(['receiving', 'placing', 'preparing']),
@@ -378,8 +310,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     is_link_pending: z.boolean().optional(),
   }),
   /**
-   * Executor → origin: the session or a fetch failed. The session is over, and its lease is no
-   * longer needed.
+   * Executor → origin: the session has failed and is over. Its lease is no longer needed.
    */
   attemptMessage('ws.failed', {
     code: z.enum(WS_FAILURES),
@@ -389,17 +320,6 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   }),
   /** Origin → executor: the session is no longer needed. */
   attemptMessage('ws.close', {}),
-  /** Origin → executor: send the attempt's change pack from `offset` on, then end the stream. */
-  attemptMessage('ws.fetch', {
-    offset: count,
-    stream: streamIdSchema,
-    window_bytes: z.int().positive(),
-  }),
-  /**
-   * Origin → executor: the change pack is on the origin's disk, or not wanted, so it can be
-   * deleted.
-   */
-  attemptMessage('ws.drop', {}),
   /**
    * Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes
    * of version 1.
@@ -429,4 +349,3 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
 ]);
 export type TreeMessage = z.infer<typeof treeMessageSchema>;
 export type TreeMessageOf<T extends TreeMessage['t']> = Extract<TreeMessage, { t: T }>;
-export type WsOpen = TreeMessageOf<'ws.open'>;

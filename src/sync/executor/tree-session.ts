@@ -14,10 +14,10 @@ import type { PathViews } from '../../processes/index.ts';
 import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
-import type { OldJob, OpenedTree, TreeRefusal } from '../thread/executor-interface.ts';
+import type { OpenedTree, TreeRefusal } from '../thread/executor-interface.ts';
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
-import type { TreeMessageOf, WsOpen } from '../../protocol/sync/tree-session.ts';
+import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import {
   type PlaceRequest,
@@ -53,16 +53,7 @@ const TREES_MAX = 1024;
 const TOLD_OF_ENGINE = new RecentMap<string, true>(TREES_MAX);
 
 export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
-export type SessionRequest = TreeMessageOf<'ws.tree' | 'ws.open'>;
-
-/**
- * Fills a tree for an origin of protocol 1 or 2, which sends `ws.open` in place of `ws.tree`, and
- * runs no round.
- */
-export interface Filler {
-  fill(id: string, onProgress: (progress: Progress) => void): Promise<Result<null, TreeRefusal>>;
-  close(why: string): void;
-}
+export type SessionRequest = TreeMessageOf<'ws.tree'>;
 
 export interface SessionOptions extends ThisNode {
   readonly files: ExecutorFiles;
@@ -74,21 +65,18 @@ export interface SessionOptions extends ThisNode {
   /** The home of the account that runs commands. */
   readonly accountHome: string;
   readonly post: (input: LeaseInput) => void;
-  readonly filler: (from: NodeId, open: WsOpen, link: TreeLink) => Filler;
 }
 
 /** What the next daemon needs to adopt a running job's tree. */
 export interface SessionNote {
   /** Null if the first release started the job. */
   readonly asked: PlaceRequest | null;
-  readonly old?: OldJob | undefined;
 }
 
 /** A tree that is kept for one attempt. */
 export interface LeasedTree {
   readonly openedTree: OpenedTree;
   place: ProjectPlace | null;
-  old?: OldJob | undefined;
   /** The folders that come first in the command's PATH. */
   wrappers?: readonly string[];
   /** With a launcher: the file by which the command's host checks that it sees the newest files. */
@@ -145,7 +133,6 @@ export class TreeSession {
   /** The message by which the origin has said that its round is over. */
   #handOver: TreeMessageOf<'ws.filled'> | null = null;
   #wish: SessionRequest;
-  readonly #filler: Filler | null;
   readonly #options: SessionOptions;
   readonly #link: TreeLink;
   readonly #closed = new AbortController();
@@ -159,7 +146,6 @@ export class TreeSession {
     this.from = from;
     this.key = { ...attemptKey(wish), lease: wish.lease };
     this.#wish = wish;
-    this.#filler = wish.t === 'ws.open' ? options.filler(from, wish, link) : null;
     this.#link = link;
     this.#options = options;
   }
@@ -202,7 +188,7 @@ export class TreeSession {
     handOver: TreeMessageOf<'ws.filled'>,
     channel: ServedChannel | undefined,
   ): Promise<void> {
-    const waitsForRound = this.#handOver === null && !this.#isReady && this.#filler === null;
+    const waitsForRound = this.#handOver === null && !this.#isReady;
     if (!waitsForRound) return;
 
     const {
@@ -247,7 +233,6 @@ export class TreeSession {
     if (this.ready !== null) void releaseTree(this.ready, UNUSED, this.#options);
     this.#closed.abort();
     this.#endWaitForRound();
-    this.#filler?.close(why);
   }
 
   /** @returns null if the tree is ready, or if the session was closed meanwhile */
@@ -262,11 +247,10 @@ export class TreeSession {
       repository,
       job,
       attempt,
-      isPrivate: wantsPrivateTree(wish),
+      isPrivate: wish.is_private,
     });
     if (!opened.ok) return opened.error;
-    const old = wish.t === 'ws.open' ? oldJobOf(wish) : undefined;
-    this.#leased = { openedTree: opened.value, place: null, old };
+    this.#leased = { openedTree: opened.value, place: null };
 
     const toWrap = programsToWrap(this.#options);
     const filledTree = await this.#showAndFill(wish, this.#leased);
@@ -283,10 +267,7 @@ export class TreeSession {
   ): Promise<Result<FilledTree, TreeRefusal | null>> {
     const { files, user } = this.#options;
     const { openedTree } = leased;
-    const { root, folder, typed, parts, build_tree: pathBoundFile } = wish;
-    // Origins of protocol 1 and 2 send none of the fields that only `ws.tree` has.
-    const treeWish = wish.t === 'ws.tree' ? wish : null;
-    const home = treeWish?.home;
+    const { root, folder, typed, parts, home, build_tree: pathBoundFile } = wish;
 
     // Which files the origin sends depends on whether the project appears at its own path. Until
     // the round has ended, the view shows only the project's top folders, since a round never
@@ -300,9 +281,9 @@ export class TreeSession {
       return err({ code: 'refused', message });
     }
 
-    const programs = await programsOf(treeWish?.programs ?? [], this.#options);
-    const keepsBuilds = treeWish?.compiles === true && pathBoundFile === undefined;
-    const viewBlocker = treeWish === null ? null : await viewBlockerOf(treeWish);
+    const programs = await programsOf(wish.programs ?? [], this.#options);
+    const keepsBuilds = wish.compiles === true && pathBoundFile === undefined;
+    const viewBlocker = await viewBlockerOf(wish);
     const bypass = whyNotByPath(this.#options, this.from, viewBlocker, wish.label);
     if (bypass !== null) return err({ code: 'refused', message: bypass });
     const shunsView = viewBlocker !== null;
@@ -321,7 +302,7 @@ export class TreeSession {
     if (!transfer.ok) return transfer;
     // A scan that came before the lease may have seen an earlier tree, which was removed in
     // between.
-    if (this.#filler === null && (await files.isUnscanned(openedTree.id))) {
+    if (await files.isUnscanned(openedTree.id)) {
       const message = 'its copy of the project was removed while files were compared';
       return err({ code: 'busy', message });
     }
@@ -336,16 +317,13 @@ export class TreeSession {
     viewBlocker,
   }: FilledTree): Promise<TreeRefusal | null> {
     const { files, preparer, user, launcher } = this.#options;
-    const { openedTree, old } = leased;
+    const { openedTree } = leased;
     const wish = this.#wish;
     const cwdInTree = ensureFolder(openedTree.tree, wish.folder, user);
     if (!cwdInTree.ok) return { code: 'refused', message: cwdInTree.error };
 
-    // An origin of protocol 1 or 2 runs no round to fetch changes from a private tree, so the tree
-    // need not be kept.
-    const awaitsRound = wish.returns && !(wantsPrivateTree(wish) && old !== undefined);
-    const note: SessionNote = { asked, old };
-    await files.begin(openedTree.id, JSON.stringify(note), awaitsRound);
+    const note: SessionNote = { asked };
+    await files.begin(openedTree.id, JSON.stringify(note), wish.returns);
 
     const place = await this.#placeOf(asked, openedTree.tree);
     leased.place = place;
@@ -418,11 +396,9 @@ export class TreeSession {
 
   /** Waits until the origin has put the project's files into the tree. */
   #fill(
-    { id, name }: OpenedTree,
+    { name }: OpenedTree,
     facts: Pick<TreeMessageOf<'ws.taken'>, 'is_own_path' | 'real_path' | 'programs' | 'cwd'>,
   ): Promise<Result<null, TreeRefusal>> {
-    if (this.#filler !== null)
-      return this.#filler.fill(id, (progress) => this.#noteProgress(progress));
     return new Promise((resolve) => {
       this.#endWaitForRound = () => {
         const message = stepPathProblem(this.#wish);
@@ -477,16 +453,6 @@ const movedNotice = (program: string, root: string, place: ProjectPlace): string
 
 const dialogNotice = (node: string): string =>
   `${node} runs the command at another path: ${DIALOG_TEXT}`;
-
-function wantsPrivateTree(wish: SessionRequest): boolean {
-  return wish.t === 'ws.tree' ? wish.is_private : wish.clean || !wish.returns;
-}
-
-function oldJobOf({ returns, outputs, prepare, ignored, rules, is_git: isGit }: WsOpen): OldJob {
-  const bring =
-    ignored === undefined ? null : { bytesMax: ignored.bytes_max, filesMax: ignored.files_max };
-  return { returns, outputs, prepared: prepare.flatMap(({ makes }) => makes), bring, rules, isGit };
-}
 
 const boundedNotices = (notices: readonly string[]): string[] =>
   notices.slice(0, NOTICES_MAX).map((notice) => bounded(notice, REASON_CHARS_MAX));

@@ -8,12 +8,8 @@ import {
   unreachable,
 } from '../../util/index.ts';
 import type { LeaseKey } from '../rules/sync-events.ts';
-import {
-  CHANGE_PROBLEM_CHARS_MAX,
-  type ChangePack,
-  NO_CHANGE_PACK,
-} from '../../protocol/sync/changes.ts';
-import { endedByItself, type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
+import type { ChangePack } from '../../protocol/sync/changes.ts';
+import { type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { stepPathProblem } from './dependency-installer.ts';
@@ -95,7 +91,6 @@ export class TreeSessions {
     const link = this.#options.link(from);
     switch (message.t) {
       case 'ws.tree':
-      case 'ws.open':
         if (link !== null) void this.#open(from, message, link);
         return;
       case 'ws.filled':
@@ -266,33 +261,20 @@ export class TreeSessions {
     this.#inUse.set(attemptName(key), leased);
 
     const note = JSON.parse(openedTree.note ?? 'null') as SessionNote | null;
-    leased.old = note?.old;
     if (note?.asked) leased.place = await placeOf(note.asked, openedTree.tree, this.#options);
   }
 
-  /**
-   * Makes this host see what a job has written on another one. For an origin of protocol 1 or 2, it
-   * then packs the job's changes. Returns null for newer ones (rounds). Never throws.
-   */
-  async collect(key: AttemptKey, outcome: Outcome): Promise<ChangePack | null> {
+  /** Makes this host see what a job has written on another one. Never throws. */
+  async collect(key: AttemptKey, _outcome?: Outcome): Promise<ChangePack | null> {
+    const { files, launcher, log } = this.#options;
     const leased = this.#inUse.get(attemptName(key));
-    if (leased === null) return { ...NO_CHANGE_PACK, problem: 'its workspace there is gone' };
-    if (leased === undefined) return null;
-    const { files, launcher } = this.#options;
-    const { openedTree, old } = leased;
+    if (!leased || launcher.elsewhere === null) return null;
     try {
-      if (launcher.elsewhere !== null) await files.listChanges(openedTree.id, 'any host');
-      if (old === undefined) return null;
-      return await files.collectOld(openedTree.id, old, !endedByItself(outcome));
+      await files.listChanges(leased.openedTree.id, 'any host');
     } catch (error) {
-      this.#options.log.error('what a job changed could not be collected', {
-        ...key,
-        error: messageOf(error),
-      });
-      if (old === undefined) return null;
-      const problem = `what it changed could not be collected: ${messageOf(error)}`;
-      return { ...NO_CHANGE_PACK, problem: problem.slice(0, CHANGE_PROBLEM_CHARS_MAX) };
+      log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
     }
+    return null;
   }
 
   /**
@@ -314,7 +296,7 @@ export class TreeSessions {
 
   /** Serves a new session until its tree is ready, or refuses it. */
   async #open(from: NodeId, wish: SessionRequest, link: TreeLink): Promise<void> {
-    const refusal = this.#refusalOf(from, wish, link);
+    const refusal = this.#refusalOf(from, wish);
     if (refusal !== null) return this.#refuse(wish, link, refusal);
 
     const name = attemptName(wish);
@@ -326,7 +308,7 @@ export class TreeSessions {
     session.deliverDeferred();
   }
 
-  #refusalOf(from: NodeId, wish: SessionRequest, link: TreeLink): SessionRefusal | null {
+  #refusalOf(from: NodeId, wish: SessionRequest): SessionRefusal | null {
     const { job, attempt, lease } = wish;
     // The origin's scan may have outlasted the lease, as on a disk that stalls. It then asks for
     // another slot.
@@ -347,8 +329,6 @@ export class TreeSessions {
     const pathProblem = stepPathProblem(wish);
     if (pathProblem !== null)
       return { code: 'refused', message: `a preparation names what it must not: ${pathProblem}` };
-    if (wish.t === 'ws.open' && !link.mux.canOpen([wish.up]))
-      return { code: 'refused', message: 'the stream of the request is in use' };
     return null;
   }
 

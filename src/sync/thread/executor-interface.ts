@@ -1,12 +1,7 @@
 // The requests and answers of the executor's file operations (`ExecutorFiles`).
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
-import type {
-  IgnoreRules,
-  InstalledPackage,
-  PrepareStep,
-  WsFailure,
-} from '../../protocol/sync/tree-session.ts';
+import type { InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
 
 export interface Project {
   /** The path is absolute, and has no symbolic links. */
@@ -187,21 +182,6 @@ export interface TreeRemoval {
   readonly kept: readonly OnlyCopies[];
   /** The projects whose trees stay for another reason. */
   readonly busy: readonly { readonly name: string; readonly why: 'in use' | 'unsettled' }[];
-}
-
-/**
- * What the end of a job needs to know, if its origin spoke version 1 or 2 of the protocol at its
- * start.
- */
-export interface OldJob {
-  readonly returns: boolean;
-  readonly outputs: readonly string[];
-  /** The paths that the node installs itself, as bytes. */
-  readonly prepared: readonly string[];
-  /** The budget for ignored files that go home. With null, only `outputs` do. */
-  readonly bring: { readonly bytesMax: number; readonly filesMax: number } | null;
-  readonly rules: IgnoreRules;
-  readonly isGit: boolean;
 }
 
 export interface InstallRequest {

@@ -18,14 +18,12 @@ import type {
   TreeRemoval,
   TreeSummary,
   OpenedTree,
-  OldJob,
   OpenRequest,
   SiblingTree,
   TreeRefusal,
 } from './executor-interface.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { SpareTrees } from '../trees/spare-trees.ts';
-import type { ChangePack } from '../../protocol/sync/changes.ts';
 import {
   addressedCallSchema,
   FAULT_CHARS_MAX,
@@ -68,13 +66,7 @@ const TOO_MANY_TREES: TreeRefusal = {
  * `MESHWORK_HOME/workspaces/for`. A tree is spare if no attempt uses it, and it is proved to hold
  * nothing that its origin lacks.
  */
-export interface ExecutorFiles extends Omit<ExecutorOperations, 'loaded'> {
-  /**
-   * Packs a job's changes for an origin of protocol 1 or 2.
-   * @param wasInterrupted the job did not end by itself
-   */
-  collectOld(id: string, job: OldJob, wasInterrupted: boolean): Promise<ChangePack>;
-}
+export type ExecutorFiles = Omit<ExecutorOperations, 'loaded'>;
 
 /** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */
 export class ExecutorOperations {

@@ -22,7 +22,7 @@ const IDLE_MS = 60 * MS_PER_SECOND;
 export const STOP_MS_MAX = 2 * MS_PER_SECOND;
 const LOG_CHARS_MAX = 2000;
 /**
- * Enough for a manifest of a million entries. If a project needs more, the thread ends, not the
+ * Enough for a project of a million files. If a project needs more, the thread ends, not the
  * daemon.
  */
 const HEAP_MB_MAX = 1536;
@@ -51,9 +51,9 @@ interface Running {
  * has had no call for a minute, and no project is in use. If it crashes, open calls reject with
  * MeshError `internal`, and the next call starts a new one.
  */
-export class SyncThread<MoreFiles = object> {
+export class SyncThread {
   /** Each method runs the thread's operation of the same name. */
-  readonly files = new Proxy({} as MoreFiles & ProjectFiles & ExecutorFiles, {
+  readonly files = new Proxy({} as ProjectFiles & ExecutorFiles, {
     get:
       (_, op: string) =>
       (...args: unknown[]) =>

@@ -4,7 +4,6 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { isUnlockedForNow } from '../../../src/sync/files/folder-modes.ts';
 import { TreeFolders } from '../../../src/sync/files/tree-folders.ts';
-import { TreeReader } from '../../../src/compat/origins/thread/tree-reader.ts';
 import type { RoundOutcome } from '../../../src/sync/thread/origin-interface.ts';
 import { assumeFilesClosed } from '../../fixtures/closed-files.ts';
 import { COMMAND_ENV, RoundTrips } from '../../fixtures/round-trips.ts';
@@ -138,18 +137,6 @@ describe.each(process.geteuid?.() === 0 ? ['root', 'an ordinary user'] : ['this 
       folders.close();
       expectModes(root, { full: '755' });
       expect(isUnlockedForNow(statSync(join(root, 'full')))).toBe(false);
-    });
-
-    it('locked folders are unlocked for an older origin, which knows no modes, unless the node is root', async () => {
-      typed(root, 'chmod 0 full/in; chmod 644 full; chmod 555 empty');
-      const reader = new TreeReader(root, { isGit: false, rules: [] });
-      reader.statAt('full/in/b');
-      await reader.unlockForGood(['full/in', 'full', 'empty', 'gone']);
-      reader.close();
-      // No mode keeps root out, so nothing is unlocked for it.
-      const untouched = { full: '644', 'full/in': '0', empty: '555' };
-      const unlocked = { full: '744', 'full/in': '700', empty: '755' };
-      expectModes(root, who === 'root' ? untouched : unlocked);
     });
 
     it.runIf(thorough).each(['555', '500', '600', '300', '0'])(

@@ -13,7 +13,7 @@ import {
 } from '../../../../src/sync/origin/joined-folders.ts';
 import type { Project } from '../../../../src/sync/thread/executor-interface.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
-import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
+import { Patterns } from '../../../../src/sync/patterns/ignore-matcher.ts';
 
 const temporary = temporaryFolders();
 
@@ -58,11 +58,9 @@ test.each([
 ])(
   'in a project of several folders, the pattern $pattern holds from its own folder on',
   ({ pattern, named, others }) => {
-    const matcher = new IgnoreMatcher(false, [
-      { folder: '', text: patternOf(joined(), pattern), source: 'project' },
-    ]);
-    for (const path of named) expect(matcher.isIgnored(path, false), path).toBe(true);
-    for (const path of others) expect(matcher.isIgnored(path, false), path).toBe(false);
+    const matcher = new Patterns().add('', patternOf(joined(), pattern));
+    for (const path of named) expect(matcher.match(path, false), path).toBe(true);
+    for (const path of others) expect(matcher.match(path, false), path).toBe(false);
   },
 );
 

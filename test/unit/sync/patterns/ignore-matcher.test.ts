@@ -8,7 +8,7 @@ import { lacksCaseSensitiveDisk } from '../../../fixtures/needs.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
-import { IgnoreMatcher } from '../../../../src/compat/origins/thread/tree-reader.ts';
+import { Patterns } from '../../../../src/sync/patterns/ignore-matcher.ts';
 
 const NAMES = [
   'a',
@@ -126,9 +126,9 @@ function gitJudges(root: string, paths: readonly string[]): Set<string> {
 const temporary = temporaryFolders();
 const bytes = (text: string): string => Buffer.from(text, 'utf8').toString('latin1');
 
-function matcherOf(gitignores: Iterable<readonly [string, string]>): IgnoreMatcher {
-  const matcher = new IgnoreMatcher(true, []);
-  for (const [folder, text] of gitignores) matcher.learnGitignore(bytes(folder), bytes(text));
+function matcherOf(gitignores: Iterable<readonly [string, string]>): Patterns {
+  const matcher = new Patterns();
+  for (const [folder, text] of gitignores) matcher.add(bytes(folder), bytes(text));
   return matcher;
 }
 
@@ -155,7 +155,7 @@ test('the matcher of patterns matches as git does, in trees with ignore files at
         const matcher = matcherOf(rules);
         const wrong = paths.filter((each) => {
           const plain = each.replace(/\/$/, '');
-          return matcher.isIgnored(bytes(plain), each.endsWith('/')) !== ignored.has(plain);
+          return matcher.match(bytes(plain), each.endsWith('/')) !== ignored.has(plain);
         });
         expect(wrong, JSON.stringify([...rules])).toEqual([]);
       },
@@ -185,12 +185,9 @@ const COSTLY_PATTERNS = [
 test.each(COSTLY_PATTERNS)(
   'the match of an ignore pattern with $what comes to an end',
   ({ text }) => {
-    for (const source of ['exclude', 'project'] as const) {
-      const matcher = new IgnoreMatcher(true, [{ folder: '', text, source }]);
-      matcher.learnGitignore('a', text);
-      expect(matcher.isIgnored(LONG_NAME, false)).toBe(false);
-      expect(matcher.isIgnored(DEEP_PATH, false)).toBe(false);
-    }
+    const matcher = new Patterns().add('', text).add('a', text);
+    expect(matcher.match(LONG_NAME, false)).toBe(false);
+    expect(matcher.match(DEEP_PATH, false)).toBe(false);
   },
 );
 
@@ -212,10 +209,9 @@ test.runIf(thorough)(
       (part) => `${part.repeat(many)}x`,
     );
     for (const text of [...texts, `*b\n${texts.join('\n')}`]) {
-      const matcher = new IgnoreMatcher(true, [{ folder: '', text, source: 'project' }]);
-      matcher.learnGitignore('a', text);
-      expect(matcher.isIgnored('a/ab', false)).toBe(text.startsWith('*b'));
-      expect(matcher.isIgnored('a'.repeat(255), false)).toBe(false);
+      const matcher = new Patterns().add('', text).add('a', text);
+      expect(matcher.match('a/ab', false)).toBe(text.startsWith('*b'));
+      expect(matcher.match('a'.repeat(255), false)).toBe(false);
     }
   },
   30_000,
@@ -232,8 +228,8 @@ test.runIf(thorough)(
       folders.map((folder, depth) => [folder, depth === 0 ? text : `?x${depth}`]),
     );
     const deepest = folders.at(-1) ?? '';
-    expect(matcher.isIgnored(`${deepest}/ax199`, false)).toBe(true);
-    expect(matcher.isIgnored(`${deepest}/ax200`, false)).toBe(false);
+    expect(matcher.match(`${deepest}/ax199`, false)).toBe(true);
+    expect(matcher.match(`${deepest}/ax200`, false)).toBe(false);
   },
 );
 
