@@ -3,7 +3,6 @@ import { dirname } from 'node:path';
 import { MeshError, type NodeId, cliCommand, quoteWord } from '../util/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';
 import { flushPath, replaceFile } from '../platform/files/replace-file.ts';
-import { hasFeature } from '../protocol/features.ts';
 import type { DrainReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { DrainQuestion, JobAnswer } from '../protocol/jobs/job-query.ts';
@@ -98,14 +97,11 @@ export class DrainControl {
     const { mesh, self, ask } = this.#options;
     const command = drain ? 'drain' : 'undrain';
     requireAdmin(mesh(), self(), `${command} another node`);
-    const link = mesh().links.get(id);
-    if (link === null) {
+    const advice = mesh().protocols.adviceOn(id);
+    if (advice !== null) throw new MeshError('protocol_mismatch', `${name} ${advice.text}`);
+    if (mesh().links.get(id) === null) {
       const text = `${name} is not linked to this node; nothing was changed. Try again once \`${cliCommand('status')}\` shows it alive, or run \`meshwork ${command}\` there`;
       throw new MeshError('node_unreachable', text);
-    }
-    if (!hasFeature(link.protocol, 'drain')) {
-      const text = `${name} runs a release that knows no \`${command}\`; nothing was changed. Install the newest meshwork there and run \`meshwork restart\``;
-      throw new MeshError('protocol_mismatch', text);
     }
 
     const answer = await ask(id, { kind: 'drain', drain }, REQUEST_MS_MAX);
@@ -129,9 +125,7 @@ export class DrainControl {
    */
   async #countStranded(id: NodeId): Promise<number> {
     const { mesh, ask, origin } = this.#options;
-    const others = mesh().links.peers.filter(
-      (peer) => peer.id !== id && hasFeature(peer.protocol, 'drain'),
-    );
+    const others = mesh().links.peers.filter((peer) => peer.id !== id);
     const answers = await Promise.all(
       others.map((peer) => ask(peer.id, { kind: 'stranded', node: id }, STRANDED_MS_MAX)),
     );

@@ -279,7 +279,7 @@ function sharedByAll({ config, log }: NodeSetup, later: Later): Omit<ThisNode, k
     ),
     self,
     mesh,
-    link: (id) => mesh().links.get(id),
+    link: (id) => mesh().jobLink(id),
     runner: () => later().runnerHost.runner,
     facts,
     factsOfNode,
@@ -371,7 +371,7 @@ function preparationContext(services: NodeServices): PreparationContext {
 }
 
 function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
-  const { timings, self, mesh, link, facts } = node;
+  const { timings, self, mesh, facts } = node;
   return new Origin({
     ...basis,
     ancestorsOf: (job) => later().executor.ancestorsOf(job),
@@ -380,7 +380,7 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
     unseen: () => unseenMembers(mesh(), self()),
     settledAtMs: () => mesh().settledAtMs,
     isMember: (id) => id === self() || mesh().trust.members.has(id),
-    heardAtMs: (id) => link(id)?.heardAtMs() ?? null,
+    heardAtMs: (id) => mesh().links.get(id)?.heardAtMs() ?? null,
     rerunObstacle: (job) => later().originJobs.rerunObstacle(job),
     endsWithClient: (job) => later().originJobs.endsWithClient(job),
     isGoingDownForGood: () => later().originJobs.isGoingDownForGood,
@@ -471,6 +471,7 @@ function meshOptions(services: NodeServices, seed: MeshSeed): MeshOptions {
       for (const service of [originJobs, executorJobs, projects, jobs])
         service.linkDown(peer, heardAtMs);
     },
+    onOtherPeerDown: (peer) => jobs.linkDown(peer),
     onChanged: () => originJobs.nodesChanged(),
     onRevoked: () => cutOffNonMembers(services, services.mesh()),
   };

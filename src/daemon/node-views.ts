@@ -49,7 +49,7 @@ export function nodeViews(
     },
     ...others.map((member): NodeView => ({
       ...optionalField('refusedSinceMs', mesh.obstacles.refusedSinceMs(member.id)),
-      ...optionalField('mismatch', mesh.obstacles.mismatchOf(member.id)),
+      ...optionalField('mismatch', mesh.protocols.adviceOn(member.id)?.text),
       ...optionalField('barred', mesh.doubles.whyBarred(member.id)),
       ...absenceFields(mesh, member.id),
       isDownOnRequest: mesh.diagnostics.isDownOnRequest(member.id),
@@ -60,7 +60,7 @@ export function nodeViews(
       load: member.load,
       loadAtMs: member.loadAtMs ?? 0,
       state: member.state,
-      reachable: member.reachable,
+      reachable: member.reachable && mesh.jobLink(member.id) !== null,
       ownPaths: mesh.links.get(member.id)?.ownPaths === true,
       acceptsOurs: weMaySubmit && members.get(member.id)?.roles.includes('run') === true,
       ...(ourRoles.includes('admin') ? { mayUndrain: true as const } : {}),
@@ -79,7 +79,7 @@ export function unseenMembers(mesh: Mesh, self: NodeId): UnseenMember[] {
   return unseen.map(({ node: id, name }) => ({
     id,
     name: name ?? id.slice(0, ID_CHARS_SHOWN),
-    ...optionalField('mismatch', mesh.obstacles.mismatchOf(id)),
+    ...optionalField('mismatch', mesh.protocols.adviceOn(id)?.text),
     ...optionalField('barred', mesh.doubles.whyBarred(id)),
   }));
 }
@@ -170,7 +170,7 @@ function memberReport(
     addresses: member.addresses.map(formatHostPort),
     ...absenceFields(mesh, id),
     ...optionalField('away', away),
-    ...optionalField('protocol', peer?.protocol),
+    ...optionalField('protocol', mesh.protocols.protocolOf(id)),
     ...speedFields(mesh.links.speedOf(id)),
     ...optionalField('linked_at', mesh.linkedAt(id)),
     ...sshField(peer?.remoteAddress),
@@ -180,7 +180,8 @@ function memberReport(
 
 function unseenReport(mesh: Mesh, member: UnseenMember): NodeReport {
   const ownPaths = false;
-  return nodeReport(mesh, { ...member, facts: null, load: null }, ownPaths, NO_LINK);
+  const link = { ...NO_LINK, ...optionalField('protocol', mesh.protocols.protocolOf(member.id)) };
+  return nodeReport(mesh, { ...member, facts: null, load: null }, ownPaths, link);
 }
 
 function olderReleaseNotices(node: NodeReport): string[] {

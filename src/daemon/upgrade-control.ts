@@ -18,7 +18,6 @@ import {
   whyFailed,
 } from '../platform/run-program.ts';
 import { lastingNode } from '../platform/service/lasting-node.ts';
-import { hasFeature } from '../protocol/features.ts';
 import type { JobAnswer } from '../protocol/jobs/job-query.ts';
 import {
   type UpgradeEnd,
@@ -79,9 +78,8 @@ export class UpgradeControl {
    * @throws MeshError if it is silent, or this node is no admin there
    */
   async send(to: NodeId, step: UpgradeStep): Promise<UpgradeResult> {
-    const { link, ask, audit, self, mesh } = this.#node;
-    if (!hasFeature(link(to)?.protocol, 'upgrade'))
-      throw new MeshError('node_unreachable', 'it is not linked');
+    const { ask, audit, self, mesh } = this.#node;
+    if (mesh().links.get(to) === null) throw new MeshError('node_unreachable', 'it is not linked');
     if (step.step === 'install')
       audit.append({
         event: 'upgrade',

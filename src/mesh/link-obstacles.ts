@@ -19,11 +19,10 @@ type HelloFaultKind = keyof typeof HELLO_FAULT_TEXTS;
 
 /**
  * Remembers the members whose machines answer, and that have no link nevertheless: their daemon is
- * down or restarts, it has no protocol in common with this node, or its hello was refused here.
+ * down or restarts, or its hello was refused here.
  */
 export class LinkObstacles {
   readonly #refusedHellos = new Map<NodeId, HelloFaultKind>();
-  readonly #mismatches = new Map<NodeId, string>();
   readonly #refusedSinceMs = new Map<NodeId, number>();
 
   /**
@@ -39,34 +38,21 @@ export class LinkObstacles {
     return (this.#refusedSinceMs.get(id) ?? -Infinity) > nowMs();
   }
 
-  /** Text to follow the member's name: why it and this node have no common protocol; else null. */
-  mismatchOf(id: NodeId): string | null {
-    return this.#mismatches.get(id) ?? null;
-  }
-
   /** Text to follow the member's name: why this node has refused its hello; else null. */
   helloFaultOf(id: NodeId): string | null {
     const kind = this.#refusedHellos.get(id);
     return kind === undefined ? null : HELLO_FAULT_TEXTS[kind];
   }
 
-  notices(nameOf: (id: NodeId) => string): string[] {
-    const ofMismatches = [...this.#mismatches].map(
-      ([id, text]) => `the node ${nameOf(id)} ${text}`,
-    );
-    const ofHellos = [...this.#refusedHellos].map(
+  get notices(): string[] {
+    return [...this.#refusedHellos].map(
       ([id, kind]) =>
         `the node ${id.slice(0, ID_CHARS_SHOWN)} of this mesh ${HELLO_FAULT_TEXTS[kind]}`,
     );
-    return [...ofMismatches, ...ofHellos];
   }
 
   noteRefusedHello(id: NodeId, kind: HelloFaultKind): void {
     if (this.#refusedHellos.size < REFUSED_HELLOS_MAX) this.#refusedHellos.set(id, kind);
-  }
-
-  noteMismatch(id: NodeId, text: string): void {
-    this.#mismatches.set(id, text);
   }
 
   noteRefusedConnection(id: NodeId): void {
@@ -80,11 +66,10 @@ export class LinkObstacles {
   linkUp(id: NodeId): void {
     this.#refusedHellos.delete(id);
     this.#refusedSinceMs.delete(id);
-    this.#mismatches.delete(id);
   }
 
   keepOnlyMembers({ members }: TrustSet): void {
-    for (const byMember of [this.#refusedSinceMs, this.#mismatches])
-      for (const id of byMember.keys()) if (!members.has(id)) byMember.delete(id);
+    for (const id of this.#refusedSinceMs.keys())
+      if (!members.has(id)) this.#refusedSinceMs.delete(id);
   }
 }

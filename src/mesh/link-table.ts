@@ -3,7 +3,6 @@ import { DialSchedule, chooseLink } from './rules/membership/dialling.ts';
 import type { LinkSpeed } from './rules/link-meter.ts';
 import type { Address, DialFailure, PeerLink } from './transport/link-interface.ts';
 import { StreamMux } from '../protocol/streams/stream-mux.ts';
-import { messageFor, mismatchText } from '../protocol/version.ts';
 import { CallOffs } from './call-offs.ts';
 import { type Lanes, raceDials } from './dial-race.ts';
 import { isLoopback } from './discovery/interfaces.ts';
@@ -24,10 +23,11 @@ export interface Peer {
   readonly number: number;
   /** The byte streams of the link's bulk socket. */
   readonly mux: StreamMux;
+  /** The peer's own. `ThisNode.link` gives only the links of this node's protocol. */
   readonly protocol: number;
   /** Whether commands at the peer see a project at the same path as on its origin. */
   readonly ownPaths: boolean;
-  /** Those of the account that runs commands at the peer, if its release tells them. */
+  /** Those of the account that runs commands at the peer. */
   readonly homes?: PeerLink['homes'];
   /** Identifies a run of the peer's daemon: grows with every start. */
   readonly instance: number;
@@ -42,11 +42,10 @@ export interface Peer {
   heardAtMs(): number;
   /** Asks for a sign of life, which moves `heardAtMs`. */
   ping(): void;
-  /**
-   * Sends a message on the control socket, without fields too new for the peer. False if nothing
-   * was sent: the link is gone or too slow.
-   */
+  /** Sends a message on the control socket. False if nothing was sent, as on a link that is gone. */
   send(message: object): boolean;
+  /** Sends a frame without payload that belongs to no stream of `mux`. */
+  sendFrame(header: Uint8Array): void;
 }
 
 interface LinkTableOptions {
@@ -65,11 +64,8 @@ interface LinkTableOptions {
   readonly onControl: (peer: Peer, json: string) => void;
   /** Called when the address of the peer's last link refuses connections. */
   readonly onRefused: (peer: NodeId) => void;
-  /**
-   * A peer answered, but has no protocol version in common with this node. `text` is to follow the
-   * peer's name.
-   */
-  readonly onMismatch: (peer: NodeId, text: string) => void;
+  /** A peer answered, but its protocol is too far from this node's for a link. */
+  readonly onMismatch: (peer: NodeId, protocol: number) => void;
   /**
    * @param target the id of a peer, or `targetOf` a `--peer` address
    * @param failure null if it answered.
@@ -450,7 +446,7 @@ export class LinkTable {
   #reportFailure(key: string, expected: NodeId | null, failure: DialFailure): void {
     const { onMismatch, log } = this.#options;
     if (failure.kind === 'protocol_mismatch' && expected !== null)
-      onMismatch(expected, mismatchText(failure.theirs));
+      onMismatch(expected, failure.theirs.newest);
     log.debug('dial failed', { target: key, kind: failure.kind, message: failure.message });
   }
 
@@ -527,7 +523,8 @@ function peerOver(link: PeerLink, number: number): Peer {
     heardAtMs: () => link.heardAtMs,
     ping: () => link.ping(),
     speed: () => link.speed,
-    send: (message) => link.sendControl(JSON.stringify(messageFor(protocol, message))),
+    send: (message) => link.sendControl(JSON.stringify(message)),
+    sendFrame: (header) => link.sendBulk(header, null),
   };
 }
 

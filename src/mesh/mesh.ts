@@ -31,7 +31,7 @@ import type { MemberMessage } from '../protocol/mesh/membership.ts';
 import type { QueryMessage } from '../protocol/jobs/job-query.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
-import { mismatchText } from '../protocol/version.ts';
+import { PROTOCOL, PROTOCOLS } from '../protocol/version.ts';
 import type { TunnelMessage } from '../protocol/ports.ts';
 import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { addressInUse } from './address-in-use.ts';
@@ -41,6 +41,7 @@ import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
 import { advertisedAddresses, dialableHosts, hasNetworkBeyond, lanTest } from './own-addresses.ts';
+import { OtherProtocols } from './other-protocols.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
@@ -82,12 +83,15 @@ export interface MeshOptions {
   /** Null with `--no-mdns`. */
   readonly discovery: Discovery | null;
   readonly onPair: (request: unknown, context: PairContext) => unknown;
-  readonly onJob: (from: NodeId, message: JobMessage, protocol: number) => void;
-  readonly onQuery: (from: NodeId, message: QueryMessage, protocol: number) => void;
-  readonly onWorkspace: (from: NodeId, message: TreeMessage, protocol: number) => void;
+  readonly onJob: (from: NodeId, message: JobMessage) => void;
+  readonly onQuery: (from: NodeId, message: QueryMessage) => void;
+  readonly onWorkspace: (from: NodeId, message: TreeMessage) => void;
   readonly onPort: (from: NodeId, message: TunnelMessage) => void;
+  /** Like all messages but those of an upgrade, these two come only for peers of this protocol. */
   readonly onPeerUp: (peer: NodeId) => void;
   readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
+  /** The link to a peer of another protocol has ended, maybe during a step of its upgrade. */
+  readonly onOtherPeerDown: (peer: NodeId) => void;
   /** A member, its load or a link changed, so jobs that wait may find a node now. */
   readonly onChanged: () => void;
   /** Members lost their rights: their jobs here must end at once. */
@@ -111,6 +115,9 @@ export class Mesh {
   readonly diagnostics = new PeerDiagnostics();
   readonly obstacles = new LinkObstacles();
   readonly missingLinks: MissingLinks;
+  readonly protocols: OtherProtocols;
+  /** This node's last sample. */
+  load: Load;
   readonly #startedAtMs = nowMs();
   readonly #options: MeshOptions;
   readonly #membership: Membership;
@@ -124,7 +131,7 @@ export class Mesh {
   #movedAtMs = Number.NEGATIVE_INFINITY;
   #gotNetworkAtMs = Number.NEGATIVE_INFINITY;
 
-  private constructor(options: MeshOptions) {
+  private constructor(options: MeshOptions, load: Load) {
     const { home, log, loop, random, meshId } = options;
     const self = options.identity.identity.nodeId;
     this.#options = options;
@@ -132,6 +139,8 @@ export class Mesh {
     this.identity = options.identity.identity;
     this.submitOnly = options.submitOnly;
     this.#port = options.listen.port;
+    this.load = load;
+    this.protocols = new OtherProtocols(this, self);
 
     const incarnation = nextIncarnation(home.state, log);
     this.roster = this.#newRoster();
@@ -193,7 +202,6 @@ export class Mesh {
         homes: this.#options.homes,
         daemon: this.doubles.self,
       }),
-      avoidsEarlierReleases: () => this.doubles.avoidsEarlierReleases,
       sshKey: home.sshKey,
       log,
     });
@@ -212,7 +220,7 @@ export class Mesh {
       lanTest,
       onUp: (peer) => this.#linkUp(peer),
       onDown: (peer, reason) => this.#linkDown(peer, reason),
-      onMismatch: (peer, text) => this.#noteMismatch(peer, text),
+      onMismatch: (peer, protocol) => this.#noteProtocol(peer, protocol),
       onControl: (peer, json) => this.#receive(peer, json),
       onRefused: (peer) => this.#dialRefused(peer),
       onDialled: (target, address, failure) => {
@@ -228,7 +236,7 @@ export class Mesh {
    * @throws MeshError `port_in_use`, `io`
    */
   static async start(options: MeshOptions, facts: Facts, load: Load): Promise<Mesh> {
-    const mesh = new Mesh(options);
+    const mesh = new Mesh(options, load);
     try {
       mesh.#port = await mesh.transport.listen({
         ...options.listen,
@@ -280,8 +288,15 @@ export class Mesh {
    * is only away.
    */
   refusalOf(id: NodeId): string | null {
-    const { doubles, obstacles } = this;
-    return doubles.whyBarred(id) ?? obstacles.mismatchOf(id) ?? obstacles.helloFaultOf(id);
+    const isTooOld = (this.protocols.protocolOf(id) ?? PROTOCOL) < PROTOCOLS.oldest;
+    const mismatch = isTooOld ? this.protocols.adviceOn(id)?.text : null;
+    return this.doubles.whyBarred(id) ?? mismatch ?? this.obstacles.helloFaultOf(id);
+  }
+
+  /** The link over which a member may get jobs: none if it has another protocol. */
+  jobLink(id: NodeId): Peer | null {
+    const peer = this.links.get(id);
+    return peer?.protocol === PROTOCOL ? peer : null;
   }
 
   /** The address of the member that its link uses; null if it has none, or that is hidden. */
@@ -316,7 +331,7 @@ export class Mesh {
     const notices = [
       expiryNotice(this.trust, this.identity.nodeId, Date.now(), this.revocationReporter),
       ...this.doubles.findings.map(({ found }) => found),
-      ...this.obstacles.notices((id) => this.nameOf(id)),
+      ...this.obstacles.notices,
       noAdminNotice(this.trust),
       ...this.missingLinks.notices,
     ];
@@ -365,6 +380,7 @@ export class Mesh {
   }
 
   loadSampled(load: Load): void {
+    this.load = load;
     this.#membershipLoop.post({ kind: 'load', load });
   }
 
@@ -459,7 +475,7 @@ export class Mesh {
   }
 
   #helloRefused({ peer, fault }: PeerRefusal): void {
-    if (fault.code === 'protocol_mismatch') this.#noteMismatch(peer, mismatchText(fault.theirs));
+    if (fault.code === 'protocol_mismatch') this.#noteProtocol(peer, fault.theirs.newest);
     else this.obstacles.noteRefusedHello(peer, fault.code);
   }
 
@@ -468,14 +484,12 @@ export class Mesh {
     this.#membershipLoop.post({ kind: 'dial_refused', peer });
   }
 
-  #noteMismatch(peer: NodeId, text: string): void {
-    if (!this.trust.members.has(peer) || this.obstacles.mismatchOf(peer) === text) return;
-    this.obstacles.noteMismatch(peer, text);
-    this.#options.log.warn('no common protocol', { peer, what: text });
-    this.#options.onChanged();
+  #noteProtocol(peer: NodeId, protocol: number): void {
+    if (this.protocols.note(peer, protocol)) this.#options.onChanged();
   }
 
   #linkUp(peer: Peer): void {
+    this.protocols.note(peer.id, peer.protocol);
     this.obstacles.linkUp(peer.id);
     this.nearby.forget(peer.id);
     this.roster.post({ kind: 'link_up', peer: peer.id });
@@ -491,7 +505,7 @@ export class Mesh {
       instance: this.doubles.runOf(peer.id) ?? peer.instance,
     });
 
-    this.#options.onPeerUp(peer.id);
+    if (peer.protocol === PROTOCOL) this.#options.onPeerUp(peer.id);
     this.#options.onChanged();
   }
 
@@ -502,11 +516,13 @@ export class Mesh {
     this.diagnostics.linkDown(peer.id, reason);
     this.missingLinks.linkDown(peer.id);
     this.#membershipLoop.post({ kind: 'link_down', peer: peer.id, link: peer.number });
-    this.#options.onPeerDown(peer.id, peer.heardAtMs());
+    if (peer.protocol === PROTOCOL) this.#options.onPeerDown(peer.id, peer.heardAtMs());
+    else this.#options.onOtherPeerDown(peer.id);
   }
 
   /** Passes a message on to the receiver of its family. A malformed one ends the link. */
   #receive(peer: Peer, json: string): void {
+    if (!this.protocols.admits(peer, json)) return;
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });
@@ -522,13 +538,13 @@ export class Mesh {
       case 'trust':
         return this.roster.post({ kind: 'message', peer: peer.id, message });
       case 'job':
-        return this.#options.onJob(peer.id, message, peer.protocol);
+        return this.#options.onJob(peer.id, message);
       case 'query':
-        return this.#options.onQuery(peer.id, message, peer.protocol);
+        return this.#options.onQuery(peer.id, message);
       case 'port':
         return this.#options.onPort(peer.id, message);
       case 'ws':
-        return this.#options.onWorkspace(peer.id, message, peer.protocol);
+        return this.#options.onWorkspace(peer.id, message);
     }
   }
 

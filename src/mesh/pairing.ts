@@ -7,7 +7,6 @@ import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import type { Address, DialFailure, PairContext } from './transport/link-interface.ts';
-import { hasFeature } from '../protocol/features.ts';
 import {
   decodeToken,
   encodeToken,
@@ -21,7 +20,7 @@ import {
   type PairRequest,
 } from '../protocol/mesh/pairing.ts';
 import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
-import { PROTOCOLS, protocolsText } from '../protocol/version.ts';
+import { PROTOCOL } from '../protocol/version.ts';
 import { freeNameIn } from './same-names.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
@@ -73,11 +72,10 @@ export class Inviter {
     const head = pairHeadSchema.safeParse(raw);
     if (!head.success) return refusal('bad_token', 'this is not a pairing request');
     if (head.data.protocol !== context.protocol) {
-      const versions = `the inviting node speaks protocol ${protocolsText(PROTOCOLS)}, the joining one ${head.data.protocol}`;
-      return refusal(
-        'protocol_mismatch',
-        `${versions}: install the newest meshwork on both machines`,
-      );
+      const older = head.data.protocol < PROTOCOL ? 'joining' : 'inviting';
+      const versions = `the inviting node has protocol ${PROTOCOL}, the joining one ${head.data.protocol}; nothing was changed`;
+      const remedy = `Install the newest meshwork on the ${older} machine, and run \`meshwork restart\` there`;
+      return refusal('protocol_mismatch', `${versions}. ${remedy}`);
     }
 
     const request = pairRequestSchema.safeParse(raw);
@@ -219,11 +217,11 @@ export async function joinMesh(
   const wants: readonly Role[] = submitOnly ? ['submit', 'admin'] : ROLES;
   const makeRequest = ({ protocol, exporter }: PairContext): PairRequest => ({
     t: 'pair.request',
-    protocol: protocol ?? PROTOCOLS.newest,
+    protocol: protocol ?? PROTOCOL,
     invite,
     node: joiner,
     name,
-    ...(mayNumber && hasFeature(protocol ?? 1, 'numberedNames') ? { may_number: true } : {}),
+    ...(mayNumber ? { may_number: true } : {}),
     wants: [...wants],
     mac: makePairProof(secret, { inviter, joiner, invite, exporter }),
   });

@@ -35,6 +35,7 @@ export interface ThisNode {
    * @throws MeshError while the node is between two meshes
    */
   readonly mesh: () => Mesh;
+  /** Null also if the node has another protocol. Only an upgrade uses `mesh().links` for such a one. */
   readonly link: (node: NodeId) => Peer | null;
   /** Null while the runner is being started again. */
   readonly runner: () => Runner | null;

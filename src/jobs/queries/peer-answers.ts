@@ -157,7 +157,7 @@ export class PeerAnswers {
   }
 
   #send(to: NodeId, id: number, answer: JobAnswer): void {
-    this.#options.link(to)?.send({ t: 'query.answer', id, answer });
+    this.#options.mesh().links.get(to)?.send({ t: 'query.answer', id, answer });
   }
 
   async #answer(from: NodeId, question: JobQuestion, dropped: AbortSignal): Promise<JobAnswer> {

@@ -65,6 +65,12 @@ export class PeerQuestions {
       const message = `more than ${OPEN_MAX} questions to other nodes at once; ask again`;
       return Promise.resolve({ kind: 'error', code: 'limit', message });
     }
+    const isUpgrade = question.kind === 'upgrade';
+    const advice = isUpgrade ? null : mesh().protocols.adviceOn(node);
+    if (advice !== null) {
+      const message = `${mesh().nameOf(node)} ${advice.text}`;
+      return Promise.resolve({ ...unreachable(message), code: 'protocol_mismatch' });
+    }
     const id = ++this.#lastId;
     const giveUp = (why: 'timeout' | 'abort'): JobAnswer => {
       link(node)?.send({ t: 'query.drop', id });
@@ -72,7 +78,8 @@ export class PeerQuestions {
       return unreachable(why === 'timeout' ? timeoutText : 'nobody waits for the answer');
     };
     const answer = this.#open.wait(id, { node, question }, { waitMs, signal, giveUp });
-    const isSent = link(node)?.send({ t: 'query.ask', id, question }) === true;
+    const peer = isUpgrade ? mesh().links.get(node) : link(node);
+    const isSent = peer?.send({ t: 'query.ask', id, question }) === true;
     if (!isSent && !this.#mayWaitForLink({ node, question }))
       this.#open.settle(id, unreachable(`${mesh().nameOf(node)} is not reachable`));
     return answer;

@@ -4,6 +4,7 @@ import type { Daemon, DoublesMessage } from '../../protocol/mesh/doubles.ts';
 import type { MemberAddress } from '../../protocol/mesh/membership.ts';
 import { parsePeerMessage } from '../../protocol/peer-messages.ts';
 import { LINK_PING_MS } from '../../protocol/timings.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
 import { formatHostPort, parseHostPort } from '../../settings/config-schema.ts';
 import { err, type NodeId, RecentMap, type Result } from '../../util/index.ts';
 import { isSignedBy } from '../identity/signatures.ts';
@@ -92,11 +93,6 @@ export class DoubleGuard {
     return isOriginalOf(doubled, this.self) ? 'original' : 'copy';
   }
 
-  /** A node of an earlier release would give this daemon the original's place at its hello. */
-  get avoidsEarlierReleases(): boolean {
-    return this.#doubles.standsAside || this.search.isInFirstRound;
-  }
-
   get findings(): DoubleFinding[] {
     return this.#doubles.doubledNodes.map((doubled) =>
       describeDoubled(doubled, this.#options.nameOf(doubled.node), this.self),
@@ -112,7 +108,7 @@ export class DoubleGuard {
     return standsAside || isOriginalUnknown ? BARRED_TEXTS['node is doubled'] : null;
   }
 
-  /** The run of the daemon at a peer's link; null if its release does not tell. */
+  /** The run of the daemon at a peer's link; null if its hello does not tell. */
   runOf(peer: NodeId): string | null {
     const daemon = this.#lastUsed.get(peer);
     return daemon === undefined || isUntold(daemon) ? null : daemon.run;
@@ -206,6 +202,7 @@ export class DoubleGuard {
   #listenOnlyForReports({ link, daemon }: OfferedLink): void {
     link.attach({
       onControl: (json) => {
+        if (link.protocol !== PROTOCOL) return;
         const parsed = parsePeerMessage(json);
         if (!parsed.ok) return link.close(`protocol violation: ${parsed.error}`);
         if (parsed.value.family === 'doubles') this.#onTold(daemon, parsed.value.message);

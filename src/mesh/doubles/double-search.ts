@@ -20,7 +20,7 @@ interface DoubleSearchOptions {
 
 /**
  * Dials the addresses at which another daemon may have this node's key. So two doubles find each
- * other even if no third node sees both, or that node is of an earlier release.
+ * other even if no third node sees both.
  */
 export class DoubleSearch {
   readonly #options: DoubleSearchOptions;

@@ -4,7 +4,7 @@
 // how its dials of them end. Each linked member answers whether it has a link to those, and passes
 // on what they say of their own dials. In a whole mesh, heartbeats carry neither list.
 import type { NodeId } from '../../util/index.ts';
-import { hasFeature } from '../../protocol/features.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
 import type { DialAnswer } from '../../protocol/doctor.ts';
 import type { LinkCause, OwnNetwork, SignOfLife } from '../../protocol/mesh/link-causes.ts';
 import { type MemberMessageOf, MISSING_MAX } from '../../protocol/mesh/membership.ts';
@@ -110,9 +110,7 @@ export class MissingLinks {
 
   /** Whether a linked member has yet to say if it sees this missing one. */
   awaitsTestimony(id: NodeId): boolean {
-    const ableWitnesses = this.#witnesses.filter(({ protocol }) =>
-      hasFeature(protocol, 'sightings'),
-    );
+    const ableWitnesses = this.#witnesses.filter(({ protocol }) => protocol === PROTOCOL);
     return this.#askedFor.includes(id) && this.#testimoniesOn(id).length < ableWitnesses.length;
   }
 

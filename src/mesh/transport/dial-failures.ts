@@ -2,7 +2,7 @@
 import type { IncomingMessage } from 'node:http';
 import { messageOf, systemCodeOf } from '../../util/index.ts';
 import { type HelloFault, type HelloRefusal, REVOKED_TEXT } from '../../protocol/mesh/hello.ts';
-import { mismatchText, type ProtocolRange } from '../../protocol/version.ts';
+import { PROTOCOL, type ProtocolRange } from '../../protocol/version.ts';
 import type { DialFailure } from './link-interface.ts';
 
 const UNREACHABLE = [
@@ -81,8 +81,11 @@ const inAnotherMesh = (at: string): DialFailure => ({
   message: `the node at ${at} is in another mesh`,
 });
 
-export const failureOfProtocol = (theirs: ProtocolRange, at: string): DialFailure => ({
-  kind: 'protocol_mismatch',
-  message: `the node at ${at} ${mismatchText(theirs)}`,
-  theirs,
-});
+export function failureOfProtocol(theirs: ProtocolRange, at: string): DialFailure {
+  const remedy =
+    theirs.newest < PROTOCOL
+      ? 'install this version of meshwork there'
+      : 'install its version of meshwork here';
+  const message = `the node at ${at} has protocol ${theirs.newest}, which is too far from this node's ${PROTOCOL} for a link: ${remedy}`;
+  return { kind: 'protocol_mismatch', message, theirs };
+}

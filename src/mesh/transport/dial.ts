@@ -31,7 +31,6 @@ import {
 import { knockOf } from './knock.ts';
 import { localHostOf, remoteAddressOf } from './remote-address.ts';
 import {
-  avoidsProtocol,
   HANDSHAKE_MS,
   helloOf,
   type LocalPeer,
@@ -279,11 +278,6 @@ async function linkOver(
 ): Promise<Dialled<PeerLink>> {
   const control = await openSocket(dial, first, CONTROL_SUBPROTOCOL);
   if (!control.ok) return control;
-  if (avoidsProtocol(dial.local, control.value.protocol)) {
-    control.value.socket.terminate();
-    const message = `${dial.at} has an earlier release, which could take this node for its original`;
-    return err({ kind: 'other', message });
-  }
 
   const linkId = base32(randomBytes(LINK_ID_BYTES));
   const half = await exchangeHello(dial, control.value, first, linkId, linkState);
@@ -309,7 +303,9 @@ type Subprotocol = typeof CONTROL_SUBPROTOCOL | typeof BULK_SUBPROTOCOL | typeof
 
 interface OpenedSocket {
   readonly socket: WebSocket;
+  /** The number for the hellos, and the other node's own. */
   readonly protocol: number;
+  readonly peerProtocol: number;
 }
 
 /**
@@ -354,7 +350,7 @@ export async function openSocket(
       const protocol = commonProtocol(theirProtocols);
       if (protocol === null) return settle(err(failureOfProtocol(theirProtocols, dial.at)));
       bulk?.onOpen({ socket, connection: connection.socket });
-      settle(ok({ socket, protocol }));
+      settle(ok({ socket, protocol, peerProtocol: theirProtocols.newest }));
     });
     const unsubscribe = onGiveUp(dial, (failure) => settle(err(failure)));
   });
@@ -384,7 +380,7 @@ function requestUpgrade(
 /** Resolves with a link that still lacks its bulk socket. */
 async function exchangeHello(
   dial: Dial,
-  { socket: control, protocol }: OpenedSocket,
+  { socket: control, protocol, peerProtocol }: OpenedSocket,
   connection: SecureConnection,
   linkId: string,
   linkState: LinkState,
@@ -423,7 +419,7 @@ async function exchangeHello(
 
       // Made within the message event, because more messages may follow in the same packet.
       const carried = { socket: control, connection: connection.socket };
-      settle(ok(new PeerSocketLink(carried, { ...facts, hello: hello.value })));
+      settle(ok(new PeerSocketLink(carried, { ...facts, hello: hello.value, peerProtocol })));
     });
     const unsubscribe = onGiveUp(dial, (failure) => fail(failure, CLOSE_TOO_LATE));
 

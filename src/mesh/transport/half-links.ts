@@ -92,7 +92,8 @@ export class HalfLinks {
       const { mesh } = this.#options.local.hello();
       const hello = readHello(bytesOf(data).toString('utf8'), mesh, protocol);
       if (!hello.ok) return refuse(hello.error);
-      this.#makeHalf(control, key, inbound, hello.value, stopTimer);
+      const greeting = { hello: hello.value, peerProtocol: theirProtocols.newest };
+      this.#makeHalf(control, key, inbound, greeting, stopTimer);
     });
   }
 
@@ -144,7 +145,7 @@ export class HalfLinks {
     control: CarriedSocket,
     key: PeerKey,
     inbound: InboundConnection,
-    hello: Hello,
+    { hello, peerProtocol }: { readonly hello: Hello; readonly peerProtocol: number },
     stopTimer: () => void,
   ): void {
     const { socket } = control;
@@ -164,6 +165,7 @@ export class HalfLinks {
     const link = new PeerSocketLink(control, {
       key,
       hello,
+      peerProtocol,
       dialledByUs: false,
       remoteAddress,
       localHost,

@@ -19,8 +19,9 @@ export interface PeerLink {
    * to an older.
    */
   readonly peerIncarnation: number;
-  /** Null if the peer's release does not describe its daemon. */
+  /** Null if the peer's hello does not describe its daemon. */
   readonly peerDaemon: Daemon | null;
+  /** The peer's own. If it is not this node's, only what protocol/frozen.ts lists is sent. */
   readonly protocol: number;
   /** Whether commands at the peer see projects at the projects' own paths. */
   readonly ownPaths: boolean;
@@ -36,7 +37,6 @@ export interface PeerLink {
   /** When the last byte came on either socket, on the monotonic clock. */
   readonly heardAtMs: number;
   readonly speed: LinkSpeed;
-  /** Asks for a pong, which peers of every release send. */
   ping(): void;
   /** Pings, and calls `onAnswer` once the peer is proven to have been alive after this call. */
   askForAnswer(onAnswer: () => void): void;
@@ -90,10 +90,7 @@ type DialFault =
    * The peer has another key than expected, or one of the two sides does not trust the other's key.
    */
   | { readonly kind: 'untrusted' | 'wrong_key'; readonly message: string }
-  /**
-   * The peer knows that this node's key was revoked in the mesh. Peers of the first release say
-   * `untrusted`.
-   */
+  /** The peer knows that this node's key was revoked in the mesh. */
   | { readonly kind: 'revoked'; readonly message: string }
   | { readonly kind: 'protocol_mismatch'; readonly message: string; readonly theirs: ProtocolRange }
   /** ssh refused the login of this node's user. Frequent retries could get that user locked out. */

@@ -4,6 +4,8 @@ import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
 import { type CarriedSocket, watchArrivingBytes } from './arriving-bytes.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
+import { isFrozenFrame, isFrozenMessage } from '../../protocol/frozen.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
 import type { Hello } from '../../protocol/mesh/hello.ts';
 import {
   STREAM_HEADER_BYTES,
@@ -49,6 +51,7 @@ export interface LinkState {
 interface LinkFacts {
   readonly key: PeerKey;
   readonly hello: Hello;
+  readonly peerProtocol: number;
   readonly dialledByUs: boolean;
   readonly remoteAddress: string;
   readonly localHost: string | null;
@@ -114,7 +117,7 @@ export class PeerSocketLink implements PeerLink {
     this.peerIncarnation = facts.hello.incarnation;
     const { daemon } = facts.hello;
     this.peerDaemon = daemon?.node === this.peer ? daemon : null;
-    this.protocol = facts.hello.protocol;
+    this.protocol = facts.peerProtocol;
     this.ownPaths = facts.hello.own_paths === true;
     this.homes = facts.hello.homes;
     this.dialledByUs = facts.dialledByUs;
@@ -169,10 +172,11 @@ export class PeerSocketLink implements PeerLink {
 
   /**
    * Ends the link if too much waits to be sent.
-   * @returns false if the link has ended
+   * @returns false if the link has ended, or the peer's protocol does not allow the message
    */
   sendControl(json: string): boolean {
     if (this.endReason !== null) return false;
+    if (this.protocol !== PROTOCOL && !isFrozenMessage(json)) return false;
     assert(
       json.length > 0 && json.length <= MESSAGE_BYTES_MAX,
       `a control message of ${json.length} characters`,
@@ -185,6 +189,7 @@ export class PeerSocketLink implements PeerLink {
 
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     if (this.endReason !== null || this.#bulk === null) return;
+    if (this.protocol !== PROTOCOL && !isFrozenFrame(header)) return;
     this.#unsent.push({ header, payload: payload ?? new Uint8Array() });
     this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
     if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();
@@ -291,6 +296,8 @@ export class PeerSocketLink implements PeerLink {
       return this.#end(CLOSE_VIOLATION, `${what} on the ${kind} socket`);
     }
     if (bytes.byteLength === 0) return this.#end(CLOSE_VIOLATION, `an empty ${kind} message`);
+
+    if (isBinary && this.protocol !== PROTOCOL) return;
 
     const message = isBinary ? bytes : bytes.toString('utf8');
     if (this.#handlers !== null) return deliver(this.#handlers, message);

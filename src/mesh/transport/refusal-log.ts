@@ -11,7 +11,6 @@ export type RefusalKind =
   | 'untrusted'
   | 'revoked'
   | 'self'
-  | 'earlier_release'
   | 'origin'
   | 'path'
   | 'subprotocol'

@@ -4,7 +4,6 @@ import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import type { NodeId } from '../../util/index.ts';
 import { nodeIdOf } from '../identity/signatures.ts';
 import type { HelloFacts, Trust } from './link-interface.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import { type Hello, PAIR_EXPORTER_BYTES, PAIR_EXPORTER_LABEL } from '../../protocol/mesh/hello.ts';
 
 /**
@@ -19,8 +18,6 @@ export interface LocalPeer {
   readonly authorize: (peer: NodeId) => Trust;
   /** Called for every hello, since the facts change. */
   readonly hello: () => HelloFacts;
-  /** While this is true, no hello goes to a node that does not know of doubles. */
-  readonly avoidsEarlierReleases?: () => boolean;
   /** A key for links through ssh, if that file exists. `meshwork add --link-key` makes it. */
   readonly sshKey?: string;
 }
@@ -28,22 +25,18 @@ export interface LocalPeer {
 /** The first message that this node sends on a link's control socket. */
 export function helloOf(local: LocalPeer, linkId: string, protocol: number): Hello {
   const { mesh, incarnation, name, ownPaths, homes, daemon } = local.hello();
-  const ofPaths = protocol === 1 ? {} : { own_paths: ownPaths, homes };
-  const ofDaemon = !hasFeature(protocol, 'doubles') || daemon === undefined ? {} : { daemon };
   return {
     type: 'hello',
     protocol,
     mesh,
     incarnation,
     name,
-    ...ofPaths,
-    ...ofDaemon,
+    own_paths: ownPaths,
+    homes,
+    daemon,
     link_id: linkId,
   };
 }
-
-export const avoidsProtocol = (local: LocalPeer, protocol: number): boolean =>
-  !hasFeature(protocol, 'doubles') && local.avoidsEarlierReleases?.() === true;
 
 /** A key that the other side has proved to own, by TLS. */
 export interface PeerKey {

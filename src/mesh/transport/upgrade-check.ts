@@ -1,7 +1,6 @@
 // Decides whether a connection may become a WebSocket, and of which kind.
 import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { err, ok, type Result } from '../../util/index.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import {
   BULK_SUBPROTOCOL,
   CONTROL_SUBPROTOCOL,
@@ -10,9 +9,8 @@ import {
   LINK_PATH,
   PAIR_SUBPROTOCOL,
 } from '../../protocol/mesh/hello.ts';
-import { PROTOCOLS_HEADER, protocolsOf } from '../../protocol/version.ts';
 import type { RefusalKind } from './refusal-log.ts';
-import { avoidsProtocol, type LocalPeer, type PeerKey } from './tls-peer.ts';
+import type { LocalPeer, PeerKey } from './tls-peer.ts';
 
 export type Upgrade =
   | { readonly kind: 'control' | 'pair'; readonly key: PeerKey }
@@ -72,14 +70,10 @@ function checkPeer(
   key: PeerKey,
   local: LocalPeer,
 ): Checked<Upgrade> {
-  const { newest } = protocolsOf(headers[PROTOCOLS_HEADER]);
-  // A double of this node may link, so that both learn of each other, if its release knows of that.
-  if (key.peer === local.nodeId && !hasFeature(newest, 'doubles')) return refuse(403, 'self');
-
+  // This node's own key passes, so that it and a double learn of each other.
   const trust = local.authorize(key.peer);
   if (trust === 'revoked') return refuse(403, 'revoked');
   if (trust !== 'trusted') return refuse(403, 'untrusted');
-  if (avoidsProtocol(local, newest)) return refuse(503, 'earlier_release');
   if (kind === 'control') return ok({ kind, key });
 
   const linkId = headers[LINK_ID_HEADER];

@@ -15,7 +15,6 @@ import {
   type TunnelMessage,
   type TunnelMessageOf,
 } from '../../../src/protocol/ports.ts';
-import { messageFor } from '../../../src/protocol/version.ts';
 import { drawSeed } from '../../fixtures/seed.ts';
 import { firstOf } from '../../fixtures/short-run.ts';
 import { thorough } from '../../fixtures/soak.ts';
@@ -63,10 +62,7 @@ async function rig(
         const { t } = message as TunnelMessage;
         if (t === 'port.ask' || (losesDone && side === 0 && t === 'port.done')) return true;
         deliver(() =>
-          sides[1 - side]?.receive(
-            NODE,
-            messageFor(protocol, message) as TunnelMessageOf<'port.connect' | 'port.done'>,
-          ),
+          sides[1 - side]?.receive(NODE, message as TunnelMessageOf<'port.connect' | 'port.done'>),
         );
         return true;
       },

@@ -393,6 +393,7 @@ export class AttemptWatch {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'detached') return;
     const { state } = job;
+    if (this.#limits.awaitsUpgrade(id, state)) return this.#waitAnew(job, state, nowMs);
     const overdueAtMs = this.#limits.overdueAtMs(job, state.startedAtMs ?? state.sinceMs);
     const endsAtMs = this.#limits.runsHereAtMs(job, nowMs) ?? state.endsAtMs;
     const whyLost = this.#limits.whyLost(id, { ...state, endsAtMs }, overdueAtMs, nowMs);
@@ -400,6 +401,15 @@ export class AttemptWatch {
     if (nowMs < state.deadlineMs) return;
     const finalDeadlineMs = Math.min(endsAtMs, state.cancelDeadlineMs ?? Number.POSITIVE_INFINITY);
     this.#shared.table.put({ ...job, state: { ...state, deadlineMs: finalDeadlineMs } });
+  }
+
+  /** Counts the node's absence from now on, so that the restart of its upgrade has the usual time. */
+  #waitAnew(job: OriginJob, state: DetachedState, nowMs: number): void {
+    const endsAtMs = nowMs + this.#shared.timings.reconnectMs;
+    const times = { sinceMs: nowMs, endsAtMs, deadlineMs: nowMs + this.#shared.timings.refusedMs };
+    const { name } = state.place;
+    const detail = `runs on ${name}, which ${this.#shared.nodeView(state.place.node)?.mismatch ?? ''}`;
+    this.#shared.move(job, { ...state, ...times }, detail);
   }
 
   /**

@@ -143,6 +143,15 @@ export class AwayLimits {
     );
   }
 
+  /** A background job runs on while its node is linked, but has another protocol. */
+  awaitsUpgrade(job: JobId, state: DetachedState): boolean {
+    const { endsWithClient, heardAtMs } = this.#shared.options;
+    const { node } = state.place;
+    const isLinked = (heardAtMs?.(node) ?? null) !== null;
+    const isWanted = state.cancelDeadlineMs === null && endsWithClient?.(job) !== true;
+    return isLinked && isWanted && this.#shared.nodeView(node)?.mismatch !== undefined;
+  }
+
   whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
     const { place: at } = state;
     const { isMember } = this.#shared.options;

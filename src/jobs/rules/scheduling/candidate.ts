@@ -16,7 +16,7 @@ export interface NodeView extends LinkSpeed {
   /** When `load` was received, on this node's monotonic clock; for this node itself: now. */
   readonly loadAtMs: number;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
-  /** Whether a link is up; always true for this node itself. */
+  /** Whether a link for jobs is up; always true for this node itself. */
   readonly reachable: boolean;
   /**
    * Since when all its known addresses have refused connections, which means that its daemon is
@@ -30,7 +30,7 @@ export interface NodeView extends LinkSpeed {
   /** The node's daemon closed the last link to make way for another, which is not overdue yet. */
   readonly restarting?: true;
   /**
-   * Set if the node shares no protocol version with this one: the reason, as a phrase to follow its
+   * Set if the node has another protocol: which of the two to upgrade, as a phrase to follow its
    * name.
    */
   readonly mismatch?: string;

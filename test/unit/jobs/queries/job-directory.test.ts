@@ -65,7 +65,12 @@ class FakeNode implements OriginJobs, LocalOutput {
     const node = fakeNode({
       self: () => this.id,
       name,
-      mesh: () => ({ trust: { members: members() }, nameOf: (id: NodeId) => id.slice(0, 1) }),
+      mesh: () => ({
+        trust: { members: members() },
+        nameOf: (id: NodeId) => id.slice(0, 1),
+        links: { get: (id: NodeId) => net.peer(this.id, id) },
+        protocols: { adviceOn: () => null },
+      }),
       link: (id: NodeId) => net.peer(this.id, id),
     });
     const jobs = {

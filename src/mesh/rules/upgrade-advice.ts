@@ -1,0 +1,79 @@
+// Words which of two nodes of different protocols needs an upgrade, by which command, and where.
+import { PROTOCOL, PROTOCOLS } from '../../protocol/version.ts';
+import { cliCommand, quoteWord, VERSION } from '../../util/index.ts';
+
+export interface VersionedNode {
+  readonly name: string;
+  /** Only this node's MESHWORK_HOME is known, which a command may have to name. */
+  readonly isSelf: boolean;
+  /** Null if no record of the node has arrived. */
+  readonly version: string | null;
+  /** Null if the node has not been heard since this one started. */
+  readonly protocol: number | null;
+  readonly isAdmin: boolean;
+  /** A node that offers a cluster refuses upgrades by default. */
+  readonly isCluster: boolean;
+}
+
+export interface UpgradeAdvice {
+  /** A phrase to follow the name of the node that the reader is not at. */
+  readonly text: string;
+  /** The command in it, with the node to type it on unless that is the reader's. */
+  readonly remedy: string;
+}
+
+interface Step {
+  /** What has to be done there first; '' if nothing. */
+  readonly before: string;
+  readonly words: string;
+  readonly at: VersionedNode;
+}
+
+/**
+ * @param reader the node whose user reads the advice
+ * @param members all members, among which an admin is looked for
+ */
+export function upgradeAdvice(
+  reader: VersionedNode,
+  other: VersionedNode,
+  members: readonly VersionedNode[],
+): UpgradeAdvice {
+  const isReaderOlder = protocolOf(reader) < protocolOf(other);
+  const [older, newer] = isReaderOlder ? [reader, other] : [other, reader];
+  const { before, words, at } = stepFor(older, newer, [reader, ...members]);
+
+  const command = at === reader && reader.isSelf ? cliCommand(words) : `meshwork ${words}`;
+  const place = at === reader ? 'here' : `on ${at.name}`;
+  const action =
+    before === '' ? `run \`${command}\` ${place}` : `${before} ${place}, and run \`${command}\``;
+  const found = isReaderOlder
+    ? `has the newer ${releaseOf(other)}, so this node needs an upgrade`
+    : `has the older ${releaseOf(other)}, and needs an upgrade`;
+  return {
+    text: `${found} before they run commands together: ${action}`,
+    remedy: at === reader ? command : `on ${at.name}: ${command}`,
+  };
+}
+
+function stepFor(
+  older: VersionedNode,
+  newer: VersionedNode,
+  members: readonly VersionedNode[],
+): Step {
+  const install = `install meshwork ${newer.version ?? VERSION}`;
+  const admins = members.filter(({ isAdmin }) => isAdmin);
+  const upgradedAdmin = admins.find(({ protocol }) => protocol === newer.protocol);
+  const name = quoteWord(older.name);
+
+  if (upgradedAdmin !== undefined && protocolOf(older) < PROTOCOLS.oldest)
+    return { before: '', words: `add USER@${older.name}`, at: upgradedAdmin };
+  if (upgradedAdmin !== undefined && !older.isCluster)
+    return { before: '', words: `upgrade ${name}`, at: upgradedAdmin };
+  // An admin passes the package on to the others. Any other node only restarts.
+  return { before: install, words: older.isAdmin ? 'upgrade' : 'restart', at: older };
+}
+
+const protocolOf = ({ protocol }: VersionedNode): number => protocol ?? PROTOCOL;
+
+const releaseOf = (node: VersionedNode): string =>
+  node.version === null ? `protocol ${protocolOf(node)}` : `version ${node.version}`;
