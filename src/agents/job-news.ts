@@ -64,8 +64,8 @@ export async function reportEndedJobs(env: NodeJS.ProcessEnv): Promise<number> {
     process.stderr.write(await newsText(api, news));
     return EXIT_WAKE;
   } catch (error) {
-    // The daemon was stopped, so no news will come.
-    if (hasCode(error, 'lost')) return 0;
+    // The daemon was stopped, or has another protocol, so no news will come.
+    if (hasCode(error, 'lost', 'protocol_mismatch')) return 0;
     throw error;
   } finally {
     api.close();

@@ -22,7 +22,6 @@ import {
   type DaemonLink,
   type PlainMethod,
   connectionLost,
-  olderDaemonError,
   openConnection,
 } from './connection.ts';
 import { JobSession, type JobHandle, type JobIo, NO_IO } from './job-session.ts';
@@ -33,17 +32,6 @@ const RECONNECT_MS = DEFAULT_TIMINGS.restoreMs;
 const RECONNECT_POLL_MS = 50;
 /** What reading and writing fail with if the other side has closed the socket. */
 const SOCKET_CLOSED_CODES: readonly string[] = ['ECONNRESET', 'EPIPE'];
-/**
- * How a daemon of an older release refuses an unknown method or option: these are zod's error
- * messages.
- */
-const UNKNOWN_REQUEST = /^(method: Invalid discriminator value|Unrecognized keys?: )/;
-
-/** Puts advice in place of an older daemon's refusal. Other errors stay as they are. */
-function explained(error: unknown, { daemon }: ApiConnection): unknown {
-  const isUnknownRequest = error instanceof MeshError && UNKNOWN_REQUEST.test(error.message);
-  return isUnknownRequest ? olderDaemonError(daemon, error) : error;
-}
 
 /**
  * Connects the CLI and the MCP server to the daemon. Jobs and followed logs survive a restart of
@@ -74,10 +62,7 @@ export class ApiClient {
     return this.#connection.closed && this.#reconnecting === null;
   }
 
-  /**
-   * @throws MeshError with the daemon's code; `protocol_mismatch` if the daemon's release does not
-   *   have the method
-   */
+  /** @throws MeshError with the daemon's code, or `protocol_mismatch` */
   async call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]> {
     for (;;) {
       const connection = this.#reconnecting === null ? this.#connection : await this.#reconnecting;
@@ -88,7 +73,7 @@ export class ApiClient {
         // themselves.
         const waitsForEnd = method === 'wait' && 'wait_ms' in params && params.wait_ms === null;
         const isRepeated = waitsForEnd && connection.closed && connection.canReconnect;
-        if (!isRepeated) throw explained(error, connection);
+        if (!isRepeated) throw error;
       }
       await this.#nextConnection();
     }
@@ -146,7 +131,7 @@ export class ApiClient {
         if (this.#isClosedForGood) connection.close();
         return connection;
       } catch (error) {
-        if (hasCode(error, 'protocol_mismatch')) throw error;
+        if (!(error instanceof MeshError)) throw error;
         await pause(RECONNECT_POLL_MS);
       }
     }

@@ -1,5 +1,4 @@
-// One socket to the daemon: how it is opened, how requests meet their answers, and what an older
-// daemon is not asked.
+// One socket to the daemon: how it is opened, and how requests meet their answers.
 import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { dirname } from 'node:path';
@@ -28,10 +27,11 @@ import type {
   GroupEvent,
   JobEvent,
 } from '../protocol/control-reports.ts';
+import { mayPass, otherProtocolError, protocolIn } from '../protocol/control-hello.ts';
 import type { ApiHello, ApiMethod, ApiParams } from '../protocol/control-requests.ts';
 import type { ClientEnvironment } from '../protocol/jobs/job-spec.ts';
 import type { StreamMux } from '../protocol/streams/stream-mux.ts';
-import { PROTOCOL_VERSION } from '../protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOLS } from '../protocol/version.ts';
 import { socketAddress } from '../settings/socket-address.ts';
 import { deadline } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
@@ -47,9 +47,6 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'secrets',
 ]);
 
-/** A daemon from before release 1.0.0 would carry these out as if they lacked newer options. */
-const NEEDS_VERSION_ONE: ReadonlySet<ApiMethod> = new Set(['submit', 'explain', 'apply']);
-
 type DaemonHello = Extract<ApiDaemonMessage, { t: 'hello' }>;
 
 interface OpenRequest {
@@ -62,7 +59,7 @@ interface OpenRequest {
  * that is needed.
  */
 export class ApiConnection {
-  readonly daemon: { readonly pid: number; readonly version: string };
+  readonly daemon: { readonly pid: number; readonly version: string; readonly protocol: number };
   readonly whenClosed: Promise<string>;
   /**
    * False if the daemon said that no new daemon will replace it, or if this side closed the
@@ -85,7 +82,7 @@ export class ApiConnection {
   constructor(channel: FrameSocket, hello: DaemonHello) {
     this.#channel = channel;
     this.#hello = hello;
-    this.daemon = { pid: hello.pid, version: hello.version };
+    this.daemon = { pid: hello.pid, version: hello.version, protocol: protocolIn(hello) };
     this.whenClosed = new Promise((settle) => (this.#settleClosed = settle));
   }
 
@@ -98,8 +95,8 @@ export class ApiConnection {
   }
 
   /**
-   * Sends a request; rejects with the daemon's error, or `lost`. Sends this process's environment
-   * first if needed.
+   * Sends a request; rejects with the daemon's error, `protocol_mismatch` or `lost`. Sends this
+   * process's environment first if needed.
    * @param addedVariables variables that are added to that environment for this request alone
    */
   request(
@@ -108,9 +105,11 @@ export class ApiConnection {
     onEvent: OpenRequest['onEvent'] = () => undefined,
     addedVariables?: ClientEnvironment,
   ): Promise<unknown> {
-    const isBeforeVersionOne = this.#hello.locks !== true;
-    if (isBeforeVersionOne && NEEDS_VERSION_ONE.has(method))
-      return Promise.reject(olderDaemonError(this.daemon));
+    if (!mayPass(method, this.#hello)) {
+      const { protocol, version } = this.daemon;
+      const older = protocol < PROTOCOLS.newest ? 'daemon' : 'program';
+      return Promise.reject(otherProtocolError(older, version));
+    }
 
     const isEnvironmentDue = !this.#isEnvironmentSent || addedVariables !== undefined;
     if (isEnvironmentDue && NEEDS_ENVIRONMENT.has(method)) {
@@ -131,7 +130,7 @@ export class ApiConnection {
   onMessage(message: Exclude<ApiDaemonMessage, DaemonHello>): void {
     if (message.t === 'bye') {
       this.canReconnect = message.comes_back;
-      if (message.comes_back) this.#lastHandledId = message.last_request ?? Infinity;
+      if (message.comes_back) this.#lastHandledId = message.last_request;
     } else if (message.t === 'event') {
       this.#pending.contextOf(message.id)?.onEvent(message.event);
     } else {
@@ -158,8 +157,7 @@ export class ApiConnection {
   #sendEnvironment(own: ClientEnvironment, added: ClientEnvironment | undefined): void {
     // Added variables are for one request, so the next one sends the environment again.
     this.#isEnvironmentSent = added === undefined;
-    // An older daemon refuses the `environment` request, which is harmless: it treats the
-    // environment as before.
+    // If this fails, so does the request that follows it.
     ignoreFailure(this.request('environment', { variables: { ...own, ...added } }));
   }
 
@@ -211,14 +209,6 @@ export const connectionLost = (reason: string): MeshError =>
 export const daemonRestarting = (): MeshError =>
   nothingRun('daemon_restarting', "this machine's daemon is being restarted");
 
-export function olderDaemonError(
-  { version, pid }: ApiConnection['daemon'],
-  cause?: unknown,
-): MeshError {
-  const text = `the running daemon (version ${version}, pid ${pid}) is older than this program and does not know this command or one of its options; nothing was changed. Run \`${cliCommand('restart')}\`: jobs run on meanwhile`;
-  return new MeshError('protocol_mismatch', text, cause);
-}
-
 /**
  * This process's environment for jobs, without `MESHWORK_*` variables.
  * @returns null if it is too large to be sent
@@ -238,16 +228,15 @@ function environmentTooLarge(): MeshError {
   return new MeshError('limit', text);
 }
 
-/** @throws MeshError `daemon_not_running`, `protocol_mismatch`, `timeout`, `io`, `lost` */
+/** @throws MeshError `daemon_not_running`, `timeout`, `io`, `lost` */
 export function openConnection(controlSocket: string): Promise<ApiConnection> {
   return new Promise((resolve, reject) => {
     let connection: ApiConnection | undefined;
     const socket = connect(socketAddress(controlSocket));
-    const giveUp = (error: MeshError, why: string): void => {
-      reject(error);
-      channel.close(why);
-    };
-    const timer = deadline(() => giveUp(noHello(), 'no hello'), HELLO_TIMEOUT_MS);
+    const timer = deadline(() => {
+      reject(noHello());
+      channel.close('no hello');
+    }, HELLO_TIMEOUT_MS);
 
     socket.once('error', (error) => {
       clearTimeout(timer);
@@ -256,15 +245,13 @@ export function openConnection(controlSocket: string): Promise<ApiConnection> {
 
     const onHello = (hello: DaemonHello): void => {
       clearTimeout(timer);
-      if (hello.protocol !== PROTOCOL_VERSION)
-        return giveUp(otherProtocol(hello), 'protocol mismatch');
       connection = new ApiConnection(channel, hello);
       resolve(connection);
     };
     const channel = new FrameSocket(socket, 'first', {
       onControl: (json) => {
-        // The cast is safe: the daemon is this user's own, and another version is refused by its
-        // hello.
+        // The cast is safe: the daemon is this user's own, and one of another protocol is asked
+        // only what is frozen.
         const message = JSON.parse(json) as ApiDaemonMessage;
         if (message.t === 'hello') onHello(message);
         else connection?.onMessage(message);
@@ -284,8 +271,13 @@ export function openConnection(controlSocket: string): Promise<ApiConnection> {
 
 function ownHello(): ApiHello {
   const parentJob = process.env['MESHWORK_JOB_ID'] ?? null;
-  // Daemons require `client`, though none reads it.
-  return { t: 'hello', protocol: PROTOCOL_VERSION, client: 'other', parent_job: parentJob };
+  return {
+    t: 'hello',
+    protocol: PROTOCOL_VERSION,
+    mesh_protocol: PROTOCOLS.newest,
+    client: 'other',
+    parent_job: parentJob,
+  };
 }
 
 function connectFailure(error: Error, controlSocket: string): MeshError {
@@ -306,11 +298,6 @@ function connectFailure(error: Error, controlSocket: string): MeshError {
 function noHello(): MeshError {
   const text = `the daemon did not answer within ${HELLO_TIMEOUT_MS / 1000} s: \`${cliCommand('doctor')}\` says what to do`;
   return new MeshError('timeout', text);
-}
-
-function otherProtocol({ version, protocol }: DaemonHello): MeshError {
-  const text = `the running daemon (version ${version}) speaks protocol ${protocol}, this program ${PROTOCOL_VERSION}: run \`${cliCommand('down')}\` and \`${cliCommand('up')}\``;
-  return new MeshError('protocol_mismatch', text);
 }
 
 /**

@@ -160,7 +160,7 @@ export const withoutSubagent = (session: string): string =>
 
 /** A command's locks, including those from its project's settings; undefined if it has none. */
 export async function allLocks(api: ApiClient, spec: JobSpec): Promise<JobSpec['locks']> {
-  // The daemon refuses this if it is too old or the project's settings are wrong. The job itself
+  // The daemon refuses this if it has another protocol or the project's settings are wrong. The job itself
   // reports that later.
   const classified = await api.call('classify', { spec }).catch(nullIfRefused);
   const { locks } = classified ?? spec;

@@ -41,7 +41,7 @@ export async function noteWishOfService(home: Home): Promise<void> {
  */
 export async function noteLateVariables(home: Home, running: SettingsReport): Promise<void> {
   const { addressOf, allowsAddress, limitsOf, noteUnmet, requestIn, without } = await loadWishes();
-  const request = without(requestIn([], process.env), requestIn(running.flags ?? []));
+  const request = without(requestIn([], process.env), requestIn(running.flags));
   const limits = limitsOf(request);
 
   const opensMore =

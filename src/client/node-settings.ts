@@ -27,7 +27,7 @@ export interface SettingState {
   readonly default: unknown;
   /** The flag or variable that wins over the file. */
   readonly overridden_by: string | null;
-  /** Null if no daemon runs, or if it does not tell. */
+  /** Null if no daemon answers. */
   readonly needs_restart: boolean | null;
   readonly notices: readonly string[];
 }
@@ -58,14 +58,13 @@ export async function readSettings(home: Home): Promise<NodeSettings> {
       value: valueOf(config, key),
       default: valueOf(defaults, key),
       overridden_by: winner?.given ?? null,
-      needs_restart: running?.awaiting_restart?.includes(setting) ?? null,
+      needs_restart: running?.awaiting_restart.includes(setting) ?? null,
       notices: (winner === undefined ? rivals : [winner]).map(({ notice }) => notice),
     };
   };
 
-  const isKnown = isDaemonDown || running?.variables !== undefined;
-  const why = running === null ? messageOf(answer) : 'it is of an earlier release';
-  const unknown = `the daemon does not tell all that wins over the file (${why})`;
+  const isKnown = isDaemonDown || running !== null;
+  const unknown = `the daemon does not tell all that wins over the file (${messageOf(answer)})`;
   return { stateOf, isDaemonDown, notices: isKnown ? [] : [unknown] };
 }
 

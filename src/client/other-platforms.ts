@@ -6,10 +6,7 @@ export const platformOf = ({ os, arch }: NodeReport): string => `${os}/${arch}`;
 export const takesJobs = ({ reachable, roles, slots }: NodeReport): boolean =>
   reachable && roles.includes('run') && (slots ?? 0) > 0;
 
-/**
- * `leftOut` is empty if `route.os` of this machine allows other platforms, or if its daemon is of a
- * release without that setting.
- */
+/** `leftOut` is empty if `route.os` of this machine allows other platforms. */
 export async function platformsOfMesh(api: ApiClient) {
   const [{ nodes, local_node: ownId }, { route_os: routeOs }] = await Promise.all([
     api.call('status', {}),

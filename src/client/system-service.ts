@@ -178,7 +178,7 @@ export class SystemService {
     return this.#fileText() === this.#textOf(start, await this.#nodeWords(start.cliPath));
   }
 
-  /** Whether the file starts this program, be it in the words of an earlier release. */
+  /** Whether the file starts this program, whatever else it says. */
   async startsProgram(cliPath: string): Promise<boolean> {
     const node = this.#looksForNode ? lastingNode(stablePath(cliPath)) : sameNode();
     const of170 = [...node, ...V8_FLAGS];

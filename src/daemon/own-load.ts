@@ -165,7 +165,7 @@ export class OwnLoad {
     on_battery: await system.isOnBattery(),
   });
 
-  settings(): SettingsReport {
+  settings(): Omit<SettingsReport, 'detached' | 'flags' | 'variables' | 'awaiting_restart'> {
     const { config, name, home } = this.#options;
     return {
       name,

@@ -99,7 +99,10 @@ export class DaemonConnection {
       throw nothingRun('cancelled', 'the MCP server is ending');
     }
 
-    const { mcp, name } = await api.call('settings', {});
+    const { mcp, name } = await api.call('settings', {}).catch((error: unknown) => {
+      api.close();
+      throw error;
+    });
     this.#daemon = { api, settings: mcp, ownName: name };
     void this.#restartIfLost(api);
     return this.#daemon;

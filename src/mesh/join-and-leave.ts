@@ -150,11 +150,10 @@ export class JoinAndLeave {
       outcome: admin ? 'invited an admin' : 'invited',
     });
 
-    const term = termMs === undefined ? {} : { term_ms: termMs };
     const notices = admin
       ? ['the newcomer will be able to invite and revoke']
       : this.#onlyAdminNotices();
-    return { token, expires_in_s: Math.round(ttlMs / MS_PER_SECOND), ...term, notices };
+    return { token, expires_in_s: Math.round(ttlMs / MS_PER_SECOND), notices };
   }
 
   #onlyAdminNotices(): string[] {

@@ -36,15 +36,7 @@ export type ApiDaemonMessage =
       readonly protocol: number;
       readonly pid: number;
       readonly version: string;
-      /** The daemon obeys `locks` of a job. */
-      readonly locks?: true;
-      /**
-       * The daemon supports `paths` of `apply` and `sync.live` of a job. Earlier releases ignore
-       * both, so clients up to 1.2.0 require this field.
-       */
-      readonly rounds?: true;
-      /** Its answers have fields for what only the wording of earlier releases tells. */
-      readonly kinds?: true;
+      readonly mesh_protocol?: number;
     }
   | { readonly t: 'event'; readonly id: number; readonly event: JobEvent | GroupEvent }
   | ApiResponse
@@ -53,10 +45,8 @@ export type ApiDaemonMessage =
       readonly t: 'bye';
       /** Another daemon takes over its jobs at once. */
       readonly comes_back: boolean;
-      /**
-       * It has acted on no request with a higher id, and will not. Earlier releases leave this out.
-       */
-      readonly last_request?: number;
+      /** It has acted on no request with a higher id, and will not. */
+      readonly last_request: number;
     };
 
 export type JobEvent =
@@ -111,7 +101,7 @@ export interface RunObject extends Readonly<
   readonly error?: ApiErrorBody;
   /** For an unfinished job: what to call next. */
   readonly next?: string;
-  /** For an unfinished job: what it waits for, or what it does. Earlier releases leave this out. */
+  /** For an unfinished job: what it waits for, or what it does. */
   readonly detail?: string;
   /** For an unfinished job whose node is out of reach. Users are shown `detail` instead. */
   readonly away?: NodeAway;
@@ -175,7 +165,7 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   readonly capabilities: readonly string[];
   readonly labels: Readonly<Record<string, string>>;
   readonly addresses: readonly string[];
-  /** Its address that the link uses; present only while there is one. Older daemons omit it. */
+  /** Its address that the link uses; present only while there is one. */
   readonly linked_at?: string;
   /** Present only if this node dialled it through ssh: `ssh://…`. */
   readonly linked_through?: string;
@@ -212,7 +202,7 @@ export interface StatusReport {
   readonly notices: readonly string[];
   readonly nodes: readonly NodeReport[];
   readonly nearby: readonly { readonly name: string; readonly address: string }[];
-  /** Present only if nobody chose this node's name. A daemon of 1.8.0 or earlier does not say. */
+  /** Present only if nobody chose this node's name. */
   readonly named_after_host?: true;
 }
 
@@ -228,8 +218,8 @@ export interface ExplainCandidate extends ReportedSpeed {
    */
   readonly slowness: number;
   readonly slowness_source: 'history' | 'cores';
-  /** The same for one core of each. Absent if the daemon is of 1.4.0 or earlier. */
-  readonly core_slowness?: number;
+  /** The same for one core of each. */
+  readonly core_slowness: number;
   /** What has put it behind the chosen node, other than its score, such as `is overloaded`. */
   readonly handicap?: string;
   /** Bytes of the project that the node lacks; null if no files are sent. */
@@ -291,11 +281,6 @@ export interface SplitOffer {
 export interface InviteReport {
   readonly token: string;
   readonly expires_in_s: number;
-  /**
-   * How long the newcomer stays a member, as requested. Earlier releases omit it: their newcomers
-   * stay for ever.
-   */
-  readonly term_ms?: number;
   readonly notices: readonly string[];
 }
 
@@ -332,35 +317,31 @@ export interface DrainReport extends PromoteReport {
   readonly draining: boolean;
 }
 
-/**
- * What `up` compares with its own options. Daemons of earlier releases leave out the optional
- * settings.
- */
+/** What `up` compares with its own options. */
 export interface SettingsReport {
   readonly name: string;
   /** The `HOST:PORT` that was requested, so port 0 is not replaced by the real port. */
   readonly listen: string;
   readonly peers: readonly string[];
   readonly mdns: boolean;
-  readonly route_os?: 'same' | 'any';
+  readonly route_os: 'same' | 'any';
   /** Whether `run` and `map` send the terminal a notification. */
-  readonly notify?: boolean;
+  readonly notify: boolean;
   readonly slots: number;
   readonly labels: Readonly<Record<string, string>>;
-  readonly detached?: boolean;
+  readonly detached: boolean;
   /** The options of `up` that the daemon was started with, as words. */
-  readonly flags?: readonly string[];
+  readonly flags: readonly string[];
   /** Its `MESHWORK_*` variables. */
-  readonly variables?: Readonly<Record<string, string>>;
+  readonly variables: Readonly<Record<string, string>>;
   /** The settings that have changed since its start, and that hold only after a restart. */
-  readonly awaiting_restart?: readonly string[];
+  readonly awaiting_restart: readonly string[];
   readonly mcp: {
     readonly timeout_s: number;
     readonly wait_s: number;
     readonly roots: readonly string[];
-    readonly output_max_bytes?: number;
-    /** Absent from a daemon of release 1.1, which counts as false. */
-    readonly allow_destructive?: boolean;
+    readonly output_max_bytes: number;
+    readonly allow_destructive: boolean;
   };
 }
 
@@ -374,11 +355,8 @@ interface WorkspaceReport {
   readonly bytes: number;
   /** Milliseconds since 1970. */
   readonly used_ms: number;
-  /**
-   * The paths that existed only here when that was last looked for. Absent if the daemon is of an
-   * earlier release.
-   */
-  readonly only_copies?: readonly string[];
+  /** The paths that existed only here when that was last looked for. */
+  readonly only_copies: readonly string[];
 }
 
 /** What a node stores for one of its own projects: the shelf, and what rounds remember. */
@@ -395,13 +373,9 @@ export interface OwnProjectReport {
 export interface WorkspacesReport {
   readonly notices: readonly string[];
   readonly workspaces: readonly WorkspaceReport[];
-  /** Absent if the daemon is of an earlier release. */
-  readonly projects?: readonly OwnProjectReport[];
-  /**
-   * Ended jobs whose origins have not fetched their results and changes. Absent if the daemon is
-   * older.
-   */
-  readonly unfetched?: readonly string[];
+  readonly projects: readonly OwnProjectReport[];
+  /** Ended jobs whose origins have not fetched their results and changes. */
+  readonly unfetched: readonly string[];
   /**
    * Only with `proves`: for each tree with only copies, a line that names them and says how to save
    * them.
@@ -415,8 +389,7 @@ export interface SecretsReport {
   readonly root: string;
   readonly notices: readonly string[];
   readonly files: readonly { readonly path: string; readonly decision: 'send' | 'skip' | null }[];
-  /** Absent if the daemon is of an earlier release. */
-  readonly variables?: readonly {
+  readonly variables: readonly {
     readonly name: string;
     readonly decision: 'send' | 'skip' | null;
   }[];
@@ -438,10 +411,7 @@ export interface DiffFile {
 
 export interface DiffReport {
   readonly job: string;
-  /**
-   * The project's folder, in which the paths lie. Absent if nothing of the job is kept, or the
-   * daemon is older.
-   */
+  /** The project's folder, in which the paths lie. Absent if nothing of the job is kept. */
   readonly root?: string;
   readonly notices: readonly string[];
   /** Lines for people about branches and stashes. */
@@ -503,8 +473,7 @@ export interface ApiResults {
   readonly ports: {
     readonly ports: readonly ListedPort[];
     readonly closed?: readonly ListedPort[];
-    /** Daemons of 1.8.0 and earlier do not tell this. */
-    readonly held_by_others?: readonly PortOfOtherNode[];
+    readonly held_by_others: readonly PortOfOtherNode[];
   };
   /** `now_ms` is the time on that node's clock. */
   readonly watch: {

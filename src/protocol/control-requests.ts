@@ -68,10 +68,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('settings', {}),
   request('doctor', {}),
   request('upkeep', { node: nodeIdSchema }),
-  /**
-   * The client's environment, for its later jobs. Without it (earlier releases) they get a login
-   * environment.
-   */
+  /** The client's environment, for its later jobs. Without it they get a login environment. */
   request('environment', { variables: clientEnvironmentSchema }),
   request('submit', submitParamsSchema.shape),
   request('explain', { spec: jobSpecSchema }),
@@ -120,10 +117,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     take_back: z.array(jobIdSchema).max(WRITING_PARTS_MAX),
   }),
   request('cancel', { job: jobName }),
-  /**
-   * Sent before `cancel`: the first signal that the command gets. A daemon of the first release
-   * refuses this.
-   */
+  /** Sent before `cancel`: the first signal that the command gets. */
   request('signal', { job: jobIdSchema, signal: stopSignalSchema }),
   /**
    * Sent after a lost connection, to read on from these offsets of a foreground job. Answered like
@@ -253,10 +247,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     /** With `purge`: other nodes also remove trees that hold only copies. */
     gives_up: z.boolean().optional(),
   }),
-  /**
-   * Leaves without revoking the key, which another machine has, too. It is no option of `leave`,
-   * since an older daemon would ignore that, and revoke the key.
-   */
+  /** Leaves without revoking the key, which another machine has, too. */
   request('leave_as_copy', { force: z.boolean(), purge: z.boolean() }),
   request('down', { drain: z.boolean() }),
 ]);
@@ -264,10 +255,14 @@ export type ApiRequest = z.infer<typeof apiRequestSchema>;
 export type ApiMethod = ApiRequest['method'];
 export type ApiParams<M extends ApiMethod> = Extract<ApiRequest, { method: M }>['params'];
 
-/** The client's first message. `parent_job` is MESHWORK_JOB_ID from the client's environment. */
+/**
+ * The client's first message, which no release may change (control-hello.ts). `parent_job` is
+ * MESHWORK_JOB_ID from the client's environment.
+ */
 export const apiHelloSchema = z.object({
   t: z.literal('hello'),
   protocol: z.int(),
+  mesh_protocol: z.int().optional(),
   client: z.enum(['cli', 'mcp', 'other']),
   parent_job: z.string().max(64).nullable(),
 });

@@ -8,8 +8,7 @@ type ApiCaller = Pick<ApiClient, 'call'>;
 
 /**
  * Asks the daemon whether to split a command automatically or, given `tookMs`, for a hint after it
- * ran unsplit. Errors are ignored: neither answer is worth failing the command, and an older daemon
- * does not know this request.
+ * ran unsplit. Errors are ignored: neither answer is worth failing the command.
  */
 export async function askSplitOffer(
   api: ApiCaller,

@@ -142,10 +142,7 @@ export class Feed {
     if (this.#rows.has(record.job)) this.#store(record, record.origin_id, Date.now());
   }
 
-  /**
-   * Makes one notice for each reason why nodes don't list their jobs. An older daemon here is one
-   * reason for all.
-   */
+  /** Makes one notice for each reason why nodes don't list their jobs. */
   #faultNotices(): string[] {
     const namesByReason = new Map<string, string[]>();
     for (const { id, name, reachable } of this.#status?.nodes ?? []) {

@@ -53,7 +53,7 @@ export const framesTo =
  * makes.
  */
 export class SimulatedControl implements Omit<ApiConnection, 'onMessage' | 'onClose'> {
-  readonly daemon = { pid: 1, version: '0.1.0' };
+  readonly daemon = { pid: 1, version: '0.0.0', protocol: 0 };
   readonly canReconnect = true;
   readonly whenClosed: Promise<string>;
   readonly #socket: LocalSocket;

@@ -103,7 +103,7 @@ async function requireRestartable({ home, connect }: CliContext): Promise<void> 
   service?.requireDiskSpace();
 
   await withApi(connect, async (api) => {
-    const isInBackground = (await api.call('settings', {})).detached === true;
+    const isInBackground = (await api.call('settings', {})).detached;
     if (isInBackground) return;
     const isOfService = (await service?.host.state())?.pid === api.daemon.pid;
     if (isOfService) return;

@@ -4,7 +4,6 @@ import {
   durationMs,
   formatDuration,
   MeshError,
-  cliCommand,
   parseDuration,
   MS_PER_SECOND,
 } from '../../util/index.ts';
@@ -39,14 +38,6 @@ export async function inviteCommand(context: CliContext, options: InviteOptions)
   const invite = await withDaemon(context, (api) =>
     api.call('invite', { ttl_ms: ttlMs, admin: options.admin === true, term_ms: termMs }),
   );
-  const hasIgnoredTerm = invite.term_ms !== termMs;
-  if (hasIgnoredTerm) {
-    const text = `this node's daemon is of an earlier release, which knows no --for: run \`${cliCommand('restart')}\``;
-    throw new MeshError(
-      'refused',
-      `${text}. The token that it made is not shown, and ends by itself`,
-    );
-  }
 
   const { token, expires_in_s, notices } = invite;
   printReport(context, { token, expires_in_s, notices }, () => token);

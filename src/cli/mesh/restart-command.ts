@@ -128,7 +128,7 @@ async function isDaemonOf(service: SystemService | null, api: ApiClient): Promis
 }
 
 async function isInForeground(api: ApiClient): Promise<boolean> {
-  return (await api.call('settings', {})).detached === false;
+  return !(await api.call('settings', {})).detached;
 }
 
 async function refuseIfInForeground(api: ApiClient): Promise<void> {

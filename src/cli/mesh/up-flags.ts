@@ -94,7 +94,7 @@ function withoutPeers(flags: readonly string[], addresses: readonly string[]): s
 /** @throws MeshError `bad_argument` unless the daemon has each of the addresses from `--peer` */
 export function requireGivenPeers(
   addresses: readonly string[],
-  { flags = [], peers }: SettingsReport,
+  { flags, peers }: SettingsReport,
 ): void {
   const other = addresses.find((one) => withoutPeers(flags, [one]).length === flags.length);
   if (other === undefined) return;

@@ -168,7 +168,7 @@ export function workspacesView(
   colour: boolean,
 ): string {
   const paint = painter(colour);
-  const { workspaces, projects = [], store_bytes: storeBytes } = report;
+  const { workspaces, projects, store_bytes: storeBytes } = report;
 
   const tables: (readonly Cell[])[][] = [];
   if (workspaces.length > 0) tables.push(treeRows(workspaces, nowMs));
@@ -221,7 +221,7 @@ function ownProjectRows(projects: NonNullable<WorkspacesReport['projects']>): (r
 const DECISION_LABELS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
 type Decision = keyof typeof DECISION_LABELS;
 
-export function secretsView({ root, files, variables = [], notices }: SecretsReport): string {
+export function secretsView({ root, files, variables, notices }: SecretsReport): string {
   const listed = [
     ...files.map(({ path, decision }) => secretLine(path, decision)),
     ...variables.map(({ name, decision }) => secretLine(`$${name}`, decision)),

@@ -1,7 +1,7 @@
 // `run --auto`, which shims and hooks use: a command that needs no job, or can't get one, simply
 // runs here.
 import { isatty } from 'node:tty';
-import { MeshError, messageOf, MS_PER_SECOND, nullOn } from '../../util/index.ts';
+import { MeshError, messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient, JobHandle, JobSpec } from '../../client/types.ts';
 import { LONG_WORK_S } from '../../protocol/limits.ts';
 import { deadline, pause } from '../../platform/pause.ts';
@@ -85,9 +85,7 @@ async function askInTime<T>(connect: Connect, ask: (api: ApiClient) => Promise<T
  * mostly do.
  */
 async function needsNoSlot(api: ApiClient, spec: JobSpec): Promise<boolean> {
-  // A daemon that is older than this program has no such request.
-  const classified = await api.call('classify', { spec }).catch(nullOn('protocol_mismatch'));
-  return classified?.stays === true;
+  return (await api.call('classify', { spec })).stays;
 }
 
 /**

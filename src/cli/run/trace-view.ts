@@ -3,7 +3,6 @@ import {
   escapeControls,
   formatDuration,
   formatSize,
-  cliCommand,
   groupedCountOf,
   sumOf,
 } from '../../util/index.ts';
@@ -23,7 +22,8 @@ export async function printTrace(api: ApiClient, result: RunObject): Promise<voi
   const wholeMs = performance.now();
   const trace = await traceOf(api, result);
 
-  const whyNoTrace = `how long each step took is not known: this machine's daemon started anew meanwhile, or is older than this program (\`${cliCommand('restart')}\` mends that)`;
+  const whyNoTrace =
+    "how long each step took is not known: this machine's daemon started anew meanwhile";
   printRemarks(trace === undefined ? [whyNoTrace] : traceView(trace, result, wholeMs).split('\n'));
 }
 

@@ -110,7 +110,7 @@ async function pathInTree(
   if (node === null || !mayBeInProject) return null;
   const cwd = shownFolder();
 
-  // A daemon of an earlier release has no such request, and then the home alone counts.
+  // If the daemon can't tell, the home alone counts.
   const answer = await api.call('tree_root', { cwd, node: node.id as NodeId }).catch(nullIfRefused);
   const roots = answer?.roots ?? null;
 

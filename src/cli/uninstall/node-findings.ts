@@ -82,7 +82,7 @@ export async function nodeFindings(api: ApiClient, home: Home): Promise<NodeFind
   const jobs = unfinished.map(({ job }) => job);
   const stored = await storedFindings(home, jobs);
 
-  const { projects = [], unfetched = [], losses = [] } = workspaces;
+  const { projects, unfetched, losses = [] } = workspaces;
   return {
     jobs,
     roots: [...stored.roots, ...projects.map(({ root }) => root)],
@@ -119,7 +119,7 @@ function removedInMesh(status: StatusReport): string[] {
   return ["this node's membership of its mesh", ...onOthers];
 }
 
-function removedCopiesAndShelves({ workspaces, projects = [] }: WorkspacesReport): string[] {
+function removedCopiesAndShelves({ workspaces, projects }: WorkspacesReport): string[] {
   const copies = workspaces.map(({ root, origin, only_copies: paths = [] }) => {
     const onlyCopies = paths.length > 0 ? ', with files that jobs left only here' : '';
     return `the copy of ${origin}:${root}${onlyCopies}`;

@@ -19,6 +19,7 @@ import {
 } from '../../util/index.ts';
 import { groupIdOf } from '../../protocol/jobs/groups.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
+import { mayPass, otherProtocolError, protocolIn } from '../../protocol/control-hello.ts';
 import type {
   ApiDaemonMessage,
   ApiErrorBody,
@@ -35,7 +36,7 @@ import {
 } from '../../protocol/control-requests.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/streams/framing.ts';
 import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
-import { PROTOCOL_VERSION } from '../../protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOLS } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
 import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';
 import { socketAddress } from '../../settings/socket-address.ts';
@@ -182,10 +183,7 @@ class ControlSession {
   #lastRequestId = 0;
   #hasSaidBye = false;
   #hello: ApiHello | null = null;
-  /**
-   * The client's environment, shared by all its jobs. Null if it sent none, as clients of older
-   * releases do.
-   */
+  /** The client's environment, shared by all its jobs. Null until it has sent one. */
   #environment: ClientEnvironment | null = null;
 
   constructor(socket: Socket, node: ServedNode, onGone: () => void) {
@@ -202,17 +200,12 @@ class ControlSession {
       },
     });
     this.#helloTimer = deadline(() => this.#channel.close('no hello'), HELLO_TIMEOUT_MS);
-    const { version } = node;
-    // `rounds` and `locks` tell clients that this release obeys the job options that came with
-    // those features, and `kinds` that they need not read its sentences to tell their kinds.
     this.#send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,
+      mesh_protocol: PROTOCOLS.newest,
       pid: process.pid,
-      version,
-      rounds: true,
-      locks: true,
-      kinds: true,
+      version: node.version,
     });
   }
 
@@ -237,15 +230,16 @@ class ControlSession {
   }
 
   #receive(raw: unknown): void {
-    const isHello = isTable(raw) && raw['t'] === 'hello';
+    const isHello = fieldOf(raw, 't') === 'hello';
+    if (!isHello && this.#hello !== null && !mayPass(fieldOf(raw, 'method'), this.#hello))
+      return this.#refuseOtherProtocol(fieldOf(raw, 'id'), this.#hello);
+
     const parsed = (isHello ? apiHelloSchema : apiRequestSchema).safeParse(raw);
-    if (!parsed.success) return this.#refuseMalformed(raw, parsed.error.issues);
+    if (!parsed.success) return this.#refuseMalformed(fieldOf(raw, 'id'), parsed.error.issues);
 
     const message = parsed.data;
     if (message.t === 'hello') {
       clearTimeout(this.#helloTimer);
-      // With another protocol version, the client's next requests could mean anything.
-      if (message.protocol !== PROTOCOL_VERSION) return this.end('another protocol');
       this.#hello = message;
       return;
     }
@@ -263,10 +257,20 @@ class ControlSession {
   }
 
   /**
+   * Ends the connection once the requests that came with this one have the same answer. A client
+   * that lives on, as an MCP server does, would otherwise keep one connection for each refusal.
+   */
+  #refuseOtherProtocol(id: unknown, hello: ApiHello): void {
+    const older = protocolIn(hello) < PROTOCOLS.newest ? 'program' : 'daemon';
+    const refusal = errorBodyOf(otherProtocolError(older, this.#node.version));
+    if (typeof id === 'number') this.#answerError(id, refusal);
+    setTimeout(() => this.end('another protocol'), GOODBYE_MS_MAX).unref();
+  }
+
+  /**
    * Answers a malformed request with its faults if it has an id; otherwise closes the connection.
    */
-  #refuseMalformed(raw: unknown, issues: readonly Issue[]): void {
-    const id = isTable(raw) ? raw['id'] : null;
+  #refuseMalformed(id: unknown, issues: readonly Issue[]): void {
     const shown = issues.slice(0, ISSUES_SHOWN_MAX).map((issue) => {
       const where = issue.path.filter((key) => key !== 'params' && key !== 'spec').join('.');
       return where === '' ? issue.message : `${where}: ${issue.message}`;
@@ -389,6 +393,8 @@ class ControlSession {
     });
   }
 }
+
+const fieldOf = (raw: unknown, name: string): unknown => (isTable(raw) ? raw[name] : undefined);
 
 function errorBodyOf(error: unknown): ApiErrorBody {
   const body = { code: errorCodeOf(error), message: messageOf(error) };

@@ -1,5 +1,6 @@
 import {
   hasCode,
+  isOlderVersion,
   isTable,
   messageOf,
   NODE_VERSION_MIN,
@@ -204,7 +205,7 @@ const DAEMON = 'daemon';
 interface DaemonReport {
   readonly finding: Finding;
   readonly api: ApiClient | null;
-  /** Null if no daemon answers, or if the daemon is too old to give a report. */
+  /** Null if no daemon answers, or if it gives no report. */
   readonly report: DoctorReport | null;
 }
 
@@ -240,9 +241,15 @@ function sameBuildFinding({ daemon: { pid, version } }: ApiClient, report: Docto
 }
 
 function noReportFinding({ daemon: { pid, version } }: ApiClient, error: unknown): Finding {
-  const found = hasCode(error, 'protocol_mismatch')
-    ? `is older than this program (version ${version}, pid ${pid}): it was started before an upgrade`
-    : `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
+  if (hasCode(error, 'protocol_mismatch')) {
+    const found = `has version ${version} (pid ${pid}), and cannot work with this program, which has ${VERSION}`;
+    return fault(
+      DAEMON,
+      found,
+      cliCommand(isOlderVersion(version, VERSION) ? 'upgrade' : 'restart'),
+    );
+  }
+  const found = `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
   return fault(DAEMON, found, cliCommand('restart'));
 }
 

@@ -53,7 +53,7 @@ export function allowedCommand(
     throw badArgument(
       'in this tool, cwd "~" is only for questions about a machine, such as `uptime`: give an absolute path, or use offload_to',
     );
-  if (settings.allow_destructive === true) return command;
+  if (settings.allow_destructive) return command;
 
   const variables = { ...process.env, ...env };
   // The command may start in another node's home folder. That path is not known here, so the guard

@@ -35,7 +35,6 @@ export class CallNodes {
       api.call('explain', { spec: routed }),
       api.call('status', {}),
       api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] }).catch(nullIfRefused),
-      // A daemon that is older than this program has no such request.
       api.call('circumstances', { spec: routed }).catch(nullIfRefused),
     ]);
     return new CallNodes(spec, explained, status, secrets, circumstances?.by_node ?? null);

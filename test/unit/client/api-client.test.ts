@@ -14,7 +14,7 @@ import {
 } from '../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject } from '../../../src/protocol/control-reports.ts';
-import { PROTOCOL_VERSION } from '../../../src/protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOLS } from '../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
@@ -95,33 +95,32 @@ test('a job is ended where the rest of its stdin cannot be read: the command wou
   });
 });
 
-test('a daemon that does not know a command yet is called older, with the remedy', async () => {
-  const call = api.call('a_later_command' as 'status', {});
-  await expect(call).rejects.toMatchObject({
-    code: 'protocol_mismatch',
-    message: expect.stringMatching(
-      /version 1\.0\.0.* is older than this program.*`meshwork restart`/,
-    ) as string,
-  });
-});
-
-/** Asks a daemon of the first release, which names no newer feature in its hello. */
-async function askEarlierDaemon(ask: (client: ApiClient) => Promise<unknown>) {
+/** Asks a daemon that names this protocol in its hello, and answers nothing. */
+async function askDaemonOf(
+  protocol: number | undefined,
+  ask: (client: ApiClient) => Promise<unknown>,
+) {
   const received: string[] = [];
-  const earlier = createServer((socket) => {
+  const other = createServer((socket) => {
     const onControl = (json: string): null => {
       received.push(json);
       return null;
     };
     const channel = new FrameSocket(socket, 'second', { onControl, onClose: () => undefined });
-    channel.sendControl({ t: 'hello', protocol: PROTOCOL_VERSION, pid: 1, version: '0.1.0' });
+    channel.sendControl({
+      t: 'hello',
+      protocol: PROTOCOL_VERSION,
+      mesh_protocol: protocol,
+      pid: 1,
+      version: '1.9.0',
+    });
   });
-  await new Promise<void>((resolve) => earlier.listen(`${path}.0`, resolve));
+  await new Promise<void>((resolve) => other.listen(`${path}.0`, resolve));
 
   const client = await connectDaemon(`${path}.0`);
   const [outcome] = await Promise.allSettled([ask(client)]);
   client.close();
-  await new Promise((resolve) => earlier.close(resolve));
+  await new Promise((resolve) => other.close(resolve));
   return { outcome, received };
 }
 
@@ -129,19 +128,28 @@ test.each([
   { method: 'apply', ask: (client: ApiClient) => client.call('apply', { job: JOB }) },
   { method: 'explain', ask: (client: ApiClient) => client.call('explain', { spec: SPEC }) },
   { method: 'submit', ask: (client: ApiClient) => client.submit(SPEC, collect().io).result },
-])('a daemon from before 1.0.0, which would drop options, gets no $method', async ({ ask }) => {
-  const { outcome, received } = await askEarlierDaemon(ask);
+])('an older daemon gets no $method, and the user is told to upgrade', async ({ ask }) => {
+  const { outcome, received } = await askDaemonOf(undefined, ask);
   expect(outcome).toMatchObject({
     status: 'rejected',
     reason: {
       code: 'protocol_mismatch',
-      message: expect.stringContaining('`meshwork restart`') as string,
+      message: expect.stringContaining('`meshwork upgrade`') as string,
     },
   });
   expect(received.join()).not.toContain('request');
 });
 
-test('a daemon of this release is asked with the paths of `apply`', async () => {
+test('a program that is older than its daemon says to restart the agent', async () => {
+  const { outcome } = await askDaemonOf(PROTOCOLS.newest + 1, (client) =>
+    client.call('settings', {}),
+  );
+  expect(outcome).toMatchObject({
+    reason: { message: expect.stringContaining('restart the agent') as string },
+  });
+});
+
+test('a daemon of this protocol is asked with the paths of `apply`', async () => {
   // The fake one refuses, since it has no projects.
   await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({
     code: 'later_stage',

@@ -121,7 +121,13 @@ describe('a job from the arguments', () => {
     },
   };
   const template = (args: Parameters<typeof requestedJob>[0]) =>
-    requestedJob(args, { kind: 'bash' }, from, { timeout_s: 300, wait_s: 0, roots: [] });
+    requestedJob(args, { kind: 'bash' }, from, {
+      timeout_s: 300,
+      wait_s: 0,
+      roots: [],
+      output_max_bytes: 0,
+      allow_destructive: false,
+    });
   const inherited = { LANG: 'C.UTF-8', LC_ALL: 'C', TZ: 'UTC', NODE_ENV: 'test' };
 
   it('a job from the arguments has the defaults of docs/reference/mcp.md', async () => {

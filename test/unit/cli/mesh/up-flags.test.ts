@@ -16,7 +16,13 @@ const OF_LIVE_DAEMON: SettingsReport = {
   mdns: true,
   slots: 4,
   labels: { room: 'office', empty: '' },
-  mcp: { timeout_s: 300, wait_s: 0, roots: [] },
+  mcp: { timeout_s: 300, wait_s: 0, roots: [], output_max_bytes: 0, allow_destructive: false },
+  route_os: 'same',
+  notify: true,
+  detached: true,
+  flags: [],
+  variables: {},
+  awaiting_restart: [],
 };
 
 test.each<[UpOptions, readonly string[]]>([

@@ -194,8 +194,10 @@ describe('apply, workspaces and secrets', () => {
     in_use: 1,
     bytes: 2048,
     used_ms: 0,
+    only_copies: [],
   };
-  const table = tableOf({ notices: [], workspaces: [one], store_bytes: 4096 });
+  const none = { notices: [], projects: [], unfetched: [] };
+  const table = tableOf({ ...none, workspaces: [one], store_bytes: 4096 });
 
   test('the table of workspaces has no control characters', () => {
     expect(table).not.toMatch(CONTROLS);
@@ -213,16 +215,15 @@ describe('apply, workspaces and secrets', () => {
 
   test('the table of workspaces cuts a long path to the width of the terminal', () => {
     const long = { ...one, origin: 'desk', root: `/home/me/${'deep/'.repeat(20)}app` };
-    const narrow = tableOf(
-      { notices: [], workspaces: [long], store_bytes: 0 },
-      { columns: 80 },
-    ).split('\n');
+    const narrow = tableOf({ ...none, workspaces: [long], store_bytes: 0 }, { columns: 80 }).split(
+      '\n',
+    );
     expect(narrow[1]).toHaveLength(80);
     expect(narrow[1]).toMatch(/^app-1a2b .* …[a-z/]+deep\/app$/);
   });
 
   test('no workspaces are said to be none', () => {
-    expect(tableOf({ notices: [], workspaces: [], store_bytes: 0 })).toMatch(/^no workspaces/);
+    expect(tableOf({ ...none, workspaces: [], store_bytes: 0 })).toMatch(/^no workspaces/);
   });
 
   test('secrets are listed with their decisions, above the commands that decide', () => {
@@ -231,7 +232,7 @@ describe('apply, workspaces and secrets', () => {
       { path: 'key.pem', decision: 'skip' },
       { path: HOSTILE, decision: 'send' },
     ] as const;
-    const view = secretsView({ root: '/p', notices: [], files });
+    const view = secretsView({ root: '/p', notices: [], files, variables: [] });
     expect(view.split('\n')).toEqual([
       '/p:',
       '  not decided  .env',
@@ -242,6 +243,8 @@ describe('apply, workspaces and secrets', () => {
   });
 
   test('a project without secrets is said to have none', () => {
-    expect(secretsView({ root: '/p', notices: [], files: [] })).toBe('/p: no untracked secrets');
+    expect(secretsView({ root: '/p', notices: [], files: [], variables: [] })).toBe(
+      '/p: no untracked secrets',
+    );
   });
 });

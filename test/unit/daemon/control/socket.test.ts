@@ -17,7 +17,7 @@ import {
   FrameReader,
   SOCKET_FRAMES,
 } from '../../../../src/protocol/streams/framing.ts';
-import { PROTOCOL_VERSION } from '../../../../src/protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOLS } from '../../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
@@ -94,6 +94,7 @@ class RawClient {
     return this.send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,
+      mesh_protocol: PROTOCOLS.newest,
       client: 'other',
       parent_job: null,
       ...changes,
@@ -126,7 +127,11 @@ describe('the control socket', () => {
   });
 
   test('the control socket says which daemon answers', async () => {
-    expect((await client()).daemon).toEqual({ pid: process.pid, version: '9.9.9' });
+    expect((await client()).daemon).toEqual({
+      pid: process.pid,
+      version: '9.9.9',
+      protocol: PROTOCOLS.newest,
+    });
   });
 
   test('the control socket answers each request with the result of its handler', async () => {
@@ -156,10 +161,19 @@ describe('the control socket', () => {
     });
   });
 
-  test('the control socket serves nothing to a client of another protocol, not even what it sent along', async () => {
-    const raw = new RawClient().hello({ protocol: PROTOCOL_VERSION + 1 }).request(1, 'leave');
-    await raw.closed;
-    expect(raw.received.filter((one) => (one as { t: string }).t === 'response')).toEqual([]);
+  test('the control socket tells an older client to restart the agent, for each request that it sent along, and closes', async () => {
+    const raw = new RawClient().hello({ mesh_protocol: undefined });
+    await raw.request(1, 'leave').request(2, 'a_method_that_is_gone').closed;
+    const error = {
+      code: 'protocol_mismatch',
+      message: expect.stringContaining('restart the agent'),
+    };
+    expect([await raw.answer(1), await raw.answer(2)]).toMatchObject([{ error }, { error }]);
+  });
+
+  test('the control socket answers `status` to a client of another protocol', async () => {
+    const raw = new RawClient().hello({ mesh_protocol: undefined }).request(1, 'status');
+    expect(await raw.answer(1)).toMatchObject({ ok: true });
   });
 
   test.each([
