@@ -1,7 +1,7 @@
 // "Leftovers" are the processes that outlive their command's first process. Some have been
 // forgotten, as after `sleep 600 &`. Others still owe output, as in `tee >(gzip)` or `> >(sort)`.
 import { isIdInUse } from '../platform/signals.ts';
-import { lastPid, pidCount, PIDS_MIN, pipeReaderAt } from '../platform/system/linux.ts';
+import { pidCount, PIDS_MIN, pipeReaderAt } from '../platform/system/linux.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
 import { isBuildServer, type ProcessTree, withDescendants } from './process-tree.ts';
@@ -12,7 +12,6 @@ const SILENCE_MS_MAX = 200;
 const COMPUTING_MS_MAX = 600_000;
 /** No machine can start PIDS_MIN processes within this time. */
 const PIDS_MIN_MS = 1000;
-const NEW_PIDS_ROUNDS_MAX = 20;
 /** On macOS, each command line costs a start of `ps`. */
 const COMMAND_LINES_MAX = 32;
 const NO_SIGNALS = [] as const;
@@ -23,29 +22,17 @@ const NO_SIGNALS = [] as const;
  * @param ageMs the time since the command's start
  */
 export async function findLeftovers(
-  processTree: Pick<ProcessTree, 'scan'>,
+  processTree: ProcessTree,
   leaderPid: number,
   ageMs: number,
 ): Promise<ProcessRow[]> {
-  const hasProcessGroup = isIdInUse(-leaderPid);
-  const found = hasProcessGroup ? await processTree.scan() : [];
+  if (isIdInUse(-leaderPid)) return processTree.scan();
   // Without /proc, a search for processes that left the process group is too slow to run after
   // every command.
-  if (found.length > 0 || !system.hasProc) return found;
+  if (!system.hasProc) return [];
 
-  let checkedPid = leaderPid;
-  for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {
-    const newestPid = lastPid();
-    if (newestPid === null || newestPid < checkedPid || mayPidsHaveWrapped(ageMs)) break;
-    if (newestPid === checkedPid) return [];
-
-    const amongNewest = await processTree.scan(checkedPid + 1, newestPid);
-    const members = amongNewest.length > 0 ? await processTree.scan() : [];
-    if (members.length > 0) return members;
-    // A process may have started another one and ended, just before the scan reached it.
-    checkedPid = newestPid;
-  }
-  return processTree.scan();
+  const amongNewest = mayPidsHaveWrapped(ageMs) ? null : await processTree.scanAfter(leaderPid);
+  return amongNewest ?? processTree.scan();
 }
 
 /** Whether the system may have given out all its pids within this time, and begun anew. */
@@ -60,7 +47,7 @@ export async function countWithoutServers(leftovers: readonly ProcessRow[]): Pro
   const environmentOf = await system.environments();
   const servers = leftovers
     .slice(0, COMMAND_LINES_MAX)
-    .filter(({ pid }) => isBuildServer(pid, environmentOf(pid)));
+    .filter(({ pid }) => isBuildServer(pid, environmentOf(pid) ?? ''));
   return leftovers.length - withDescendants(servers, leftovers).length;
 }
 

@@ -13,6 +13,7 @@ import { pause } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS } from '../protocol/timings.ts';
 import { carriesCookie, COOKIE_DESCRIPTOR, jobIn } from './attempt-cookie.ts';
 import type { ControlGroup } from './control-group.ts';
+import { lastPid } from '../platform/system/linux.ts';
 import type { ProcessRow } from '../platform/system/system-interface.ts';
 import { system } from '../platform/system/this-system.ts';
 import { ifThere } from '../platform/files/if-there.ts';
@@ -24,6 +25,9 @@ const POLL_COST_FACTOR = 4;
 const KILL_ROUNDS_MAX = 40;
 const KILL_ROUND_MS = 25;
 const SURVIVORS_LOGGED_MAX = 20;
+const NEW_PIDS_ROUNDS_MAX = 20;
+/** How long a scan waits for a process to show its variables. Its `exec` may hang on a dead disk. */
+const EXEC_MS_MAX = 2000;
 
 export interface JobTree extends AttemptKey {
   /** Pid, process group and session of the first process; null if only the cookie is known. */
@@ -83,6 +87,27 @@ const PODMAN_VARIABLES = ['\0_CONTAINERS_USERNS_CONFIGURED=', '\0_OCI_SYNCPIPE='
 const isOfPodman = (environment: string): boolean =>
   PODMAN_VARIABLES.some((variable) => environment.includes(variable));
 
+interface Scan {
+  readonly members: ProcessRow[];
+  /** A process that may be of the job showed no variables at that moment. */
+  readonly mayLackSome: boolean;
+}
+
+/**
+ * Whether only its own variables can tell if a process is of a job. Others are not waited for, since
+ * on a busy machine some program is always starting.
+ */
+function mayHaveLeftJob(
+  { ppid, sid }: ProcessRow,
+  environmentOf: (pid: number) => string | null,
+): boolean {
+  // macOS tells no sessions, but gives each orphan to init.
+  if (!system.hasProc) return ppid === 1;
+  if (ppid === process.pid || sid <= 1) return false;
+  // A job has its sessions to itself, so the variables of a session's leader speak for all in it.
+  return (environmentOf(sid) ?? '') === '';
+}
+
 /**
  * Finds and ends the processes of one job. It remembers all it has seen, to reach children that
  * init has adopted.
@@ -101,11 +126,46 @@ export class ProcessTree {
     this.#log = log;
   }
 
+  /** Finds the job's living processes among all of the machine. */
+  async scan(): Promise<ProcessRow[]> {
+    const newestPid = lastPid();
+    const members = await this.#scanUntilCertain();
+    if (members.length > 0 || newestPid === null) return members;
+    return (await this.scanAfter(newestPid)) ?? this.#scanUntilCertain();
+  }
+
   /**
-   * Finds the job's living processes. Reads every process of the machine, or only those from
-   * `fromPid` to `toPid`.
+   * As `scan`, for a job that has no process up to this pid. That is quick if it has no later one.
+   * @returns null if the pids don't tell which processes are later
    */
-  async scan(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
+  async scanAfter(pid: number): Promise<ProcessRow[] | null> {
+    let checkedPid = pid;
+    for (let round = 0; round < NEW_PIDS_ROUNDS_MAX; round++) {
+      const newestPid = lastPid();
+      if (newestPid === null || newestPid < checkedPid) return null;
+      if (newestPid === checkedPid) return [];
+
+      const amongNewest = await this.#scanUntilCertain(checkedPid + 1, newestPid);
+      const members = amongNewest.length > 0 ? await this.#scanUntilCertain() : [];
+      if (members.length > 0) return members;
+      // A process may have started another one and ended, just before the scan reached it.
+      checkedPid = newestPid;
+    }
+    return null;
+  }
+
+  /** A job in which no process is found is over, so that result must not rest on a bad moment. */
+  async #scanUntilCertain(fromPid?: number, toPid?: number): Promise<ProcessRow[]> {
+    const untilMs = performance.now() + EXEC_MS_MAX;
+    for (let pollMs = 1; ; pollMs = Math.min(pollMs * 2, POLL_MS_MAX)) {
+      const { members, mayLackSome } = await this.#scanOnce(fromPid, toPid);
+      if (members.length > 0 || !mayLackSome || performance.now() >= untilMs) return members;
+      await pause(pollMs);
+    }
+  }
+
+  /** Reads every process of the machine, or only those from `fromPid` to `toPid`. */
+  async #scanOnce(fromPid?: number, toPid?: number): Promise<Scan> {
     const inCgroup = new Set(this.#cgroup?.pids());
     // The process table is read last, so that it is fresh when its processes get signals.
     const [environmentOf, cookieFiles] = await Promise.all([
@@ -115,18 +175,22 @@ export class ProcessTree {
     const { rows } = await system.processes(fromPid, toPid);
     this.#lastTable = withRowsOf(rows, inCgroup);
 
-    const isOurs = (row: ProcessRow): boolean =>
-      inCgroup.has(row.pid) ||
-      cookieFiles.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true ||
-      carriesCookie(environmentOf(row.pid), this.#tree);
+    const unread: ProcessRow[] = [];
+    const isOurs = (row: ProcessRow): boolean => {
+      if (inCgroup.has(row.pid)) return true;
+      if (cookieFiles.get(row.pid)?.endsWith(`/${attemptName(this.#tree)}`) === true) return true;
+      const environment = environmentOf(row.pid);
+      if (environment === null) unread.push(row);
+      return carriesCookie(environment ?? '', this.#tree);
+    };
     const found = membersOf(this.#lastTable, this.#tree.leaderPid, this.#knownStartTags, isOurs);
 
-    const servers = this.#serversAmong(found, environmentOf);
+    const servers = this.#serversAmong(found, (pid) => environmentOf(pid) ?? '');
     for (const { pid } of servers) if (inCgroup.has(pid)) this.#cgroup?.moveOut(pid);
 
     const members = found.filter((row) => !servers.has(row));
     for (const row of members) this.#knownStartTags.set(row.pid, row.startTag);
-    return members;
+    return { members, mayLackSome: unread.some((row) => mayHaveLeftJob(row, environmentOf)) };
   }
 
   /**
@@ -256,9 +320,10 @@ function withRowsOf(
 export async function findProcessOf(jobs: ReadonlySet<string>): Promise<ProcessRow | undefined> {
   const environmentOf = await system.environments();
   const { rows } = await system.processes();
-  return rows.find(
-    ({ pid }) => jobs.has(jobIn(environmentOf(pid))) && !isOfPodman(environmentOf(pid)),
-  );
+  return rows.find(({ pid }) => {
+    const environment = environmentOf(pid) ?? '';
+    return jobs.has(jobIn(environment)) && !isOfPodman(environment);
+  });
 }
 
 /**

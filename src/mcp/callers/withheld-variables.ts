@@ -81,7 +81,7 @@ async function environmentsOfAncestors(): Promise<readonly string[]> {
   const environments: string[] = [];
   let pid = process.ppid;
   while (pid > 1 && environments.length < ANCESTORS_MAX) {
-    environments.push(environmentOf(pid));
+    environments.push(environmentOf(pid) ?? '');
     pid = system.process(pid)?.ppid ?? 0;
   }
   return environments;

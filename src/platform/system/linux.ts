@@ -10,7 +10,14 @@ import {
   socketsOf,
 } from './linux-sockets.ts';
 import { writtenInodes } from './linux-writers.ts';
-import { allPids, hasBusyThread, readProc, readProcAsync, statOf } from './proc-files.ts';
+import {
+  allPids,
+  hasBusyThread,
+  readEnvironment,
+  readProc,
+  readProcAsync,
+  statOf,
+} from './proc-files.ts';
 import type { FileIdentity, ProcessRow, ProcessTable, System } from './system-interface.ts';
 import { portsNotFree } from './tried-ports.ts';
 
@@ -81,8 +88,8 @@ export class Linux implements System {
     };
   }
 
-  async environments(): Promise<(pid: number) => string> {
-    return environmentOf;
+  async environments(): Promise<(pid: number) => string | null> {
+    return readEnvironment;
   }
 
   async filesAt(): Promise<ReadonlyMap<number, string>> {
@@ -206,14 +213,8 @@ export function terminalOf(): string | null {
   return `pts/${(major - PTS_MAJOR_MIN) * 256 + minor}`;
 }
 
-/**
- * The environment with which a process was started, with a NUL before and after each entry. '' if
- * it is unknown.
- */
-export function environmentOf(pid: number): string {
-  const entries = readProc(`/proc/${pid}/environ`);
-  return entries === '' ? '' : `\0${entries}`;
-}
+/** As `readEnvironment`, but '' whenever it is unknown. */
+export const environmentOf = (pid: number): string => readEnvironment(pid) ?? '';
 
 /**
  * The pid that the system gave out last, in this pid namespace; null if the system doesn't tell.

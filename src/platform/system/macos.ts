@@ -136,15 +136,19 @@ export class Macos implements System {
   }
 
   /** `ps -E` prints the variables after the arguments, with nothing but blanks between them all. */
-  async environments(): Promise<(pid: number) => string> {
+  async environments(): Promise<(pid: number) => string | null> {
     const [withoutVariables, withVariables] = await Promise.all([
       this.#commandLines('-axww'),
       this.#commandLines('-axwwE'),
     ]);
+    if (withoutVariables.size === 0 || withVariables.size === 0) return () => '';
+
     return (pid) => {
       const words = withoutVariables.get(pid);
-      const line = withVariables.get(pid) ?? '';
-      if (words === undefined || !line.startsWith(`${words} `)) return '';
+      const line = withVariables.get(pid);
+      // The process is younger than one of the lists, or has changed its program between them.
+      if (words === undefined || line?.startsWith(words.trimEnd()) !== true) return null;
+      if (!line.startsWith(`${words} `)) return '';
       return `${line.slice(words.length)} `.replaceAll(' ', '\0');
     };
   }

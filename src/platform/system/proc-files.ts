@@ -1,8 +1,14 @@
 // Reads the files of /proc, which may vanish or be closed to this account at any time.
-import { promises, readdirSync } from 'node:fs';
-import { namesIn, NO_ACCESS, textIn, UNREADABLE, whenThere } from '../files/if-there.ts';
+import { closeSync, openSync, promises, readdirSync, readSync } from 'node:fs';
+import { MIB } from '../../util/index.ts';
+import { ifThere, namesIn, NO_ACCESS, textIn, UNREADABLE, whenThere } from '../files/if-there.ts';
 
 const DIGITS = /^[0-9]+$/;
+/** Linux allows no more for the arguments and variables of a program. */
+const ENVIRONMENT_BYTES_MAX = 6 * MIB;
+
+/** Only the pages that were ever filled take memory. */
+let environmentBuffer: Buffer | undefined;
 
 /**
  * A file of /proc, or '' if it can't be read. Invalid UTF-8 becomes U+FFFD; other encodings are
@@ -13,6 +19,33 @@ export const readProc = (file: string): string => textIn(file, NO_ACCESS) ?? '';
 /** For the files of /proc and /sys that the kernel is slow to make. '' if one can't be read. */
 export const readProcAsync = async (file: string): Promise<string> =>
   (await whenThere(promises.readFile(file, 'utf8'), UNREADABLE))?.trim() ?? '';
+
+/**
+ * The environment with which a process was started, with a NUL before and after each entry; '' if
+ * it has none, or hides it. Null while `exec` replaces its program: Linux shows no variables then.
+ */
+export function readEnvironment(pid: number): string | null {
+  const entries = ifThere(() => readAtOnce(`/proc/${pid}/environ`), NO_ACCESS);
+  if (entries === null) return '';
+  if (entries !== '') return `\0${entries}`;
+
+  const { virtualBytes, codeStart, variablesStart, variablesEnd } = statOf(pid);
+  // The kernel notes the address of the code last. Some sandboxes show it for no process at all.
+  const isLoading = virtualBytes !== '0' && codeStart === '0' && statOf('self').codeStart !== '0';
+  const hasLoadedMeanwhile = variablesStart !== variablesEnd;
+  return isLoading || hasLoadedMeanwhile ? null : '';
+}
+
+/** After an `exec` between two reads, the second one would find nothing, as at the file's end. */
+function readAtOnce(file: string): string {
+  environmentBuffer ??= Buffer.allocUnsafeSlow(ENVIRONMENT_BYTES_MAX);
+  const descriptor = openSync(file, 'r');
+  try {
+    return environmentBuffer.toString('utf8', 0, readSync(descriptor, environmentBuffer));
+  } finally {
+    closeSync(descriptor);
+  }
+}
 
 export const allPids = (): number[] =>
   readdirSync('/proc').flatMap((name) => (DIGITS.test(name) ? [Number(name)] : []));
@@ -36,6 +69,9 @@ export function statOf(pid: number | 'self' | `${number}/task/${string}`) {
     systemTicks: fields[12],
     startTicks: fields[19],
     virtualBytes: fields[20],
+    codeStart: fields[23],
+    variablesStart: fields[47],
+    variablesEnd: fields[48],
   };
 }
 

@@ -120,9 +120,9 @@ export interface System {
   processes(fromPid?: number, toPid?: number): Promise<ProcessTable>;
   /**
    * Returns a function that gives a process's initial environment, with a NUL around each entry; ''
-   * if unknown.
+   * if unknown. Null if a later call may know it, because the process was just starting a program.
    */
-  environments(): Promise<(pid: number) => string>;
+  environments(): Promise<(pid: number) => string | null>;
   /**
    * For each pid, the path of the file open as this descriptor. Empty on Linux, where
    * `environments` is enough.

@@ -111,7 +111,7 @@ describe.each([
     await once(child.stdout, 'data');
     const environmentOf = await system.environments();
     expect(environmentOf(child.pid ?? 0)).toBe('\0FIRST=a\0LAST=b\0');
-    expect(environmentOf(2 ** 30)).toBe('');
+    expect(environmentOf(2 ** 30) ?? '').toBe('');
   });
 
   it('the adapter of the system gives the id of the boot in the form of a UUID', () =>
@@ -206,6 +206,13 @@ describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
       otherSecond: isKnownBy(otherSecond),
       localTimeAsUtc: isKnownBy(`${local} UTC`),
     }).toEqual({ ownTag: true, localTime: true, otherSecond: false, localTimeAsUtc: false });
+  });
+
+  it('the adapter for macOS leaves the variables open of a process that is younger than its lists', async () => {
+    const environmentOf = await adapterOn(new ImitatedMac()).environments();
+    const child = spawn('sleep', ['1000']);
+    onTestFinished(() => void child.kill('SIGKILL'));
+    expect(environmentOf(child.pid ?? 0)).toBeNull();
   });
 
   it('the adapter for macOS takes no process for dead because ps fails', () => {
