@@ -8,7 +8,7 @@
 // completions from the same declarations. docs/reference/commands.md is the contract.
 
 import { COMMIT, MeshError, setCommandHome, VERSION } from '../util/index.ts';
-import { PROTOCOLS } from '../protocol/version.ts';
+import { PROTOCOL } from '../protocol/version.ts';
 import { NO_HOME } from '../protocol/jobs/launch-files.ts';
 import { connectNextDaemon, type ApiClient } from '../client/api-client.ts';
 import { isDefaultHome, resolveHome } from '../client/daemon-control.ts';
@@ -64,7 +64,7 @@ export async function runCli(argv: readonly string[], entryPoints: EntryPoints):
 /** The program with the options that all commands have, but without a command yet. */
 function bareProgram(invocation: Invocation): CliCommand {
   // The first line is the version alone, as scripts expect it.
-  const version = `${VERSION}\ncommit ${COMMIT}, protocol ${PROTOCOLS.newest}`;
+  const version = `${VERSION}\ncommit ${COMMIT}, protocol ${PROTOCOL}`;
   return new CliCommand('meshwork', invocation)
     .example('meshwork up && meshwork run -- make -j8')
     .description(

@@ -31,7 +31,7 @@ import { mayPass, otherProtocolError, protocolIn } from '../protocol/control-hel
 import type { ApiHello, ApiMethod, ApiParams } from '../protocol/control-requests.ts';
 import type { ClientEnvironment } from '../protocol/jobs/job-spec.ts';
 import type { StreamMux } from '../protocol/streams/stream-mux.ts';
-import { PROTOCOL_VERSION, PROTOCOLS } from '../protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOL } from '../protocol/version.ts';
 import { socketAddress } from '../settings/socket-address.ts';
 import { deadline } from '../platform/pause.ts';
 import { Pending } from '../platform/pending-requests.ts';
@@ -107,7 +107,7 @@ export class ApiConnection {
   ): Promise<unknown> {
     if (!mayPass(method, this.#hello)) {
       const { protocol, version } = this.daemon;
-      const older = protocol < PROTOCOLS.newest ? 'daemon' : 'program';
+      const older = protocol < PROTOCOL ? 'daemon' : 'program';
       return Promise.reject(otherProtocolError(older, version));
     }
 
@@ -274,7 +274,7 @@ function ownHello(): ApiHello {
   return {
     t: 'hello',
     protocol: PROTOCOL_VERSION,
-    mesh_protocol: PROTOCOLS.newest,
+    mesh_protocol: PROTOCOL,
     client: 'other',
     parent_job: parentJob,
   };

@@ -10,7 +10,7 @@ const LINKS_MS_MAX = 8000;
 const LINKS_POLL_MS = 100;
 
 const hasOpenDials = ({ peers, network }: DoctorReport): boolean =>
-  network?.isTrying === true || peers.some(({ dialling }) => dialling === true);
+  network.isTrying || peers.some(({ dialling }) => dialling === true);
 
 /** The daemon's report, once it no longer `isPending`, or after LINKS_MS_MAX. */
 export async function reportAfterDials(
@@ -33,7 +33,7 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
     !reachable &&
     (dials.length === 0 || dials.some(({ kind }) => kind === 'linked'));
   const isMacTrying = ({ network }: DoctorReport): boolean =>
-    network?.os === 'darwin' && (network.isTrying || network.mdns === 'starting');
+    network.os === 'darwin' && (network.isTrying || network.mdns === 'starting');
   const report = await reportAfterDials(
     api,
     (soFar) => soFar.peers.some(mayYetLink) || isMacTrying(soFar),
@@ -52,7 +52,7 @@ export async function linkNotices(api: ApiClient): Promise<string[]> {
 export async function denialNotices(api: ApiClient, id: string): Promise<string[]> {
   const findingsOfMember = ({ peers }: DoctorReport) => peers.filter((peer) => peer.id === id);
   const isPending = (soFar: DoctorReport): boolean =>
-    soFar.network?.isTrying === true ||
+    soFar.network.isTrying ||
     findingsOfMember(soFar).some((peer) => peer.local_network === 'trying');
 
   const report = await reportAfterDials(api, isPending);
@@ -60,8 +60,7 @@ export async function denialNotices(api: ApiClient, id: string): Promise<string[
 }
 
 function noticesOn(peers: readonly PeerFindings[], { network }: DoctorReport): string[] {
-  if (network === undefined) return [];
-  const members = peers.map(({ name, cause = null, local_network: permission }) => ({
+  const members = peers.map(({ name, cause, local_network: permission }) => ({
     name,
     cause,
     isDenied: permission === 'denied',

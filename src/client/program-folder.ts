@@ -155,7 +155,7 @@ export function namesBesidePackage(root: string): string[] {
  * If the package lies in the store of a package manager: says so, and how to upgrade it to
  * `version`. Else null.
  */
-export function whyManaged(root: string, version: string): string | null {
+function whyManaged(root: string, version: string): string | null {
   const manager = managerOf(root);
   if (manager === null) return null;
   return `was installed by ${manager.name}, which alone may replace it. Copy the package there and run: ${manager.install(version)} && meshwork restart`;

@@ -381,7 +381,7 @@ export class LocalNode {
 
   /**
    * Stops listening before the installer hears that this build has failed. The installer then kills
-   * this daemon, and that of 1.0.0 starts no other one if it still gets through to this socket.
+   * this daemon, so clients must know by then that another one follows.
    */
   async #giveWayToOldBuild(failure: unknown): Promise<never> {
     this.#goDownForRestart();

@@ -115,13 +115,7 @@ export class UpgradeControl {
    * @throws MeshError `daemon_start_failed` if the node has to go back
    */
   async ended(end: UpgradeEnd): Promise<Record<string, never>> {
-    if (end.outcome === 'upgraded') {
-      // The installer of 1.0.0 writes into the store of a package manager, and going back restores
-      // that.
-      const whyManaged = program.whyManaged(this.#programFolder, VERSION);
-      if (whyManaged !== null) throw new MeshError('daemon_start_failed', `it ${whyManaged}`);
-      await this.#requireProof();
-    }
+    if (end.outcome === 'upgraded') await this.#requireProof();
     const { notice } = this.#node.runnerHost;
     this.#record(notice === null ? end : { ...end, message: `${end.message}; ${notice}` });
     return {};

@@ -2,7 +2,7 @@
 // its hello. Across protocols they exchange only what an upgrade needs, and no release may change that.
 import { cliCommand, MeshError } from '../util/index.ts';
 import type { ApiMethod } from './control-requests.ts';
-import { PROTOCOLS } from './version.ts';
+import { PROTOCOL } from './version.ts';
 
 /** The field of both hellos. A side that leaves it out is the older one. */
 export interface NamesProtocol {
@@ -22,7 +22,7 @@ export const protocolIn = (hello: NamesProtocol): number => hello.mesh_protocol 
 
 /** Whether a request may pass between this process and the one that has sent `hello`. */
 export const mayPass = (method: unknown, hello: NamesProtocol): boolean =>
-  protocolIn(hello) === PROTOCOLS.newest || FROZEN_METHODS.has(method);
+  protocolIn(hello) === PROTOCOL || FROZEN_METHODS.has(method);
 
 /** The refusal of any other request, as the user of the program reads it. */
 export function otherProtocolError(older: 'daemon' | 'program', daemonVersion: string): MeshError {

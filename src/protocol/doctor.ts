@@ -56,8 +56,8 @@ export interface PeerFindings {
    * first dial, or the answers of other members or of its machine.
    */
   readonly dialling?: true;
-  /** Why the peer has no link; null if it has one. Older daemons don't tell. */
-  readonly cause?: LinkCause | null;
+  /** Why the peer has no link; null if it has one. */
+  readonly cause: LinkCause | null;
   /** What a linked Mac says of its permission for the local network, unless all is well. */
   readonly local_network?: 'trying' | 'denied' | undefined;
   /**
@@ -92,33 +92,28 @@ export interface DoctorReport {
   readonly mdns: {
     readonly state: 'off' | 'starting' | 'running' | 'failed';
     readonly message: string;
-    /** Not even this node's own packets come back. Older daemons don't tell. */
-    readonly blocked?: boolean;
+    /** Not even this node's own packets come back. */
+    readonly blocked: boolean;
   };
   /** Why projects of other nodes can't be shown at their own paths; null if they can. */
   readonly own_paths: string | null;
   readonly control_groups: string | null;
   readonly runner: string | null;
-  /** What jobs keep from an earlier daemon for now, which is no fault. Older daemons omit it. */
-  readonly earlier_runner?: string | null;
+  /** What jobs keep from an earlier daemon for now, which is no fault. */
+  readonly earlier_runner: string | null;
   /** What was wrong with the login environment when the daemon started. */
   readonly login: string | null;
   readonly admins: readonly string[];
-  /** Older daemons omit it. */
-  readonly doubles?: readonly DoubleFinding[];
-  /** The peers that have lately refused files because of their quota. Older daemons omit it. */
-  readonly full_quotas?: readonly string[];
+  readonly doubles: readonly DoubleFinding[];
+  /** The peers that have lately refused files because of their quota. */
+  readonly full_quotas: readonly string[];
   /** Hash of the last line that was written to the audit log. */
   readonly audit_last: string;
-  /**
-   * Says which entries are missing from the audit log. It is printed after the log's name. Older
-   * daemons omit it.
-   */
-  readonly audit_loss?: string | null;
-  /** On a Mac: what to allow if connections to the local network fail. Older daemons don't tell. */
-  readonly local_network?: string | null;
-  /** Older daemons don't tell. */
-  readonly network?: OwnNetwork;
+  /** Says which entries are missing from the audit log. It is printed after the log's name. */
+  readonly audit_loss: string | null;
+  /** On a Mac: what to allow if connections to the local network fail. */
+  readonly local_network: string | null;
+  readonly network: OwnNetwork;
   readonly confirming_tries?: ConfirmingTries | undefined;
   readonly peers: readonly PeerFindings[];
   /** Addresses of `--peer` at which no member has answered yet. */

@@ -28,8 +28,8 @@ export function launcherOf(cliPath: string, { node, meshworkHome }: MachineSurve
 }
 
 /**
- * Gives a launcher of 1.4.0 or earlier the search for another Node.js, since `upgrade` replaces only
- * the package. All else in the file stays.
+ * Gives a launcher that lacks it the search for another Node.js, since `upgrade` replaces only the
+ * package. All else in the file stays.
  */
 export function renewLauncher(home = homedir()): void {
   const file = join(home, '.local/bin/meshwork');

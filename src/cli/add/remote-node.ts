@@ -29,8 +29,8 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     ssh.mustRun(what, `${fillScript(INSTALL, { lib: quote(lib), bin: quote(bin) })}\n${call}`);
 
   /**
-   * Runs a meshwork command on the machine. It does without the launcher, since one of an earlier
-   * release may name a Node.js that is gone.
+   * Runs a meshwork command on the machine. It does without the launcher, since that may name
+   * a Node.js that is gone.
    * @returns its JSON output
    * @throws MeshError with its error code
    */
@@ -97,9 +97,11 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     /** Restarts the daemon with the earlier version of meshwork, wherever that is installed. */
     async restartOld(name: string | undefined): Promise<void> {
       const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
-      // A daemon that something else started, such as systemd, refuses `--name`.
-      const line = name === undefined ? restart : `${restart} --name ${name} || ${restart}`;
-      await ssh.mustRun('restarting its node', `exec "\${SHELL:-sh}" -lc ${quote(line)}`);
+      const atLogin = (line: string): string => `exec "\${SHELL:-sh}" -lc ${quote(line)}`;
+      await ssh.mustRun('restarting its node', atLogin(restart));
+      // Only a daemon of the program's own protocol takes flags. One that something else has
+      // started, such as systemd, refuses them, and has kept its name.
+      if (name !== undefined) await ssh.run(atLogin(`${restart} --name ${name}`));
     },
   };
 }

@@ -36,7 +36,9 @@ export async function updateMember(
   const status = running ?? (await startStoppedNode(remote, addition));
   const member = requireMember(status.local_node, before, host);
 
-  const hasThisBuild = survey.installed?.hash === ownBuild.hash;
+  // Its daemon may be older than the package that lies there.
+  const { version } = status.nodes.find(({ id }) => id === member.id) ?? member;
+  const hasThisBuild = survey.installed?.hash === ownBuild.hash && version === ownBuild.version;
   const ofRestart = hasThisBuild ? [] : await replaceBuild(remote, survey, running, addition);
   if (options.linkKey === true) await allowLinkKey(addition);
   await remote.noteMadeFolders();
@@ -85,7 +87,7 @@ async function replaceBuild(
 
   await install(survey, addition);
   const { notices } = (await remote.command(['restart'])) as Pick<AddResult, 'notices'>;
-  say('restarted its node, and its jobs ran on');
+  say('restarted its node');
   return notices.map((notice) => `${host} says: ${notice}`);
 }
 

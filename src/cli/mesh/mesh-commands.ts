@@ -1,6 +1,6 @@
 // Declares the commands for the daemon and its mesh, and carries out `up` and `down`.
 import { Option } from 'commander';
-import { countOf, INSTALL_LINE, MeshError, cliCommand } from '../../util/index.ts';
+import { countOf, MeshError, cliCommand } from '../../util/index.ts';
 import { bringDown, ensureDaemon, stopService } from '../../client/daemon-control.ts';
 import {
   type CliCommand,
@@ -128,7 +128,7 @@ function addRestartCommand(program: CliCommand): void {
     ),
   )
     .addOption(noPeer.argParser(collect))
-    .example(INSTALL_LINE)
+    .example('meshwork restart --slots 4')
     .runs(restartCommand);
 }
 

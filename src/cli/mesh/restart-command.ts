@@ -22,6 +22,8 @@ import { noteWishOfRestart } from '../../client/network-wish.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { pollFor } from '../../platform/pause.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
+import { warnOfForegroundJobs } from './foreground-jobs.ts';
 
 /** How long a supervisor such as systemd may take to start a daemon in the foreground again. */
 const SUPERVISOR_MS_MAX = 30_000;
@@ -33,12 +35,15 @@ const RECHECK_MS = 100;
  */
 export async function restartCommand(context: CliContext, options: UpOptions): Promise<void> {
   const closeNetworkAgain = await noteWishOfRestart(context.home, flagWords(options));
-  const { api, jobs } = await restartDaemon(context, options, closeNetworkAgain).catch(
-    (error: unknown) => {
-      closeNetworkAgain();
-      throw error;
-    },
-  );
+  const restart = async () => {
+    checkUpFlags(options);
+    const losses = await withApi(context.connect, (api) => warnOfLosses(api, context.json));
+    return { losses, ...(await restartDaemon(context, options, closeNetworkAgain)) };
+  };
+  const { api, jobs, losses } = await restart().catch((error: unknown) => {
+    closeNetworkAgain();
+    throw error;
+  });
   const { daemon } = api;
   const notices = await runnerNotices(api).finally(() => api.close());
   for (const notice of await keepName(context.home, options.name)) printError(notice);
@@ -51,7 +56,7 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
       daemon_pid: daemon.pid,
       version: daemon.version,
       jobs_running: jobs,
-      notices,
+      notices: [...losses, ...notices],
     },
     [
       `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
@@ -60,10 +65,15 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
   );
 }
 
+async function warnOfLosses(api: ApiClient, json: boolean): Promise<string[]> {
+  if (api.daemon.protocol === PROTOCOL) return [];
+  return warnOfForegroundJobs(api, [(await api.call('status', {})).local_node], json);
+}
+
 /** Says so if jobs don't get the login, service or groups of the new daemon yet. */
 export async function runnerNotices(api: ApiClient): Promise<string[]> {
   const { earlier_runner: notice } = await api.call('doctor', {});
-  return notice == null ? [] : [notice];
+  return notice === null ? [] : [notice];
 }
 
 /**

@@ -1,51 +1,47 @@
-// `upgrade`: sends the package that runs here to other nodes, one after the other, and reports what
-// became of each.
-import { randomUUID } from 'node:crypto';
+// `upgrade`: finds out what each node would do, restarts this node if its daemon is older, sends the
+// package that runs here to the others, one after the other, and reports what became of each.
 import { dirname } from 'node:path';
 import { Option } from 'commander';
 import {
-  earlierRelease,
-  hasCode,
-  INSTALL_LINE,
+  cliCommand,
+  isOlderVersion,
   MeshError,
   messageOf,
-  type NodeId,
-  cliCommand,
+  namesOf,
   VERSION,
-  MS_PER_SECOND,
 } from '../../util/index.ts';
-import { pause } from '../../platform/pause.ts';
-import type { NodeReport, StatusReport } from '../../protocol/control-reports.ts';
-import {
-  type UpgradeResult,
-  type UpgradeStep,
-  UPGRADE_PIECE_BYTES_MAX,
-} from '../../protocol/mesh/upgrade.ts';
+import { waitUntil } from '../../platform/pause.ts';
+import type { UpgradeResult } from '../../protocol/mesh/upgrade.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
+import { linkNotices } from '../../client/link-reports.ts';
 import { requireNode, isAdminHere } from '../../client/nodes.ts';
-import { buildHashOf, packProgram, sha256Of } from '../../client/program-folder.ts';
+import { requireWholePackage } from '../../client/program-folder.ts';
+import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printAnswer, printError } from '../output/print.ts';
 import { renewLauncher } from '../add/launcher.ts';
+import { warnOfForegroundJobs } from './foreground-jobs.ts';
 import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
+import { restartDaemon } from './restart-command.ts';
+import { offerPackage, type OwnPackage, ownPackageOf, upgradeNode } from './send-upgrade.ts';
 
-/**
- * Longer than a node needs to stop its daemon, give up on the new one or on its proof, and restart
- * the old one.
- */
-const RESULT_MS_MAX = 240_000;
+/** How long this node's new daemon may take to link a node that the last one had a link to. */
+const RELINK_MS_MAX = 30_000;
 const UP_TO_DATE: readonly string[] = [
   'upgraded',
   'same',
   'newer',
 ] satisfies UpgradeResult['outcome'][];
 
-type Send = (step: UpgradeStep) => Promise<UpgradeResult>;
+/** Tells the user what has become of a node. */
+type Report = (node: NodeReport, result: UpgradeResult) => void;
 
-/** The package that runs here. */
-interface OwnPackage {
-  readonly build: string;
-  /** Packs it when a node first asks for it. */
-  readonly pack: () => Buffer;
+interface Plan {
+  /** This node, if its daemon is older than this program. */
+  readonly ownNode: NodeReport | null;
+  /** The other nodes that would take the package. */
+  readonly willing: readonly NodeReport[];
+  readonly isAlone: boolean;
 }
 
 interface InternalOptions {
@@ -57,9 +53,9 @@ export function addUpgradeCommand(program: CliCommand): void {
   program
     .subcommand(
       'upgrade',
-      'bring the program that runs here to other nodes, and restart them; their jobs run on',
+      'bring this program to all nodes, this one included; jobs in the background run on',
     )
-    .argument('[node...]', 'names, or starts of ids; default: all other nodes')
+    .argument('[node...]', 'names, or starts of ids; default: all nodes')
     .addOption(
       new Option(
         '--install <ticket>',
@@ -76,7 +72,7 @@ export function addUpgradeCommand(program: CliCommand): void {
     });
 }
 
-/** The installer is of the earlier build, so this is the only step that the new one takes. */
+/** The installer is of the build that is replaced, so this is the only step that the new one takes. */
 async function finishAsNewBuild({ cliPath }: CliContext): Promise<void> {
   await (await import('./build-proof.ts')).proveBuild(cliPath);
   try {
@@ -87,111 +83,118 @@ async function finishAsNewBuild({ cliPath }: CliContext): Promise<void> {
 }
 
 /**
- * Upgrades the nodes that the user has named, or all others.
+ * Upgrades the nodes that the user has named, or all.
  * @returns 1 if a node still has an older program
  */
-function upgradeCommand(context: CliContext, names: readonly string[]): Promise<number> {
-  return withApi(context.connect, async (api) => {
-    const status = await api.call('status', {});
-    const targets = nodesToUpgrade(names, status);
-    const ownPackage = ownPackageOf(context.cliPath);
+async function upgradeCommand(context: CliContext, names: readonly string[]): Promise<number> {
+  const root = dirname(dirname(context.cliPath));
+  const ownPackage = ownPackageOf(root);
+  const results: (UpgradeResult & { node: string; name: string; ok: boolean })[] = [];
+  const report: Report = ({ id, name }, result) => {
+    results.push({ node: id, name, ok: UP_TO_DATE.includes(result.outcome), ...result });
+    if (!context.json) printAnswer(context, result, [`${name} ${result.message}`]);
+  };
 
-    const results = [];
-    for (const node of targets) {
-      const send: Send = (step) => api.call('upgrade', { node: node.id as NodeId, step });
-      const result = await upgradeNode(node, ownPackage, send).catch((error: unknown) =>
-        unchangedBy(error, status),
-      );
-      const ok = UP_TO_DATE.includes(result.outcome);
-      results.push({ node: node.id, name: node.name, ok, ...result });
-      if (!context.json) printAnswer(context, result, [`${node.name} ${result.message}`]);
-    }
-
-    const lines = results.length === 0 ? ['this mesh has no other node'] : [];
-    printAnswer(context, { version: VERSION, nodes: results }, lines);
-    return results.every(({ ok }) => ok) ? 0 : 1;
+  const { ownNode, willing, isAlone } = await withApi(context.connect, async (api) => {
+    if (isOlder(api)) requireWholePackage(root);
+    const plan = await planUpgrade(api, names, ownPackage, report);
+    const ids = [plan.ownNode ?? [], plan.willing].flat().map(({ id }) => id);
+    await warnOfForegroundJobs(api, ids, context.json);
+    return plan;
   });
+
+  if (ownNode !== null) report(ownNode, await restartOwnNode(context, ownNode));
+  await withApi(context.connect, async (api) => {
+    for (const node of willing) {
+      const result = await upgradeNode(api, await onceLinked(api, node), ownPackage);
+      report(node, result);
+    }
+  });
+
+  const lines = isAlone ? ['this mesh has no other node'] : [];
+  printAnswer(context, { version: VERSION, nodes: results }, lines);
+  return results.every(({ ok }) => ok) ? 0 : 1;
 }
 
-function nodesToUpgrade(names: readonly string[], status: StatusReport): NodeReport[] {
+const isOlder = ({ daemon }: ApiClient): boolean =>
+  daemon.protocol < PROTOCOL || isOlderVersion(daemon.version, VERSION);
+
+/**
+ * Changes nothing, and reports the nodes that will stay as they are.
+ * @throws MeshError `not_permitted` if this node is no admin
+ */
+async function planUpgrade(
+  api: ApiClient,
+  names: readonly string[],
+  ownPackage: OwnPackage,
+  report: Report,
+): Promise<Plan> {
+  // Right after a `restart`, the first dials are still under way.
+  if (api.daemon.protocol === PROTOCOL) await linkNotices(api);
+  const status = await api.call('status', {});
+  const ownNode = isOlder(api) ? requireNode(status.local_node, status) : null;
+  const others = otherNodes(names, status, ownNode !== null);
+  if (others.length > 0) requireAdmin(status, ownNode !== null);
+
+  const offers = others.map((node) => ({ node, answer: offerPackage(api, node, ownPackage) }));
+  const willing: NodeReport[] = [];
+  for (const { node, answer } of offers) {
+    const result = await answer;
+    if (result.outcome === 'pending') willing.push(node);
+    else report(node, result);
+  }
+  return { ownNode, willing, isAlone: names.length === 0 && others.length === 0 };
+}
+
+function otherNodes(
+  names: readonly string[],
+  status: StatusReport,
+  isDaemonOlder: boolean,
+): NodeReport[] {
   if (names.length === 0)
     return status.nodes.filter(({ id, state }) => id !== status.local_node && state !== 'left');
 
-  const named = names.map((name) => {
+  const named = names.flatMap((name) => {
     const node = requireNode(name, status);
     if (node.id !== status.local_node) return node;
+    if (isDaemonOlder) return [];
     const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
     throw new MeshError('bad_argument', text);
   });
   return [...new Set(named)];
 }
 
-function ownPackageOf(cliPath: string): OwnPackage {
-  const root = dirname(dirname(cliPath));
-  let packed: Buffer | undefined;
-  return { build: buildHashOf(root), pack: () => (packed ??= packProgram(root)) };
+function requireAdmin(status: StatusReport, isDaemonOlder: boolean): void {
+  if (isAdminHere(status)) return;
+
+  const admins = status.nodes.filter(({ roles }) => roles.includes('admin'));
+  const where = admins.length === 0 ? 'an admin' : namesOf(admins.map(({ name }) => name));
+  const remedy = `Install the package on ${where}, and run \`meshwork upgrade\` there`;
+  const alone = isDaemonOlder ? `. \`${cliCommand('restart')}\` upgrades only this node` : '';
+  const text = `this node is no admin, so it cannot upgrade the mesh; nothing was changed. ${remedy}${alone}`;
+  throw new MeshError('not_permitted', text);
 }
 
-/** The result for a node whose upgrade has thrown. Throws again if all nodes would refuse alike. */
-function unchangedBy(error: unknown, status: StatusReport): UpgradeResult {
-  // This is not checked before the first request, so that the other node's audit log records the
-  // attempt.
-  const isRefusedAsNoAdmin = hasCode(error, 'not_permitted') && !isAdminHere(status);
-  if (isRefusedAsNoAdmin) throw error;
-  return { outcome: 'failed', message: `was not changed: ${messageOf(error)}` };
-}
-
-/**
- * Offers, sends and installs the package while the node answers `pending`.
- * @throws MeshError only before any change
- */
-async function upgradeNode(
-  { name, reachable, protocol }: NodeReport,
-  { build, pack }: OwnPackage,
-  send: Send,
+/** @throws MeshError unless this node then runs this program; no other node was changed */
+async function restartOwnNode(
+  context: CliContext,
+  { version }: NodeReport,
 ): Promise<UpgradeResult> {
-  if (!reachable)
-    throw new MeshError(
-      'node_unreachable',
-      `it is not linked, and \`${cliCommand('doctor')}\` says why`,
-    );
-
-  const earlier = earlierRelease(protocol);
-  if (earlier !== null) {
-    const ifAdded = `If \`add\` installed it, run \`${cliCommand(`add ${name}`)}\` here instead`;
-    const message = `runs ${earlier}, which takes no upgrades. Copy the package there and run \`${INSTALL_LINE}\`. ${ifAdded}`;
-    return { outcome: 'refused', message };
+  const { api } = await restartDaemon(context, {});
+  api.close();
+  if (!isOlder(api)) {
+    const message = `was restarted, and went from version ${version} to ${api.daemon.version}`;
+    return { outcome: 'upgraded', message };
   }
 
-  const id = randomUUID();
-  const offered = await send({ step: 'offer', id, version: VERSION, build });
-  if (offered.outcome !== 'pending') return offered;
-
-  const packed = pack();
-  for (let at = 0; at < packed.length; at += UPGRADE_PIECE_BYTES_MAX) {
-    const bytes = packed.toString('base64', at, at + UPGRADE_PIECE_BYTES_MAX);
-    const answer = await send({ step: 'part', id, bytes });
-    if (answer.outcome !== 'pending') return answer;
-  }
-
-  return installAndWait(id, sha256Of(packed), send);
+  const text = `something else starts this node's daemon, and has started version ${api.daemon.version} again; no node was changed. Have it start ${context.cliPath}`;
+  throw new MeshError('refused', text);
 }
 
-/** The node restarts meanwhile, so a failed request counts as pending, and the result is polled for. */
-async function installAndWait(id: string, sha256: string, send: Send): Promise<UpgradeResult> {
-  const asPending = (error: unknown): UpgradeResult => ({
-    outcome: 'pending',
-    message: messageOf(error),
-  });
-  let result = await send({ step: 'install', id, sha256 }).catch(asPending);
-
-  const endMs = performance.now() + RESULT_MS_MAX;
-  while (result.outcome === 'pending' && performance.now() < endMs) {
-    await pause(RECHECK_MS);
-    result = await send({ step: 'result', id }).catch(asPending);
-  }
-  if (result.outcome !== 'pending') return result;
-
-  const message = `got the package, but did not say within ${RESULT_MS_MAX / MS_PER_SECOND} s what became of it (${result.message || 'it is still at work'}): run \`meshwork doctor\` there`;
-  return { outcome: 'failed', message };
+/** The node as it is now. It may lack its link if this node has just been restarted. */
+async function onceLinked(api: ApiClient, node: NodeReport): Promise<NodeReport> {
+  const look = async (): Promise<NodeReport> =>
+    (await api.call('status', {})).nodes.find(({ id }) => id === node.id) ?? node;
+  await waitUntil(async () => (await look()).reachable, RECHECK_MS, RELINK_MS_MAX);
+  return look();
 }

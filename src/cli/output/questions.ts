@@ -15,26 +15,41 @@ export function canAsk(json: boolean): boolean {
   return !json && hasTerminal && system.isInForeground();
 }
 
+/** @returns null if the prompt was aborted */
+async function answerTo(prompt: string, signal?: AbortSignal): Promise<string | null> {
+  const { createInterface } = await import('node:readline/promises');
+  const lines = createInterface({ input: process.stdin, output: process.stderr });
+  try {
+    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
+    // prompt.
+    const closed = once(lines, 'close').then(() => ABORTED);
+    const answer = await Promise.race([lines.question(prompt, { signal }), closed]).catch(
+      () => ABORTED,
+    );
+    if (answer !== ABORTED) return answer.trim();
+    process.stderr.write('\n');
+    return null;
+  } finally {
+    lines.close();
+  }
+}
+
 /**
  * Asks the person at the terminal once.
  * @param signal ends the wait, which counts as a no
  */
 export async function saysYes(question: string, signal?: AbortSignal): Promise<boolean> {
-  const { createInterface } = await import('node:readline/promises');
-  const lines = createInterface({ input: process.stdin, output: process.stderr });
-  try {
-    // Depending on the version of Node.js, Ctrl-C and Ctrl-D reject the promise or only close the
-    // prompt. Both mean no.
-    const closed = once(lines, 'close').then(() => ABORTED);
-    const answer = await Promise.race([
-      lines.question(`${question} [y/N] `, { signal }),
-      closed,
-    ]).catch(() => ABORTED);
-    if (answer === ABORTED) process.stderr.write('\n');
-    return /^y(?:es)?$/i.test(answer.trim());
-  } finally {
-    lines.close();
-  }
+  return /^y(?:es)?$/i.test((await answerTo(`${question} [y/N] `, signal)) ?? '');
+}
+
+/**
+ * For a question whose no loses something: only a typed no counts.
+ * @throws MeshError `cancelled` after Ctrl-C or Ctrl-D
+ */
+export async function saysYesByDefault(question: string): Promise<boolean> {
+  const answer = await answerTo(`${question} [Y/n] `);
+  if (answer === null) throw new MeshError('cancelled', 'nothing was changed');
+  return !/^no?$/i.test(answer);
 }
 
 /** @throws MeshError `refused` unless the answer is yes */

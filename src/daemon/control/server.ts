@@ -36,7 +36,7 @@ import {
 } from '../../protocol/control-requests.ts';
 import { FRAME_BYTES_MAX } from '../../protocol/streams/framing.ts';
 import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
-import { PROTOCOL_VERSION, PROTOCOLS } from '../../protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOL } from '../../protocol/version.ts';
 import type { PlainMethod } from '../../client/connection.ts';
 import type { ClientStreams, LogsTarget, ParentJob, SubmittedJob } from '../../jobs/index.ts';
 import { socketAddress } from '../../settings/socket-address.ts';
@@ -203,7 +203,7 @@ class ControlSession {
     this.#send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,
-      mesh_protocol: PROTOCOLS.newest,
+      mesh_protocol: PROTOCOL,
       pid: process.pid,
       version: node.version,
     });
@@ -261,7 +261,7 @@ class ControlSession {
    * that lives on, as an MCP server does, would otherwise keep one connection for each refusal.
    */
   #refuseOtherProtocol(id: unknown, hello: ApiHello): void {
-    const older = protocolIn(hello) < PROTOCOLS.newest ? 'program' : 'daemon';
+    const older = protocolIn(hello) < PROTOCOL ? 'program' : 'daemon';
     const refusal = errorBodyOf(otherProtocolError(older, this.#node.version));
     if (typeof id === 'number') this.#answerError(id, refusal);
     setTimeout(() => this.end('another protocol'), GOODBYE_MS_MAX).unref();

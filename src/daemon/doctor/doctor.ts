@@ -129,7 +129,7 @@ async function meshChecks({ api, report }: DaemonReport, self: CheckedNode): Pro
   return [
     ...doubleChecks(report),
     ...(await peerChecks(api, report)),
-    ...(report.full_quotas ?? []).map(fullQuotaCheck),
+    ...report.full_quotas.map(fullQuotaCheck),
     ...(await upkeepChecks(api, report)),
     ...(await orFault('platform', platformChecks(api))),
     ...(await orFault('builds', buildChecks(api))),
@@ -168,7 +168,7 @@ const runnerFinding = ({ runner, earlier_runner: earlier }: DoctorReport): Findi
     ? pass('runner', earlier ?? 'answers')
     : fault('runner', runner, commandIn(runner));
 
-const doubleChecks = ({ doubles = [] }: DoctorReport): readonly Check[] =>
+const doubleChecks = ({ doubles }: DoctorReport): readonly Check[] =>
   doubles.map(({ name, found, remedy }) => checkOf({ name }, fault('identity', found, remedy)));
 
 function fullQuotaCheck(node: string): Check {

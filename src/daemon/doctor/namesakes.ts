@@ -48,7 +48,7 @@ export function withReinstallAdvice(
 
 /** Whether nothing shows that the peer is alive, while a node of its name is. */
 function mayBeReinstalled(peer: PeerFindings, { name, peers }: DoctorReport): boolean {
-  const { cause = null, refused } = peer;
+  const { cause, refused } = peer;
   if (refused !== null || cause === null || !MAY_BE_GONE.includes(cause.kind)) return false;
   return peer.name === name || peers.some((one) => one.name === peer.name && one.reachable);
 }

@@ -54,8 +54,8 @@ export function multicastFinding(report: DoctorReport): Finding {
 
 /** Null unless the state of this machine's network explains that mDNS fails. */
 function networkFaultFinding({ network }: DoctorReport): Finding | null {
-  const kind = network === undefined ? null : networkFaultOf(network);
-  if (network === undefined || kind === null) return null;
+  const kind = networkFaultOf(network);
+  if (kind === null) return null;
   if (kind === 'denied') return fault(MULTICAST, 'mDNS does not work without the local network');
 
   const { text, remedy } = explainNetworkFault(kind, network);
@@ -65,7 +65,7 @@ function networkFaultFinding({ network }: DoctorReport): Finding | null {
 
 function failedMdnsFinding({ mdns, network, peers }: DoctorReport): Finding {
   const found = `mDNS does not work (${mdns.message}): nodes are found by known addresses and --peer alone`;
-  if (network?.os === 'linux' && mdns.blocked === true)
+  if (network.os === 'linux' && mdns.blocked)
     return fault(MULTICAST, `${found}. If a firewall here is the cause, ${OPEN_MDNS_ADVICE}`);
 
   // Turning mDNS off brings no member back, and ends the search for it on all networks.
@@ -75,7 +75,7 @@ function failedMdnsFinding({ mdns, network, peers }: DoctorReport): Finding {
 
 /** Null unless macOS denies this machine the local network. */
 export function localNetworkFinding({ network }: DoctorReport): Finding | null {
-  if (network === undefined || !isDenied(network)) return null;
+  if (!isDenied(network)) return null;
   const { text, remedy } = explainOwnDenial(network);
   return fault('local network', text, remedy);
 }

@@ -53,14 +53,13 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
 }
 
 /** Whether a peer is linked; if not, how its addresses answered, and the cause. */
-function linkFinding(peer: PeerFindings, network: OwnNetwork | undefined): Finding {
-  const { name, reachable, refused, cause = null, linked_at: at = null } = peer;
+function linkFinding(peer: PeerFindings, network: OwnNetwork): Finding {
+  const { name, reachable, refused, cause, linked_at: at = null } = peer;
   if (reachable) return pass('link', at === null ? 'is linked' : `is linked at ${at}`);
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
 
   const found = `no link, ${absenceText(peer)}`;
-  // A daemon of an earlier release finds no causes. The check of the daemon advises its restart.
-  if (cause === null || network === undefined) return fault('link', found);
+  if (cause === null) return fault('link', found);
 
   const { text, remedy } = explainCause(cause, name, network);
   return fault('link', text === '' ? found : `${found}. ${text}`, remedy);
@@ -80,8 +79,8 @@ function absenceText({ state, stopped, restarting, dials, dialling }: PeerFindin
 }
 
 /** A Mac that is denied the local network still accepts links, but can't make any. */
-function denialFindings(peer: PeerFindings, network: OwnNetwork | undefined): Finding[] {
-  if (peer.local_network !== 'denied' || network === undefined) return [];
+function denialFindings(peer: PeerFindings, network: OwnNetwork): Finding[] {
+  if (peer.local_network !== 'denied') return [];
   const { text, remedy } = explainDenialOf(peer.name, network);
   return [fault('local network', text, remedy)];
 }

@@ -14,7 +14,7 @@ import {
 } from '../../../src/client/api-client.ts';
 import { serveControl, type ControlServer } from '../../../src/daemon/control/server.ts';
 import type { JobEvent, RunObject } from '../../../src/protocol/control-reports.ts';
-import { PROTOCOL_VERSION, PROTOCOLS } from '../../../src/protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOL } from '../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../fixtures/fake-daemon.ts';
 import { ended, jobRecord } from '../../fixtures/job-record.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
@@ -141,9 +141,7 @@ test.each([
 });
 
 test('a program that is older than its daemon says to restart the agent', async () => {
-  const { outcome } = await askDaemonOf(PROTOCOLS.newest + 1, (client) =>
-    client.call('settings', {}),
-  );
+  const { outcome } = await askDaemonOf(PROTOCOL + 1, (client) => client.call('settings', {}));
   expect(outcome).toMatchObject({
     reason: { message: expect.stringContaining('restart the agent') as string },
   });

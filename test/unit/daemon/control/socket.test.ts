@@ -17,7 +17,7 @@ import {
   FrameReader,
   SOCKET_FRAMES,
 } from '../../../../src/protocol/streams/framing.ts';
-import { PROTOCOL_VERSION, PROTOCOLS } from '../../../../src/protocol/version.ts';
+import { PROTOCOL_VERSION, PROTOCOL } from '../../../../src/protocol/version.ts';
 import { FakeDaemon, JOB } from '../../../fixtures/fake-daemon.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
@@ -94,7 +94,7 @@ class RawClient {
     return this.send({
       t: 'hello',
       protocol: PROTOCOL_VERSION,
-      mesh_protocol: PROTOCOLS.newest,
+      mesh_protocol: PROTOCOL,
       client: 'other',
       parent_job: null,
       ...changes,
@@ -130,7 +130,7 @@ describe('the control socket', () => {
     expect((await client()).daemon).toEqual({
       pid: process.pid,
       version: '9.9.9',
-      protocol: PROTOCOLS.newest,
+      protocol: PROTOCOL,
     });
   });
 
