@@ -105,11 +105,8 @@ export class ApiConnection {
     onEvent: OpenRequest['onEvent'] = () => undefined,
     addedVariables?: ClientEnvironment,
   ): Promise<unknown> {
-    if (!mayPass(method, this.#hello)) {
-      const { protocol, version } = this.daemon;
-      const older = protocol < PROTOCOL ? 'daemon' : 'program';
-      return Promise.reject(otherProtocolError(older, version));
-    }
+    const mismatch = mayPass(method, this.#hello) ? null : mismatchWith(this.daemon);
+    if (mismatch !== null) return Promise.reject(mismatch);
 
     const isEnvironmentDue = !this.#isEnvironmentSent || addedVariables !== undefined;
     if (isEnvironmentDue && NEEDS_ENVIRONMENT.has(method)) {
@@ -186,6 +183,12 @@ export interface DaemonLink {
   /** Rejects with `lost` if the daemon does not come back within RECONNECT_MS. */
   reconnect(): Promise<ApiConnection>;
   call<M extends PlainMethod>(method: M, params: ApiParams<M>): Promise<ApiResults[M]>;
+}
+
+/** Why this program and the daemon cannot work together; null if they can. */
+export function mismatchWith({ protocol, version }: ApiConnection['daemon']): MeshError | null {
+  if (protocol === PROTOCOL) return null;
+  return otherProtocolError(protocol < PROTOCOL ? 'daemon' : 'program', version);
 }
 
 const refusalOf = ({ code, message, log_bytes: logBytes }: ApiErrorBody): MeshError =>

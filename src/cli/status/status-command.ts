@@ -1,5 +1,6 @@
 // `meshwork status`: shows the nodes and their jobs, once or every second.
 import { hasCode, nullOn, cliCommand } from '../../util/index.ts';
+import { mismatchWith } from '../../client/connection.ts';
 import { requireNode } from '../../client/nodes.ts';
 import type { ApiClient, JobRecord, StatusReport } from '../../client/types.ts';
 import { pause } from '../../platform/pause.ts';
@@ -99,7 +100,9 @@ async function printStatus(
   node?: string,
 ): Promise<boolean> {
   const only = node === undefined ? null : requireNode(node, mesh);
-  const status = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
+  const shown = only === null ? mesh : { ...mesh, nodes: [only], nearby: [] };
+  const ofDaemon = mismatchWith(api.daemon)?.message ?? [];
+  const status = { ...shown, notices: [ofDaemon, mesh.notices].flat() };
   if (form === 'json') return printJson(status);
   if (form === 'json lines') return printJson(status, 0);
 

@@ -24,6 +24,7 @@ const PEER: PeerFindings = {
   reachable: true,
   elsewhere: true,
   dials: [],
+  cause: null,
   refused: null,
   version: VERSION,
   protocol: PROTOCOLS.newest,
