@@ -164,12 +164,11 @@ export class LocalProjects implements ProjectSync {
    */
   #receiverOf(node: NodeId): Receiver | null {
     const { link, factsOfNode, probe, hasThisPlatform } = this.#options;
-    const linked = link(node);
     const here = probe.facts();
     const there = factsOfNode(node);
     if (there === null || !hasThisPlatform(node)) return null;
     return {
-      isOwnPath: linked?.ownPaths !== false,
+      isOwnPath: link(node)?.ownPaths !== false,
       libraryDifference: libraryDifference(here, there),
       runsOurPrograms: here.os === 'linux' && runsProgramsOf(there, here),
       toolsHere: here.tools,
@@ -239,6 +238,8 @@ export class LocalProjects implements ProjectSync {
         return void this.sessions.scanEarly(from, message.project);
       case 'ws.gone':
         return void this.#removeGone(from, message);
+      case 'ws.discard':
+        return void this.#discard(from, message);
       case 'ws.back':
         return void this.#noteBack(from, message);
       case 'ws.taken':
@@ -364,26 +365,28 @@ export class LocalProjects implements ProjectSync {
   }
 
   async #removeGone(from: NodeId, message: TreeMessageOf<'ws.gone'>): Promise<void> {
-    const { projects, budget, for_good: isForGood, only_notes: onlyNotes } = message;
+    const { projects, budget, only_notes: onlyNotes } = message;
     const { files, log } = this.#options;
     try {
-      if (isForGood === true) {
-        await files.removeGone(from, projects, isForGood);
-        return await this.#tidyIfIdle();
-      }
-
-      // Earlier releases send no budget, and also report a work tree that was moved during a job.
-      if (budget === undefined) return await files.removeGone(from, projects);
-
       const unjudged = await files.noteGone(from, projects, {
         budget: { bytesMax: budget.bytes_max, filesMax: budget.files_max },
-        isCertain: message.is_certain === true,
+        isCertain: message.is_certain,
       });
       if (onlyNotes !== true && unjudged.length > 0) await files.removeGone(from, unjudged);
     } catch (error) {
       log.warn('trees of projects that are gone at their origin could not be removed', {
         error: messageOf(error),
       });
+    }
+  }
+
+  async #discard(from: NodeId, { projects }: TreeMessageOf<'ws.discard'>): Promise<void> {
+    const { files, log } = this.#options;
+    try {
+      await files.discard(from, projects);
+      await this.#tidyIfIdle();
+    } catch (error) {
+      log.warn('the trees of a trial could not be removed', { error: messageOf(error) });
     }
   }
 

@@ -1,9 +1,8 @@
 // Carries out `meshwork workspaces check`: finds the nodes that have a tree of a project, and has
 // each tree checked.
-import { cliCommand, err, type NodeId, type Result } from '../util/index.ts';
+import { err, type NodeId, type Result } from '../util/index.ts';
 import type { ThisNode } from '../mesh/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';
-import { hasFeature } from '../protocol/features.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { CheckReport, TreeCheck } from '../protocol/sync/check.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
@@ -60,10 +59,6 @@ async function checkTreeOn(
 ): Promise<Result<TreeCheck | null, string>> {
   const link = linkTo(node);
   if (link === null) return err('it is not linked to this node now');
-  if (!hasFeature(link.protocol, 'workspacesCheck'))
-    return err(
-      `its release can't check a tree. \`${cliCommand(`upgrade ${nodeName}`)}\` brings it this one`,
-    );
   const scan = projects.service.scanRequest(project, await settingsOf(project));
   return projects.rounds.check({ scan, node, nodeName }, link);
 }

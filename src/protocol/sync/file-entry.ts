@@ -47,7 +47,7 @@ const fileEntrySchema = z.object({
   hash: contentHashSchema.nullable(),
   /**
    * For a hard link: the project's first path, in byte order, that names the same file. That first
-   * path has none. Paths in dependencies come last, and have none before protocol 6.
+   * path has none. Paths in dependencies come last.
    */
   twin: filePathSchema.optional(),
   /**
@@ -61,8 +61,7 @@ const fileEntrySchema = z.object({
    */
   isBuilt: z.literal(true).optional(),
   /**
-   * The file was last changed in place, and is to be written in place at the other end. Protocol 3
-   * ignores this.
+   * The file was last changed in place, and is to be written in place at the other end.
    */
   isRewritten: z.literal(true).optional(),
 });

@@ -61,7 +61,7 @@ const requestSchema = z.discriminatedUnion('kind', [
    */
   z.object({ kind: z.literal('read'), repository, known: mark.nullable() }),
   /**
-   * Since version 6, for `workspaces check`. The answer is a delta with the refs, HEAD and the index,
+   * For `workspaces check`. The answer is a delta with the refs, HEAD and the index,
    * as git itself lists them.
    */
   z.object({ kind: z.literal('list'), repository }),
@@ -95,15 +95,14 @@ export const gitCallSchema = z.object({
   at: count,
   id: mark.optional(),
   /**
-   * Since version 4, a call that is sent before the last one is answered names that one's `id`
+   * A call that is sent before the last one is answered names that one's `id`
    * here, and fails unless that one has succeeded.
    */
   after: mark.optional(),
 });
 
 /**
- * What `failed` is if the node has no git. Every release sends these very characters, so they are a
- * code of the protocol, and must not be reworded.
+ * What `failed` is if the node has no git. These very characters are a code of the protocol.
  */
 export const FAILED_WITHOUT_GIT = 'git is not on PATH';
 
@@ -128,10 +127,9 @@ export const readAnswerSchema = z.object({
   isWhole: z.boolean(),
   delta: gitDeltaSchema,
   /**
-   * The repository is empty, and the node has trees of other work trees. Nodes of release 1.2.0 and
-   * earlier never say so, and origins of these pass over it.
+   * The repository is empty, and the node has trees of other work trees.
    */
-  hasSiblings: z.boolean().optional(),
+  hasSiblings: z.boolean(),
 });
 export type ReadAnswer = z.infer<typeof readAnswerSchema>;
 

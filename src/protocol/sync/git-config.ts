@@ -132,8 +132,7 @@ function withoutPassword(url: string): string | null {
 }
 
 /**
- * Writes a `.git/config` with the allowed settings. Nodes of earlier releases take it only in
- * exactly this form.
+ * Writes a `.git/config` with the allowed settings.
  */
 export function writeGitConfig(settings: readonly GitSetting[]): string {
   const kept = allowedValues(settings).set('core.bare', ['false']);
@@ -160,12 +159,6 @@ export function writeGitConfig(settings: readonly GitSetting[]): string {
 
 const quotedForConfig = (text: string): string =>
   `"${text.replaceAll(/[\\"]/g, '\\$&').replaceAll('\n', '\\n').replaceAll('\t', '\\t')}"`;
-
-/**
- * Keeps only allowed settings. `sanitiseGitConfig(text) === text` shows that a file may be written
- * as it is.
- */
-export const sanitiseGitConfig = (text: string): string => writeGitConfig(parseGitConfig(text));
 
 /** Parses `git config --list -z`: `key\nvalue\0`, or just `key\0`, which means true. */
 export function parseGitConfigList(list: string): GitSetting[] {

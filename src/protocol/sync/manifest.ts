@@ -1,5 +1,4 @@
-// Types and limits for a project's files: paths, hashes, and the manifest that lists them for older
-// nodes.
+// Types and limits for a project's files and their paths and hashes.
 import { z } from 'zod';
 
 /** Fixed limits on a project's files. Settings can only lower them. */

@@ -129,7 +129,7 @@ const uvRecordSchema = z.object({
   source: folderPath,
   times: shortList(z.string()),
   /**
-   * Only for pnpm's state, from protocol 4 on: the origin's root as JSON spells it, and when pnpm
+   * Only for pnpm's state: the origin's root as JSON spells it, and when pnpm
    * wrote the file.
    */
   ofPnpm: z.object({ root: anyPath, timeUs: count }).optional(),
@@ -176,24 +176,24 @@ export const treeCallSchema = z.discriminatedUnion('op', [
      */
     version: z.string().max(64).nullable(),
     /**
-     * Since version 5, from an origin without a list: a hash of each section of its agreed state.
+     * From an origin without a list: a hash of each section of its agreed state.
      */
     sections: z.array(contentHashSchema).length(LIST_SECTIONS).readonly().optional(),
     /** The `Scan.identity` of the tree with which the origin has an agreed state. */
     identity: z.string().max(256).nullable(),
     /**
-     * Since version 4. `open` has the ids of the calls of `place` whose answers the origin lacks.
+     * `open` has the ids of the calls of `place` whose answers the origin lacks.
      */
     counts: countsSchema.optional(),
     open: shortList(stagedName).optional(),
-    /** Since version 4: the answer may bring these files. */
+    /** The answer may bring these files. */
     wanted: wantedFilesSchema.optional(),
-    /** Since version 8: a job was cut off, and those that still run only follow containers. */
+    /** A job was cut off, and those that still run only follow containers. */
     has_dead_locks: z.literal(true).optional(),
   }),
-  /** Since version 8. Whether a `hinted` scan finds what the `look` with this answer has found. */
+  /** Whether a `hinted` scan finds what the `look` with this answer has found. */
   z.object({ op: z.literal('unchanged'), version: z.string().max(64) }),
-  /** Since version 4. Counts a round that has no `look` of its own. */
+  /** Counts a round that has no `look` of its own. */
   z.object({ op: z.literal('count'), counts: countsSchema }),
   z.object({ op: z.literal('hash'), files: shortList(toHashSchema) }),
   z.object({ op: z.literal('writing'), paths: longList(filePathSchema) }),
@@ -217,7 +217,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
    */
   z.object({ op: z.literal('written'), paths: shortList(filePathSchema), sinceMs: count }),
   /**
-   * Since version 6. Like `written`, for folders of dependencies that do not travel. Caches and
+   * Like `written`, for folders of dependencies that do not travel. Caches and
    * what an install has made don't count. The tree records who has made each file.
    */
   z.object({
@@ -226,14 +226,14 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     sinceMs: count,
   }),
   /**
-   * Since version 6. Removes from these folders what the tree's records prove to be a copy, or the
+   * Removes from these folders what the tree's records prove to be a copy, or the
    * work of an install.
    */
   z.object({ op: z.literal('removeDependencies'), folders: shortList(filePathSchema) }),
-  /** Since version 6. Lists those files and links of `written` that may be new at their path. */
+  /** Lists those files and links of `written` that may be new at their path. */
   z.object({ op: z.literal('writtenFiles'), paths: shortList(filePathSchema), sinceMs: count }),
   /**
-   * Since version 6. Counts how many of these files the trees of the repository's other work trees
+   * Counts how many of these files the trees of the repository's other work trees
    * have, by path and size. Until the round ends, a `place` without a body copies from those trees.
    */
   z.object({ op: z.literal('siblings'), sample: shortList(z.tuple([filePathSchema, count])) }),
@@ -246,14 +246,14 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     areClocksApart: z.boolean(),
     id: stagedName.optional(),
   }),
-  /** Since version 4. Renames files or folders. Nothing may exist at the new paths. */
+  /** Renames files or folders. Nothing may exist at the new paths. */
   z.object({
     op: z.literal('rename'),
     renames: shortList(z.object({ from: filePathSchema, to: filePathSchema })),
   }),
   /** Writes uv's records of built packages with the times of their files there, and pnpm's state. */
   z.object({ op: z.literal('uv'), records: shortList(uvRecordSchema) }),
-  /** Since version 8. Writes pnpm's record of an install, or reads it if there is no `text`. */
+  /** Writes pnpm's record of an install, or reads it if there is no `text`. */
   z.object({ op: z.literal('pnpm'), path: filePathSchema, text: z.string().optional() }),
   /**
    * Ends a round. `isSettled` says that the origin has every change that the ended jobs made in the
@@ -263,15 +263,10 @@ export const treeCallSchema = z.discriminatedUnion('op', [
     op: z.literal('finish'),
     isSettled: z.boolean(),
     repositories,
-    /**
-     * Before version 5, with `isSettled`: the tree may have the only copy of some products, so it
-     * must stay.
-     */
-    holdsOnlyCopies: z.boolean().optional(),
-    /** Since version 5: what has changed in the agreed state, for the tree's own record of it. */
+    /** What has changed in the agreed state, for the tree's own record of it. */
     agreed: agreedUpdateSchema.optional(),
   }),
-  /** Since version 5. Walks the tree afresh, for `workspaces check`. */
+  /** Walks the tree afresh, for `workspaces check`. */
   z.object({
     op: z.literal('audit'),
     /**
@@ -284,7 +279,7 @@ export const treeCallSchema = z.discriminatedUnion('op', [
      */
     corrects: z.boolean(),
   }),
-  /** Since version 6, for `workspaces check`. Hashes the lockfiles of the recorded installs. */
+  /** For `workspaces check`. Hashes the lockfiles of the recorded installs. */
   z.object({ op: z.literal('installStates') }),
   z.object({ op: z.literal('git'), args: z.unknown() }),
 ]);
@@ -340,21 +335,21 @@ export const TREE_ANSWERS = {
      * with the tree.
      */
     newer: longList(filePathSchema),
-    /** Since version 4: the tree's count of rounds, and a receipt for each call that is `open`. */
+    /** The tree's count of rounds, and a receipt for each call that is `open`. */
     count: roundCountSchema.nullable().optional(),
-    receipts: shortList(z.string().max(PATHS_PER_CALL_MAX)).optional(),
+    receipts: shortList(z.string().max(PATHS_PER_CALL_MAX)),
     ahead: filesAheadSchema.optional(),
     /**
-     * Since version 5: the version of the tree's record of what was agreed; null if it has none.
+     * The version of the tree's record of what was agreed; null if it has none.
      */
-    agreedVersion: agreedVersionSchema.nullable().optional(),
+    agreedVersion: agreedVersionSchema.nullable(),
     /**
-     * Since version 6: the folders of dependencies that were made in the tree while they did not
+     * The folders of dependencies that were made in the tree while they did not
      * travel, by the installer or by a command.
      */
-    recordedDependencies: longList(anyPath).optional(),
-    /** Since version 13: the links that the node has made for projects that lie in this one. */
-    ownLinks: longList(filePathSchema).optional(),
+    recordedDependencies: longList(anyPath),
+    /** The links that the node has made for projects that lie in this one. */
+    ownLinks: longList(filePathSchema),
     /**
      * Only in a scan sent at a job's end: a hash of the request that it answers, see
      * `TreeList.requestHashOf`.
@@ -372,7 +367,7 @@ export const TREE_ANSWERS = {
   staged: count,
   siblings: count,
   /**
-   * `isPartial`, since version 5: the path has too many files below it, and not all were looked at.
+   * `isPartial`: the path has too many files below it, and not all were looked at.
    */
   written: shortList(
     z.object({ files: count, bytes: count, isPartial: z.literal(true).optional() }),

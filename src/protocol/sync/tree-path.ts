@@ -5,6 +5,7 @@ import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
 
 const SHOWN_BYTES_MAX = 200;
 const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;
+const IN_GIT = /(?:^|\/)\.git(?:\/|$)/;
 const ONLY_ASCII = /^[\0-\x7f]*$/;
 /** Code points that HFS+ ignores when it compares names (CVE-2014-9390). */
 const INVISIBLE = /[\u200c-\u200f\u202a-\u202e\u206a-\u206f\ufeff]/g;
@@ -23,24 +24,8 @@ const MAY_BE_GIT = /^\.?[gG]|[\xe2\xef]/;
  */
 const MAY_HAVE_FAULTY_NAME = /(?:^|\/)(?:\.{0,2}(?:\/|$)|\.?[gG])|[\0\xe2\xef\u0100-\uffff]/;
 
-/**
- * Files directly in `.git` that are sent: HEAD, MERGE_HEAD, ORIG_HEAD, FETCH_HEAD, AUTO_MERGE,
- * MERGE_MSG …
- */
-const GIT_FILE = /^(?:[A-Z]+(?:_[A-Z]+)*|packed-refs|shallow|index|config)$/;
-const GIT_INFO = /^info\/(?:exclude|attributes|sparse-checkout|grafts)$/;
-const GIT_OBJECT =
-  /^objects\/(?:[0-9a-f]{2}\/(?:[0-9a-f]{38}|[0-9a-f]{62})|pack\/(?:pack-[0-9a-f]+\.[a-z]+|multi-pack-index(?:-[0-9a-f]+\.[a-z]+)?)|info\/(?:packs|commit-graph|commit-graphs\/[a-z0-9.-]+))$/;
-/** No name begins with a dot (git-check-ref-format), and none is a lock. */
-const GIT_REF = /^(?:refs|reftable)(?:\/(?!\.)(?![^/]*\.lock(?:\/|$))[^/]+)+$/;
-/**
- * Git lists all stashes but the newest only in this reflog. Nodes of the first release refuse this
- * path.
- */
+/** Git lists all stashes but the newest only in this reflog. */
 export const STASH_LOG = 'logs/refs/stash';
-/** Folders that `git init` makes. They are sent even if they are empty, because git needs them. */
-const GIT_FOLDER =
-  /^(?:objects|objects\/info|objects\/pack|refs|refs\/heads|refs\/tags|reftable|hooks|info|branches)$/;
 
 /** Names of files and folders that make other programs run things. */
 const PROTECTED = new Set([
@@ -72,7 +57,7 @@ const parsed = (bytes: string, problem: string | null): Result<TreePath, string>
   problem === null ? ok(bytes as TreePath) : err(`${shownPath(bytes)} ${problem}`);
 
 export const parseTreePath = (bytes: string): Result<TreePath, string> =>
-  parsed(bytes, treePathProblem(bytes));
+  parsed(bytes, filePathProblem(bytes));
 
 /**
  * Parses a path that a job changed. Below `.git` all names are allowed, because `isProtected` holds
@@ -85,27 +70,7 @@ export const parseChangedPath = (bytes: string): Result<TreePath, string> =>
  * What is wrong with a path that a round exchanges, or null. Nothing of `.git` travels as a file.
  */
 export function filePathProblem(bytes: string): string | null {
-  return partsProblem(bytes) ?? (insideGit(bytes) === null ? null : 'lies in .git');
-}
-
-/**
- * Like `filePathProblem`, but allows those files of `.git` that nodes of protocols 1 and 2 send as
- * files.
- */
-export function treePathProblem(bytes: string): string | null {
-  const problemOfParts = partsProblem(bytes);
-  if (problemOfParts !== null) return problemOfParts;
-  const inside = insideGit(bytes);
-  return inside === null || isSentInGit(inside)
-    ? null
-    : 'is not among the files of .git that travel';
-}
-
-export function kindProblem(path: string, kind: 'file' | 'link' | 'folder'): string | null {
-  const inside = insideGit(path);
-  if (inside === null || kind === 'folder') return null;
-  if (kind === 'link') return 'is a link within .git';
-  return GIT_FOLDER.test(inside) ? 'is a file in the place of a folder of .git' : null;
+  return partsProblem(bytes) ?? (IN_GIT.test(bytes) ? 'lies in .git' : null);
 }
 
 const NONE_NAMED: ReadonlySet<string> = new Set();
@@ -137,10 +102,6 @@ export function foldedPath(path: string): string {
 
 const isValidTarget = (target: string): boolean =>
   target.length <= TREE_PATH_BYTES_MAX && !NUL_OR_NO_BYTE.test(target);
-
-/** Whether a link has a valid absolute target. Nodes of the first release refuse such links. */
-export const isAbsoluteLink = (target: string): boolean =>
-  target.startsWith('/') && isValidTarget(target);
 
 /**
  * Whether a link's text is relative and stays below the root. That suffices, as nothing is written
@@ -186,20 +147,6 @@ function partsProblem(bytes: string): string | null {
 function foldedName(name: string): string {
   return foldedPath(name).replaceAll(INVISIBLE, '');
 }
-
-/** What follows the first `.git` in the path: '' for `.git` itself, null if there is none. */
-export function insideGit(path: string): string | null {
-  const git = /(?:^|\/)\.git(?:\/|$)/.exec(path);
-  return git === null ? null : path.slice(git.index + git[0].length);
-}
-
-const isSentInGit = (inside: string): boolean =>
-  inside === STASH_LOG ||
-  [GIT_FILE, GIT_OBJECT, GIT_REF, GIT_INFO, GIT_FOLDER].some((sent) => sent.test(inside));
-
-export const isGitObject = (path: string): boolean =>
-  insideGit(path)?.startsWith('objects/') === true;
-export const isStashLog = (path: string): boolean => insideGit(path) === STASH_LOG;
 
 /**
  * A path, which has one character per byte, as text for messages: escaped, and cut after

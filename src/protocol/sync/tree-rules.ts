@@ -1,7 +1,8 @@
 import { z } from 'zod';
 import { TREE_PATH_BYTES_MAX } from './manifest.ts';
-import { RULES_CHARS_MAX } from './tree-session.ts';
 
+/** Limit for all ignore rules of a project together. */
+export const RULES_CHARS_MAX = 256 * 1024;
 const PARTS_MAX = 16;
 export const RULE_REPOSITORIES_MAX = 1024;
 /** Size limit of each list of paths. A path counts as its length plus one. */
@@ -56,10 +57,5 @@ export const treeRulesSchema = z.object({
   tracked: paths,
   /** The secrets that the user decided to send. A folder ends with a slash. */
   sent: paths,
-  /**
-   * Only caches that validate their entries, like `__pycache__`, are left out. Before protocol 4,
-   * all caches were.
-   */
-  sendsCaches: z.literal(true).optional(),
 });
 export type TreeRules = z.infer<typeof treeRulesSchema>;

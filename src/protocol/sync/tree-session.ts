@@ -25,37 +25,12 @@ import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
  */
 export const PREPARE_STEPS_MAX = 32;
 export const PREPARE_INPUTS_MAX = 256;
-export const RULE_FILES_MAX = 256;
-/** Limit for all ignore rules of a project together, because one control message holds them. */
-export const RULES_CHARS_MAX = 256 * 1024;
 const PARTS_MAX = 16;
 export const GONE_PROJECTS_MAX = 256;
 
 const count = z.int().nonnegative();
 /** One character per byte, see TreePath; '' is the root. */
 const treePath = z.string().max(TREE_PATH_BYTES_MAX);
-
-/**
- * Patterns as in .gitignore(5), one character per byte, which apply besides the .gitignore files in
- * the tree.
- */
-export const ignoreRulesSchema = z
-  .array(
-    z.object({
-      folder: treePath,
-      text: z.string().max(RULES_CHARS_MAX),
-      /**
-       * `exclude`: git's other settings for `folder`, weaker than its .gitignore. `project`:
-       * meshwork's, which win.
-       */
-      source: z.enum(['exclude', 'project']),
-    }),
-  )
-  .max(RULE_FILES_MAX)
-  .refine((rules) => rules.reduce((sum, rule) => sum + rule.text.length, 0) <= RULES_CHARS_MAX, {
-    message: `more than ${RULES_CHARS_MAX} characters of ignore rules`,
-  });
-export type IgnoreRules = z.infer<typeof ignoreRulesSchema>;
 
 /**
  * A package or other entry in a folder of dependencies such as `node_modules`. Texts have one
@@ -104,7 +79,7 @@ export const prepareStepSchema = z.object({
    * must run.
    */
   makes: z.array(treePath).max(PREPARE_INPUTS_MAX),
-  /** Since protocol 8: the command is the project's own, which knows where its packages go. */
+  /** The command is the project's own, which knows where its packages go. */
   is_configured: z.boolean().optional(),
 });
 const comparedStepSchema = prepareStepSchema.extend({
@@ -123,6 +98,7 @@ export type PrepareStep = z.infer<typeof comparedStepSchema>;
 
 /** Names a project without telling its path: half a SHA-256. */
 export const projectKeySchema = z.string().regex(/^[0-9a-f]{32}$/);
+const projectKeys = z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX);
 
 const WS_FAILURES = [
   'refused',
@@ -166,19 +142,18 @@ const treeRequestSchema = z.object({
   /**
    * The job's directory as the submitter's shell names it: absolute, maybe through symbolic links.
    */
-  typed: z.string().max(PATH_CHARS_MAX).optional(),
+  typed: z.string().max(PATH_CHARS_MAX),
   /**
    * Folders that are shown at their own paths, the job's one first. If absent, the root is shown.
    */
   parts: z.array(treePath).min(1).max(PARTS_MAX).optional(),
   /** For people: a file which shows that a build tree works only if the project lies at `root`. */
   build_tree: z.string().max(PATH_CHARS_MAX).optional(),
-  prepare: z.array(prepareStepSchema).max(PREPARE_STEPS_MAX),
   /**
    * Build folders that are missing here, too, and that may be copied from another work tree of the
    * repository.
    */
-  builds: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
+  builds: z.array(treePath).max(PREPARE_STEPS_MAX),
   /** The job's variables, for preparation, which runs before `job.start`. */
   env: envSchema,
   umask: z.int().min(0).max(0o777),
@@ -230,7 +205,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /** The command runs only container tools, and so runs even if an install fails. */
     only_containers: z.boolean().optional(),
     /** The folders in which the round may put pnpm's record of an install. */
-    pnpm_folders: z.array(treePath).max(PREPARE_STEPS_MAX).optional(),
+    pnpm_folders: z.array(treePath).max(PREPARE_STEPS_MAX),
     /**
      * The submitter's home. A project below it is also shown at the matching path below the
      * executor's home.
@@ -239,10 +214,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     /**
      * The project is compiled to machine code, so a tree at another place keeps a build of its own.
      */
-    compiles: z.boolean().optional(),
+    compiles: z.boolean(),
     ...viewNeedsSchema.shape,
     /** The interpreters that the project's virtual environments run on. */
-    programs: z.array(z.string().max(PATH_CHARS_MAX)).max(PREPARE_STEPS_MAX).optional(),
+    programs: z.array(z.string().max(PATH_CHARS_MAX)).max(PREPARE_STEPS_MAX),
   }),
   /**
    * Executor → origin: the tree in which the job will run, and whether commands see it at the
@@ -251,7 +226,7 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   attemptMessage('ws.taken', {
     tree: treeNameSchema,
     is_own_path: z.boolean(),
-    /** Since version 11, unless `is_own_path`: the tree's path, with links resolved. */
+    /** Unless `is_own_path`: the tree's path, with links resolved. */
     real_path: z.string().min(1).max(PATH_CHARS_MAX).optional(),
     /**
      * For each of the requested `programs` that the executor has: its file name after resolving
@@ -259,23 +234,22 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
      */
     programs: z.record(z.string(), z.string()).optional(),
     /**
-     * Since version 4: the `cwd` that `ws.ready` is going to have, without notices, if nothing has
+     * The `cwd` that `ws.ready` is going to have, without notices, if nothing has
      * to be prepared.
      */
     cwd: z.string().max(PATH_CHARS_MAX).optional(),
   }),
   /**
-   * Origin → executor: a round has filled the tree. These steps replace those of `ws.tree`, given
-   * what was sent.
+   * Origin → executor: a round has filled the tree. The steps install what was not sent.
    */
   attemptMessage('ws.filled', {
-    prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX).optional(),
+    prepare: z.array(comparedStepSchema).max(PREPARE_STEPS_MAX),
     /**
-     * Since version 4. The tree is filled only after this call, which travels on the other socket.
+     * The tree is filled only after this call, which travels on the other socket.
      */
     after_call: callNumber.optional(),
     /**
-     * Since version 4. `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the
+     * `job.start` follows at once, for this `cwd` of `ws.taken`, and waits for the
      * tree.
      */
     starts_in: z.string().max(PATH_CHARS_MAX).optional(),
@@ -287,11 +261,9 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
    * their answers.
    */
   z.object({ t: z.literal('ws.channel'), up: streamIdSchema, down: streamIdSchema }),
-  /** Executor → origin, every few seconds while it works: how much of `phase` is done. */
+  /** Executor → origin, every few seconds while it works, with the last line of a step. */
   attemptMessage('ws.progress', {
-    phase: z.enum(['receiving', 'placing', 'preparing']),
-    files: count,
-    bytes: count,
+    phase: z.enum(['receiving', 'preparing']),
     line: z.string().max(200),
   }),
   /**
@@ -302,10 +274,10 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
     cwd: z.string().max(PATH_CHARS_MAX),
     notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16),
     /** Those of the notices which say that the installed packages differ from the origin's. */
-    package_notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16).optional(),
+    package_notices: z.array(z.string().max(REASON_CHARS_MAX)).max(16),
     prepare_ms: z.number().nonnegative(),
     /** A step of the preparation has run, and may have changed sources. */
-    has_run: z.boolean().optional(),
+    has_run: z.boolean(),
     /** The link at the project's path waits for a dialog of macOS, so that path leads nowhere. */
     is_link_pending: z.boolean().optional(),
   }),
@@ -320,31 +292,22 @@ export const treeMessageSchema = z.discriminatedUnion('t', [
   }),
   /** Origin → executor: the session is no longer needed. */
   attemptMessage('ws.close', {}),
-  /**
-   * Origin → executor: these projects are gone, so their trees can be deleted. Never sent to nodes
-   * of version 1.
-   */
+  /** Origin → executor: these work trees are gone, so their spare trees can be deleted. */
   z.object({
     t: z.literal('ws.gone'),
-    projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
-    /** Also deletes changes of jobs that the origin has not fetched yet. */
-    for_good: z.boolean().optional(),
-    /** The origin's budget for ignored files. Without it, only idle trees go. */
-    budget: z.object({ bytes_max: count, files_max: count }).optional(),
+    projects: projectKeys,
+    /** The origin's budget for ignored files. */
+    budget: z.object({ bytes_max: count, files_max: count }),
     /** For now, the trees go only if their room is needed. A message without this follows. */
     only_notes: z.boolean().optional(),
-    /** Git has dropped these work trees. Without this, they may be only away or moved. */
-    is_certain: z.boolean().optional(),
+    /** Git has dropped these work trees. Otherwise they may be only away or moved. */
+    is_certain: z.boolean(),
   }),
-  /** Origin → executor, since version 12: takes back any `ws.gone` without `is_certain`. */
-  z.object({
-    t: z.literal('ws.back'),
-    projects: z.array(projectKeySchema).min(1).max(GONE_PROJECTS_MAX),
-  }),
-  /**
-   * Origin → executor, since version 5: a command in this project may follow, so its tree is worth
-   * scanning now.
-   */
+  /** Origin → executor: takes back any `ws.gone` that was not certain. */
+  z.object({ t: z.literal('ws.back'), projects: projectKeys }),
+  /** Origin → executor: these projects were trials, so their trees go with all that they hold. */
+  z.object({ t: z.literal('ws.discard'), projects: projectKeys }),
+  /** Origin → executor: a command in this project may follow, so its tree is worth scanning now. */
   z.object({ t: z.literal('ws.expect'), project: projectKeySchema }),
 ]);
 export type TreeMessage = z.infer<typeof treeMessageSchema>;

@@ -37,7 +37,9 @@ export async function checkTree(
   const syncState = store.syncState(request.node, request.tree);
   const terms = syncState.facts.lastTerms;
   if (terms === undefined)
-    return err('no command of this release has run in its tree yet. Run one, and check again');
+    return err(
+      'it is not known how its tree was last synced. Run a command there, and check again',
+    );
 
   const scan = terms.withholdsIgnored
     ? { ...request.scan, isForOtherPlatform: true }

@@ -11,7 +11,6 @@ import { readIgnoreFile } from '../files/byte-files.ts';
 import { Patterns } from '../patterns/ignore-matcher.ts';
 import type { RoundSetup, Scans } from '../round/situation.ts';
 import { budgetForProducts, SECRET_MODE } from '../round/comparing/differences.ts';
-import { installedThere } from '../round/comparing/kept-dependencies.ts';
 import type { SyncState } from '../round/state/sync-state.ts';
 import type { BothDisks, DiskStates } from '../rules/check/differences.ts';
 import type { InstallEvidence } from '../rules/check/own-installs.ts';
@@ -191,16 +190,10 @@ async function installEvidenceOf(
 ): Promise<InstallEvidence> {
   const { prepared, installed: sentNames = [] } = round.request;
   const ofThisPlatform = patternsOf(here.treeRules.ofThisPlatform ?? []);
-  const treeKeepsNoRecord = there.recordedDependencies === undefined;
-  const recorded = treeKeepsNoRecord
-    ? installedThere(round.request, round.syncState, there).map(
-        (folder) => [folder, 'up to date'] as const,
-      )
-    : await round.tree.installStates();
 
   return {
     prepared: new Set(prepared),
-    recorded: new Map(recorded),
+    recorded: new Map(await round.tree.installStates()),
     dueInRecord: new Set(hasUnfinishedJobs ? [] : dependenciesJudgedByTree(there)),
     isSentAsFiles: (path) => {
       const folder = here.ignoredRootOf(path, MAY_BE_FOLDER);

@@ -1,6 +1,6 @@
 // Compares each repository that travels with its twin in the tree, by asking git on both sides.
 import type { ReportedDifference } from '../../protocol/sync/check.ts';
-import { gitDeltaSchema, OBJECT_BYTES, readAnswerSchema } from '../../protocol/sync/git-calls.ts';
+import { gitDeltaSchema, OBJECT_BYTES } from '../../protocol/sync/git-calls.ts';
 import { childPath, isWithin } from '../../protocol/sync/tree-path.ts';
 import { AgreedStates } from '../repository/agreed-states.ts';
 import { ignoreGitOrDiskFailure } from '../repository/failure.ts';
@@ -84,7 +84,6 @@ async function readRepository(
   }
 }
 
-/** An older node can only tell what its rounds read, so that is held against what they read here. */
 async function listBothSides(
   request: RoundRequest,
   tree: TreeClient,
@@ -92,12 +91,6 @@ async function listBothSides(
   repository: Repository,
 ): Promise<Listings> {
   const link = new GitLink(tree.git, request.nodeName, NO_PACK_BYTES);
-  if (!tree.speaks('gitListing')) {
-    const wholeState = { kind: 'read', repository: folder, known: null } as const;
-    const { delta } = await link.ask(wholeState, null, readAnswerSchema);
-    return { here: (await repository.read()).state, there: withDelta(NO_STATE, delta) };
-  }
-
   const deltaThere = await link.ask({ kind: 'list', repository: folder }, null, gitDeltaSchema);
   return { here: await listAfresh(repository), there: withDelta(NO_STATE, deltaThere) };
 }

@@ -92,7 +92,6 @@ export class DependencyInstaller {
     const packages = new TreePackages(options.files, {
       root: openedTree.tree,
       shownRoot: place.root,
-      protocol: request.protocol,
       env,
     });
     const jobs = new StepJobs({ ...options, runner, running: this.running }, command, note);

@@ -29,11 +29,11 @@ export interface DependencyInstallerOptions extends Pick<
 
 export interface PrepareRequest {
   readonly by: NodeId;
-  readonly protocol?: number;
-  readonly wish: Pick<TreeRequest, 'job' | 'builds' | 'env' | 'umask'> & {
+  readonly wish: Pick<TreeRequest, 'job' | 'env' | 'umask'> & {
     readonly prepare: readonly PrepareStep[];
     /** The command runs even if a step fails, since containers bring their own dependencies. */
     readonly only_containers?: boolean | undefined;
+    readonly builds?: readonly string[] | undefined;
     readonly pnpm_folders?: readonly string[] | undefined;
   };
   /** The project's files must be in place there. */

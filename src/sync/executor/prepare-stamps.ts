@@ -44,8 +44,8 @@ const entrySchema = z.strictObject({
 const noteSchema = z.strictObject({
   v: z.literal(1),
   /**
-   * A step that has begun in the folder `tree`, and the job that runs it. Nodes of the first
-   * release note no `key`.
+   * A step that has begun in the folder `tree`, and the job that runs it. A stored note may
+   * lack `key`.
    */
   begun: z
     .strictObject({

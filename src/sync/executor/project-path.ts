@@ -55,7 +55,8 @@ export interface ProjectPlace {
 }
 
 /** The part of an origin's request that says where the project lies at the origin. */
-export interface PlaceRequest extends Pick<TreeRequest, 'root' | 'folder' | 'typed' | 'parts'> {
+export interface PlaceRequest extends Pick<TreeRequest, 'root' | 'folder' | 'parts'> {
+  readonly typed?: string | undefined;
   readonly home?: string | undefined;
   /**
    * Builds stay in the tree, and record the path at which they were made. That must not be a

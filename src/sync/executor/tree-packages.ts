@@ -6,7 +6,7 @@ import type { InstallRequest, TreeRefusal } from '../thread/executor-interface.t
 import type { ExecutorFiles } from '../thread/executor-operations.ts';
 import { labelOf, shortList } from './prepare-texts.ts';
 
-type InstallPlace = Pick<InstallRequest, 'root' | 'shownRoot' | 'env' | 'protocol'>;
+type InstallPlace = Pick<InstallRequest, 'root' | 'shownRoot' | 'env'>;
 
 export class TreePackages {
   readonly #files: Pick<ExecutorFiles, 'readInstall'>;

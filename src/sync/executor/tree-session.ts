@@ -52,7 +52,7 @@ const TREES_MAX = 1024;
 /** The trees whose user has been told that an engine gets no view, which each `podman ps` would repeat. */
 const TOLD_OF_ENGINE = new RecentMap<string, true>(TREES_MAX);
 
-export type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
+type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree'>;
 
 export interface SessionOptions extends ThisNode {
@@ -69,7 +69,7 @@ export interface SessionOptions extends ThisNode {
 
 /** What the next daemon needs to adopt a running job's tree. */
 export interface SessionNote {
-  /** Null if the first release started the job. */
+  /** A stored note may have null here. */
   readonly asked: PlaceRequest | null;
 }
 
@@ -132,20 +132,21 @@ export class TreeSession {
   #endWaitForRound: () => void = () => undefined;
   /** The message by which the origin has said that its round is over. */
   #handOver: TreeMessageOf<'ws.filled'> | null = null;
-  #wish: SessionRequest;
+  /** The request, with the install steps of the hand-over. */
+  #wish: SessionRequest & Pick<TreeMessageOf<'ws.filled'>, 'prepare'>;
   readonly #options: SessionOptions;
   readonly #link: TreeLink;
   readonly #closed = new AbortController();
   readonly #startedMs = nowMs();
   #leased: LeasedTree | null = null;
   #isReady = false;
-  #progress: Progress = { phase: 'receiving', files: 0, bytes: 0, line: '' };
+  #progress: Progress = { phase: 'receiving', line: '' };
   #reportedAtMs = 0;
 
   constructor(from: NodeId, wish: SessionRequest, link: TreeLink, options: SessionOptions) {
     this.from = from;
     this.key = { ...attemptKey(wish), lease: wish.lease };
-    this.#wish = wish;
+    this.#wish = { ...wish, prepare: [] };
     this.#link = link;
     this.#options = options;
   }
@@ -191,11 +192,7 @@ export class TreeSession {
     const waitsForRound = this.#handOver === null && !this.#isReady;
     if (!waitsForRound) return;
 
-    const {
-      prepare = this.#wish.prepare,
-      after_call: lastCall = 0,
-      last_look: scanRequest,
-    } = handOver;
+    const { prepare, after_call: lastCall = 0, last_look: scanRequest } = handOver;
     this.#handOver = handOver;
     this.#wish = { ...this.#wish, prepare };
     const startsEarly = handOver.starts_in !== undefined;
@@ -281,8 +278,8 @@ export class TreeSession {
       return err({ code: 'refused', message });
     }
 
-    const programs = await programsOf(wish.programs ?? [], this.#options);
-    const keepsBuilds = wish.compiles === true && pathBoundFile === undefined;
+    const programs = await programsOf(wish.programs, this.#options);
+    const keepsBuilds = wish.compiles && pathBoundFile === undefined;
     const viewBlocker = await viewBlockerOf(wish);
     const bypass = whyNotByPath(this.#options, this.from, viewBlocker, wish.label);
     if (bypass !== null) return err({ code: 'refused', message: bypass });
@@ -335,7 +332,6 @@ export class TreeSession {
 
     const prepared = await preparer.prepare({
       by: this.from,
-      protocol: this.#link.protocol,
       wish,
       openedTree,
       place,
@@ -347,7 +343,7 @@ export class TreeSession {
       leased.changeList = await files.listChanges(openedTree.id, 'this host');
     if (this.#isClosed) return null;
 
-    const { changesSince, notices, noticesOnPackages = [], ms, hasRun } = prepared.value;
+    const { changesSince, notices, noticesOnPackages = [], ms, hasRun = false } = prepared.value;
     const isEngine = viewBlocker === 'podman' || viewBlocker === 'Testcontainers';
     const isOldNews = isEngine && TOLD_OF_ENGINE.has(openedTree.id);
     if (isEngine) TOLD_OF_ENGINE.set(openedTree.id, true);
@@ -360,7 +356,7 @@ export class TreeSession {
         ...(place.isLinkPending === true ? [dialogNotice(this.#options.name)] : []),
         ...notices,
       ],
-      ...(noticesOnPackages.length > 0 && { package_notices: boundedNotices(noticesOnPackages) }),
+      package_notices: boundedNotices(noticesOnPackages),
       prepare_ms: ms,
       has_run: hasRun,
       ...(place.isLinkPending === true && { is_link_pending: true }),
@@ -409,12 +405,8 @@ export class TreeSession {
   }
 
   #notePreparing(line: string): void {
-    this.#noteProgress({ phase: 'preparing', files: 0, bytes: 0, line });
-  }
-
-  #noteProgress(progress: Progress): void {
-    const isNewPhase = progress.phase !== this.#progress.phase;
-    this.#progress = progress;
+    const isNewPhase = this.#progress.phase !== 'preparing';
+    this.#progress = { phase: 'preparing', line };
     if (isNewPhase || nowMs() - this.#reportedAtMs >= PROGRESS_MS_MIN) this.#reportProgress();
   }
 

@@ -326,7 +326,7 @@ export class TreeSessions {
     if (this.#sessions.size >= SESSIONS_MAX)
       return { code: 'busy', message: `${SESSIONS_MAX} sessions are open` };
 
-    const pathProblem = stepPathProblem(wish);
+    const pathProblem = stepPathProblem({ ...wish, prepare: [] });
     if (pathProblem !== null)
       return { code: 'refused', message: `a preparation names what it must not: ${pathProblem}` };
     return null;

@@ -13,7 +13,7 @@ import {
 } from 'node:fs';
 import { hash } from 'node:crypto';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
-import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
+import { RULES_CHARS_MAX } from '../../protocol/sync/tree-rules.ts';
 import { freshStat } from './fresh-stat.ts';
 import { closing } from '../../platform/files/descriptors.ts';
 

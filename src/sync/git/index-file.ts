@@ -221,29 +221,3 @@ async function convertAndParse(
     rmSync(folder, { recursive: true, force: true });
   }
 }
-
-/**
- * Takes the stat data out of an index whose hash function is not known. Returns null if it is not
- * understood.
- */
-export function normalisedIndex(content: Uint8Array): Uint8Array | null {
-  const source = Buffer.from(content.buffer, content.byteOffset, content.length);
-  const format = formatByChecksum(source);
-  if (format === null) return null;
-
-  const read = parseGitIndex(source, format);
-  return read.ok ? read.value.bytes : null;
-}
-
-/**
- * An index ends with the hash of everything before it, or with zeros (index.skipHash), which count
- * as SHA-1.
- */
-function formatByChecksum(source: Buffer): ObjectFormat | null {
-  const checksumOf = (format: ObjectFormat): Buffer => source.subarray(-OBJECT_BYTES[format]);
-  const endsWithHash = (format: ObjectFormat): boolean =>
-    hash(format, source.subarray(0, -OBJECT_BYTES[format]), 'buffer').equals(checksumOf(format));
-
-  if (endsWithHash('sha1') || checksumOf('sha1').every((byte) => byte === 0)) return 'sha1';
-  return endsWithHash('sha256') ? 'sha256' : null;
-}

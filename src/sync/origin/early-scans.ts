@@ -4,7 +4,6 @@
 import { holdsPath, type NodeId } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { lookupNode } from '../../mesh/rules/node-lookup.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { nodesWithTreeOf, type ProjectRegistry } from './project-registry.ts';
@@ -33,15 +32,13 @@ export function requestEarlyScans({ cwd, target }: JobSpec, options: EarlyScanOp
   for (const node of likely) requestScanThere(node, innermost.key, options);
 }
 
-/** Asks a node to scan its tree of the project. No answer comes, and an older node is not asked. */
+/** Asks a node to scan its tree of the project. No answer comes. */
 export function requestScanThere(
   node: NodeId,
   key: Project['key'],
   options: Pick<ThisNode, 'link'>,
 ): void {
-  const link = options.link(node);
-  if (link !== null && hasFeature(link.protocol, 'earlyScans'))
-    link.send({ t: 'ws.expect', project: key });
+  options.link(node)?.send({ t: 'ws.expect', project: key });
 }
 
 /** The one of these nodes that the user means by `typed`, as a list that is empty if none is. */

@@ -30,8 +30,8 @@ import type { Demand } from './round-request.ts';
 import { hadFinalRound, type TreeJob, type TreeJobs } from './tree-jobs.ts';
 
 /** `meshwork apply` waits less for a node than the end of a job does, since it can be repeated. */
-export const APPLY_TIMEOUT_MS = 5000;
-export const RETRY_MS = 200;
+const APPLY_TIMEOUT_MS = 5000;
+const RETRY_MS = 200;
 /**
  * A round that lasted this long must have had answers from its node, so the timeout for that node
  * starts again.
@@ -50,11 +50,7 @@ const LINGERS_MS = 1000;
  */
 const GIVEN_UP = { code: 'busy', message: 'the job was cancelled on its way home' } as const;
 
-/**
- * `changes` is set only by executors of protocols 1 and 2, which got the job's files as a manifest.
- */
-export interface JobEnd
-  extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'>, Partial<Pick<JobEnded, 'changes'>> {
+export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'> {
   /** The command was ended because a node was shut down. Its `outcome` says `cancelled` then. */
   readonly isNodeDown?: boolean;
   /** The job runs here again, so its changes are held, unless other jobs have made some of them. */
@@ -88,7 +84,7 @@ export interface OtherPath {
 
 type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
 
-export const lostChanges = (nodeName: string, why: string): MissingChanges => ({
+const lostChanges = (nodeName: string, why: string): MissingChanges => ({
   missing: `what it changed on ${nodeName} is lost: ${why}`,
   fate: { kind: 'lost' },
 });

@@ -27,11 +27,11 @@ const factsSchema = z.strictObject({
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
-  /** Only earlier releases wrote this. */
+  /** Stored files may have this. It is not used. */
   place: z.unknown().optional(),
   /**
    * An entry for each node that has a tree of the project, in the order in which they were noted.
-   * Only earlier releases wrote `manifest`.
+   * Stored files may have `manifest`, which is not used.
    */
   warm: z
     .array(z.strictObject({ node: nodeIdSchema, manifest: z.string().optional() }))

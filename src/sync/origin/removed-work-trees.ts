@@ -6,7 +6,6 @@ import type { ThisNode } from '../../mesh/index.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { blockedPaths, userFiles } from '../../platform/files/user-files.ts';
 import { MISSING, whenThere } from '../../platform/files/if-there.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import type { TreeMessage } from '../../protocol/sync/tree-session.ts';
 import { nodesWithTreeOf, type ProjectRegistry, type WorkTree } from './project-registry.ts';
 import { projectKeyOf, type TreeJobs } from './tree-jobs.ts';
@@ -49,20 +48,20 @@ export async function reportRemovedAhead(
   registry: ProjectRegistry,
   thisNode: Reporter,
 ): Promise<void> {
-  if (!hasFeature(thisNode.link(node)?.protocol, 'removedWorkTrees')) return;
+  if (thisNode.link(node) === null) return;
   const withTree = registry.workTrees.filter((one) => nodesToTell(one, registry).has(node));
   for await (const found of fatesOf(withTree, thisNode, registry))
     if (isNewsTo(node, found, registry))
       tell(node, { ...found, onlyNotes: true }, registry, thisNode);
 }
 
-/** A newly linked node may have missed a report, or have had a release that forgot it. */
+/** A newly linked node may have missed a report. */
 export async function reportRemovedAgain(
   node: NodeId,
   registry: ProjectRegistry,
   thisNode: Reporter,
 ): Promise<void> {
-  if (!hasFeature(thisNode.link(node)?.protocol, 'removedWorkTrees')) return;
+  if (thisNode.link(node) === null) return;
   for await (const found of fatesOf(registry.workTrees, thisNode, registry))
     tell(node, found, registry, thisNode);
 }
@@ -131,21 +130,17 @@ function isNewsTo(node: NodeId, { workTree, fate }: Report, registry: ProjectReg
   return fate === 'removed' || !wasToldMissing || nodesWithTreeOf(workTree).includes(node);
 }
 
-/** @returns whether the node has got all of the report that it can understand */
+/** @returns whether the report was sent */
 function tell(
   node: NodeId,
   report: Report,
   registry: ProjectRegistry,
   thisNode: Reporter,
 ): boolean {
-  const link = thisNode.link(node);
-  if (link === null || !hasFeature(link.protocol, 'forgetting')) return false;
-  const message = messageAbout(report, link.protocol, thisNode);
-  if (message !== null && !link.send(message)) return false;
+  if (thisNode.link(node)?.send(messageAbout(report, thisNode)) !== true) return false;
 
   const { told } = registry.sightingOf(report.workTree);
-  if (!hasFeature(link.protocol, 'missingWorkTrees')) told.delete(node);
-  else if (report.fate === 'missing') told.set(node, 'missing');
+  if (report.fate === 'missing') told.set(node, 'missing');
   else if (!isGone(report.fate) && told.has(node)) told.set(node, 'back');
   else if (report.onlyNotes !== true) told.delete(node);
   return true;
@@ -153,16 +148,13 @@ function tell(
 
 function messageAbout(
   { workTree, fate, onlyNotes }: Report,
-  protocol: number,
   { config: { sync } }: Reporter,
-): TreeMessage | null {
+): TreeMessage {
   const projects = [workTree.key];
-  const knowsMissing = hasFeature(protocol, 'missingWorkTrees');
-  if (!isGone(fate)) return knowsMissing ? { t: 'ws.back', projects } : null;
+  if (!isGone(fate)) return { t: 'ws.back', projects };
 
-  // An earlier node takes a missing work tree for a removed one. Told less, it would fill its quota.
   const budget = { bytes_max: sync.ignored_bytes_max, files_max: sync.ignored_files_max };
-  const isCertain = (knowsMissing && fate === 'removed') || undefined;
+  const isCertain = fate === 'removed';
   return { t: 'ws.gone', projects, budget, only_notes: onlyNotes, is_certain: isCertain };
 }
 

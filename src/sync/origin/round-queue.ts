@@ -15,7 +15,6 @@ import type {
 } from '../thread/origin-interface.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { isWorthCompressing, TreeChannel, type TreeLink } from '../thread/tree-channel.ts';
-import { downgradedText, isOldExecutor } from './old-executors.ts';
 import { RightOfWay } from './right-of-way.ts';
 import {
   type FinishedRound,
@@ -124,7 +123,6 @@ export class RoundQueue {
     const terms = { ...target, tree: SHARED_TREE };
     const request: CheckRequest = {
       ...terms,
-      protocol: link.protocol,
       mayCompress: isWorthCompressing(link),
       jobs: this.jobsIn(terms).map(roundJobOf),
       shelfBytesMax: config.workspaces.shelf_bytes_max,
@@ -253,8 +251,6 @@ export class RoundQueue {
 
     const link = this.#options.link(terms.node);
     if (link === null) return emptyOutcome({ code: 'away', message: 'the link is down' });
-    if (isOldExecutor(link))
-      return emptyOutcome({ code: 'refused', message: downgradedText(terms.nodeName) });
 
     const channel = this.openChannel(link);
     if (channel.isSilent && !demands.some(isPatient))

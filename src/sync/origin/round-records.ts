@@ -251,10 +251,7 @@ function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Parti
  * Names outputs that matched no file. Only this job's own globs count: not every job makes what the
  * settings name.
  */
-export function unmatchedNotices(
-  { asked, terms }: Pick<TreeJob, 'asked' | 'terms'>,
-  { unmatched }: Pick<RoundOutcome, 'unmatched'>,
-): string[] {
+function unmatchedNotices({ asked, terms }: TreeJob, { unmatched }: RoundOutcome): string[] {
   const globs = asked.filter((glob) => unmatched.includes(glob)).map((glob) => `'${glob}'`);
   const text = `no file on ${terms.nodeName} matched the output ${namesOf(globs, globs.length, GLOBS_NAMED_MAX)}, from the project's root, when the job ended`;
   return globs.length === 0 ? [] : [text];

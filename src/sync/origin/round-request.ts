@@ -102,7 +102,6 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
     ...joinedContainerTerms(due, hasContainers === true),
     mayCompress: isWorthCompressing(link),
-    protocol: link.protocol,
     kind,
     isPeriodic: isPeriodic(due),
     isThorough: kind === 'overwrite' || needsThoroughScan(due),

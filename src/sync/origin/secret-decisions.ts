@@ -50,17 +50,15 @@ export interface SkippingProject {
  * | key                   | holds what was decided                                  |
  * |-----------------------|---------------------------------------------------------|
  * | `GIT_FOLDER for ROOT` | in the work tree at that root                           |
- * | `GIT_FOLDER`          | with release 1.5.0, which did not note the work tree    |
- * | `ROOT`                | with an earlier release, or before the folder was in git |
+ * | `GIT_FOLDER`          | in any of the work trees. Such entries are only read    |
+ * | `ROOT`                | for that folder alone, as before it was in git          |
  *
  * A removed work tree may be made again with the same secret. So its `skip` stays in its entry, and
- * can only stop being inherited. It is then repeated under `not inherited from KEY`, which earlier
- * releases pass over.
+ * can only stop being inherited. It is then repeated under `not inherited from KEY`.
  */
 export class SecretDecisions {
   readonly #path: string;
   readonly #workTrees: WorkTrees;
-  /** The notes have a file of their own, since earlier releases would refuse them in the other. */
   readonly #notesPath: string;
   readonly #commits: FirstCommits;
 
@@ -160,7 +158,7 @@ export class SecretDecisions {
       store(NOT_INHERITED + project, file, null);
     };
     const supersede = (project: string, file: string): void => {
-      // Release 1.5.0 did not note a path at which its `skip` could go on holding.
+      // An entry of the whole repository has no path at which its `skip` could go on holding.
       const holdsAtItsPath = all[project]?.[file] === 'skip' && project !== shared;
       if (holdsAtItsPath) store(NOT_INHERITED + project, file, 'skip');
       else forget(project, file);

@@ -2,7 +2,6 @@
 import { MeshError, messageOf, type NodeId, nothingRun } from '../../util/index.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import { pause, waitUntil } from '../../platform/pause.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import { GONE_PROJECTS_MAX } from '../../protocol/sync/tree-session.ts';
@@ -98,9 +97,7 @@ export class TemporaryProjects {
   /** The node deletes these trees even if they have changes that never came home. */
   #notify(node: NodeId, projects: readonly string[]): void {
     const send = (): void => {
-      const link = this.#options.link(node);
-      if (link !== null && hasFeature(link.protocol, 'forgetting'))
-        link.send({ t: 'ws.gone', projects: [...projects], for_good: true });
+      this.#options.link(node)?.send({ t: 'ws.discard', projects: [...projects] });
     };
     for (const afterMs of NOTIFY_AFTER_MS) setTimeout(send, afterMs).unref();
   }

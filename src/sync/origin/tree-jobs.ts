@@ -64,7 +64,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly bundles?: RoundOutcome['bundles'];
 }
 
-/** A job in the spelling of its file, which earlier releases read and write, too. */
+/** A job in the spelling of its file. */
 interface StoredJob extends Omit<TreeJob, 'stage' | 'whyInterrupted'> {
   readonly stage: keyof typeof STAGE_BY_STORED_NAME;
   readonly whyCut: string | null;

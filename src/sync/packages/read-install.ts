@@ -1,5 +1,4 @@
 import { posix } from 'node:path';
-import { isTooOldFor } from '../../protocol/features.ts';
 import { childPath, nameOf } from '../../protocol/sync/tree-path.ts';
 import { type InstalledPackage, PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { bytesOfText, holdsPath, KeyedQueue, RecentMap } from '../../util/index.ts';
@@ -46,7 +45,7 @@ async function readAfter(last: LastReading, request: InstallRequest): Promise<Sc
     shownRoot: bytesOfText(request.shownRoot),
     folder: step.folder,
     readsGlobalStores: !isTree,
-    countsPnpmLeftovers: isTooOldFor(request, 'pnpmLinks') || mayOmitMembers,
+    countsPnpmLeftovers: mayOmitMembers,
   };
   // A link in a tree must not make this node reveal its other files.
   const isReadable = (path: string): boolean =>

@@ -229,7 +229,7 @@ export class Exchange {
     const { folder, scanned, node } = this.#context;
     const isNewRoot =
       folder === '' && scanned.there === undefined && this.#there.kind !== 'deleted';
-    if (!isNewRoot || this.#here === null || !node.isPipelined) return;
+    if (!isNewRoot || this.#here === null) return;
 
     const made = node.make(this.#here);
     this.#there = { kind: 'being made', made };

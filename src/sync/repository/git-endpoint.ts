@@ -82,7 +82,7 @@ export class GitEndpoint {
    * every second.
    */
   readonly lastEventMs = new RecentMap<string, number>(REMEMBERED_MAX);
-  /** The repositories from which the shelf's ref of earlier releases has been removed. */
+  /** The repositories from which the shelf's ref has been removed. */
   readonly withoutOldShelfRef = new WeakSet<Repository>();
   /** The states that were read lately, by fingerprint, so that an answer can be a delta to one. */
   readonly #states = new WeakMap<Repository, RecentMap<string, Snapshot>>();

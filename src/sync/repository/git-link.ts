@@ -35,19 +35,13 @@ export class LinkLost extends Error {}
 
 /** The origin's client for git calls. It cuts bodies into pieces, and validates each answer. */
 export class GitLink {
-  /**
-   * True if the node answers in order and supports a call's field "after", so calls need not wait
-   * for each other.
-   */
-  readonly isPipelined: boolean;
   readonly #call: GitCall;
   readonly #nodeName: string;
   readonly #unanswered: { readonly id: string; readonly answer: Promise<Answer> }[] = [];
   #packBytesLeft: number;
 
   /** @param packBytesMax holds for all packs together that come by this link */
-  constructor(call: GitCall, nodeName: string, packBytesMax: number, isPipelined = false) {
-    this.isPipelined = isPipelined;
+  constructor(call: GitCall, nodeName: string, packBytesMax: number) {
     this.#call = call;
     this.#nodeName = nodeName;
     this.#packBytesLeft = packBytesMax;
@@ -111,8 +105,7 @@ export class GitLink {
     return answer;
   }
 
-  async #waitForAllBut(count: number): Promise<void> {
-    const unansweredMax = this.isPipelined ? count : 0;
+  async #waitForAllBut(unansweredMax: number): Promise<void> {
     try {
       while (this.#unanswered.length > unansweredMax) await this.#unanswered.shift()?.answer;
     } catch (error) {

@@ -34,8 +34,6 @@ interface GitRoundOptions extends Pick<
 > {
   readonly here: GitEndpoint;
   readonly there: GitCall;
-  /** Whether the node accepts a call before it has answered the previous one. */
-  readonly isPipelined?: boolean;
   /** All packs that the node sends in this round may have this size together. */
   readonly bytesMax: number;
   /**
@@ -92,12 +90,7 @@ export class GitRound {
     this.#options = options;
     const { repositories, lastEventMs } = options.here;
     const agreed = new AgreedStates(options.agreed);
-    const link = new GitLink(
-      options.there,
-      options.nodeName,
-      options.bytesMax,
-      options.isPipelined,
-    );
+    const link = new GitLink(options.there, options.nodeName, options.bytesMax);
     const context = {
       ...options,
       repositories,
@@ -321,7 +314,7 @@ export class GitRound {
 /** The key under which a failure is remembered from its second time on. */
 const repeatedFailureOf = (failureKey: string): string => `${failureKey}\0again`;
 
-/** Removes a ref that earlier releases made. If git is busy, the next round tries again. */
+/** Removes the shelf's ref where a repository has it. If git is busy, the next round tries again. */
 async function removeOldShelfRefs(
   { repositories, withoutOldShelfRef }: GitEndpoint,
   folders: readonly string[],

@@ -69,10 +69,6 @@ export class NodeRepository {
     this.#repositoriesHere = repositoriesHere;
   }
 
-  get isPipelined(): boolean {
-    return this.#link.isPipelined;
-  }
-
   /**
    * Reads the state there. `acceptsAll` is for a tree that is overwritten: none of its state comes
    * home, and all of it is to be replaced.
@@ -88,7 +84,7 @@ export class NodeRepository {
     } as const;
     const answer = await this.#link.ask(request, null, readAnswerSchema);
     const { mark: fingerprint, identity, format, isLinked, isWhole } = answer;
-    this.#formatOfSiblings = answer.hasSiblings === true ? format : null;
+    this.#formatOfSiblings = answer.hasSiblings ? format : null;
 
     const isSameRepository = agreed?.identity === identity && agreed.format === format;
     const base = isSameRepository ? agreed.state : NO_STATE;
@@ -113,8 +109,6 @@ export class NodeRepository {
       settings,
       z.boolean(),
     );
-    if (!this.isPipelined && !(await made)) return null;
-
     const read = this.read(null, { acceptsAll: false });
     await Promise.allSettled([made, read]);
     return (await made) ? read : null;

@@ -46,8 +46,8 @@ async function logInFile(
 }
 
 /**
- * Removes the shelf's ref of an earlier release. It points to a git tree object, so `git gc` before
- * 2.47 complains.
+ * Removes the shelf's ref, which a repository may still have. It points to a git tree object, so
+ * `git gc` before 2.47 complains.
  */
 export async function removeShelfRef(repository: Repository): Promise<void> {
   const { files, gitDirs } = repository;

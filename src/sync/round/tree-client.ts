@@ -8,7 +8,6 @@ import type {
   RoundProgress,
   RoundRequest,
 } from '../thread/origin-interface.ts';
-import { type Feature, hasFeature, isTooOldFor } from '../../protocol/features.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import {
@@ -110,12 +109,6 @@ export class TreeClient implements Endpoint {
     this.#hasScanAhead = request.hasScanAhead === true;
   }
 
-  /** Whether the tree's node knows the calls and fields of this feature. */
-  speaks(feature: Feature): boolean {
-    // Only a mirror has no version. This program serves it, and so it knows all calls.
-    return !isTooOldFor(this.#request, feature);
-  }
-
   async scan(call: ScanCall): Promise<ScanThere> {
     const lastList = this.#cache.list;
     let scan: ScanThere;
@@ -129,17 +122,14 @@ export class TreeClient implements Endpoint {
     return scan;
   }
 
-  /** False if the node is too old to tell. */
   async isUnchangedSince(version: string): Promise<boolean> {
-    if (!this.speaks('unchangedCall')) return false;
     return (await this.#call({ op: 'unchanged', version })).value;
   }
 
   /** Gets the whole list, but for the sections in which the tree is as it was agreed. */
   async #scanWithoutList(call: ScanCall): Promise<ScanThere> {
     const agreed = this.#cache.agreed.all;
-    const isWorthOffering = agreed.size > 0 && this.speaks('listSections');
-    const offered = isWorthOffering ? sectionsOfAgreed(agreed) : undefined;
+    const offered = agreed.size > 0 ? sectionsOfAgreed(agreed) : undefined;
     const sections = offered?.map(({ hash }) => hash);
     const { value, body } = await this.#call({ op: 'look', ...call, version: null, sections });
 
@@ -349,15 +339,11 @@ export class TreeClient implements Endpoint {
   }
 
   /**
-   * Ends the round. Nothing depends on the answer, and a lost call is like a link that was cut just
-   * before. So it is waited for only if a job's start could overtake it. Newer nodes prevent that
-   * themselves (`after_call` of `ws.filled`).
+   * Ends the round, without waiting. Nothing depends on the answer, and a lost call is like a link
+   * that was cut just before. A job's start can't overtake it (`after_call` of `ws.filled`).
    */
-  async finish(call: Omit<TreeCallOf<'finish'>, 'op'>): Promise<void> {
-    const finished = this.#call({ op: 'finish', ...call });
-    const keepsOrder = hasFeature(this.#request.protocol, 'pipelinedRounds');
-    if (keepsOrder) void Promise.allSettled([finished]);
-    else await finished;
+  finish(call: Omit<TreeCallOf<'finish'>, 'op'>): void {
+    void Promise.allSettled([this.#call({ op: 'finish', ...call })]);
   }
 
   git = (

@@ -11,8 +11,8 @@ interface Library {
   readonly tool: string;
   /** Names the library with as much of its version as matters to programs. */
   readonly describe: (version: string) => string;
-  /** Release 1.2.0 and earlier ones don't report it. */
-  readonly isLater?: true;
+  /** Where a machine does not report it, its compiler stands in. */
+  readonly hasStandIn?: true;
 }
 
 const leading = (count: number, version: string): string => version.split('.', count).join('.');
@@ -24,10 +24,10 @@ const LIBRARIES: Readonly<Record<OsName, readonly Library[]>> = {
       describe: (version) =>
         `${version.startsWith('1.') ? 'musl' : 'glibc'} ${leading(2, version)}`,
     },
-    { tool: 'libstdc++', describe: (version) => `libstdc++ ${version}`, isLater: true },
+    { tool: 'libstdc++', describe: (version) => `libstdc++ ${version}`, hasStandIn: true },
   ],
   darwin: [
-    { tool: 'sw_vers', describe: (version) => `macOS ${leading(1, version)}`, isLater: true },
+    { tool: 'sw_vers', describe: (version) => `macOS ${leading(1, version)}`, hasStandIn: true },
   ],
   windows: [],
 };
@@ -59,7 +59,7 @@ function firstMisfit(
 ): string | null {
   for (const library of LIBRARIES[here.os]) {
     const isReported = library.tool in here.tools && library.tool in there.tools;
-    const { tool, describe } = library.isLater && !isReported ? COMPILER : library;
+    const { tool, describe } = library.hasStandIn && !isReported ? COMPILER : library;
     const ours = here.tools[tool];
     const theirs = there.tools[tool];
 
@@ -82,17 +82,15 @@ const HOME_NAMES: Readonly<Record<keyof Homes, string>> = {
 /**
  * Names a folder that the project's builds record, and that has another path on a node; null if
  * there is none. A build that came from there would be made anew here, or would not find its tools.
- * @param there is null for a node of release 1.2.0 or earlier
  */
 export function homeDifference(
   recorded: readonly (keyof Homes)[],
   here: Homes,
-  there: Homes | null,
+  there: Homes,
 ): string | null {
-  const differing = recorded.find((home) => here[home] !== there?.[home]);
+  const differing = recorded.find((home) => here[home] !== there[home]);
   if (differing === undefined) return null;
 
   const name = HOME_NAMES[differing];
-  if (there === null) return `has an earlier release that does not tell where it keeps ${name}`;
   return escapeControls(`has ${name} at ${there[differing]} instead of ${here[differing]}`);
 }

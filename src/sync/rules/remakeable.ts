@@ -9,19 +9,14 @@ type TreeScan = Pick<ScannedEndpoint, 'entries' | 'excluded'>;
 
 /**
  * The left-out dependencies of which the tree's own record says who has made each file. Nothing is
- * presumed of these. A node before protocol 6 has no such record.
+ * presumed of these.
  */
-export function dependenciesJudgedByTree({
-  excluded,
-  recordedDependencies,
-}: TreeScan & { readonly recordedDependencies?: readonly string[] | undefined }): string[] {
-  const treeKeepsRecord = recordedDependencies !== undefined;
-  if (!treeKeepsRecord) return [];
+export function dependenciesJudgedByTree({ excluded }: TreeScan): string[] {
   return pathsWhere(excluded, (why, path) => why === 'dependency' && !isBuildFolder(path));
 }
 
 /**
- * Caches, left-out builds and, for the trees of earlier releases, dependencies.
+ * Caches, left-out builds and dependencies.
  * @param prepared the folders that the node has installed itself
  */
 export function remakeableLeftOut(

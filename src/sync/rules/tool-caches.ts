@@ -49,10 +49,7 @@ const SELF_CHECKING_PATH = /(?:node_modules\/\.vite|\.nx\/(?:cache|workspace-dat
 export const isSelfChecking = (path: string): boolean =>
   path.endsWith('.pyc') || SELF_CHECKING.has(nameOf(path)) || SELF_CHECKING_PATH.test(path);
 
-/**
- * Matches both kinds of cache. Releases before protocol 4 send neither, and comparisons of installs
- * skip both.
- */
+/** Matches both kinds of cache. Comparisons of installs skip both. */
 export const isCacheName = (path: string): boolean =>
   isSelfChecking(path) || OTHERS.has(nameOf(path));
 

@@ -6,7 +6,7 @@ import {
   identifyingLockfiles,
 } from '../rules/dependency-recipes.ts';
 import { isMachineSpecific } from '../rules/sent-dependencies.ts';
-import { FINDER_FILE, isCacheName, isSelfChecking, PNPM_STORE } from '../rules/tool-caches.ts';
+import { FINDER_FILE, isSelfChecking, PNPM_STORE } from '../rules/tool-caches.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
@@ -411,8 +411,7 @@ export class PathClassifier {
     const isInPackage = scope.listsDependencies && folderOf(path) !== scope.gitIgnoredRoot;
     if (isInPackage && !path.endsWith('/__pycache__')) return false;
 
-    // Before protocol 4, no cache travels.
-    return this.rules.sendsCaches === true ? isSelfChecking(path) : isCacheName(path);
+    return isSelfChecking(path);
   }
 
   #isIncluded(scope: Scope, path: string, isFolder: boolean): boolean {

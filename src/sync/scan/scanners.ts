@@ -181,7 +181,6 @@ function classifierHere(
     exclude: ship.exclude.map(bytesOfText),
     typedExclude: typedExclude.map(bytesOfText),
     sent: [...decided.sent],
-    sendsCaches: true,
     ...(isForOtherPlatform ? { ofThisPlatform: shippedIgnored } : {}),
   });
 }

@@ -17,8 +17,8 @@ import {
   charsOf,
   RULE_PATHS_CHARS_MAX,
   RULE_REPOSITORIES_MAX,
+  RULES_CHARS_MAX,
 } from '../../protocol/sync/tree-rules.ts';
-import { RULES_CHARS_MAX } from '../../protocol/sync/tree-session.ts';
 import type { Remark } from './treatment.ts';
 import { type PathClassifier, mustListAsTracked } from './path-classifier.ts';
 import type { Repository, Scope } from './scope.ts';

@@ -190,8 +190,6 @@ export interface InstallRequest {
   /** That folder as commands see it. */
   readonly shownRoot: string;
   readonly isTree: boolean;
-  /** That of the link to the other side, since both must count the same packages. */
-  readonly protocol?: number | undefined;
   readonly step: PrepareStep;
   /** The environment in which the package manager runs on this side. */
   readonly env: Readonly<Record<string, string>>;

@@ -38,7 +38,7 @@ import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
 import { TreeQuota } from '../trees/tree-quota.ts';
-import { type LegacyState, type Served, TreeServer } from '../trees/tree-server.ts';
+import { type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Removal, Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
 
@@ -70,17 +70,13 @@ export type ExecutorFiles = Omit<ExecutorOperations, 'loaded'>;
 
 /** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */
 export class ExecutorOperations {
-  protected readonly settings: ThreadSettings;
-  protected readonly trees: TreeRegistry;
-  protected readonly room: TreeQuota;
-  protected readonly spare: SpareTrees;
-  protected readonly earlier: LegacyState = {
-    newerIn: () => Promise.resolve(null),
-    forget: () => undefined,
-  };
+  readonly #settings: ThreadSettings;
+  readonly #trees: TreeRegistry;
+  readonly #room: TreeQuota;
+  readonly #spare: SpareTrees;
   /** The least recently used comes first. */
   readonly #servers = new Map<Tree, TreeServer>();
-  protected readonly queue = new KeyedQueue();
+  readonly #queue = new KeyedQueue();
   /** The jobs of a batch that begin or end during one walk of their tree share the next. */
   readonly #sharedWalks = {
     'this host': sharedRuns((id) => this.#walkForChanges(id, 'this host')),
@@ -88,20 +84,14 @@ export class ExecutorOperations {
   };
 
   constructor(settings: ThreadSettings) {
-    this.settings = settings;
-    this.trees = new TreeRegistry(settings.folder, settings.user, {
+    this.#settings = settings;
+    this.#trees = new TreeRegistry(settings.folder, settings.user, {
       env: settings.env,
       user: null,
     });
-    this.trees.onRemove = (tree) => this.#closeServer(tree);
-    const contentsOfOldOrigin = (tree: Tree) => this.contentsOfOldOrigin(tree);
-    this.spare = new SpareTrees(this.trees, { env: settings.env, contentsOfOldOrigin });
-    this.room = new TreeQuota(this.trees, this.spare, settings.quotaBytes);
-  }
-
-  /** See `EvidenceSources`. Only `src/compat` knows such origins. */
-  protected contentsOfOldOrigin(_tree: Tree): ReadonlyMap<string, string> | null {
-    return null;
+    this.#trees.onRemove = (tree) => this.#closeServer(tree);
+    this.#spare = new SpareTrees(this.#trees, settings.env);
+    this.#room = new TreeQuota(this.#trees, this.#spare, settings.quotaBytes);
   }
 
   /**
@@ -112,16 +102,16 @@ export class ExecutorOperations {
     // The origin's first call follows its request at once, and must find the shared tree.
     const { origin, project, isPrivate } = request;
     if (isPrivate) return this.#open(request);
-    return this.queue.run(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
+    return this.#queue.run(`${origin}/${project}/${SHARED_TREE}`, () => this.#open(request));
   }
 
   async #open(request: OpenRequest): Promise<Result<OpenedTree, TreeRefusal>> {
-    if (!this.room.hasRoomForProject(request.origin, request.project))
+    if (!this.#room.hasRoomForProject(request.origin, request.project))
       return err(TOO_MANY_PROJECTS);
 
     let tree: Tree | null;
     try {
-      await this.room.makeRoomForBuilds(request.origin, request.project);
+      await this.#room.makeRoomForBuilds(request.origin, request.project);
       tree = await this.#lease(request);
     } catch (error) {
       if (isDiskFull(error)) return err(DISK_FULL);
@@ -129,7 +119,7 @@ export class ExecutorOperations {
     }
     if (tree === null) return err(TOO_MANY_TREES);
 
-    const blockingFolder = this.trees.blockedAt(tree);
+    const blockingFolder = this.#trees.blockedAt(tree);
     if (blockingFolder === null) return ok(openedTreeOf(tree, attemptName(request)));
 
     tree.release(attemptName(request));
@@ -142,17 +132,17 @@ export class ExecutorOperations {
    * A private tree is overwritten for its next command, so only one that is spare is used again.
    */
   async #lease(request: OpenRequest): Promise<Tree | null> {
-    const trees = this.trees.of(request.origin, request.project);
+    const trees = this.#trees.of(request.origin, request.project);
     for (const tree of trees) tree.forgetRemoval();
 
     const lastUsedFirst = trees
       .filter(({ name }) => request.isPrivate && name !== SHARED_TREE)
       .sort((a, b) => b.record.usedMs - a.record.usedMs);
     for (const tree of lastUsedFirst) {
-      const leased = await this.spare.ifSpare(tree, () => this.trees.lease(request, tree));
+      const leased = await this.#spare.ifSpare(tree, () => this.#trees.lease(request, tree));
       if (leased !== null) return leased;
     }
-    return this.trees.lease(request, null);
+    return this.#trees.lease(request, null);
   }
 
   /**
@@ -196,15 +186,15 @@ export class ExecutorOperations {
    */
   async scanEarly(origin: NodeId, project: string): Promise<void> {
     const treeId = `${origin}/${project}/${SHARED_TREE}`;
-    await this.queue.run(treeId, async () => {
-      const tree = this.trees.find(treeId);
+    await this.#queue.run(treeId, async () => {
+      const tree = this.#trees.find(treeId);
       if (tree !== null) await this.#serverOf(tree).scanEarly();
     });
   }
 
   #enqueue(treeId: string, work: (server: TreeServer) => Promise<Answer>): Promise<Answer> {
-    return this.queue.run(treeId, async () => {
-      const tree = this.trees.find(treeId);
+    return this.#queue.run(treeId, async () => {
+      const tree = this.#trees.find(treeId);
       if (tree === null)
         return err({ code: 'gone', message: 'the tree of the project there is gone' });
       return work(this.#serverOf(tree));
@@ -213,7 +203,7 @@ export class ExecutorOperations {
 
   /** Whether the tree was newly created, and no round has scanned it yet. */
   async isUnscanned(id: string): Promise<boolean> {
-    return this.treeOf(id).isUnscanned;
+    return this.#treeOf(id).isUnscanned;
   }
 
   /**
@@ -223,8 +213,8 @@ export class ExecutorOperations {
   async begin(id: string, note: string, changesGoHome: boolean): Promise<void> {
     // This waits in the tree's queue, since a call that is writing files assumes that no command
     // runs.
-    await this.queue.run(this.treeOf(id).id, async () => {
-      const tree = this.treeOf(id);
+    await this.#queue.run(this.#treeOf(id).id, async () => {
+      const tree = this.#treeOf(id);
       if (tree.name !== SHARED_TREE) tree.setThrowaway(!changesGoHome);
       tree.begin(attemptOf(id), note, changesGoHome);
     });
@@ -236,8 +226,8 @@ export class ExecutorOperations {
   }
 
   async #walkForChanges(id: string, writer: Writer): Promise<string> {
-    const tree = this.treeOf(id);
-    return this.queue.run(tree.id, () => this.#serverOf(tree).changeList.update(writer));
+    const tree = this.#treeOf(id);
+    return this.#queue.run(tree.id, () => this.#serverOf(tree).changeList.update(writer));
   }
 
   /**
@@ -245,13 +235,13 @@ export class ExecutorOperations {
    * relative to the root.
    */
   async digest(id: string, paths: readonly string[]): Promise<readonly (string | null)[]> {
-    return digestsOf(this.treeOf(id).root, paths);
+    return digestsOf(this.#treeOf(id).root, paths);
   }
 
   /** Before an install replaces these folders, saves copies of what commands wrote into them. */
   async beforeInstall(id: string, folders: readonly string[]): Promise<CopiesBeside | null> {
-    const tree = this.treeOf(id);
-    return this.queue.run(tree.id, async () => {
+    const tree = this.#treeOf(id);
+    return this.#queue.run(tree.id, async () => {
       const { otherOwners, dependencies } = this.#serverOf(tree);
       await otherOwners.handBackForInstall(folders);
       return dependencies.beforeInstall(folders);
@@ -263,8 +253,8 @@ export class ExecutorOperations {
    * @returns the copies of the files that it has replaced or removed
    */
   async afterInstall(id: string, install: FinishedInstall): Promise<CopiesBeside | null> {
-    const tree = this.treeOf(id);
-    return this.queue.run(tree.id, () => this.#serverOf(tree).dependencies.afterInstall(install));
+    const tree = this.#treeOf(id);
+    return this.#queue.run(tree.id, () => this.#serverOf(tree).dependencies.afterInstall(install));
   }
 
   /** Lists what lies in the folders that a step makes. */
@@ -272,16 +262,16 @@ export class ExecutorOperations {
 
   /** Reads the tree's note of its install steps; null if there is none. */
   async readNote(id: string): Promise<string | null> {
-    return this.treeOf(id).readNote(NOTE);
+    return this.#treeOf(id).readNote(NOTE);
   }
 
   async writeNote(id: string, text: string): Promise<void> {
-    this.treeOf(id).writeNote(NOTE, text);
+    this.#treeOf(id).writeNote(NOTE, text);
   }
 
   /** Finds the trees of the repository's other work trees, the last used first. */
   async siblings(id: string): Promise<readonly SiblingTree[]> {
-    const others = this.trees.siblings(this.treeOf(id));
+    const others = this.#trees.siblings(this.#treeOf(id));
     return others.map((other) => ({
       tree: other.root,
       note: other.readNote(NOTE),
@@ -294,7 +284,7 @@ export class ExecutorOperations {
    * @param isUnused the command has never started
    */
   async close(id: string, isUnused = false): Promise<void> {
-    const tree = this.trees.find(id);
+    const tree = this.#trees.find(id);
     if (tree === null) return;
     tree.release(attemptOf(id));
     tree.update({ usedMs: Date.now() });
@@ -306,7 +296,7 @@ export class ExecutorOperations {
   /** Finds the tree of an attempt again after a restart of the daemon; null if there is none. */
   async reopen(key: AttemptKey): Promise<(OpenedTree & { readonly note: string | null }) | null> {
     const attempt = attemptName(key);
-    const tree = this.trees.all().find(({ leases }) => leases.has(attempt));
+    const tree = this.#trees.all().find(({ leases }) => leases.has(attempt));
     if (tree === undefined) return null;
     return { ...openedTreeOf(tree, attempt), note: tree.leases.get(attempt)?.note ?? null };
   }
@@ -314,7 +304,7 @@ export class ExecutorOperations {
   /** Releases the trees that an earlier daemon left open, except for those of `attempts`. */
   async releaseAllBut(attempts: readonly AttemptKey[]): Promise<void> {
     const kept = new Set(attempts.map(attemptName));
-    for (const tree of this.trees.all()) {
+    for (const tree of this.#trees.all()) {
       for (const attempt of tree.leases.keys()) if (!kept.has(attempt)) tree.release(attempt);
     }
   }
@@ -323,7 +313,7 @@ export class ExecutorOperations {
     const workspaces: TreeSummary[] = [];
     for (const { origin, name, root, trees } of this.#projects()) {
       let bytes = 0;
-      for (const tree of trees) bytes += await this.room.bytesOf(tree);
+      for (const tree of trees) bytes += await this.#room.bytesOf(tree);
       const inUse = sumOf(trees, ({ leases }) => leases.size);
       const usedMs = Math.max(...trees.map(({ record }) => record.usedMs));
       const onlyCopies = trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root));
@@ -343,7 +333,7 @@ export class ExecutorOperations {
 
   /** The real path of the tree that the commands of a project share; null if there is none. */
   sharedRoot(origin: NodeId, project: string): Promise<string | null> {
-    return Promise.resolve(this.trees.find(`${origin}/${project}/${SHARED_TREE}`)?.root ?? null);
+    return Promise.resolve(this.#trees.find(`${origin}/${project}/${SHARED_TREE}`)?.root ?? null);
   }
 
   /**
@@ -355,7 +345,7 @@ export class ExecutorOperations {
     for (const { origin, name, root, trees } of this.#projects()) {
       if (ofOrigin !== undefined && ofOrigin !== origin) continue;
       await this.#waitForCalls(trees);
-      for (const tree of trees) await this.spare.prove(tree);
+      for (const tree of trees) await this.#spare.prove(tree);
       found.push(...trees.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
     }
     return found;
@@ -369,12 +359,12 @@ export class ExecutorOperations {
     if (names === null)
       return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
     const named = this.#projects().filter(({ name }) => names.includes(name));
-    return this.#removeEach(named, (tree) => this.spare.giveUp(tree));
+    return this.#removeEach(named, (tree) => this.#spare.giveUp(tree));
   }
 
   /** The folders that still hold something of removed trees, after one more try to delete it. */
   leftovers(): Promise<string[]> {
-    return this.trees.emptyTrash();
+    return this.#trees.emptyTrash();
   }
 
   /**
@@ -384,14 +374,14 @@ export class ExecutorOperations {
   forgetOrigin(origin: NodeId, givesUpOnlyCopies: boolean): Promise<TreeRemoval> {
     const ofOrigin = this.#projects().filter((project) => project.origin === origin);
     return this.#removeEach(ofOrigin, (tree) =>
-      givesUpOnlyCopies ? this.spare.giveUp(tree) : this.spare.removeIfProved(tree),
+      givesUpOnlyCopies ? this.#spare.giveUp(tree) : this.#spare.removeIfProved(tree),
     );
   }
 
   /** A tree whose changes have not all come home stays. The proof then only finds their names. */
   async #removeIfIdle(tree: Tree): Promise<void> {
-    if (tree.isIdle) await this.spare.removeIfProved(tree);
-    else await this.spare.prove(tree);
+    if (tree.isIdle) await this.#spare.removeIfProved(tree);
+    else await this.#spare.prove(tree);
   }
 
   async #removeEach(
@@ -410,7 +400,7 @@ export class ExecutorOperations {
       }
       for (const tree of trees) await remove(tree);
 
-      const staying = trees.filter((tree) => this.trees.find(tree.id) === tree);
+      const staying = trees.filter((tree) => this.#trees.find(tree.id) === tree);
       for (const tree of trees) if (!staying.includes(tree)) bytes += tree.record.bytes;
       if (staying.length === 0) removed.push(name);
       kept.push(...staying.flatMap((tree) => onlyCopiesNotedIn(tree, name, root)));
@@ -426,7 +416,7 @@ export class ExecutorOperations {
    */
   async #waitForCalls(trees: readonly Tree[]): Promise<void> {
     for (const tree of trees)
-      if (tree.leases.size === 0) await this.queue.run(tree.id, async () => undefined);
+      if (tree.leases.size === 0) await this.#queue.run(tree.id, async () => undefined);
   }
 
   /**
@@ -434,7 +424,7 @@ export class ExecutorOperations {
    * @returns those that have a tree which no proof has kept since that was first noted
    */
   async noteGone(origin: NodeId, projects: readonly string[], removal: Removal): Promise<string[]> {
-    const trees = projects.flatMap((project) => this.trees.of(origin, project));
+    const trees = projects.flatMap((project) => this.#trees.of(origin, project));
     for (const tree of trees) tree.noteRemoval(removal);
     const unjudged = trees.filter(({ record }) => record.kept === undefined);
     return [...new Set(unjudged.map(({ project }) => project))];
@@ -442,33 +432,33 @@ export class ExecutorOperations {
 
   /** Notes that these work trees are not missing, or not any more. */
   async noteBack(origin: NodeId, projects: readonly string[]): Promise<void> {
-    for (const tree of projects.flatMap((project) => this.trees.of(origin, project)))
+    for (const tree of projects.flatMap((project) => this.#trees.of(origin, project)))
       if (tree.removal?.isCertain === false) tree.forgetRemoval();
   }
 
-  /**
-   * Removes the spare trees of projects deleted at their origin.
-   * @param isForGood they were trials, so all trees go
-   */
-  async removeGone(origin: NodeId, projects: readonly string[], isForGood = false): Promise<void> {
-    for (const tree of projects.flatMap((project) => this.trees.of(origin, project))) {
-      if (isForGood) await this.spare.giveUp(tree);
-      else if (tree.removal !== null) await this.#removeAbandoned(tree);
-      else if (tree.leases.size === 0) await this.#removeIfIdle(tree);
-    }
+  /** Removes the spare trees of those work trees that are noted as gone at their origin. */
+  async removeGone(origin: NodeId, projects: readonly string[]): Promise<void> {
+    for (const tree of projects.flatMap((project) => this.#trees.of(origin, project)))
+      await this.#removeAbandoned(tree);
+  }
+
+  /** Removes the trees of projects that were trials, whatever they hold. */
+  async discard(origin: NodeId, projects: readonly string[]): Promise<void> {
+    for (const tree of projects.flatMap((project) => this.#trees.of(origin, project)))
+      await this.#spare.giveUp(tree);
   }
 
   /** This waits in the tree's queue, since the last calls of a round may still be under way. */
   #removeAbandoned(tree: Tree): Promise<void> {
-    return this.queue.run(tree.id, async () => {
-      const isDue = tree.removal !== null && this.trees.find(tree.id) === tree;
-      if (isDue) await this.spare.removeIfProved(tree);
+    return this.#queue.run(tree.id, async () => {
+      const isDue = tree.removal !== null && this.#trees.find(tree.id) === tree;
+      if (isDue) await this.#spare.removeIfProved(tree);
     });
   }
 
   /** Removes trees that were unused for `keepDays`, and the oldest while a quota is exceeded. */
   async sweep(keepDays: number): Promise<void> {
-    await this.room.sweep(keepDays);
+    await this.#room.sweep(keepDays);
   }
 
   /**
@@ -476,18 +466,18 @@ export class ExecutorOperations {
    * key.
    */
   #projects(): ProjectTrees[] {
-    return this.trees.origins().flatMap((origin) =>
-      this.trees.projects(origin).flatMap((project) => {
-        const { label = 'project', root = '' } = this.trees.recordOf(origin, project) ?? {};
-        const trees = this.trees.of(origin, project);
+    return this.#trees.origins().flatMap((origin) =>
+      this.#trees.projects(origin).flatMap((project) => {
+        const { label = 'project', root = '' } = this.#trees.recordOf(origin, project) ?? {};
+        const trees = this.#trees.of(origin, project);
         const name = `${label}-${project.slice(0, KEY_CHARS_SHOWN)}`;
         return trees.length === 0 ? [] : [{ origin, name, root, trees }];
       }),
     );
   }
 
-  protected treeOf(id: string): Tree {
-    const tree = this.trees.find(id);
+  #treeOf(id: string): Tree {
+    const tree = this.#trees.find(id);
     if (tree === null)
       throw new MeshError('io', 'the workspace is not there any more; run the command again');
     return tree;
@@ -503,10 +493,9 @@ export class ExecutorOperations {
 
   #serverOf(tree: Tree): TreeServer {
     const context = {
-      trees: this.trees,
-      room: this.room,
-      env: this.settings.env,
-      earlier: this.earlier,
+      trees: this.#trees,
+      room: this.#room,
+      env: this.#settings.env,
     };
     const server = this.#servers.get(tree) ?? new TreeServer(tree, context);
     // Setting it anew moves it to the end, as the most recently used.
@@ -544,7 +533,7 @@ type Answer = Result<Served, TreeFault>;
 const faultOf = (error: unknown): Answer =>
   err(isDiskFull(error) ? DISK_FULL : { code: 'io', message: messageOf(error) });
 
-export function frameOf(answer: Answer, mayCompress: boolean): Uint8Array {
+function frameOf(answer: Answer, mayCompress: boolean): Uint8Array {
   if (answer.ok) {
     const { value, body } = answer.value;
     return encodeCallFrame({ value: { value }, body, mayCompress });
@@ -561,4 +550,4 @@ const openedTreeOf = ({ id, root, name }: Tree, attempt: string): OpenedTree => 
   name,
 });
 const treeIdOf = (id: string): string => id.slice(0, id.lastIndexOf('/'));
-export const attemptOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);
+const attemptOf = (id: string): string => id.slice(id.lastIndexOf('/') + 1);

@@ -31,7 +31,6 @@ import { type FrameFormat, FrameReader } from '../../protocol/streams/framing.ts
 
 export interface TreeLink {
   readonly mux: StreamMux;
-  readonly protocol: number;
   readonly isHere: boolean;
   readonly ownPaths: boolean;
   /** Returns false, without writing anything, if the link is gone or too slow. */

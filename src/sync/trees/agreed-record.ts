@@ -27,10 +27,7 @@ export class AgreedRecord {
     this.#fetched = new StoredMap(join(meta, 'fetched'));
   }
 
-  /**
-   * Names the last update. It is null if the tree has no record, as one of an earlier release has
-   * none.
-   */
+  /** Names the last update. It is null if the tree has no record. */
   get version(): string | null {
     return this.#agreed.get(VERSION) ?? null;
   }

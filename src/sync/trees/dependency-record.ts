@@ -34,7 +34,7 @@ const folderNoteSchema = z.discriminatedUnion('maker', [
       .nullable(),
   }),
   /**
-   * An installer of a release that listed no files. It has made those up to this time, which is null
+   * An install whose files are not listed. It has made those up to this time, which is null
    * once a review has listed them.
    */
   z.object({ maker: z.literal('earlier installer'), untilMs: z.number().nullable() }),

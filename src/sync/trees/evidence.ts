@@ -1,8 +1,7 @@
 // What an executor knows, without asking the origin, about which files of a tree are copies. That
-// is the tree's record of what was agreed. A tree that an earlier release made or that serves an
-// older origin has none, and less is known.
+// is the tree's record of what was agreed. Of a tree that has none, less is known.
 import { join } from 'node:path';
-import { bytesOfText } from '../../util/index.ts';
+import { bytesOfText, type Variables } from '../../util/index.ts';
 import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
 import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
 import { AHEAD_FILE_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
@@ -36,22 +35,8 @@ export interface Evidence {
   isCopiedRef(found: FoundContent): Promise<boolean>;
 }
 
-export interface EvidenceSources {
-  /** The environment for git. */
-  readonly env: Readonly<Record<string, string>>;
-  /**
-   * For a tree of an origin of protocol 1 or 2: the contents that this origin has, by path. Null
-   * for other trees.
-   */
-  readonly contentsOfOldOrigin: (tree: Tree) => ReadonlyMap<string, string> | null;
-}
-
-export async function evidenceOf(
-  tree: Tree,
-  { env, contentsOfOldOrigin }: EvidenceSources,
-): Promise<Evidence> {
-  const ofOldOrigin = contentsOfOldOrigin(tree);
-  if (ofOldOrigin !== null) return evidenceOfOldOrigin(tree, ofOldOrigin);
+/** @param env the environment for git */
+export async function evidenceOf(tree: Tree, env: Variables): Promise<Evidence> {
   const record = new AgreedRecord(tree.meta);
   const repositories = new Repositories({
     root: tree.root,
@@ -151,7 +136,7 @@ async function hasNothingStaged(repository: Repository): Promise<boolean> {
 }
 
 /**
- * Rounds of protocols 3 and 4 leave no record, but the cache of hashes lists each file that one has
+ * A tree may have no record, but the cache of hashes still lists each file that a round has
  * placed or read. If that was before the tree was last settled, the origin has got that version,
  * unless a rule that only the origin knows kept out a small file which was read to be sent ahead.
  */
@@ -182,27 +167,6 @@ async function wasCachedBefore(
 
   if (isSameStamp(cached, found.stat)) return true;
   return cached.hash !== null && hasOneOf([cached.hash], found);
-}
-
-const REFLOG_EXCEPT_STASH = /\/logs\/(?!refs\/stash$)/;
-
-/** An origin of protocol 1 or 2 sends the files of `.git` like any others. */
-async function evidenceOfOldOrigin(
-  tree: Tree,
-  contents: ReadonlyMap<string, string>,
-): Promise<Evidence> {
-  const { remakeable } = await scanByOwnRules(tree);
-  const isCopy = (found: FoundContent): Promise<boolean> => {
-    const content = contents.get(found.path);
-    return hasOneOf(content === undefined ? [] : [content], found);
-  };
-  return {
-    isRemakeable: ({ path }) => isWithin(path, remakeable),
-    isCopy,
-    isCopiedRepository: () => Promise.resolve(true),
-    // Reflogs were not sent. Of them, only that of the stashes keeps commits that no ref names.
-    isCopiedRef: async (found) => REFLOG_EXCEPT_STASH.test(found.path) || isCopy(found),
-  };
 }
 
 /**
@@ -245,6 +209,5 @@ function defaultRulesFor(root: string): TreeRules {
     repositories: isGit ? [{ folder: '', excludes: '', foldsCase: false }] : [],
     tracked: [],
     sent: [],
-    sendsCaches: true,
   };
 }

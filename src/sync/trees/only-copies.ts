@@ -3,7 +3,7 @@
 // copy.
 import { lstatSync } from 'node:fs';
 import { basename } from 'node:path';
-import { bytesOfText } from '../../util/index.ts';
+import { bytesOfText, type Variables } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -13,7 +13,7 @@ import { foldersAbove } from '../rules/round/path-states.ts';
 import { PNPM_STATE } from '../rules/sent-dependencies.ts';
 import { isSelfChecking, recordOf } from '../rules/tool-caches.ts';
 import { findAbandonedBuilds } from './abandoned-builds.ts';
-import { type Evidence, evidenceOf, type EvidenceSources } from './evidence.ts';
+import { type Evidence, evidenceOf } from './evidence.ts';
 import type { Tree } from './tree.ts';
 
 /** The walk ends when it has found this many only copies. */
@@ -40,13 +40,13 @@ const PYTEST_CACHE_LABEL = /(?:^|\/)\.pytest_cache\/(?:\.gitignore|CACHEDIR\.TAG
  */
 export async function onlyCopiesIn(
   tree: Tree,
-  sources: EvidenceSources,
+  env: Variables,
   givesUpBuilds: boolean,
 ): Promise<LeftThere[]> {
   if (tree.record.isThrowaway === true) return [];
   // A job may have put a link in the place of this folder. Removing that link removes nothing else.
   if (lstatSync(tree.parentFolder, { throwIfNoEntry: false })?.isDirectory() !== true) return [];
-  const proof = new Proof(await evidenceOf(tree, sources));
+  const proof = new Proof(await evidenceOf(tree, env));
   const isAbandonedBuild = givesUpBuilds ? await findAbandonedBuilds(tree) : () => false;
   await walkAfresh(tree.root, 'tree', (found) =>
     isAbandonedBuild(found.path) ? 'skip' : proof.visit(found),

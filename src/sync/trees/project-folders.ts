@@ -2,8 +2,8 @@
 //
 // A project is found at `ORIGIN/PROJECT`. These two names have 85 bytes, and macOS allows only 103
 // for the whole path of a socket. So a new project gets a short folder such as `p3f2a`, and
-// `ORIGIN/PROJECT` is a link to it, through which earlier releases find its trees, too. A project
-// that an earlier release has made stays where it is, since its builds have noted their paths.
+// `ORIGIN/PROJECT` is a link to it. A project that has a real folder there stays where it is, since
+// its builds have noted their paths.
 import { hash } from 'node:crypto';
 import { chmodSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';

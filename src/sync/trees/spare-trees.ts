@@ -1,10 +1,9 @@
 // The one gate through which trees are removed or overwritten. A tree is spare if it is idle, and a
 // fresh proof finds no only copy in it. Any other tree goes only if its user has given it up.
-import { DAY_MS, systemCodeOf } from '../../util/index.ts';
+import { DAY_MS, systemCodeOf, type Variables } from '../../util/index.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { ONLY_COPY_PATHS_MAX } from '../../protocol/sync/only-copies.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
-import type { EvidenceSources } from './evidence.ts';
 import { onlyCopiesIn } from './only-copies.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
@@ -18,13 +17,14 @@ const WHOLE_TREE: LeftThere = { path: '.', files: 0, bytes: 0 };
 
 export class SpareTrees {
   readonly #trees: TreeRegistry;
-  readonly #sources: EvidenceSources;
+  readonly #env: Variables;
   /** The notes of only copies among which `removeForRoom` has found more than large builds. */
   readonly #withMoreThanBuilds = new WeakSet<object>();
 
-  constructor(trees: TreeRegistry, sources: EvidenceSources) {
+  /** @param env the environment for git */
+  constructor(trees: TreeRegistry, env: Variables) {
     this.#trees = trees;
-    this.#sources = sources;
+    this.#env = env;
   }
 
   /**
@@ -92,7 +92,7 @@ export class SpareTrees {
   }
 
   #onlyCopiesIn(tree: Tree, givesUpBuilds: boolean): Promise<LeftThere[]> {
-    return onlyCopiesIn(tree, this.#sources, givesUpBuilds).catch((error: unknown) => {
+    return onlyCopiesIn(tree, this.#env, givesUpBuilds).catch((error: unknown) => {
       if (systemCodeOf(error) === '') throw error;
       // A tree that can't be read stays, and must not stop the cleanup of the others.
       return [WHOLE_TREE];

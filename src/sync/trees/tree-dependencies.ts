@@ -69,7 +69,7 @@ export class TreeDependencies {
 
   async #stateOf(note: FolderNote): Promise<InstallState> {
     if (note.maker === 'command') return 'made by a command';
-    // Only the installer can read the stamp that an earlier release has left.
+    // Only the installer can read the stamp of such a folder.
     if (note.maker === 'earlier installer') return 'up to date';
     if (note.inputs === null) return 'outdated';
 
@@ -134,7 +134,7 @@ export class TreeDependencies {
     const withFilesLeft = new Set<string>();
 
     await walkBelow(tree.root, folders, async (found, folder) => {
-      // An origin of release 1.1.0 has called all dependencies remakeable, whoever wrote into them.
+      // A stored agreed record may call all dependencies remakeable, whoever wrote into them.
       const judge = this.#record.folders.has(folder) ? this.#record : evidence;
       const isRemakeable = isCacheOfDependencies(found.path, folder) || judge.isRemakeable(found);
       if (found.kind === 'folder' && !isRemakeable) {

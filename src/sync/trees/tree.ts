@@ -27,10 +27,7 @@ const removalSchema = z.object({
   usedMs: z.number(),
 });
 
-/**
- * Other fields are allowed: earlier releases wrote them, and
- * `compat/origins/thread/earlier-records.ts` reads them.
- */
+/** A stored record may have other fields, which are kept. */
 const recordSchema = z.looseObject({
   /** The name of the tree's folder. */
   folder: z.string().min(1),
@@ -38,19 +35,16 @@ const recordSchema = z.looseObject({
   /** The tree's size at `measuredMs`, and what was written into it since. */
   bytes: z.number(),
   measuredMs: z.number(),
-  /**
-   * An origin of protocol 3 or 4 has said that products stayed here. This only holds `settledMs`
-   * back.
-   */
+  /** In a stored record: products have stayed here. This only holds `settledMs` back. */
   holdsOnlyCopies: z.boolean().optional(),
   /** The tree is private, and nobody wants what its last command made, as with `--no-return`. */
   isThrowaway: z.boolean().optional(),
   /**
-   * The origin has said that the work tree is gone. Earlier releases would keep this field when a
-   * job uses the tree again, so it holds only while its `usedMs` is the record's.
+   * The origin has said that the work tree is gone. That holds only while its `usedMs` is the
+   * record's, since a stored record may have kept the field when a job used the tree again.
    */
   gone: removalSchema.optional(),
-  /** What 1.7.0 wrote instead. It takes each such removal for certain, so it must find none. */
+  /** A stored record may have `gone` under this name. */
   removal: removalSchema.optional(),
   /** The only copies that the last proof found, and when. */
   kept: onlyCopiesSchema.pick({ paths: true, more: true }).extend({ atMs: z.number() }).optional(),
@@ -59,26 +53,12 @@ const recordSchema = z.looseObject({
    * is unknown.
    */
   account: z.string().optional(),
-  /** The first release noted the tree's one command here. */
+  /** A stored record may name the tree's one command here, in place of a lease file. */
   lease: z.object({ job: z.string().refine(isJobId), attempt: z.number() }).nullish(),
 });
 type TreeRecord = z.infer<typeof recordSchema>;
-/**
- * The first two releases delete a tree whose record lacks these fields, even if its changes have
- * not come home.
- */
-const NEEDED_BY_EARLIER_RELEASES = {
-  manifest: null,
-  lease: null,
-  wanted: null,
-  rules: [],
-  isGit: false,
-};
 
-/**
- * The content of a lease file. In those of earlier releases, `wanted` is set until the files are in
- * place.
- */
+/** The content of a lease file. A stored one may have `wanted`: its files were not in place yet. */
 const leaseSchema = z.object({ wanted: z.unknown().optional(), note: z.string().optional() });
 interface Lease {
   /** The tree was filled for the command, which may be running. */
@@ -122,9 +102,8 @@ export class Tree {
 
   /** Finds the commands that an earlier daemon or thread has left in the tree. */
   #readLeases(): void {
-    const ofFirstRelease = this.#record.lease;
-    if (ofFirstRelease)
-      this.#leases.set(attemptName(ofFirstRelease), { hasBegun: true, note: null });
+    const inRecord = this.#record.lease;
+    if (inRecord) this.#leases.set(attemptName(inRecord), { hasBegun: true, note: null });
 
     for (const file of namesIn(this.meta, NO_ACCESS)) {
       const attempt = LEASE_FILE.exec(file)?.[1];
@@ -150,7 +129,7 @@ export class Tree {
     return join(this.parentFolder, this.#record.folder);
   }
 
-  /** The file of the tree's `HashCache`. It has the name that earlier releases gave it. */
+  /** The file of the tree's `HashCache`. */
   get hashFile(): string {
     return join(this.meta, 'look');
   }
@@ -183,12 +162,8 @@ export class Tree {
 
   save(): void {
     mkdirSync(this.meta, { recursive: true, mode: PRIVATE_FOLDER_MODE });
-    const definedFields = Object.entries(this.#record).filter(([, value]) => value !== undefined);
-    const record = {
-      ...(this.isUnsettled ? NEEDED_BY_EARLIER_RELEASES : {}),
-      ...Object.fromEntries(definedFields),
-      ...(this.removal && { gone: { ...this.removal, usedMs: this.#record.usedMs } }),
-    };
+    const gone = this.removal && { ...this.removal, usedMs: this.#record.usedMs };
+    const record = { ...this.#record, gone: gone ?? undefined };
     replaceRecord(join(this.meta, 'slot.json'), JSON.stringify(record));
   }
 

@@ -22,12 +22,12 @@ const opOf = (call: Uint8Array): string =>
 const roundsAmong = (calls: readonly string[]): number =>
   calls.filter((op) => op === 'look').length;
 
-async function liveJob(protocol?: number) {
+async function liveJob() {
   const root = join(temporaryFolder(), 'project');
   const stores = temporaryFolder();
   sh('/', `git init -q -b main ${root}; cd ${root}; echo 1 > a; git add .; git commit -qm 1`);
   const mesh = new RoundTrips(stores);
-  const job = await mesh.begin(root, { isLive: true, protocol });
+  const job = await mesh.begin(root, { isLive: true });
 
   const calls: string[] = [];
   mesh.link = (call, serve) => {
@@ -72,11 +72,6 @@ describe.runIf(process.platform === 'linux')('while a live job changes nothing',
     const before = stored();
     await pass(1);
     expect(stored()).toEqual(before);
-  });
-
-  it('a node of protocol 7 gets every round', async () => {
-    const { pass } = await liveJob(7);
-    expect(roundsAmong(await pass(IDLE_SECONDS))).toBe(IDLE_SECONDS);
   });
 
   it.each([

@@ -70,7 +70,7 @@ it('an edit that keeps the checksum of its chunk arrives at the second try', asy
 });
 
 describe.runIf(thorough)('checksums of chunks', () => {
-  it('a collision leaves the true list, in a form that earlier releases read', async () => {
+  it('a collision leaves the true list', async () => {
     const { send, listOf } = await nodeWithOldFile();
     await send(COLLIDING);
     const list = TREE_ANSWERS.chunks.parse(JSON.parse(readFileSync(listOf(COLLIDING), 'utf8')));
@@ -117,7 +117,7 @@ describe.runIf(thorough)('checksums of chunks', () => {
     expect(JSON.stringify(messages)).not.toContain('"crc"');
   });
 
-  it('a list without checksums, as release 1.7.0 keeps it, is still used', async () => {
+  it('a stored list without checksums is still used', async () => {
     const { send, listOf } = await nodeWithOldFile();
     writeFileSync(listOf(OLD), JSON.stringify(trueChunksOf(OLD)));
     expect((await send(COLLIDING)).ops).not.toContain('chunks');

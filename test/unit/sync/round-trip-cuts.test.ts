@@ -1,5 +1,5 @@
 /**
- * Rounds after a lost answer: by the tree's receipt, or without one, as from a node of protocol 3.
+ * Rounds after a lost answer: by the tree's receipt, or without one.
  */
 import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -20,16 +20,16 @@ const opOf = (frame: Uint8Array): string =>
 const wordsOf = (root: string): string =>
   readFileSync(join(root, 'f'), 'utf8').trim().replaceAll('\n', ' ');
 
-function withoutNewFields(answer: Uint8Array): Uint8Array {
+function withoutReceipts(answer: Uint8Array): Uint8Array {
   const frame = decodeCallFrame(answer);
   const { value } = frame.value as { value: object };
   return encodeCallFrame({
     ...frame,
-    value: { value: { ...value, count: undefined, receipts: undefined } },
+    value: { value: { ...value, receipts: [] } },
   });
 }
 
-async function liveJob({ isOldNode = false } = {}) {
+async function liveJob({ lacksReceipt = false } = {}) {
   const root = temporaryFolder();
   const homes = temporaryFolder();
   writeTree(root, { '.meshwork.toml': '', f: 'one\n' });
@@ -38,7 +38,7 @@ async function liveJob({ isOldNode = false } = {}) {
   trips.link = async (call, serve) => {
     const op = opOf(call);
     if (op !== link.loses)
-      return isOldNode && op === 'look' ? withoutNewFields(await serve(call)) : serve(call);
+      return lacksReceipt && op === 'look' ? withoutReceipts(await serve(call)) : serve(call);
     if (link.isDelivered) await serve(call);
     throw new Error('the link is cut');
   };
@@ -57,53 +57,53 @@ describe.runIf(thorough)(
   () => {
     it.each([
       {
-        isOldNode: false,
+        lacksReceipt: false,
         isDelivered: true,
         edit: insertSecondLine('there', 'f'),
         words: 'one there here',
         held: [],
       },
-      { isOldNode: false, isDelivered: true, edit: 'echo one > f', words: 'one', held: [] },
+      { lacksReceipt: false, isDelivered: true, edit: 'echo one > f', words: 'one', held: [] },
       {
-        isOldNode: false,
+        lacksReceipt: false,
         isDelivered: true,
         edit: 'perl -pi -e s/here/there/ f',
         words: 'one there',
         held: [],
       },
       {
-        isOldNode: false,
+        lacksReceipt: false,
         isDelivered: false,
         edit: 'echo there >> f',
         words: 'one here there',
         held: [],
       },
       {
-        isOldNode: true,
+        lacksReceipt: true,
         isDelivered: true,
         edit: insertSecondLine('there', 'f'),
         words: 'one there here',
         held: [],
       },
       {
-        isOldNode: true,
+        lacksReceipt: true,
         isDelivered: true,
         edit: 'echo there >> f',
         words: 'one here there',
         held: [],
       },
-      { isOldNode: true, isDelivered: false, edit: 'true', words: 'one here', held: [] },
+      { lacksReceipt: true, isDelivered: false, edit: 'true', words: 'one here', held: [] },
       // So a node leaves a file if it dies between making and writing it.
-      { isOldNode: true, isDelivered: false, edit: ': > f', words: 'one here', held: [] },
+      { lacksReceipt: true, isDelivered: false, edit: ': > f', words: 'one here', held: [] },
       {
-        isOldNode: true,
+        lacksReceipt: true,
         isDelivered: true,
         edit: 'perl -pi -e s/here/there/ f',
         words: 'one here',
         held: ['f'],
       },
     ])(
-      'a line appended here, a cut during `place` and $edit there leave $words on both sides (old node: $isOldNode, delivered: $isDelivered)',
+      'a line appended here, a cut during `place` and $edit there leave $words on both sides (no receipt: $lacksReceipt, delivered: $isDelivered)',
       async ({ isDelivered, edit, words, held, ...node }) => {
         const { root, trips, job, cut } = await liveJob(node);
         sh(root, 'echo here >> f');

@@ -131,13 +131,6 @@ it('an executor keeps a tree whose record is damaged for as long as it holds fil
   expect(origins()).toEqual([]);
 });
 
-it('a report of an earlier release removes an idle tree', async () => {
-  const { id, tree } = await open('shared');
-  await executor.close(id);
-  await executor.removeGone(origin, [project]);
-  expect(existsSync(tree)).toBe(false);
-});
-
 describe('a tree whose changes no round has fetched', () => {
   async function withRunningJob(): Promise<OpenedTree> {
     const opened = await open('shared');
@@ -179,7 +172,7 @@ describe('a tree whose changes no round has fetched', () => {
     expect(existsSync(tree)).toBe(true);
   });
 
-  it('a work tree no longer counts as removed once an earlier release has used its tree', async () => {
+  it('a stored removal does not count if the tree was used after it', async () => {
     const { id, tree } = await withRunningJob();
     await executor.noteGone(origin, [project], REMOVED);
     const file = `${dirname(tree)}.slot/slot.json`;
@@ -190,7 +183,7 @@ describe('a tree whose changes no round has fetched', () => {
     expect(existsSync(tree)).toBe(true);
   });
 
-  it('a report of an earlier release, which may mean a move, leaves the tree', async () => {
+  it('a tree stays unless its work tree is noted as gone', async () => {
     const { id, tree } = await withRunningJob();
     await executor.close(id);
     await executor.removeGone(origin, [project]);
@@ -398,7 +391,7 @@ describe('the paths of trees', () => {
     expect(relative(folder, await treeOf())).toMatch(/^for\/p[0-9a-f]{4}\/1\/app$/);
   });
 
-  it('earlier releases find a new tree where they look for it', async () => {
+  it('a link at the long path leads to a new tree', async () => {
     const tree = await treeOf();
     expect(realpathSync(join(longPath(), '1/app'))).toBe(realpathSync(tree));
   });

@@ -34,8 +34,8 @@ const FAILURES_MAX = 256;
 
 type InstallJob = Pick<JobProject, 'project' | 'settings' | 'acceptsOtherPackages' | 'item'>;
 
-/** The environment is the submitter's, by which a package manager finds the install here. */
-type Reading = Pick<InstallRequest, 'env' | 'protocol'>;
+/** The submitter's environment, by which a package manager finds the install here. */
+type Environment = InstallRequest['env'];
 
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
@@ -55,7 +55,7 @@ interface PastComparison {
   readonly steps: readonly PrepareStep[];
   /** A hash of the install here at that time, and of the times of its inputs. */
   readonly changeStamp: string;
-  readonly reading: Reading;
+  readonly env: Environment;
   readonly batch: string | undefined;
   readonly answer: Answer;
   readonly atMs: number;
@@ -94,7 +94,7 @@ export class Installs {
     job: JobProject,
     planned: readonly PrepareStep[],
     node: NodeId,
-    reading: Reading,
+    env: Environment,
   ): Promise<Comparison> {
     const { project, settings, item } = job;
     const byNode = this.#pastComparisons.get(project.key) ?? new Map<NodeId, PastComparison>();
@@ -103,7 +103,7 @@ export class Installs {
     if (last !== undefined && wasAcceptedInBatch(last, item, planned))
       return { steps: last.steps, notices: [], ...NOTHING_TO_NOTE };
 
-    const installs = await this.#read(project, planned, reading);
+    const installs = await this.#read(project, planned, env);
     const hasOwnCommand = settings.prepare.run !== null;
     const steps = installs.map(({ step, run: adaptedRun }) => ({
       ...step,
@@ -119,7 +119,7 @@ export class Installs {
         planned,
         steps,
         changeStamp,
-        reading,
+        env,
         batch: item?.batch,
         answer,
         atMs: nowMs(),
@@ -156,11 +156,11 @@ export class Installs {
     const found = new Map<NodeId, string>();
 
     const byNode = this.#pastComparisons.get(project.key) ?? [];
-    for (const [node, { planned, changeStamp, reading, answer, atMs }] of byNode) {
+    for (const [node, { planned, changeStamp, env, answer, atMs }] of byNode) {
       const counts = answer.kind === 'failed' ? canRunHere : isRefusedOnDifference(job);
       if (answer.kind === 'accepted' || !counts || nowMs() - atMs > RECHECK_MS) continue;
 
-      const stampNow = changeStampOf(await this.#read(project, planned, reading));
+      const stampNow = changeStampOf(await this.#read(project, planned, env));
       if (answer.kind === 'differed') {
         if (stampNow === changeStamp) found.set(node, answer.difference);
       } else {
@@ -194,10 +194,10 @@ export class Installs {
   #read(
     { root }: Project,
     steps: readonly PrepareStep[],
-    reading: Reading,
+    env: Environment,
   ): Promise<InstallHere[]> {
     const read = (step: PrepareStep) =>
-      this.#files.readInstall({ root, shownRoot: root, step, ...reading, isTree: false });
+      this.#files.readInstall({ root, shownRoot: root, step, env, isTree: false });
     return Promise.all(steps.map(async (step) => ({ ...(await read(step)), step })));
   }
 }

@@ -16,7 +16,6 @@ import {
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { pause } from '../../../platform/pause.ts';
 import { Pending } from '../../../platform/pending-requests.ts';
-import { hasFeature } from '../../../protocol/features.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
@@ -141,7 +140,7 @@ export class FirstCopies {
 
     for (const target of targets) {
       const link = linkTo(target.node);
-      if (link === null || !hasFeature(link.protocol, 'onlyCopies')) continue;
+      if (link === null) continue;
       const copy = { ...target, job, spec, scanned, link, signal };
       const waitsUntilMs = this.#waits.get(waitKeyOf(copy))?.untilMs ?? 0;
       if (waitsUntilMs <= nowMs()) return copy;

@@ -1,5 +1,5 @@
-// Once a round has filled a job's tree, `ws.filled` hands the tree over to the executor. Newer
-// nodes understand fields in that message which save waits.
+// Once a round has filled a job's tree, `ws.filled` hands the tree over to the executor. Some
+// fields of that message save waits.
 import type { PrepareStep, TreeMessageOf } from '../../../protocol/sync/tree-session.ts';
 import { attemptName } from '../../../util/index.ts';
 import { type RoundOutcome, type TreeTerms, wantedAhead } from '../../thread/origin-interface.ts';

@@ -16,7 +16,6 @@ import {
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { reportAndAnnounceIfBlocked } from '../../../platform/files/user-files.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import {
   type PrepareStep,
   SHARED_TREE,
@@ -41,27 +40,18 @@ import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
 import type { RepeatedNotices } from './repeated-notices.ts';
-import { announceInstall, planStart, type StartPlan, termsForOldExecutor } from './start-plan.ts';
+import { announceInstall, planStart } from './start-plan.ts';
 import { type ProgressNews, SIGN_OF_LIFE, StartProgress } from './start-progress.ts';
 import { failureForScheduler, noteInRegistry, takeNoticesOfProject } from './start-results.ts';
 import type {
   JobStartsOptions,
   LeasedJob,
-  OldStarter,
   SentFiles,
   StartMessage,
   TreeGrant,
 } from './start-types.ts';
 import { AwaitedGrant, type LastGrants } from './tree-grants.ts';
-import {
-  asGranted,
-  needsPrivateTree,
-  treeJobOf,
-  treeMessageOf,
-  treeRequestOf,
-  usualGrant,
-  withheldOf,
-} from './tree-request.ts';
+import { asGranted, needsPrivateTree, treeJobOf, treeMessageOf } from './tree-request.ts';
 
 /** How long an install may go on without a new line: as long as executors let a step run. */
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
@@ -148,9 +138,8 @@ export class JobStart {
   }
 
   async #scanAndSend(): Promise<void> {
-    const { key, spec, link } = this.job;
-    const { projects, old } = this.#options;
-    const scanned = await projects.rescanIfOld(key.job, spec);
+    const { key, spec } = this.job;
+    const scanned = await this.#options.projects.rescanIfOld(key.job, spec);
     const outputsRefusal = scanned?.ok === true ? await whyOutputsAreRefused(scanned.value) : null;
     if (this.#abort.signal.aborted) return;
 
@@ -159,8 +148,7 @@ export class JobStart {
       return this.#fail({ code: 'busy', message: 'its project is not known any more' });
     if (!scanned.ok) return this.#fail(scanned.error);
 
-    if (old?.isOld(link) === true) await this.#sendToOldExecutor(scanned.value, old);
-    else await this.#sendByRound(scanned.value);
+    await this.#sendByRound(scanned.value);
   }
 
   async #sendByRound(asScannedFirst: JobProject): Promise<void> {
@@ -224,54 +212,6 @@ export class JobStart {
     this.#grant.receive(grant);
   }
 
-  async #sendToOldExecutor(scanned: JobProject, old: OldStarter): Promise<void> {
-    const { spec, link, nodeName } = this.job;
-    const { signal } = this.#abort;
-    if (spec.sync?.live === true) {
-      const remedy = `install the newest meshwork on ${nodeName}, or leave out --live`;
-      return this.#fail({ code: 'refused', message: `--live needs a newer node: ${remedy}` });
-    }
-
-    this.#stage = { name: 'filling', scanned };
-    const plan = planStart(this.#options, this.job, scanned, {
-      grant: usualGrant(link),
-      receiver: null,
-    });
-    if (!plan.ok) return this.#fail(plan.error);
-    this.#adoptPlan(scanned, plan.value);
-    const terms = termsForOldExecutor(this.job, plan.value.terms);
-
-    const ownTree = { projectKey: scanned.project.key, node: terms.node, isShared: true };
-    this.#noticesOfOtherTrees = (await syncOtherTrees(this.#options, ownTree, scanned.item)) ?? [];
-    if (signal.aborted) return;
-
-    await old.send({
-      wish: treeRequestOf(this.job, scanned, this.#installSteps, this.#options.pathForSubmitter),
-      terms,
-      spec,
-      scanned,
-      link,
-      signal,
-      withheld: withheldOf(scanned),
-      onProgress: (progress) => this.#reportProgress('syncing', progress),
-      onRoundEnded: ({ fault, startNotices, notices }) => {
-        if (fault !== null) return this.#fail(fault);
-        this.#notices.push(...startNotices, ...notices);
-        this.#stage = { name: 'awaiting ready', scanned };
-      },
-      onWanted: (sent) => {
-        this.#sent = sent;
-      },
-    });
-  }
-
-  /** Announces the plan's install, and drops the notices of an earlier plan. */
-  #adoptPlan(scanned: JobProject, plan: StartPlan): void {
-    this.#installSteps = plan.installSteps;
-    this.#notices = [...plan.notices];
-    announceInstall(this.#options, this.job, scanned, plan);
-  }
-
   /**
    * Decides what the job's tree is sent, and runs its round.
    * @param confirmGuess is given if the grant is a guess
@@ -284,7 +224,10 @@ export class JobStart {
     const receiver = asGranted(this.#options.receiverOf(this.job.node), grant);
     const plan = planStart(this.#options, this.job, scanned, { grant, receiver });
     if (!plan.ok) return this.#fail(plan.error);
-    this.#adoptPlan(scanned, plan.value);
+    // The notices of a plan for a wrong guess are dropped.
+    this.#notices = [...plan.value.notices];
+    this.#installSteps = plan.value.installSteps;
+    announceInstall(this.#options, this.job, scanned, plan.value);
 
     if (this.#installSteps.length > 0) await this.#prepareComparison(scanned);
     const terms = await withPnpmStore(plan.value.terms, scanned, this.job.environment);
@@ -298,10 +241,9 @@ export class JobStart {
   }
 
   async #prepareComparison(scanned: JobProject): Promise<void> {
-    const { node, environment, link } = this.job;
-    const reading = { env: environment, protocol: link.protocol };
+    const { node, environment } = this.job;
     const { installs } = this.#options.projects;
-    this.#comparison = await installs.compare(scanned, this.#installSteps, node, reading);
+    this.#comparison = await installs.compare(scanned, this.#installSteps, node, environment);
     this.#notices.push(...this.#comparison.notices);
   }
 
@@ -332,7 +274,7 @@ export class JobStart {
   #onRoundEnded(terms: TreeTerms, outcome: RoundOutcome): void {
     if (this.#stage.name !== 'filling' || preventsStart(outcome.fault)) return;
     const { scanned } = this.#stage;
-    const { rounds, jobs, old } = this.#options;
+    const { rounds, jobs } = this.#options;
     if (outcome.missedForClock !== undefined && avoidsWrongClocks(scanned))
       return this.#avoidForClock(scanned, outcome.missedForClock);
 
@@ -340,7 +282,7 @@ export class JobStart {
     this.#notices.push(...noticesOfRound(terms, outcome, otherJobs));
     this.#sent = outcome.sent;
 
-    const isPreparing = this.#installSteps.length > 0 && old?.isOld(this.job.link) !== true;
+    const isPreparing = this.#installSteps.length > 0;
     const treePath = this.#grant.received?.real_path;
     const record = { ...treeJobOf(this.job, scanned, terms, outcome), isPreparing, treePath };
     const { durable: runsInBackground } = this.job.spec;
@@ -372,9 +314,7 @@ export class JobStart {
     const mayStartEarly =
       isReadyOnceFilled(scanned, this.#installSteps, this.#sent) && !startedEarly.has(job);
     const startsIn = mayStartEarly ? this.#grant.received?.cwd : undefined;
-    const shortcuts = isTooOldFor(link, 'pipelinedRounds')
-      ? {}
-      : arrangeShortcuts(rounds.openChannel(link), record, isAloneInTree, startsIn);
+    const shortcuts = arrangeShortcuts(rounds.openChannel(link), record, isAloneInTree, startsIn);
 
     const steps = this.#comparison?.steps ?? [];
     link.send({ t: 'ws.filled', job, attempt, prepare: [...steps], ...shortcuts });
@@ -382,7 +322,7 @@ export class JobStart {
     if (shortcuts.starts_in === undefined) return;
 
     startedEarly.set(job, true);
-    this.#finish({ cwd: shortcuts.starts_in, notices: [] });
+    this.#finish({ cwd: shortcuts.starts_in, notices: [], package_notices: [] });
   }
 
   /** Passes progress on at a limited rate, and fails a start whose executor has stalled. */

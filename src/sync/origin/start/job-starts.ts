@@ -1,7 +1,6 @@
 // Keeps the starts that are under way, and hands each the messages of its executor.
 import { type JobId, type LeaseId, type NodeId, RecentMap } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { LeaseKey } from '../../rules/sync-events.ts';
 import { JobStart, type SharedByStarts } from './job-start.ts';
@@ -40,8 +39,7 @@ export class JobStarts {
    */
   openChannelTo(node: NodeId): void {
     const link = this.#options.link(node);
-    if (link !== null && !isTooOldFor(link, 'pipelinedRounds'))
-      this.#options.rounds.openChannel(link);
+    if (link !== null) this.#options.rounds.openChannel(link);
   }
 
   /**

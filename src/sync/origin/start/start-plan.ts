@@ -27,11 +27,10 @@ export interface StartPlan {
  */
 export function planStart(
   {
-    old,
     hasThisPlatform,
     factsOfNode,
     projects,
-  }: Pick<JobStartsOptions, 'old' | 'hasThisPlatform' | 'factsOfNode' | 'projects'>,
+  }: Pick<JobStartsOptions, 'hasThisPlatform' | 'factsOfNode' | 'projects'>,
   job: LeasedJob,
   scanned: JobProject,
   { grant, receiver }: { readonly grant: TreeGrant; readonly receiver: Receiver | null },
@@ -40,10 +39,7 @@ export function planStart(
   if (!stepsOrRefusal.ok) return stepsOrRefusal;
 
   const neededSteps = stepsOrRefusal.value;
-  // An older node runs the steps in any case, since it learns only from them which folders it has
-  // to leave alone.
-  const isOldExecutor = old?.isOld(job.link) === true;
-  const installSteps = isOldExecutor ? neededSteps : stepsBeforeCommand(scanned, neededSteps);
+  const installSteps = stepsBeforeCommand(scanned, neededSteps);
 
   const terms = treeTermsOf(job, scanned, {
     grant,
@@ -95,13 +91,4 @@ export function announceInstall(
   const isShellWithoutInstall = spec.shell === true && installSteps.length === 0;
   if (isShellWithoutInstall && noticesOf(neededSteps).length > 0)
     announce(key.job, unpreparedNotice(nodeName, neededSteps));
-}
-
-/**
- * A node of protocol 1 accepts no ignored files. One of protocol 2 gives a job without them a tree
- * of its own.
- */
-export function termsForOldExecutor({ link }: LeasedJob, terms: TreeTerms): TreeTerms {
-  const sendsOnlySources = link.protocol === 1 || terms.isSecondCopy;
-  return sendsOnlySources ? { ...terms, budget: null } : terms;
 }

@@ -2,12 +2,11 @@
 import type { JobId, NodeId } from '../../../util/index.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
-import type { TreeMessageOf, TreeRequest } from '../../../protocol/sync/tree-session.ts';
+import type { TreeMessageOf } from '../../../protocol/sync/tree-session.ts';
 import type { Receiver } from '../../rules/sent-dependencies.ts';
 import type { LeaseKey, SyncInput } from '../../rules/sync-events.ts';
-import type { RoundOutcome, RoundProgress, TreeTerms } from '../../thread/origin-interface.ts';
+import type { RoundOutcome } from '../../thread/origin-interface.ts';
 import type { TreeLink } from '../../thread/tree-channel.ts';
-import type { JobProject } from '../job-project.ts';
 import type { ProjectRegistry } from '../project-registry.ts';
 import type { ProjectService } from '../project-service.ts';
 import type { RoundQueue } from '../round-queue.ts';
@@ -22,32 +21,7 @@ export type StartMessage = TreeMessageOf<'ws.taken' | 'ws.progress' | 'ws.ready'
 
 export type SentFiles = RoundOutcome['sent'];
 
-/** A start on an executor of protocol 1 or 2, which has no rounds. */
-export interface OldStart {
-  readonly wish: TreeRequest;
-  readonly terms: TreeTerms;
-  readonly spec: JobSpec;
-  readonly scanned: JobProject;
-  readonly withheld: readonly string[];
-  readonly link: TreeLink;
-  readonly signal: AbortSignal;
-  readonly onProgress: (progress: RoundProgress | null) => void;
-  /**
-   * Called before the executor learns of the job. Unless the round has failed, `ws.ready` or
-   * `ws.failed` follows.
-   */
-  readonly onRoundEnded: (outcome: RoundOutcome) => void;
-  readonly onWanted: (sent: SentFiles) => void;
-}
-
-export interface OldStarter {
-  isOld(link: TreeLink): boolean;
-  send(start: OldStart): Promise<void>;
-}
-
 export interface JobStartsOptions extends ThisNode {
-  /** Starts jobs on executors of protocols 1 and 2. */
-  readonly old?: OldStarter;
   readonly projects: ProjectService;
   readonly rounds: RoundQueue;
   readonly jobs: TreeJobs;

@@ -1,7 +1,6 @@
 // The executor's answer to the request for a tree takes a round trip. Mostly it can be guessed, so
 // that the round's first call leaves together with the request.
 import { waitUpTo } from '../../../platform/pause.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import { type NodeId, RecentMap } from '../../../util/index.ts';
 import type { Project } from '../../thread/executor-interface.ts';
 import { dependenciesTo, type JobProject } from '../job-project.ts';
@@ -60,8 +59,8 @@ export class LastGrants {
 
   /**
    * Null if a wrong guess would have visible effects: if an install would be announced, or if the
-   * items of a batch share the round. There is also no guess for a private tree, a project of
-   * several folders, or an older node.
+   * items of a batch share the round. There is also no guess for a private tree, or a project of
+   * several folders.
    */
   guess(
     { spec, link, node }: LeasedJob,
@@ -71,7 +70,7 @@ export class LastGrants {
     const { project, item } = scanned;
     const isPlain =
       !needsPrivateTree(spec, scanned) && item === undefined && project.parts === undefined;
-    if (!isPlain || isTooOldFor(link, 'pipelinedRounds')) return null;
+    if (!isPlain) return null;
 
     const guess = this.#grants.get(`${node} ${project.key}`) ?? usualGrant(link);
     const { prepare: steps } = dependenciesTo(asGranted(receiverOf(node), guess), scanned);

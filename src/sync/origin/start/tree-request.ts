@@ -1,7 +1,6 @@
 // Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
@@ -11,7 +10,6 @@ import {
   type PrepareStep,
   SHARED_TREE,
   type TreeMessageOf,
-  type TreeRequest,
 } from '../../../protocol/sync/tree-session.ts';
 import { hashOf } from '../../files/file-content.ts';
 import type { Receiver, SendingPlan } from '../../rules/sent-dependencies.ts';
@@ -39,45 +37,13 @@ export const needsPrivateTree = (spec: JobSpec, { sync }: JobProject): boolean =
   sync.clean || !sync.returns || isSecondCopy(spec);
 
 /** The secrets that the job does not get, for notices. */
-export const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
+const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
   withheldFrom(survey, typed, project.root, folder).slice(0, WITHHELD_MAX);
 
 /** The build folders that the executor may copy from another work tree of the repository. */
 export function buildsToCopy({ survey, sync, typed, folder }: JobProject): string[] {
   const git = survey.sharedGit ?? null;
   return git === null || sync.clean ? [] : missingBuilds(typed, folder, survey);
-}
-
-/** What executors of every protocol are told of the job and its project. */
-export function treeRequestOf(
-  { key, spec }: LeasedJob,
-  scanned: JobProject,
-  installSteps: readonly PrepareStep[],
-  pathForSubmitter: JobStartsOptions['pathForSubmitter'],
-): TreeRequest {
-  const { project, survey, folder, sync } = scanned;
-  const builds = buildsToCopy(scanned);
-  const repository = repositoryKeyOf(survey);
-  const parts = project.parts?.map((part) => bytesOfText(part.folder));
-  // A file in a build folder does not count: it can stay here.
-  const fileNeedingOwnPath = survey.isBuildTreeInBuildFolder ? null : survey.buildTree;
-
-  return {
-    ...key,
-    project: project.key,
-    label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
-    root: pathForSubmitter(key.job, project.root),
-    ...(repository !== null && { repository }),
-    folder,
-    typed: pathForSubmitter(key.job, spec.cwd),
-    ...(parts !== undefined && { parts }),
-    ...(fileNeedingOwnPath !== null && { build_tree: fileNeedingOwnPath }),
-    prepare: [...installSteps],
-    ...(builds.length > 0 && { builds }),
-    env: spec.env,
-    umask: spec.umask,
-    returns: sync.returns,
-  };
 }
 
 /** The executor learns which projects share a repository, but not its path. */
@@ -88,21 +54,38 @@ function repositoryKeyOf({ sharedGit }: JobProject['survey']): string | null {
 
 /** Asks for a tree. The install steps follow later, since they depend on the answer. */
 export function treeMessageOf(
-  job: LeasedJob,
+  { key, spec }: LeasedJob,
   scanned: JobProject,
   pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeMessageOf<'ws.tree'> {
-  const { compiles, home, installed, lockfiles } = scanned.survey;
+  const { project, survey, folder, sync } = scanned;
+  const { compiles, home, installed, lockfiles } = survey;
+  const repository = repositoryKeyOf(survey);
+  const parts = project.parts?.map((part) => bytesOfText(part.folder));
+  // A file in a build folder does not count: it can stay here.
+  const fileNeedingOwnPath = survey.isBuildTreeInBuildFolder ? null : survey.buildTree;
+
   const ofPnpm = lockfiles.map(bytesOfText).filter((file) => nameOf(file) === 'pnpm-lock.yaml');
   // The survey lists no lockfile that git ignores.
-  const installs = new Set([...ofPnpm, ...installed.map(({ folder }) => folder)].map(folderOf));
+  const installs = new Set([...ofPnpm, ...installed.map((one) => one.folder)].map(folderOf));
   const interpreters = new Set(installed.flatMap(({ interpreter }) => interpreter?.path ?? []));
-  const noInstallSteps: PrepareStep[] = [];
   return {
     t: 'ws.tree',
-    ...treeRequestOf(job, scanned, noInstallSteps, pathForSubmitter),
+    ...key,
+    project: project.key,
+    label: basename(rootsOf(project)[0] ?? project.root).slice(0, LABEL_CHARS_MAX),
+    root: pathForSubmitter(key.job, project.root),
+    ...(repository !== null && { repository }),
+    folder,
+    typed: pathForSubmitter(key.job, spec.cwd),
+    ...(parts !== undefined && { parts }),
+    ...(fileNeedingOwnPath !== null && { build_tree: fileNeedingOwnPath }),
+    builds: buildsToCopy(scanned),
+    env: spec.env,
+    umask: spec.umask,
+    returns: sync.returns,
     home,
-    is_private: needsPrivateTree(job.spec, scanned),
+    is_private: needsPrivateTree(spec, scanned),
     compiles,
     ...scanned.view,
     ...(scanned.containers?.runsNothingElse === true && { only_containers: true }),
@@ -140,13 +123,11 @@ export function treeTermsOf(
   { scan, budget, isLive, containers }: JobProject,
   { grant, machine, isOtherPlatform, placeDifference, sending, steps }: Destination,
 ): TreeTerms {
-  const { node, nodeName, spec, link } = job;
+  const { node, nodeName, spec } = job;
   const withholdsIgnored = isOtherPlatform && scan.ship.ignored.length > 0;
   const sentFolderNames = sending.names;
   const exemptFromSending = sentFolderNames.length > 0 ? sending.staying : [];
   const leftToNode = [...steps.flatMap(({ makes }) => makes), ...exemptFromSending];
-  // The periodic rounds of a live job, such as a dev server, are not put off on a slow link.
-  const mayDelayFirstTick = !isLive && !isTooOldFor(link, 'pipelinedRounds');
   return {
     node,
     tree: grant.tree,
@@ -163,7 +144,8 @@ export function treeTermsOf(
     prepared: leftToNode,
     installed: sentFolderNames,
     isSecondCopy: isSecondCopy(spec),
-    tripMs: mayDelayFirstTick ? job.grantedAtMs - job.reservedAtMs : undefined,
+    // The periodic rounds of a live job, such as a dev server, are not put off on a slow link.
+    tripMs: isLive ? undefined : job.grantedAtMs - job.reservedAtMs,
     batch: spec.batch,
   };
 }

@@ -11,7 +11,6 @@ import {
   pathsWhere,
   withFoldersAbove,
 } from '../../rules/round/path-states.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import type { RoundRepositories, RoundSetup, Scans, Situation } from '../situation.ts';
@@ -36,7 +35,7 @@ export async function repositoriesOfRound(
   const allClones = knownClones(agreedRepositories, scans, states);
 
   const clones = new Set<string>();
-  for (const folder of clonesThatRulesLetTravel(round.request, scans, states, allClones)) {
+  for (const folder of clonesThatRulesLetTravel(scans, states, allClones)) {
     if (clones.size === CLONES_MAX) break;
     if (
       agreedRepositories.has(folder) ||
@@ -81,13 +80,11 @@ function knownClones(
 
 /** Keeps the clones whose files travel, and whose `.git` the rules here let go along. */
 function clonesThatRulesLetTravel(
-  request: RoundRequest,
   { here, there }: Scans,
   states: RoundScope,
   clones: readonly string[],
 ): string[] {
-  // The nodes that a mirror stands for get `.git` as files, and none of an ignored folder.
-  if (request.isMirror === true || !here.treeRules.git) return [];
+  if (!here.treeRules.git) return [];
 
   const overBudget = new Set(states.overBudget.map(({ name }) => name));
   const stays = (folder: string): boolean =>

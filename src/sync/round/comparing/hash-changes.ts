@@ -2,7 +2,7 @@
 import type { Entries, Entry, FileEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Endpoint } from '../../endpoint/folder-endpoint.ts';
 import type { RoundScope } from '../../rules/round/carried-products.ts';
-import { type LinkRules, linksAmongCarried } from '../../rules/round/hard-links.ts';
+import { linksAmongCarried } from '../../rules/round/hard-links.ts';
 import {
   type EndpointName,
   fileOf,
@@ -34,13 +34,11 @@ export async function hashChanges(
   scope: RoundScope,
   scan: Pick<ScanHere, 'isDependencyFolder'>,
 ): Promise<Record<EndpointName, HashedEndpoint>> {
-  const linking: LinkRules = {
-    isDependency: (path) => scan.isDependencyFolder(scope.ignoredRootOf(path) ?? ''),
-    linksDependencies: tree.speaks('hardLinksInDependencies'),
-  };
+  const isDependency = (path: string): boolean =>
+    scan.isDependencyFolder(scope.ignoredRootOf(path) ?? '');
   const [here, there] = await Promise.all([
-    hashOn(store.endpoint, scope, scope.here, toHashHere(scope), linking),
-    hashOn(tree, scope, scope.there, toHashThere(scope, request), linking),
+    hashOn(store.endpoint, scope, scope.here, toHashHere(scope), isDependency),
+    hashOn(tree, scope, scope.there, toHashThere(scope, request), isDependency),
   ]);
   return { here, there };
 }
@@ -108,7 +106,7 @@ async function hashOn(
   scope: RoundScope,
   scanned: Entries,
   paths: readonly string[],
-  linking: LinkRules,
+  isDependency: (path: string) => boolean,
 ): Promise<HashedEndpoint> {
   const files = filesOf(scanned, paths);
   const requests = files.map(({ path, entry }) => ({
@@ -140,7 +138,7 @@ async function hashOn(
     else unsteady.add(path);
   }
 
-  for (const [path, entry] of linksAmongCarried(scope, scanned, updated, linking))
+  for (const [path, entry] of linksAmongCarried(scope, scanned, updated, isDependency))
     updated.set(path, entry);
   const entries = updated.size === 0 ? scanned : withChanges(scanned, updated);
   return { entries, unsteady, grew };

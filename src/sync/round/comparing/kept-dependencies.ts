@@ -5,7 +5,6 @@ import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { readPnpmStates, readUvRecords } from '../../endpoint/install-records.ts';
-import { clearOn } from '../../endpoint/only-copy.ts';
 import { filesOf, type MaybeEntry, pathsWhere } from '../../rules/round/path-states.ts';
 import { isInstalledFile } from '../../rules/dependency-recipes.ts';
 import { hasDependencyName, PNPM_STATE } from '../../rules/sent-dependencies.ts';
@@ -58,41 +57,6 @@ const dependencyFoldersOf = (here: ScanHere): string[] =>
   here.facts.dependencies.map(bytesOfText).filter((folder) => here.isDependencyFolder(folder));
 
 /**
- * The folders that were installed in the tree, by the tree's record. A node before protocol 6 has
- * none, so the origin remembers which folders it has left to that node's installer.
- */
-export function installedThere(
-  request: RoundRequest,
-  syncState: SyncState,
-  there: ScanThere,
-): string[] {
-  if (there.recordedDependencies !== undefined) return [...there.recordedDependencies];
-
-  const leftToInstaller = new Set([...(syncState.facts.prepared ?? []), ...request.prepared]);
-  const exists = (folder: string): boolean =>
-    there.entries.has(folder) || there.excluded.get(folder) === 'dependency';
-  return [...leftToInstaller].filter((one) => exists(one) && !syncState.agreed.all.has(one));
-}
-
-/**
- * Removes installs from the tree. Since protocol 6, what commands have written into them stays.
- * @returns the folders that are still there
- */
-export async function removeInstalls(
-  tree: TreeClient,
-  there: ScanThere,
-  folders: readonly string[],
-): Promise<string[]> {
-  const treeKeepsNoRecord = there.recordedDependencies === undefined;
-  if (treeKeepsNoRecord) {
-    await clearOn(tree, folders, () => 'remakeable');
-    return [];
-  }
-  const areGone = await tree.removeDependencies(folders);
-  return folders.filter((_, at) => areGone[at] !== true);
-}
-
-/**
  * Returns the scan with those dependencies moved to `excluded` that do not travel between here and
  * this tree.
  */
@@ -103,7 +67,7 @@ export function withoutUnsyncedDependencies(
   there: ScanThere,
 ): ScanHere {
   // Syncing one of these file by file would mix two installs. The next job's round removes it.
-  const ownInstallsThere = installedThere(request, syncState, there).filter(
+  const ownInstallsThere = there.recordedDependencies.filter(
     (folder) => !syncState.agreed.all.has(folder),
   );
   const isUnsyncedDependency = (folder: string | null): boolean =>
@@ -172,7 +136,7 @@ export async function clearOtherInstalls(
     ignoredRootOfEntry(syncState.agreed.get(folder)) === folder &&
     hasDependencyName(folder);
   const folders = new Set([
-    ...installedThere(request, syncState, there).filter(wasInstalledButTravelsNow),
+    ...there.recordedDependencies.filter(wasInstalledButTravelsNow),
     ...pathsWhere(there.excluded, wasSentButIsExcludedNow),
   ]);
   if (folders.size === 0) return false;
@@ -182,10 +146,7 @@ export async function clearOtherInstalls(
   for (const path of agreedInFolders) syncState.agreed.delete(path);
   syncState.agreed.flush();
 
-  await removeInstalls(round.tree, there, [...folders]);
-  syncState.update({
-    prepared: syncState.facts.prepared?.filter((one) => !folders.has(one)) ?? [],
-  });
+  await round.tree.removeDependencies([...folders]);
   return true;
 }
 
@@ -217,8 +178,7 @@ export function sendInstallRecords(
 ): Promise<void> {
   const caches = pathsWhere(here.excluded, (why) => why === 'cache');
   const root = bytesOfText(request.scan.project.root);
-  const foldersAtOtherPlace =
-    request.isSamePlace || !tree.speaks('pnpmState') ? [] : dependencyFoldersOf(here);
+  const foldersAtOtherPlace = request.isSamePlace ? [] : dependencyFoldersOf(here);
   const statePaths = foldersAtOtherPlace.map((folder) => childPath(folderOf(folder), PNPM_STATE));
   const pnpmStates = readPnpmStates(root, filesOf(here.entries, statePaths), request);
   return tree.writeUvRecords([...readUvRecords(root, caches), ...pnpmStates]);

@@ -26,20 +26,14 @@ import {
   renamedFiles,
   renamedFolders,
 } from '../../rules/round/renames.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import type { Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import type { Compared, RoundSetup, Scans, Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
-import type { TreeClient } from '../tree-client.ts';
 import { safeRenames, renamesThatBypassNoHold } from './safe-renames.ts';
 import { shelve, withoutConflicts } from '../shelving/shelve-versions.ts';
-
-/** A mirror stands for an older node, which renames nothing. */
-const canRenameThere = (request: RoundRequest, tree: TreeClient): boolean =>
-  request.isMirror !== true && tree.speaks('renames');
 
 /**
  * Finds out which renames an interrupted round has made, and records them. Call it before the scans
@@ -120,9 +114,7 @@ export async function renameFiles(
 ): Promise<{ states: Compared; sent: string[] }> {
   const { states } = situation;
   const wantedHere = filesToRename(situation, plan, 'here');
-  const wantedThere = canRenameThere(round.request, round.tree)
-    ? filesToRename(situation, plan, 'there')
-    : [];
+  const wantedThere = filesToRename(situation, plan, 'there');
 
   const madeHere = await renameOn(round, 'here', wantedHere);
   for (const { from, to } of madeHere) {
@@ -171,8 +163,6 @@ export async function renameFolders(round: Round, situation: Situation): Promise
 }
 
 async function renameFoldersThere(round: Round, situation: Situation): Promise<Rename[]> {
-  if (!canRenameThere(round.request, round.tree)) return [];
-
   const renamedHere = renamedFolders(situation.states, 'here');
   const made = await renameOn(round, 'there', safeRenames(round, situation, 'there', renamedHere));
   forceRebuild(round.syncState, situation.states, 'there', made);

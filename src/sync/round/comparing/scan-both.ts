@@ -1,7 +1,6 @@
 // Scans the project and the tree at a moment when git is idle in both, so that the files and the
 // repositories of each endpoint fit together.
 import { pause } from '../../../platform/pause.ts';
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import type { GitFingerprints } from '../../../protocol/sync/git-calls.ts';
 import { cliCommand } from '../../../util/index.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
@@ -21,9 +20,6 @@ import { withoutUnsyncedDependencies } from './kept-dependencies.ts';
 const GIT_WAIT_MS_MAX = 1500;
 
 const GIT_POLL_MS = 50;
-
-/** A scan asks the tree for the fingerprints of this many clones that have no agreed state. */
-const ASKED_CLONES_MAX = 256;
 
 /**
  * Repeats the scans until git is busy on neither endpoint. A periodic round tries only once.
@@ -69,11 +65,8 @@ async function scanOnce(round: RoundSetup, previous?: Scans): Promise<ScanAttemp
   const { there, allFingerprintsThere, skewMs } = await scanTree(round, here, scannedMs);
   const scans: Scans = {
     fingerprintsHere: store.git.fingerprints(here.repositories),
-    here: withoutFolderModesIfMirror(
-      request,
-      withoutUnsyncedDependencies(request, round.syncState, here, there),
-    ),
-    there: withoutFolderModesIfMirror(request, there),
+    here: withoutUnsyncedDependencies(request, round.syncState, here, there),
+    there,
     allFingerprintsThere,
     scannedMs,
     isNewFolder: isNewFolder || previous?.isNewFolder === true,
@@ -162,29 +155,13 @@ function scanCallOf(
     outputs: [...new Set(notRunning.flatMap(({ outputs }) => outputs))],
     prepared,
     installed,
-    // A node before protocol 5 finds no clone by itself.
-    repositories: [...new Set([...knownRepositories, ...here.clones.slice(0, ASKED_CLONES_MAX)])],
+    repositories: [...knownRepositories],
     depth: request.isThorough ? 'thorough' : usualDepthOf(request),
     identity: syncState.facts.identities?.there ?? null,
     // While jobs run, files that are still open or only grow would come whole in every round.
     wanted: hasEndedJob(request) ? wantedAhead(request) : undefined,
     has_dead_locks: request.hasDeadLocks,
   };
-}
-
-/**
- * Drops the modes of folders if the tree is a mirror: the local stand-in for an old node, which
- * does not know them.
- */
-function withoutFolderModesIfMirror<Scan extends { readonly entries: Entries }>(
-  { isMirror }: RoundRequest,
-  scan: Scan,
-): Scan {
-  if (isMirror !== true) return scan;
-  const entries = new Map(scan.entries);
-  for (const [path, entry] of entries)
-    if (entry.kind === 'folder') entries.set(path, { ...entry, mode: undefined });
-  return { ...scan, entries };
 }
 
 /**

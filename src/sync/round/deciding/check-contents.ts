@@ -2,7 +2,7 @@
 // `.meshworkignore` so that the next round sends a secret, or write a dot file that a tool here
 // runs. So these files are fetched and read before the plan is made.
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
-import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-session.ts';
+import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-rules.ts';
 import { bytesOfText, KIB, normalisedText } from '../../../util/index.ts';
 import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
 import { mayChooseSentFiles } from '../../origin/project-settings.ts';

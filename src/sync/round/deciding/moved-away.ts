@@ -27,7 +27,7 @@ export async function findMovedAway(
 ): Promise<string[]> {
   const { request, tree } = round;
   const { states, scans, jobs } = situation;
-  if (request.kind !== 'full' || jobs.length === 0 || !tree.speaks('writtenFiles')) return [];
+  if (request.kind !== 'full' || jobs.length === 0) return [];
 
   const gone = deletedThere(states);
   if (gone.size === 0) return [];

@@ -28,7 +28,6 @@ import {
   sizeOf,
 } from '../../rules/round/path-states.ts';
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { BATCH_BYTES, batchesOf, inLanes, Pipeline } from '../contents/pipeline.ts';
 import type { Compared, RoundSetup } from '../situation.ts';
 import { intendedCall } from '../state/intentions.ts';
@@ -116,7 +115,6 @@ export class Sender {
   readonly progress = { files: 0, bytes: 0, reusedBytes: 0, filesInAll: 0, bytesInAll: 0 };
   /** Unlike the progress, this leaves out the files that get only a time, a mode or another name. */
   filesWithContent = 0;
-  readonly #request: RoundRequest;
   readonly #store: ProjectStore;
   readonly #syncState: SyncState;
   readonly #tree: TreeClient;
@@ -131,12 +129,11 @@ export class Sender {
   readonly #hardLinkTargets = new Map<string, FileEntry | null>();
 
   constructor(
-    { request, store, syncState, tree }: RoundSetup,
+    { store, syncState, tree }: RoundSetup,
     states: Compared,
     plan: Plan,
     options: SendOptions,
   ) {
-    this.#request = request;
     this.#store = store;
     this.#syncState = syncState;
     this.#tree = tree;
@@ -221,7 +218,7 @@ export class Sender {
   async #offerNewFiles(changes: readonly Change[]): Promise<ReadonlySet<string>> {
     const placed = new Set<string>();
     const files = changes.filter((change) => change.kind !== 'no content');
-    const offered = await filesToOffer(this.#request, this.#tree, files);
+    const offered = await filesToOffer(this.#tree, files);
     if (offered.length === 0) return placed;
 
     const newFolders = changes.filter(({ entry, seen }) => entry?.kind === 'folder' && !seen);
@@ -312,9 +309,7 @@ export class Sender {
       for await (const batch of batches) {
         const { placings, bytes } = pack(batch, open);
         this.progress.bytes += bytes.length;
-        const intended = intendedCall(this.#store, this.#syncState, {
-          hasNoReceipt: !this.#tree.speaks('receipts'),
-        });
+        const intended = intendedCall(this.#store, this.#syncState);
         const call = placeOn(
           this.#tree,
           { ...intended, placings, body: bytes, areClocksApart },

@@ -17,8 +17,6 @@ export async function copyPnpmRecords(
   plan: Plan,
   sent: readonly string[],
 ): Promise<void> {
-  if (!tree.speaks('pnpmRecord')) return;
-
   const records = [here, there].flatMap(({ excluded }) =>
     pathsWhere(excluded, (_, path) => path.endsWith(PNPM_RECORD)),
   );

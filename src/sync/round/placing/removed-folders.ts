@@ -16,13 +16,10 @@ import {
 } from '../../rules/round/path-states.ts';
 import { isMachineSpecific } from '../../rules/sent-dependencies.ts';
 import type { Scan } from '../../scan/scan-types.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import { firstStartMs, type Situation } from '../situation.ts';
-import type { SyncState } from '../state/sync-state.ts';
 import { RoundError } from '../tree-client.ts';
-import { installedThere, removeInstalls } from '../comparing/kept-dependencies.ts';
 
 /**
  * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold
@@ -116,26 +113,15 @@ export async function clearRemovedThere(
   const { toDelete, toKeep } = findLeftovers(there, plan, mayDelete);
   await clearOn(tree, toDelete, () => (isOverwrite ? 'unwanted' : 'remakeable'));
 
-  const installed = new Set(installedThere(request, round.syncState, there));
-  const installsToRemove = toKeep.filter((path) => installed.has(path));
-  const staying = [
-    ...toKeep.filter((path) => !installed.has(path)),
-    ...(await removeInstalls(tree, there, installsToRemove)),
-  ];
-  noteLeftToInstaller(request, round.syncState, there.excluded);
+  // What commands have written into an install stays.
+  const installs = toKeep.filter((path) => there.recordedDependencies.includes(path));
+  const areGone = await tree.removeDependencies(installs);
+  const removed = new Set(installs.filter((_, at) => areGone[at]));
+  const staying = toKeep.filter((path) => !removed.has(path));
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
   const keptText = `what had not come from ${request.nodeName} is still there`;
   report.notifyIfAny(staying, (names) => `a folder is gone here, but ${keptText}: ${names}`);
-}
-
-function noteLeftToInstaller(
-  request: RoundRequest,
-  syncState: SyncState,
-  excluded: Scan['excluded'],
-): void {
-  const stillPresent = (syncState.facts.prepared ?? []).filter((path) => excluded.has(path));
-  syncState.update({ prepared: [...new Set([...stillPresent, ...request.prepared])] });
 }
 
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {

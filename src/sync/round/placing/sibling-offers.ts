@@ -2,7 +2,6 @@
 // them from the trees of the repository's other work trees (`trees/sibling-files.ts`). A file that
 // the node lacks is then read twice here, so a sample has to show that it has many.
 import { GIB, MIB, sumOf } from '../../../util/index.ts';
-import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { TreeClient } from '../tree-client.ts';
 import type { FileToSend } from './stage-there.ts';
 
@@ -15,12 +14,9 @@ const MATCHING_SHARE_MIN = 1 / 4;
 
 /** @returns those of the files that are worth offering, which may be none */
 export async function filesToOffer(
-  request: RoundRequest,
   tree: TreeClient,
   files: readonly FileToSend[],
 ): Promise<readonly FileToSend[]> {
-  if (request.isMirror === true || !tree.speaks('siblings')) return [];
-
   const newFiles = files.filter(({ seen, size }) => seen === undefined && size <= FILE_BYTES_MAX);
   const bytes = sumOf(newFiles, ({ size }) => size);
   if (bytes < OFFERED_BYTES_MIN) return [];

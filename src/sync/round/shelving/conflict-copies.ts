@@ -50,8 +50,8 @@ function removeWhatIsInTheWay(parent: string, name: string): void {
 }
 
 /**
- * Removes `conflicts/JOB` once the job's last conflict set is gone. Copies from old releases have
- * no set, and stay.
+ * Removes `conflicts/JOB` once the job's last conflict set is gone. Copies that never had a set
+ * stay.
  */
 export function removeConflictCopies(
   shelf: Shelf,

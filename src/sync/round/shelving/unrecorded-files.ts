@@ -179,8 +179,8 @@ function isFolderRecord({ before, after }: ShelfFile): boolean {
 }
 
 /**
- * The renames of folders that the round noted in the set. A held set has none, nor has one of an
- * earlier release. Then they are inferred from the set's files.
+ * The renames of folders that the round noted in the set. A held set has none, and a stored one
+ * may lack them. Then they are inferred from the set's files.
  */
 function findRenames(
   { isUndo }: Unshelving,

@@ -9,14 +9,13 @@ import {
   contentOf,
 } from '../../../protocol/sync/agreed-update.ts';
 import { type Entries, type Entry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
-import type { TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
 import { AgreedStates } from '../../repository/agreed-states.ts';
 import { tipsOf } from '../../rules/git-state.ts';
 import { differenceSearch, noteChange } from '../../rules/related-maps.ts';
 import { dependenciesJudgedByTree, remakeableLeftOut } from '../../rules/remakeable.ts';
-import { isRemadeByTool, overBudgetThere } from '../../rules/round/left-there.ts';
+import { isRemadeByTool } from '../../rules/round/left-there.ts';
 import { foldersAboveAll, hasSameContent, pathsWhere } from '../../rules/round/path-states.ts';
 import { isSelfChecking } from '../../rules/tool-caches.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
@@ -51,17 +50,14 @@ const lastToldTo = new WeakMap<SyncState, TreeRecord>();
  * What the round's last call has to tell the tree about which of its files are copies.
  * @param hasBroughtAll nothing that was to come home has failed to
  */
-export async function takeNewsOfCopies(
+export function takeNewsOfCopies(
   round: RoundSetup,
   situation: Situation,
   hasBroughtAll: boolean,
-): Promise<Pick<TreeCallOf<'finish'>, 'agreed' | 'holdsOnlyCopies'>> {
-  const keepsRecord = round.tree.speaks('onlyCopies') && round.request.isMirror !== true;
-  if (!keepsRecord) return { holdsOnlyCopies: mayHoldOnlyCopies(round.request, situation) };
-
+): Promise<AgreedUpdate | undefined> {
   const unwanted = hasBroughtAll ? productsOfCleanRun(round.request, situation) : [];
   const remakeable = [...remakeableIn(round.request, situation), ...unwanted].toSorted();
-  return { agreed: await takeNextUpdate(round, situation, remakeable) };
+  return takeNextUpdate(round, situation, remakeable);
 }
 
 /** What the tree was last told, if its scan confirms that version; otherwise an empty record. */
@@ -220,19 +216,4 @@ async function fetchedOutputs(
     const content = contentOf(entry);
     return content === null ? [] : [[path, content]];
   });
-}
-
-/**
- * A node before protocol 5 proves nothing, and removes a tree unless it is told that this may hold
- * only copies.
- */
-function mayHoldOnlyCopies(request: RoundRequest, { scans, states }: Situation): boolean {
-  if (request.tree !== SHARED_TREE) return false;
-  const unlisted = pathsWhere(
-    scans.there.excluded,
-    (why) => !isRemadeByTool(why) && why !== 'special',
-  );
-  const isTakenByOut = (): boolean => false;
-  const overBudget = overBudgetThere(states, isTakenByOut);
-  return unlisted.length > 0 || overBudget.length > 0;
 }

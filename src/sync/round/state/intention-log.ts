@@ -42,7 +42,7 @@ export interface Intention {
   readonly tree?: readonly [node: string, name: string];
   /** The id of the shelf's set from which `undo` or `apply` takes them. */
   readonly set?: string;
-  /** The tree's node spoke a protocol before 4, and so keeps no receipt of what it has placed. */
+  /** Only in a stored intention: the tree has kept no receipt of this call. */
   readonly hasNoReceipt?: boolean;
 }
 

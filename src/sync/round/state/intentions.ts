@@ -48,7 +48,7 @@ interface IntendedCall {
 export function intendedCall(
   store: ProjectStore,
   logOwner: LogOwner,
-  purpose: Purpose,
+  purpose: Purpose = {},
 ): IntendedCall {
   const id = randomUUID();
   const { recordsOncePlaced, ...whatItServes } = purpose;
@@ -163,8 +163,8 @@ export async function recoverHere(store: ProjectStore): Promise<void> {
 interface Evidence {
   readonly endpoint: Endpoint;
   readonly entries: Entries;
-  /** One for each open intention, in their order. A node before protocol 4 has none. */
-  readonly receipts?: readonly string[] | undefined;
+  /** One for each open intention, in their order. */
+  readonly receipts: readonly string[];
 }
 
 /** Concludes the open intentions by the endpoint's receipts, or else by its files. */
@@ -176,8 +176,7 @@ export async function recoverIntentions(
   const openIntentions = [...logOwner.intentions.all];
 
   for (const [intentionIndex, [id, intention]] of openIntentions.entries()) {
-    const wentToOlderNode = intention.hasNoReceipt === true;
-    const receipt = wentToOlderNode ? undefined : evidence.receipts?.[intentionIndex];
+    const receipt = intention.hasNoReceipt ? undefined : evidence.receipts[intentionIndex];
     const outcomes = new Map<string, Outcome>();
     for (const [pathIndex, intent] of intention.intents.entries()) {
       let outcome = outcomeByReceipt(receipt, pathIndex);

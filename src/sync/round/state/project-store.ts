@@ -152,8 +152,8 @@ function writeProjectFile(folder: string, project: Project): void {
   mkdirSync(folder, { recursive: true, mode: 0o700 });
   const file = join(folder, PROJECT_FILE);
   const stored = textIn(file);
-  // Unlike `writeJsonFile`, this adds no newline: all releases take the closing brace as the sign
-  // that the file is whole.
+  // Unlike `writeJsonFile`, this adds no newline: the closing brace is the sign that the file is
+  // whole.
   const text = JSON.stringify(project);
   if (stored === text) return;
   if (stored === null || existsSync(project.root)) replaceFile(file, text);

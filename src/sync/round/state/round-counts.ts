@@ -66,11 +66,10 @@ async function scanAndCount(
   const { count = null, entries, receipts } = scan;
   const isExpected = count === null || count === counts.last || count === counts.next;
   const bothHaveCounted = count !== null && counts.last !== null;
-  // A tree on a full disk stores no count, but `isCopyOfTree` needs none. Only releases before
-  // 1.0 leave the count out altogether.
-  const bothCanCount = scan.count !== undefined && syncState.facts.count !== undefined;
+  // A tree on a full disk stores no count, but `isCopyOfTree` needs none.
+  const hasCountedBefore = syncState.facts.count !== undefined;
   const showsRestore =
-    (bothHaveCounted && !isExpected) || (bothCanCount && isCopyOfTree(syncState, scan));
+    (bothHaveCounted && !isExpected) || (hasCountedBefore && isCopyOfTree(syncState, scan));
   const isRestored = syncState.facts.isRestored === true || showsRestore;
   syncState.update({ count, nextCount: undefined, isRestored });
 

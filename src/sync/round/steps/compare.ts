@@ -147,7 +147,7 @@ function reasonToDistrustTree(
   if (syncState.facts.isRestored === true) return 'restored';
   if (scans.isNewFolder) return 'no job';
 
-  // This node does not know the jobs of an earlier release, or those of a lost journal.
+  // This node does not know the jobs of a lost journal.
   const { running, isUnsettled: hasUnfetchedWork } = scans.there;
   const unknownJobMayHaveRun = running.length > 0 || (states.lacksAgreedState && hasUnfetchedWork);
   if (jobs.length === 0 && (unknownJobMayHaveRun || request.hasContainers === true)) return null;
@@ -161,8 +161,7 @@ function reasonToDistrustTree(
  * @throws RoundError if they stay in the tree
  */
 function pauseForRebaseUnlessTreeIsNeeded(request: RoundRequest, jobs: readonly RoundJob[]): void {
-  const isTreeNeeded = request.starting.length > 0 || request.isMirror === true;
-  if (isTreeNeeded && !jobs.some(isRunning)) return;
+  if (request.starting.length > 0 && !jobs.some(isRunning)) return;
 
   const why = 'a rebase, a bisect or the like is under way here';
   const endedJob = jobs.find((job) => !isRunning(job));

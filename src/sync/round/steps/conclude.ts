@@ -114,10 +114,10 @@ export async function finishEndpoints(
   const { request, store, tree } = round;
   const refreshesIndexHere = !request.isPeriodic && hasChangedSourcesHere(pass);
   const lastCall = await lastCallToTree(round, pass, conclusion);
+  if (lastCall !== null) tree.finish(lastCall);
 
   const wasRoundCompleted = true;
   await Promise.all([
-    lastCall === null ? null : tree.finish(lastCall),
     store.endpoint.finish(wasRoundCompleted),
     refreshesIndexHere ? store.git.refresh(pass.situation.scans.here.repositories) : null,
   ]);
@@ -141,13 +141,12 @@ async function lastCallToTree(
   if (!hasSent && !isSettled) return null;
 
   const haveAllChangesArrived = conclusion.missing === null;
-  const newsOfCopies = await takeNewsOfCopies(round, situation, haveAllChangesArrived);
+  const agreed = await takeNewsOfCopies(round, situation, haveAllChangesArrived);
   const becomesSettled = isSettled && scans.there.isUnsettled;
-  const hasNewsOfAgreedState = newsOfCopies.agreed !== undefined;
-  if (!hasSent && !becomesSettled && !hasNewsOfAgreedState) return null;
+  if (!hasSent && !becomesSettled && agreed === undefined) return null;
 
   const repositories = isTreeIdle(situation) ? indexesToRefreshThere(round, pass) : [];
-  return { isSettled, repositories, ...newsOfCopies };
+  return { isSettled, repositories, agreed };
 }
 
 /** A refresh checks every tracked file, and changes nothing after the usual edit. */

@@ -24,7 +24,6 @@ export function openGit(
   return GitRound.open({
     here: store.git,
     there: tree.git,
-    isPipelined: tree.speaks('pipelinedRounds') && request.isMirror !== true,
     fingerprints: repositories.fingerprints,
     // A clone may have stayed there with commits of its own, although the tree counts as settled.
     clones: { folders: repositories.clones, mode: request.kind },

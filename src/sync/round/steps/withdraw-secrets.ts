@@ -41,7 +41,7 @@ export async function withdrawSecrets(round: Round): Promise<string[]> {
     for (const [path, obstacle] of await tryToRemove(round, toTry)) obstacles.set(path, obstacle);
     toTry = pathsWhere(obstacles, ({ kind }) => kind === 'changed');
   }
-  if (due.length > 0) await tree.finish({ isSettled: false, repositories: [] });
+  if (due.length > 0) tree.finish({ isSettled: false, repositories: [] });
 
   const isBeforeStart = request.starting.length > 0;
   for (const [path, obstacle] of obstacles) {
@@ -164,7 +164,7 @@ async function remove(
   if (found.size === 0) return obstacles;
 
   const placings = [...found].map(([path, seen]) => ({ path, seen }));
-  const call = intendedCall(store, syncState, { hasNoReceipt: !tree.speaks('receipts') });
+  const call = intendedCall(store, syncState);
   const results = await placeOn(
     tree,
     { ...call, placings, body: NO_BYTES, areClocksApart: false },

@@ -40,12 +40,6 @@ function groupByTwin(paths: Iterable<string>, entryAt: (path: string) => MaybeEn
   return [...furtherByFirst].map(([first, further]) => [first, ...further]);
 }
 
-export interface LinkRules {
-  readonly isDependency: (path: string) => boolean;
-  /** Otherwise the node would show a link in dependencies as cut, so it gets plain files. */
-  readonly linksDependencies: boolean;
-}
-
 /**
  * Makes the changed further names of one side's scan fit for a round. If a first name does not
  * travel, the next one takes its place. A name that was not read has the hash of its first one.
@@ -56,7 +50,7 @@ export function linksAmongCarried(
   { agreed, changed }: States,
   scanned: Entries,
   hashed: Entries,
-  { isDependency, linksDependencies }: LinkRules,
+  isDependency: (path: string) => boolean,
 ): Map<string, FileEntry> {
   const fileAt = (path: string): FileEntry | undefined =>
     fileOf(hashed.get(path) ?? scanned.get(path));
@@ -72,8 +66,7 @@ export function linksAmongCarried(
     for (const path of carried) {
       const entry = fileAt(path);
       if (entry?.twin === undefined) continue;
-      const isLinked = path !== first && (linksDependencies || !isDependency(path));
-      const twin = isLinked ? first : undefined;
+      const twin = path === first ? undefined : first;
       const sharedHash = seemsTheSame(entry, firstFile) ? firstFile?.hash : null;
       const hash = entry.hash ?? sharedHash ?? null;
       if (twin !== entry.twin || hash !== entry.hash) adjusted.set(path, { ...entry, twin, hash });

@@ -5,11 +5,11 @@ import {
   parseGitConfig,
   parseGitConfigList,
   refusedKeys,
-  sanitiseGitConfig,
   writeGitConfig,
 } from '../../../../src/protocol/sync/git-config.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
 
+const sanitiseGitConfig = (text: string): string => writeGitConfig(parseGitConfig(text));
 const MINIMAL = '[core]\n\tbare = "false"\n\trepositoryformatversion = "0"\n';
 
 test("of git's settings, data is kept, and what names a program or a file is dropped", () => {

@@ -6,7 +6,6 @@ import {
   isProtected,
   parseChangedPath,
   parseTreePath,
-  kindProblem,
 } from '../../../../src/protocol/sync/tree-path.ts';
 import type { TreePath } from '../../../../src/protocol/sync/manifest.ts';
 
@@ -30,20 +29,6 @@ describe('paths of a tree', () => {
     'git',
     'digit~1',
     'grün/ß',
-    '.git/HEAD',
-    '.git/MERGE_HEAD',
-    '.git/packed-refs',
-    '.git/index',
-    '.git/config',
-    '.git/refs/heads/feature/x',
-    '.git/refs',
-    'sub/deep/.git/HEAD',
-    '.git/objects',
-    `.git/objects/ab/${'0'.repeat(38)}`,
-    `.git/objects/pack/pack-${'a'.repeat(40)}.idx`,
-    '.git/objects/info/commit-graphs/commit-graph-chain',
-    '.git/info/exclude',
-    '.git/hooks',
   ])('a tree may have the path %j', (text) => {
     expect(allowed(text)).toBe(true);
   });
@@ -71,14 +56,7 @@ describe('paths of a tree', () => {
     '.git',
     'sub/.git',
     '.git/hooks/pre-commit',
-    '.git/logs/HEAD',
-    '.git/objects/info/alternates',
-    '.git/objects/pack/tmp_pack_x',
-    '.git/refs/heads/.git/hooks',
-    '.git/refs/heads/x.lock',
-    '.git/config.worktree',
-    '.git/HEAD/x',
-    '.git/modules/sub/HEAD',
+    '.git/HEAD',
     'sub/.git/hooks/x',
   ])('a tree never has the path %j', (text) => {
     expect(allowed(text)).toBe(false);
@@ -105,22 +83,6 @@ describe('paths of a tree', () => {
 
   it.each(['.GIT/hooks/pre-commit', '../x'])('no job may change the path %j', (text) => {
     expect(parseChangedPath(text).ok).toBe(false);
-  });
-
-  it.each([
-    { at: '.git/HEAD', kind: 'link' },
-    { at: '.git/refs', kind: 'file' },
-    { at: '.git/hooks', kind: 'file' },
-    { at: '.git/hooks', kind: 'link' },
-  ] as const)('a tree never has a $kind at $at', ({ at, kind }) => {
-    expect(kindProblem(at, kind)).not.toBeNull();
-  });
-
-  it.each([
-    { at: '.git/refs', kind: 'folder' },
-    { at: 'a/b', kind: 'link' },
-  ] as const)('a tree may have a $kind at $at', ({ at, kind }) => {
-    expect(kindProblem(at, kind)).toBeNull();
   });
 
   it.each([

@@ -10,8 +10,6 @@ assumeFilesClosed();
 
 const REPOSITORY = 'git init -q -b main; echo out > .gitignore; git add -A; git commit -qm first';
 const ignored = { filesMax: 100, bytesMax: 1000 };
-/** The protocol of release 1.1. */
-const WITHOUT_GIT_LISTING = 5;
 
 it.runIf(thorough).each([
   ['a folder over the budget', REPOSITORY, 'mkdir out; head -c 2000 /dev/zero > out/large'],
@@ -52,16 +50,13 @@ it.runIf(thorough)(
   },
 );
 
-it.runIf(thorough)(
-  '`workspaces check` finds a tag that was planted in a tree on a node of release 1.1',
-  async () => {
-    const root = temporaryFolder();
-    sh(root, REPOSITORY);
-    const mesh = new RoundTrips(temporaryFolder());
-    const { tree } = await mesh.run(root, 'git tag of-job', { ignored });
-    sh(root, 'git tag of-user');
-    sh(tree, 'git tag planted');
-    const unexplained = await mesh.unexplained(root, 'executor', WITHOUT_GIT_LISTING);
-    expect(unexplained).toEqual(['.git/refs/tags/planted']);
-  },
-);
+it.runIf(thorough)('`workspaces check` finds a tag that was planted in a tree', async () => {
+  const root = temporaryFolder();
+  sh(root, REPOSITORY);
+  const mesh = new RoundTrips(temporaryFolder());
+  const { tree } = await mesh.run(root, 'git tag of-job', { ignored });
+  sh(root, 'git tag of-user');
+  sh(tree, 'git tag planted');
+  const unexplained = await mesh.unexplained(root);
+  expect(unexplained).toEqual(['.git/refs/tags/planted']);
+});

@@ -7,25 +7,24 @@ import {
 import { lineSpec } from '../../../fixtures/plain-spec.ts';
 
 const idOf = (name: string): string => name.padEnd(52, 'a');
-const PROTOCOLS: Record<string, number> = { old: 4, first: 5, second: 5, last: 5 };
+const LINKED = ['first', 'second', 'last'];
 /** The nodes that have a tree of a project. The one that ran it last comes last. */
 const warm = (...names: string[]) => names.map((name) => ({ node: idOf(name) }));
 const PROJECTS = [
-  { key: 'shop', root: '/src/shop', warm: warm('old', 'first', 'second', 'last') },
+  { key: 'shop', root: '/src/shop', warm: warm('first', 'second', 'last') },
   { key: 'inner', root: '/src/shop/inner', warm: warm('first', 'unlinked') },
 ];
 
 /** @returns each node that is told to scan, with the project */
 function toldFor(spec: Partial<JobSpec>): string[] {
   const told: string[] = [];
-  const names = Object.keys(PROTOCOLS);
   const options = {
     registry: { all: PROJECTS },
-    mesh: () => ({ trust: { members: new Map(names.map((name) => [idOf(name), { name }])) } }),
+    mesh: () => ({ trust: { members: new Map(LINKED.map((name) => [idOf(name), { name }])) } }),
     link: (id: string) => {
-      const name = names.find((one) => idOf(one) === id);
+      const name = LINKED.find((one) => idOf(one) === id);
       const send = ({ project }: { project: string }) => told.push(`${name} ${project}`);
-      return name === undefined ? null : { protocol: PROTOCOLS[name], send };
+      return name === undefined ? null : { send };
     },
   };
   requestEarlyScans(
@@ -41,10 +40,6 @@ it('with automatic routing, the two nodes that ran the project last are told to 
 
 it('a named node alone is told to scan its tree', () => {
   expect(toldFor({ target: { kind: 'node', node: 'first' } })).toEqual(['first shop']);
-});
-
-it('a named node of protocol 4 is not told to scan, since it does not know that message', () => {
-  expect(toldFor({ target: { kind: 'node', node: 'old' } })).toEqual([]);
 });
 
 it('in a project inside another, only the linked nodes of the inner one are told to scan', () => {

@@ -9,13 +9,7 @@ import { TreeChannel } from '../../../../src/sync/thread/tree-channel.ts';
 import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 import { awaited, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
-const rigs = roundsRigs();
-
-function newRig(): RoundsRig {
-  const rig = rigs();
-  rig.protocol = 5;
-  return rig;
-}
+const newRig = roundsRigs();
 
 test('a first copy is one round that no job follows', async () => {
   const rig = newRig();
@@ -54,7 +48,6 @@ test('each command that stays for want of a first copy is told of a full quota',
 
 test.each<{ when: string; arrange: (rig: RoundsRig) => unknown }>([
   { when: 'sync.send_ahead is off', arrange: (rig) => (rig.config.sync.send_ahead = false) },
-  { when: 'the node speaks protocol 4', arrange: (rig) => (rig.protocol = 4) },
   { when: 'the node has no link', arrange: (rig) => rig.away.add('beta') },
   { when: 'a job of the project runs elsewhere', arrange: (rig) => rig.start(9, 'gamma') },
 ])('no node is asked to take a first copy when $when', async ({ arrange }) => {

@@ -732,7 +732,7 @@ describe('failed installs', () => {
     await rig.terms({}, 'heavy', sync);
     const job = rig.service.scannedFor(JOB);
     if (job?.installPlan.ok !== true) throw new Error('no install was planned');
-    return rig.service.installs.compare(job, job.installPlan.value, WARM, { env: {} });
+    return rig.service.installs.compare(job, job.installPlan.value, WARM, {});
   }
 
   function npmProject(): Rig {

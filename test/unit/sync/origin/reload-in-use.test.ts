@@ -42,7 +42,7 @@ async function scansWhenLinking({
     jobs: { all: [{ stage, terms: { scan: { project: { key: KEY } } } }] },
     home: { workspaces },
     log: silentLogger,
-    link: () => ({ protocol: 5, send }),
+    link: () => ({ send }),
     projects: { scanRequest: () => ({}) },
     files: {
       survey,

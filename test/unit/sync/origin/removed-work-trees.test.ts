@@ -67,7 +67,7 @@ it.each<[string, Case]>([
       noteTreeRemoved: vi.fn(),
       sightingOf,
     };
-    const link = { protocol: 4, send: vi.fn(() => true) };
+    const link = { send: vi.fn(() => true) };
 
     await reportRemoved(registry as never, { link: () => link, config, jobs } as never);
 
@@ -90,7 +90,7 @@ it('a work tree whose check fails keeps no other from being reported as removed'
     noteTreeRemoved: vi.fn(),
     sightingOf,
   };
-  const link = { protocol: 4, send: vi.fn(() => true) };
+  const link = { send: vi.fn(() => true) };
   const log = { warn: vi.fn() };
 
   await reportRemoved(registry as never, { link: () => link, log, config, jobs } as never);
@@ -130,7 +130,7 @@ it.each([
       noteTreeRemoved: vi.fn(),
       sightingOf,
     };
-    const link = { protocol: 11, send: vi.fn(() => true) };
+    const link = { send: vi.fn(() => true) };
 
     await reportRemoved(
       registry as never,
@@ -147,11 +147,11 @@ describe('what a node is told', () => {
   const BACK = 'mv ../1/away ../1/app';
   const projects = ['0'.repeat(32)];
   const budget = expect.anything() as unknown;
-  const missing = { t: 'ws.gone', projects, budget };
+  const missing = { t: 'ws.gone', projects, budget, is_certain: false };
   const removed = { ...missing, is_certain: true };
   const back = { t: 'ws.back', projects };
 
-  function withWorkTree(protocol: number) {
+  function withWorkTree() {
     const top = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-test-')));
     onTestFinished(() => rmSync(top, { recursive: true }));
     const shell = (line: string) => execFileSync('sh', ['-ec', line], { cwd: join(top, 'main') });
@@ -163,65 +163,43 @@ describe('what a node is told', () => {
     const project = { key: projects.join(), root: join(top, '1/app') };
     registry.noteSent(project, TOWER, join(top, 'main/.git'));
     const sent: unknown[] = [];
-    const link = { protocol, send: (message: unknown) => sent.push(message) > 0 };
+    const link = { send: (message: unknown) => sent.push(message) > 0 };
     return { shell, registry, sent, thisNode: { link: () => link, config, jobs } as never };
   }
 
   it.each([
-    { protocol: 12, lines: [REMOVE], told: [removed] },
-    { protocol: 12, lines: [AWAY, 'true'], told: [missing] },
-    { protocol: 12, lines: [MOVE], told: [missing] },
-    { protocol: 12, lines: [`${MOVE}; git worktree lock ../1/moved`], told: [] },
-    { protocol: 12, lines: [`git worktree lock ../1/app; ${AWAY}`], told: [] },
-    { protocol: 12, lines: [AWAY, 'git worktree lock ../1/app'], told: [missing, back] },
-    { protocol: 12, lines: [AWAY, BACK, 'true'], told: [missing, back] },
-    { protocol: 12, lines: [AWAY, BACK, AWAY], told: [missing, back, missing] },
-    { protocol: 12, lines: [AWAY, 'git worktree prune', 'true'], told: [missing, removed] },
+    { lines: [REMOVE], told: [removed] },
+    { lines: [AWAY, 'true'], told: [missing] },
+    { lines: [MOVE], told: [missing] },
+    { lines: [`${MOVE}; git worktree lock ../1/moved`], told: [] },
+    { lines: [`git worktree lock ../1/app; ${AWAY}`], told: [] },
+    { lines: [AWAY, 'git worktree lock ../1/app'], told: [missing, back] },
+    { lines: [AWAY, BACK, 'true'], told: [missing, back] },
+    { lines: [AWAY, BACK, AWAY], told: [missing, back, missing] },
+    { lines: [AWAY, 'git worktree prune', 'true'], told: [missing, removed] },
     {
-      protocol: 12,
       lines: ['touch -t 202101010000 .git/worktrees/other/gitdir', REMOVE],
       told: [removed],
     },
-    { protocol: 12, lines: [AWAY, BACK, REMOVE], told: [missing, back, removed] },
-  ])(
-    'a node of protocol $protocol is told only what is known of a work tree: case %#',
-    async ({ protocol, lines, told }) => {
-      const { shell, registry, sent, thisNode } = withWorkTree(protocol);
-      for (const line of lines) {
-        shell(line);
-        await reportRemoved(registry, thisNode);
-      }
-      expect(sent).toEqual(told);
-    },
-  );
+    { lines: [AWAY, BACK, REMOVE], told: [missing, back, removed] },
+  ])('a node is told only what is known of a work tree: case %#', async ({ lines, told }) => {
+    const { shell, registry, sent, thisNode } = withWorkTree();
+    for (const line of lines) {
+      shell(line);
+      await reportRemoved(registry, thisNode);
+    }
+    expect(sent).toEqual(told);
+  });
 
-  it.each([
-    { protocol: 11, lines: [REMOVE] },
-    { protocol: 11, lines: [MOVE] },
-    { protocol: 11, lines: [AWAY, BACK] },
-    { protocol: 11, lines: ['rm -rf ../1/app', 'git worktree prune'] },
-    { protocol: 10, lines: ['rm -rf ../1/app', 'git worktree prune'] },
-  ])(
-    'a node of protocol $protocol gets one report with a budget, as from 1.7.0: $lines',
-    async ({ protocol, lines }) => {
-      const { shell, registry, sent, thisNode } = withWorkTree(protocol);
-      for (const line of lines) {
-        shell(line);
-        await reportRemoved(registry, thisNode);
-      }
-      expect(sent).toEqual([{ t: 'ws.gone', projects, budget }]);
-    },
-  );
-
-  it('a node of protocol 11 is told ahead of a work tree that is away', async () => {
-    const { shell, registry, sent, thisNode } = withWorkTree(11);
+  it('a node is told ahead of a work tree that is away', async () => {
+    const { shell, registry, sent, thisNode } = withWorkTree();
     shell(AWAY);
     await reportRemovedAhead(TOWER, registry, thisNode);
     expect(sent).toEqual([{ ...missing, only_notes: true }]);
   });
 
   it('a newly linked node is told that a work tree is there, which it may have noted as missing', async () => {
-    const { registry, sent, thisNode } = withWorkTree(12);
+    const { registry, sent, thisNode } = withWorkTree();
     await reportRemovedAgain(TOWER, registry, thisNode);
     expect(sent).toEqual([back]);
   });

@@ -55,8 +55,6 @@ const CONFIG = {
   },
 };
 
-type BareLink = Omit<TreeLink, 'protocol'>;
-
 /** What a round tells that has brought these files. */
 export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({
   changes: { ...NO_CHANGES, returned },
@@ -125,7 +123,6 @@ export class RoundsRig {
   readonly refusing = new Set<string>();
   /** What became of the leases for first copies, such as `asked beta` and `released beta`. */
   readonly copyLeases: string[] = [];
-  protocol = 3;
   isRunningCommands = false;
   roundMs = 10;
   /** The batch of the jobs that are submitted from now on. */
@@ -134,7 +131,7 @@ export class RoundsRig {
   /** The most rounds that have run at the same time. */
   mostAtOnce = 0;
   readonly #service: ProjectService;
-  readonly #links = new Map<NodeId, { readonly name: string; readonly link: BareLink }>();
+  readonly #links = new Map<NodeId, { readonly name: string; readonly link: TreeLink }>();
   readonly #onPosted = new Map<JobId, (input: SyncInput) => void>();
   #running = 0;
 
@@ -145,7 +142,7 @@ export class RoundsRig {
     const link = (node: NodeId): TreeLink | null => {
       const known = this.#links.get(node);
       if (known === undefined || this.away.has(known.name)) return null;
-      return { ...known.link, protocol: this.protocol };
+      return known.link;
     };
     const jobs = new TreeJobs(join(home, 'jobs'), log);
     const registry = new ProjectRegistry(join(home, 'projects.json'), log);
@@ -306,7 +303,7 @@ export class RoundsRig {
     return spec;
   }
 
-  #linkTo(node: NodeId): BareLink {
+  #linkTo(node: NodeId): TreeLink {
     const answer = (message: TreeMessage): void => {
       if (message.t !== 'ws.tree' && message.t !== 'ws.filled') return;
       const { job, attempt } = message;
@@ -319,7 +316,16 @@ export class RoundsRig {
               tree: message.is_private ? PRIVATE_TREE : SHARED_TREE,
               is_own_path: true,
             }
-          : { t: 'ws.ready', job, attempt, cwd: '/there', notices: [], prepare_ms: 0 };
+          : {
+              t: 'ws.ready',
+              job,
+              attempt,
+              cwd: '/there',
+              notices: [],
+              package_notices: [],
+              has_run: false,
+              prepare_ms: 0,
+            };
       this.starts.receive(node, reply);
       this.firstCopies.receive(node, reply);
     };

@@ -14,8 +14,7 @@ test('a pipelined call is not carried out if the one before it has failed', asyn
   const serve = (args: unknown, body = new Uint8Array(0) as Uint8Array) =>
     queue.run('', () => folders.sides.there.serve(args, body));
   const packBytesMax = 0;
-  const isPipelined = true;
-  const link = new GitLink(serve, 'node', packBytesMax, isPipelined);
+  const link = new GitLink(serve, 'node', packBytesMax);
   const remove = (): Promise<null> => link.ask({ kind: 'remove', repository: '' }, null, z.null());
 
   await link.sendFile({ kind: 'unpack', repository: '' }, join(there, 'no-pack'));

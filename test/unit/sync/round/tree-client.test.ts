@@ -26,6 +26,10 @@ const LOOK: TreeAnswer<'look'> = {
   running: [],
   isUnsettled: true,
   newer: [],
+  receipts: [],
+  agreedVersion: null,
+  recordedDependencies: [],
+  ownLinks: [],
   ahead: { files: [['a.log', 4]], closed: [] },
 };
 

@@ -8,8 +8,8 @@ import {
 
 type Tools = Record<string, string>;
 
-const OF_EARLIER_RELEASE = { ldd: '2.36', 'c++': '12.2.0' };
-const DEBIAN = { ...OF_EARLIER_RELEASE, 'libstdc++': '6.0.30' };
+const WITHOUT_LIBSTDCXX = { ldd: '2.36', 'c++': '12.2.0' };
+const DEBIAN = { ...WITHOUT_LIBSTDCXX, 'libstdc++': '6.0.30' };
 const linux = (tools: Tools, overridden = false) => ({ os: 'linux', tools, overridden }) as const;
 const mac = (version: string) =>
   ({ os: 'darwin', tools: { sw_vers: version }, overridden: false }) as const;
@@ -25,8 +25,8 @@ test.each<[string, Tools, string]>([
     'has libstdc++ 6.0.33 instead of libstdc++ 6.0.30',
   ],
   [
-    'an earlier release and a newer compiler',
-    { ...OF_EARLIER_RELEASE, 'c++': '14.2.0' },
+    'no known libstdc++ and a newer compiler',
+    { ...WITHOUT_LIBSTDCXX, 'c++': '14.2.0' },
     'has c++ 14 instead of c++ 12',
   ],
   ['a C library whose version it has yet to learn', { ...DEBIAN, ldd: '' }, UNKNOWN],
@@ -48,7 +48,7 @@ test.each<[string, Tools, boolean]>([
 test.each<[string, Tools]>([
   ['the same libraries', DEBIAN],
   ['the same libraries and another compiler', { ...DEBIAN, 'c++': '13.1.0' }],
-  ['the same system and an earlier release', OF_EARLIER_RELEASE],
+  ['the same system and no known libstdc++', WITHOUT_LIBSTDCXX],
 ])('machine code passes to and from a node with %s', (_, tools) => {
   expect(libraryDifference(linux(DEBIAN), linux(tools))).toBeNull();
 });
@@ -86,8 +86,4 @@ test("a build that records Cargo's packages passes between accounts with the sam
     withCargoHome('/home/bob'),
   );
   expect(difference).toBeNull();
-});
-
-test('a build that records a home does not pass to a node that does not tell its own', () => {
-  expect(homeDifference(['account'], ANN, null)).toContain('has an earlier release');
 });

@@ -19,7 +19,6 @@ function opened(signsOfLife: Pick<TreeLink, 'heardAtMs' | 'ping' | 'speed'> = {}
   let asked!: TreeMessageOf<'ws.channel'>;
   const channel = new TreeChannel({
     mux: wire.first,
-    protocol: 3,
     isHere: false,
     ownPaths: true,
     ...signsOfLife,

@@ -1,6 +1,5 @@
 import { expect, it } from 'vitest';
 import type { Entries, FileEntry } from '../../../../../src/protocol/sync/file-entry.ts';
-import { linksAmongCarried } from '../../../../../src/sync/rules/round/hard-links.ts';
 import { fileOf, type States } from '../../../../../src/sync/rules/round/path-states.ts';
 import { reconcile } from '../../../../../src/sync/rules/round/reconcile.ts';
 
@@ -46,12 +45,3 @@ it.each([
     expect(fileOf(plan.get(INSTALLED))?.twin).toBe(twin);
   },
 );
-
-it('a node whose scans show no links in dependencies gets plain files there', () => {
-  const here = linked('new');
-  const adjusted = linksAmongCarried(statesOf(new Map(), here, new Map()), here, new Map(), {
-    isDependency: (path) => path === INSTALLED,
-    linksDependencies: false,
-  });
-  expect(adjusted).toEqual(new Map([[INSTALLED, file('new')]]));
-});
