@@ -84,8 +84,7 @@ function commandFacts(report: ExplainReport): string[] {
     `class     ${report.class} (${escapeControls(report.class_reason)})`,
     `tools     ${escapeControls(tools)}`,
   ];
-  if (report.slotless)
-    lines.push('slot      none: it runs beside the slots, unless that node is of an older release');
+  if (report.slotless) lines.push('slot      none: it runs beside the slots');
 
   return report.expected === null ? lines : [...lines, ...expectedLines(report.expected)];
 }

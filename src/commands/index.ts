@@ -19,12 +19,9 @@ export {
   applyContext,
   checkContext,
   type ContextTarget,
-  knowsContext,
   captureContext,
   earlyTunnelNotice,
-  lostContextPhrases,
   type UnopenedPort,
-  withZoneVariable,
 } from './environment/job-context.ts';
 export {
   environmentHere,

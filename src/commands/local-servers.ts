@@ -15,7 +15,6 @@ import {
   holdsPath,
   type JobId,
   KIB,
-  type NodeId,
   type Variables,
   wordsIn,
 } from '../util/index.ts';
@@ -44,7 +43,7 @@ import {
 } from './rules/environment/local-sockets.ts';
 import { fillPlaceholders, hasPlaceholders, ownPortIn } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
-import type { WhyAvoided, WorkspaceTerms } from './rules/placement-request.ts';
+import type { WorkspaceTerms } from './rules/placement-request.ts';
 import { buildsJavaWithoutTests } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { classifySecret } from './rules/secret-files.ts';
@@ -110,8 +109,6 @@ export interface ServerAccess {
     ports: readonly number[],
     job: Pick<OutgoingJob, 'job' | 'spec'>,
   ) => Promise<ReadonlySet<number>>;
-  /** Whether the node runs a release that can't tunnel ports back to the origin. */
-  readonly isOlder: (node: NodeId) => boolean;
 }
 
 export interface ServerNeeds {
@@ -390,10 +387,7 @@ export async function findLocalServers(
     silentPorts,
     ports:
       back.length === 0 ? undefined : { back, required, ...(optional.length > 0 && { optional }) },
-    workspace: terms && {
-      ...terms,
-      whyAvoided: (node) => terms.whyAvoided(node) ?? whyTooOld(node, binding, access),
-    },
+    workspace: terms,
   };
 }
 
@@ -423,10 +417,7 @@ function portsOfCommand(
   ];
 }
 
-/**
- * Automatic routing can avoid older nodes, which have no tunnels, only through `terms`, which need a
- * project.
- */
+/** Outside of a project, a command that needs a server here leaves only for a named node. */
 const mayLeadBack = ({ spec, terms, isNamed }: OutgoingJob): boolean =>
   spec.ports !== 'none' && (terms !== null || isNamed);
 
@@ -453,14 +444,4 @@ function stayForListener(
       ? `, and that variable is not sent (\`--env ${leftOut.by}\` sends it)`
       : '';
   return { kind: 'local server', text: `${listenerText(leftOut)}${remedy}` };
-}
-
-function whyTooOld(
-  node: NodeId,
-  [needed]: readonly NamedPort[],
-  access: ServerAccess,
-): WhyAvoided | null {
-  if (needed === undefined || !access.isOlder(node)) return null;
-  const text = `runs an older meshwork, which leads no port back here, and ${listenerText(needed)}`;
-  return { text, grammar: 'predicate' };
 }

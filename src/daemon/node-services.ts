@@ -354,13 +354,11 @@ function knownJobOf({ originJobs, attempts }: NodeServices, job: JobId): KnownJo
 }
 
 function preparationContext(services: NodeServices): PreparationContext {
-  const { environments, link, ports, projects } = services;
+  const { environments, ports, projects } = services;
   const servers: ServerAccess = {
     sentToAnyNode: (submitted) => environments.sentToAnyNode(submitted),
     mayMention: (root, text) => environments.mayMention(root, text),
     serversAmong: (named, job) => ports.servers.among(named, job),
-    // A linked node without a link for tunnels runs a release that can't lead ports back here.
-    isOlder: (node) => link(node) !== null && ports.tunnels.linkTo(node) === null,
   };
   return {
     ...services,

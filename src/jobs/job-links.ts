@@ -9,8 +9,6 @@ import type { ThisNode } from '../mesh/index.ts';
  */
 export interface JobLink {
   readonly mux: StreamMux;
-  /** Absent on the link of a node to itself. */
-  readonly protocol?: number;
   /** False if nothing was sent, because the link is gone or too slow. */
   send(message: JobMessage): boolean;
 }

@@ -303,8 +303,7 @@ export class ExecutorPorts {
     socket.on('error', () => socket.destroy());
     const isOwn = await isOfOwnAccount(socket).catch(this.#warn);
 
-    // Origins of earlier releases refuse a job that has ended, as one may have during the wait
-    // above.
+    // A job may have ended during the wait above.
     const job = [...jobs].at(-1);
     if (isOwn === true && job !== undefined && !socket.destroyed)
       return this.#tunnels.forward(socket, { node, job, port });

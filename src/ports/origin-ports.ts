@@ -419,7 +419,7 @@ function withheldNotice(
   { listens, unlisted: firstUnlisted }: ReportOfJob,
 ): string | null {
   if (forward !== undefined && !listens.includes(forward.port_there))
-    return `${name} opens no port by hand: it runs an earlier release, no longer takes your jobs (exec.accept), or restricts commands (exec.user, exec.mode, exec.deny)`;
+    return `${name} opens no port by hand: it no longer takes your jobs (exec.accept), or restricts commands (exec.user, exec.mode, exec.deny)`;
   if (!comeHere || firstUnlisted === undefined) return null;
   const remedy = `\`${cliCommand(`ports open ${name}:${firstUnlisted}`)}\` opens one more`;
   return `at most ${PORTS_MAX} ports of a job open here, so those from ${firstUnlisted} on stay closed; ${remedy}`;

@@ -1,7 +1,6 @@
 import { randomUUID } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { addCount, type JobId, type Logger, type NodeId } from '../util/index.ts';
-import { hasFeature, isTooOldFor } from '../protocol/features.ts';
 import { STREAMS_MAX } from '../protocol/streams/stream-mux.ts';
 import {
   type TunnelMessageOf,
@@ -23,7 +22,7 @@ const TUNNELS_MAX = 512;
  */
 const WIDE_TUNNELS_MAX = 32;
 
-export type TunnelLink = Pick<Peer, 'mux' | 'send' | 'protocol'> & Partial<Pick<Peer, 'isHere'>>;
+export type TunnelLink = Pick<Peer, 'mux' | 'send'> & Partial<Pick<Peer, 'isHere'>>;
 
 /** Where a connection leads: to a port of localhost on another node, for one job. */
 export interface Destination {
@@ -60,10 +59,8 @@ export class Tunnels {
     this.#options = options;
   }
 
-  /** Null if there is no link, or the node has a release that knows no ports. */
   linkTo(node: NodeId): TunnelLink | null {
-    const link = this.#options.link(node);
-    return link !== null && hasFeature(link.protocol, 'tunnels') ? link : null;
+    return this.#options.link(node);
   }
 
   /**
@@ -73,10 +70,7 @@ export class Tunnels {
   forward(socket: Socket, { node, job, port }: Destination): void {
     if (!this.#makeRoom(node)) return void socket.on('error', () => undefined).resetAndDestroy();
 
-    const link = this.linkTo(node);
-    const areFewOpen = (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
-    const wide = link !== null && !isTooOldFor(link, 'wideTunnels') && areFewOpen;
-
+    const wide = (this.#byNode.get(node)?.size ?? 0) < WIDE_TUNNELS_MAX;
     const id = randomUUID();
     const entry = this.#add(node, id, socket, { port, wide, offeredFor: job });
     this.#offer(node, id, entry);
@@ -101,7 +95,7 @@ export class Tunnels {
 
   /** Connects to the server that another node asks for. Undefined if it may not, or has too many. */
   #connectIfAdmitted(node: NodeId, message: TunnelMessageOf<'port.connect'>): Entry | undefined {
-    const { id, job, port, wide = false } = message;
+    const { id, job, port, wide } = message;
     if (!this.#makeRoom(node)) return undefined;
 
     const hosts = this.#options.admit({ node, job, port });
@@ -177,8 +171,7 @@ export class Tunnels {
     if (link === null || job === null) return;
 
     const hasRoomForBothStreams = link.mux.size + 2 <= STREAMS_MAX;
-    const isTooWideForNode = wide && isTooOldFor(link, 'wideTunnels');
-    if (!hasRoomForBothStreams || isTooWideForNode) return tunnel.reset();
+    if (!hasRoomForBothStreams) return tunnel.reset();
 
     link.send({ t: 'port.connect', id, job, port, wide, ...tunnel.offer(link.mux) });
   }

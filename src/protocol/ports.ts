@@ -82,7 +82,7 @@ export const tunnelMessageSchema = z.discriminatedUnion('t', [
      * Selects the larger window. Fixed for a connection, since a node can resend no more than its
      * window.
      */
-    wide: z.boolean().optional(),
+    wide: z.boolean(),
   }),
   /**
    * The sender is done with a connection: it has received all bytes and their end, or the

@@ -18,7 +18,7 @@ const PATH_SCRIPT = 'catch-in-path.sh';
 /** From this file of the session, catch-in-node.cjs learns where the catcher `node` lies. */
 const NODE_FOLDER_NOTE = 'node-catcher';
 
-/** The name of the folder that has all catchers. Those of earlier releases know it, too. */
+/** The name of the folder that has all catchers. Build trees have noted it, so it must not change. */
 export const CATCHERS = 'build-catchers';
 /** Where a build calls a compiler by its path, this program stands before it, and is caught. */
 export const LAUNCHER = 'env';

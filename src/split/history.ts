@@ -15,10 +15,7 @@ const RECORDS_MAX = 1000;
 export const costsSchema = z.array(z.tuple([z.string(), z.number().nonnegative()])).default([]);
 
 const commandSchema = z.object({
-  /**
-   * How long its calls take on one node, if it has been split. Release 1.0.0 stored `costs_ms`
-   * instead.
-   */
+  /** How long its calls take on one node, if it has been split. A file may have `costs_ms` instead. */
   alone_ms: z.number().optional(),
   costs_ms: costsSchema,
   /** The user has been told of `--split` for this command, or has used it. */

@@ -219,8 +219,7 @@ export class Feed {
   }
 
   async #readAnswers(api: FeedApi, node: string, watched: NodeState): Promise<void> {
-    if (watched.mustRepeatEnds && watched.sinceMs > 0)
-      watched.sinceMs = Math.max(1, watched.sinceMs - LINK_CLOSED_MS_MAX);
+    if (watched.mustRepeatEnds) watched.sinceMs = Math.max(0, watched.sinceMs - LINK_CLOSED_MS_MAX);
     watched.mustRepeatEnds = false;
 
     let lastJob: string | undefined;
@@ -245,8 +244,7 @@ export class Feed {
       if (answer.more === 0 || lastJob === undefined) break;
     }
 
-    // With 0, an older node would be asked for all its jobs again.
-    watched.sinceMs = Math.max(1, (firstAnswerMs ?? 0) - OVERLAP_MS);
+    watched.sinceMs = Math.max(0, (firstAnswerMs ?? 0) - OVERLAP_MS);
     this.#forgetOldest();
   }
 

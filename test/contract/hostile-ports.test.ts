@@ -51,6 +51,7 @@ const askedForForeignPort = sharedRun(async () => {
       forth: 101,
       back: 103,
       received: null,
+      wide: false,
       ...fields,
     });
   await link.settled();

@@ -24,7 +24,7 @@ export interface Machine {
   readonly name: string;
   readonly cores: number;
   readonly speed: Course;
-  /** The speed that the machine says it has; null for a node of an earlier release. */
+  /** The speed that the machine says it has; null if it has not been measured. */
   readonly claim: number | null;
   /** Threads of other work. */
   readonly load: Course;

@@ -12,7 +12,6 @@ import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts'
 import { wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printError, printJson } from '../output/print.ts';
-import { helperJobSpec } from '../job-spec.ts';
 import { type CopyOutcome, startCopyProcess } from './copy-process.ts';
 
 /** One side of a copy. */
@@ -135,17 +134,15 @@ async function copy(api: ApiClient, from: Place, to: Place): Promise<CopyOutcome
       archive.destroyed ? resolve() : archive.write(Buffer.from(bytes), () => resolve()),
     );
 
-  const [unrecorded, sourceInTree] = await Promise.all([
-    canLeaveUnrecorded(api, from),
-    pathInTree(api, from),
-  ]);
+  const sourceInTree = await pathInTree(api, from);
   const sendWords = sourceInTree === null ? ['send', from.path] : ['send', from.path, sourceInTree];
   const sender = startCopyProcess(api, from.node, {
     listedCommand,
     words: sendWords,
     stdin: null,
     write,
-    unrecorded,
+    // Any node could read a recorded archive.
+    unrecorded: from.node !== null,
   });
 
   // A source that is missing starts no receiver, whose job would fail as well.
@@ -179,14 +176,4 @@ async function copy(api: ApiClient, from: Place, to: Place): Promise<CopyOutcome
 function nameInTarget({ path }: Place): string {
   const last = path.split('/').findLast((name) => name !== '') ?? '.';
   return last === '..' ? '.' : last;
-}
-
-/**
- * Whether the sender can skip recording its output, which any node could read. Earlier releases
- * always record.
- */
-async function canLeaveUnrecorded(api: ApiClient, { node, typed }: Place): Promise<boolean> {
-  if (node === null) return false;
-  const spec = { ...helperJobSpec(`cp ${typed}`, node.id, ['true'], false), unrecorded: true };
-  return (await api.call('explain', { spec })).error === undefined;
 }

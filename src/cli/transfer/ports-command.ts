@@ -123,8 +123,7 @@ async function whenOpen(api: ApiClient, job: string): Promise<string> {
       throw new MeshError('refused', error?.message ?? 'its job has ended; nothing was opened');
     if (notice !== undefined || waitedMs >= OPEN_MS_MAX) {
       await api.call('cancel', { job });
-      const why =
-        notice ?? 'that node has not offered the port in time: it may run an earlier release';
+      const why = notice ?? 'that node has not offered the port in time';
       throw new MeshError('refused', `${why}; nothing was opened`);
     }
     await pause(POLL_MS);

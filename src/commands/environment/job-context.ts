@@ -1,26 +1,18 @@
 // What a command inherits from its caller. The record (`JobContext`) is begun by the client with
 // what only its process knows, completed by the origin, and applied by the node that starts the
 // command. A new item is a field of that type and an entry in `ITEMS`. Variables and umask travel
-// beside the record, where nodes of every release expect them.
+// beside the record.
 import { getPriority } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
-import { type Feature, isTooOldFor } from '../../protocol/features.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
-import {
-  type Command,
-  ENV_NAMES_MAX,
-  type JobContext,
-  type JobSpec,
-} from '../../protocol/jobs/job-spec.ts';
+import type { Command, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { fitLimits, type JobId, namesOf, quoted, type Variables } from '../../util/index.ts';
-import { namedFunctions } from '../rules/environment/shell-functions.ts';
 import {
   lacksAllProgramsOfOne,
   lacksEnvironment,
   matchEnvironments,
-  neededOf,
 } from './equal-environments.ts';
 import { type IdentityFiles, identityOf } from './git-identity.ts';
 import { type Account, maySet } from './job-environment.ts';
@@ -40,12 +32,12 @@ interface ContextSource {
   readonly reader: SmallFileReader;
 }
 
-/** The node that is asked to run a command. */
 /** A port that does not lead back. It is a bare number unless it is known what answers there. */
 export type UnopenedPort =
   | number
   | { readonly port: number; readonly takenBy: 'own server' | 'other origin' };
 
+/** The node that is asked to run a command. */
 export interface ContextTarget {
   readonly command: Command;
   /** What the command gets there so far. */
@@ -89,8 +81,6 @@ interface Item<T> {
    * environment.
    */
   readonly isNeededHere?: true;
-  /** The feature that brought the item, if that is later than `jobContext`. */
-  readonly feature?: Feature;
   /**
    * Reads the item at the origin.
    * @returns undefined if there is nothing to carry
@@ -99,8 +89,6 @@ interface Item<T> {
   /** Checks the item at a node that is asked for a slot. */
   check?(value: T, at: ContextTarget): CheckResult | Promise<CheckResult>;
   apply(value: T, at: StartTarget): Applied | Promise<Applied>;
-  /** What the command will lack on a node that is too old for the item, as phrases for a notice. */
-  lacking?(value: T, command: Command): readonly string[];
 }
 
 const GIT_CONFIG_GLOBAL_CALL = /\bconfig\b.*--global\b/s;
@@ -109,18 +97,15 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   // This comes before the limits, which may leave the shell no further process.
   niceness: {
     isNeededHere: true,
-    feature: 'niceness',
     capture: ({ spec }) => spec.context?.niceness,
     // A node whose owner has made it nicer than that stays so.
     apply: (niceness) => (niceness > getPriority() ? { lines: [reniceLine(niceness)] } : {}),
-    lacking: (niceness) => [`niceness of ${niceness}`],
   },
   limits: {
     isNeededHere: true,
     capture: ({ spec }) => spec.context?.limits,
     check: (limits) => ({ notices: fitLimits(limits, ownLimits()).unmet }),
     apply: (limits) => ({ lines: fitLimits(limits, ownLimits()).lines }),
-    lacking: (limits) => Object.keys(limits).map((option) => `ulimit -${option}`),
   },
   functions: {
     capture: ({ spec, env, login }) =>
@@ -129,8 +114,6 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       refusals: refusalsOfFunctions(functions, command, exec),
     }),
     apply: (functions, { exec }) => ({ variables: variablesOfFunctions(functions, exec) }),
-    lacking: (functions, command) =>
-      Object.keys(namedFunctions(command, functions)).map((name) => `function ${name}`),
   },
   zone: {
     capture: ({ env, reader }) => zoneOf(env['TZ'], reader),
@@ -176,10 +159,8 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       if (required && missed.length > 0) throw new Error(`it ${notLedBack(missed)}`);
       return {};
     },
-    lacking: ({ back }) => back.map((port) => `server at localhost:${port}`),
   },
   environments: {
-    feature: 'environments',
     capture: ({ environments }) => environments,
     async check({ used, required }, at) {
       const { unmatched } = await matchEnvironments(used, accountOf(at));
@@ -197,7 +178,6 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
         throw new Error(`it ${lacksEnvironment(lacked)}`);
       return { variables };
     },
-    lacking: ({ used }) => neededOf(used).map(({ folder }) => `environment ${folder}`),
   },
 };
 
@@ -295,32 +275,4 @@ export async function applyContext(
     variables: Object.fromEntries(all.flatMap(({ variables = {} }) => Object.entries(variables))),
     lines: all.flatMap(({ lines = [] }) => lines),
   };
-}
-
-export const knowsContext = (link: { readonly protocol?: number } | null): boolean =>
-  !isTooOldFor(link, 'jobContext');
-
-/**
- * The notice that lists what the command does not get, because the node at the end of `link` is too
- * old for it.
- */
-export function lostContextPhrases(
-  context: JobContext,
-  command: Command,
-  link: { readonly protocol?: number },
-): string[] {
-  const isHere = false;
-  const missing = itemsIn(context, isHere)
-    .filter(([{ feature = 'jobContext' }]) => isTooOldFor(link, feature))
-    .flatMap(([item, value]) => item.lacking?.(value, command) ?? []);
-  if (missing.length === 0) return [];
-  return [
-    `runs an older meshwork, so the command did not get your ${namesOf(missing)}: install the newest there`,
-  ];
-}
-
-/** For a node that is too old for `JobContext`, the time zone goes as a variable. */
-export function withZoneVariable({ zone }: JobContext, env: Variables): Variables {
-  if (zone === undefined || Object.keys(env).length >= ENV_NAMES_MAX) return env;
-  return { TZ: zone.name ?? zone.rule, ...env };
 }

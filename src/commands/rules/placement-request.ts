@@ -42,7 +42,7 @@ export interface PlacementRequest {
    * could run it.
    */
   readonly isTooShortToSend?: true;
-  /** Set for a job that takes no slot (see `isSlotless`), on nodes whose release supports that. */
+  /** Set for a job that takes no slot (see `isSlotless`). */
   readonly slotless?: true;
   /** The sorted names of the locks that the job needs on its node. Absent if it needs none. */
   readonly locks?: readonly string[];

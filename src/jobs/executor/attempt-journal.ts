@@ -65,10 +65,7 @@ export class AttemptJournal {
     return wasReadWhole && this.#gap === null;
   }
 
-  /**
-   * Rewrites the file with what is still kept. Attempts of the first release name no mesh, and get
-   * this one.
-   */
+  /** Rewrites the file with what is still kept. Attempts that are stored without a mesh get this one. */
   compact(mesh: MeshId): void {
     this.records.assignMissingMesh(mesh);
     this.#journal.rewrite();

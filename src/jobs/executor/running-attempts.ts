@@ -166,11 +166,11 @@ export class RunningAttempts {
 
     for (const entry of items.ended(attempt, result)) audit.append(entry);
     audit.append(endEntry(attempt, result));
-    const isJournaled = attempts.record(endedEntry(attempt, result, Date.now()));
-    workspaces.release(key);
-    // The journal does without the codes, since earlier releases would take the entry for damaged.
     const codes = readCheckCodes(this.#options, key);
-    post({ kind: 'ended', ...key, result: { ...result, ...(codes && { check_codes: codes }) } });
+    const withCodes = { ...result, ...(codes && { check_codes: codes }) };
+    const isJournaled = attempts.record(endedEntry(attempt, withCodes, Date.now()));
+    workspaces.release(key);
+    post({ kind: 'ended', ...key, result: withCodes });
 
     // The origin was told first, because it waits for the end. Acknowledging it to the runner is
     // not urgent.

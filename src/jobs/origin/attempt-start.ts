@@ -1,12 +1,9 @@
 // Connects a job to its executor: starts an attempt there, or goes on with one over a new link.
-import { knowsContext, lostContextPhrases, withZoneVariable } from '../../commands/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
-import { isTooOldFor } from '../../protocol/features.ts';
 import {
   type AttemptSpec,
   executionOf,
   type JobContext,
-  type JobSpec,
   runsInBackground,
 } from '../../protocol/jobs/job-spec.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
@@ -25,18 +22,14 @@ import { notifyClient } from './client-answers.ts';
 import { containerSearchOf } from './container-ends.ts';
 import { beginFirstTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
-import { longWaitMsAt, noticesForNewShell } from './long-waits.ts';
+import { longWaitMsOf, noticesForNewShell } from './long-waits.ts';
 import { missingEnginesOf } from './missing-engines.ts';
 import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
 import { beginPortAdvice } from './port-advice.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
-import {
-  lostVariablePhrases,
-  type SentEnvironment,
-  type SentVariables,
-} from './sent-environment.ts';
+import type { SentEnvironment, SentVariables } from './sent-environment.ts';
 import { signsOfCtestFor } from './left-states.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
@@ -67,9 +60,6 @@ export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
   const link = shared.jobLinks.executor(placed.place.node);
   if (link === null) return reportNotSent(shared, placed, 'the link is down');
 
-  const obstacle = whyReleaseIsTooOld(active.spec, link);
-  if (obstacle !== null) return reportNotSent(shared, placed, obstacle);
-
   startLinkedAttempt(shared, { ...placed, active, stage: active.stage, link });
 }
 
@@ -82,7 +72,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
     variables: stage.sentEnvironment?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
   };
-  stage.attemptNotices = [...fileNotices(shared, linked), ...nodeNotices(linked, inheritance)];
+  stage.attemptNotices = [...fileNotices(shared, linked), ...differenceNotices(place)];
   if (place.node === shared.self())
     active.missingEngines = missingEnginesOf(
       shared.origin.candidates(),
@@ -119,13 +109,6 @@ function reportNotSent({ post }: SharedState, { job, attempt }: AttemptKey, reas
   post({ kind: 'start_not_written', job, attempt, reason });
 }
 
-function whyReleaseIsTooOld({ group, unrecorded }: JobSpec, link: JobLink): string | null {
-  if (group !== undefined && !knowsContext(link)) return 'its release takes no groups of commands';
-  if (unrecorded === true && isTooOldFor(link, 'unrecordedOutput'))
-    return 'its release records every shell';
-  return null;
-}
-
 /**
  * For an attempt in a tree, the notices that sending its files has left in the stage. For any
  * other, a warning if it runs in a folder of the node's own.
@@ -138,21 +121,8 @@ function fileNotices(
   return runsInTree ? stage.attemptNotices : otherFolderNotices(active.spec, place);
 }
 
-/** Says how the node differs from this one, and what its release can't pass on to the command. */
-function nodeNotices(
-  { active, place, link }: LinkedAttempt,
-  { context, variables }: Inheritance,
-): string[] {
-  const phrasesOnDifferences = place.differs ?? [];
-  const unusuallyNamedVariables = variables?.odd_env;
-  const phrasesOnOldRelease = [
-    ...lostContextPhrases(context ?? {}, active.spec.command, link),
-    ...lostVariablePhrases(link, unusuallyNamedVariables),
-  ];
-  return [...phrasesOnDifferences, ...phrasesOnOldRelease].map(
-    (phrase) => `${place.name} ${phrase}`,
-  );
-}
+const differenceNotices = ({ name, differs = [] }: AttemptPlace): string[] =>
+  differs.map((phrase) => `${name} ${phrase}`);
 
 /** Has the output searched for what a notice can explain, such as a withheld variable. */
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
@@ -186,14 +156,14 @@ function connectAttempt(
   request: ConnectedAttempt['request'],
 ): ConnectedAttempt {
   const isFollower = followed.of(active.job) !== undefined;
-  active.longWaitMs = isFollower ? FOLLOWER_WAIT_MS : longWaitMsAt(link, active.spec, config);
+  active.longWaitMs = isFollower ? FOLLOWER_WAIT_MS : longWaitMsOf(active.spec, config);
   stage.connectedAttempt = { node: place.node, attempt, mux: link.mux, request };
   return stage.connectedAttempt;
 }
 
 /** Sends the client the notices that must come before the command starts. */
 function announceStart(shared: SharedState, { active, place }: LinkedAttempt): void {
-  for (const notice of noticesForNewShell(shared, active, place))
+  for (const notice of noticesForNewShell(shared, active))
     notifyClient(active, 'syncing', place.name, notice);
 
   const tunnelNotice = tunnelNoticeOf(place);
@@ -241,7 +211,7 @@ function sendStart(shared: SharedState, linked: LinkedAttempt, inheritance: Inhe
     job,
     attempt,
     lease: place.lease,
-    spec: attemptSpecOf(linked, inheritance, streams),
+    spec: attemptSpecOf(active, inheritance, streams),
     cwd: place.cwd,
     streams,
     window_bytes: STREAM_WINDOW_BYTES,
@@ -250,14 +220,16 @@ function sendStart(shared: SharedState, linked: LinkedAttempt, inheritance: Inhe
 }
 
 function attemptSpecOf(
-  { active, link }: LinkedAttempt,
+  active: ActiveJob,
   { variables, context }: Inheritance,
   streams: AttemptStreams | null,
 ): AttemptSpec {
   const { group, shell, unrecorded, serves } = active.spec;
-  const spec = {
+  return {
     ...executionOf(active.spec),
     ...variables,
+    context,
+    group,
     shell,
     unrecorded,
     serves,
@@ -267,11 +239,6 @@ function attemptSpecOf(
     stdin: streams !== null && streams.stdin !== null,
     nesting: active.entry.nesting,
   };
-
-  if (knowsContext(link)) return { ...spec, context, group };
-  // Of the context, an older node can get only the time zone, as a variable. A group for such a
-  // node was refused before this.
-  return { ...spec, env: withZoneVariable(context ?? {}, spec.env) };
 }
 
 /**
@@ -299,9 +266,7 @@ export function attachAttempt(
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
     connectAttempt(shared, linked, 'attach');
-    // The ports that an earlier release has led back can only be found anew.
-    const foundAnew = contextForNode(shared, place.node, active.stage.context)?.ports?.back ?? [];
-    watchPorts(shared, linked, shared.backPorts.of(place.lease) ?? foundAnew);
+    watchPorts(shared, linked, shared.backPorts.of(place.lease));
   }
 
   link.send({

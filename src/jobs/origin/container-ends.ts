@@ -2,7 +2,6 @@
 // has them followed, and says so in the command's result.
 import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUntil } from '../../platform/pause.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import {
   CONTAINER_NAME_CHARS_MAX,
   type ContainerSearch,
@@ -42,7 +41,7 @@ export function containerSearchOf(
   { job, prepared }: ActiveJob,
   node: NodeId,
 ): ContainerSearch | null {
-  if (node !== self() && !hasFeature(link(node)?.protocol, 'containers')) return null;
+  if (node !== self() && link(node) === null) return null;
 
   const record = followed.of(job);
   if (record !== undefined)

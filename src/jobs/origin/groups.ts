@@ -59,7 +59,6 @@ export function begunItems({ spec }: ActiveJob, { ended }: EndedResult): readonl
   if (ended.items !== undefined) return ended.items;
 
   const mayListBeLost = ended.outcome.kind === 'unknown' || ended.lost === true;
-  // A runner of an earlier release lists no items, and starts none.
   return mayListBeLost ? null : [];
 }
 

@@ -1,17 +1,7 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
-import { knowsContext, neededOf } from '../../commands/index.ts';
-import { namedFunctions } from '../../commands/rules/environment/shell-functions.ts';
-import { isTooOldFor } from '../../protocol/features.ts';
 import type { JobContext } from '../../protocol/jobs/job-spec.ts';
-import {
-  type JobMessage,
-  type JobMessageOf,
-  type StopSignal,
-  TOOL_CHARS_MAX,
-  TOOLS_WANTED_MAX,
-} from '../../protocol/jobs/jobs.ts';
+import { type JobMessage, type StopSignal, TOOLS_WANTED_MAX } from '../../protocol/jobs/jobs.ts';
 import { type JobId, type NodeId, RecentMap } from '../../util/index.ts';
-import type { JobLink } from '../job-links.ts';
 import type { SharedState } from './shared-state.ts';
 
 const STOP_SIGNALS_KEPT_MAX = 1024;
@@ -30,22 +20,22 @@ export function keepStopSignal(job: JobId, signal: StopSignal): void {
  */
 export function sendToExecutor(shared: SharedState, to: NodeId, message: JobMessage): boolean {
   const link = shared.jobLinks.executor(to);
-  const isSent = link !== null && link.send(withDaemonDetails(shared, message, to, link));
+  const isSent = link !== null && link.send(withDaemonDetails(shared, message, to));
   if (!isSent) shared.log.debug('not sent: no link', { to, message: message.t });
   return isSent;
 }
 
-function withDaemonDetails(
-  shared: SharedState,
-  message: JobMessage,
-  to: NodeId,
-  link: JobLink,
-): JobMessage {
+function withDaemonDetails(shared: SharedState, message: JobMessage, to: NodeId): JobMessage {
   switch (message.t) {
     case 'job.reserve': {
       const isFollower = shared.followed.of(message.job)?.verb === 'wait';
-      const reserve = { ...message, ...(isFollower && { standby: true as const }) };
-      return adaptedToRelease(reserve, link, contextForNode(shared, to, message.context));
+      const context = contextForNode(shared, to, message.context);
+      return {
+        ...message,
+        tools: message.tools.slice(0, TOOLS_WANTED_MAX),
+        ...(context && { context }),
+        ...(isFollower && { standby: true }),
+      };
     }
     case 'job.cancel': {
       const { job } = message;
@@ -55,38 +45,6 @@ function withDaemonDetails(
     default:
       return message;
   }
-}
-
-/** Adapts a request for a slot to the release of the node at the other end of `link`. */
-function adaptedToRelease(
-  reserve: JobMessageOf<'job.reserve'>,
-  link: JobLink,
-  context: JobContext | undefined,
-): JobMessage {
-  const { command } = reserve;
-  // An older node can't receive shell functions. Requiring them as programs makes that node refuse
-  // the job.
-  const unsendableFunctions = knowsContext(link)
-    ? []
-    : Object.keys(namedFunctions(command, context?.functions ?? {}));
-  // An older node does not look for an environment equal to the caller's, so the programs of that
-  // environment must be in its own PATH.
-  const ignoresEnvironments = isTooOldFor(link, 'environments');
-  const environmentPrograms = ignoresEnvironments
-    ? neededOf(context?.environments?.used).flatMap(({ programs }) => programs)
-    : [];
-  const tools = [
-    ...reserve.tools,
-    ...[...unsendableFunctions, ...environmentPrograms].map((name) =>
-      name.slice(0, TOOL_CHARS_MAX),
-    ),
-  ];
-
-  return {
-    ...reserve,
-    tools: tools.slice(0, TOOLS_WANTED_MAX),
-    ...(context && { context }),
-  };
 }
 
 /**

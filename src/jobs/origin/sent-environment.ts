@@ -1,6 +1,6 @@
 // Decides which of the submitter's variables go to another node, and tells the user of the others.
 import { readdirSync } from 'node:fs';
-import { type JobId, MeshError, namesOf, type NodeId, RecentMap } from '../../util/index.ts';
+import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import {
   type PassedOn,
@@ -17,7 +17,6 @@ import { noticesOf, withheldNames } from '../../commands/rules/environment/varia
 import { isForBundles } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import { isTooOldFor } from '../../protocol/features.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import {
   type ProjectService,
@@ -95,21 +94,6 @@ export interface SentEnvironment {
 }
 
 /**
- * Says that a node's release can't receive variables with unusual names, in a phrase to follow the
- * node's name. Empty if there are no such variables, or if the node can receive them.
- */
-export function lostVariablePhrases(
-  link: { readonly protocol?: number },
-  oddVariables: AttemptSpec['odd_env'],
-): string[] {
-  if (oddVariables === undefined || !isTooOldFor(link, 'oddVariables')) return [];
-  const names = namesOf(Object.keys(oddVariables));
-  return [
-    `runs an older meshwork, so the command did not get your ${names}: install the newest there`,
-  ];
-}
-
-/**
  * Decides which variables go to another node: no secrets without consent, and none that are only
  * valid here.
  */
@@ -160,7 +144,7 @@ export class EnvironmentFilter {
       variables: environment,
       named: spec.env,
       decisions,
-      loginThere: this.#logins.get(node),
+      loginThere: this.#logins.get(node) ?? [],
       isOtherPlatform: !this.#options.hasThisPlatform(node),
     });
 

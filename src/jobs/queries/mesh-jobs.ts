@@ -8,13 +8,12 @@ import {
   ok,
   type Result,
 } from '../../util/index.ts';
-import { hasFeature, isTooOldFor } from '../../protocol/features.ts';
 import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
 import { findContainers } from '../containers/container-finder.ts';
 import type { ApiResults } from '../../protocol/control-reports.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
-import type { PlainQuestion, QueryMessage } from '../../protocol/jobs/job-query.ts';
+import type { QueryMessage } from '../../protocol/jobs/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
 import { OutputSink, type LogsTarget } from './output-sink.ts';
@@ -79,30 +78,19 @@ export class MeshJobs {
   }
 
   /**
-   * Asks a node for its jobs that have changed. An earlier release lists only its newest jobs.
+   * Asks a node for its jobs that have changed.
    * @throws MeshError
    */
   async watch(
     { node, ...asked }: ApiParams<'watch'>,
     signal: AbortSignal,
   ): Promise<ApiResults['watch']> {
-    const { link, self } = this.#options;
-    // Without a link the node's release is unknown, and an older node would close its next link
-    // if it got the question `watch`.
-    const isOlder = node !== self() && !hasFeature(link(node as NodeId)?.protocol, 'watchQuestion');
-    const question: PlainQuestion = isOlder
-      ? { kind: 'list', all: asked.since_ms === 0 }
-      : { kind: 'watch', ...asked };
+    const question = { kind: 'watch', ...asked } as const;
     const answer = await this.directory.ask(node as NodeId, question, WATCH_MS_MAX, signal);
     if (answer.kind === 'error') throw errorOf(answer);
     if (answer.kind !== 'records') throw new MeshError('refused', 'it answered something else');
     const { records, more, now_ms: nowMs = Date.now(), load } = answer;
-    return {
-      records,
-      more: isOlder ? 0 : more,
-      now_ms: nowMs,
-      ...(load === undefined ? {} : { load }),
-    };
+    return { records, more, now_ms: nowMs, ...(load && { load }) };
   }
 
   async logs(
@@ -134,7 +122,6 @@ export class MeshJobs {
    * @returns null, or why it did not
    */
   async askToForget(node: NodeId, givesUpOnlyCopies: boolean): Promise<string | null> {
-    if (isTooOldFor(this.#options.link(node), 'forgetting')) return 'its release cannot be asked';
     const answer = await this.questions.ask(
       node,
       { kind: 'forget', gives_up: givesUpOnlyCopies },
@@ -148,7 +135,6 @@ export class MeshJobs {
    * say gives none.
    */
   async askForOnlyCopies(node: NodeId): Promise<readonly OnlyCopies[]> {
-    if (!hasFeature(this.#options.link(node)?.protocol, 'onlyCopies')) return [];
     const answer = await this.questions.ask(node, { kind: 'only_copies' }, ONLY_COPIES_MS_MAX);
     return answer.kind === 'only_copies' ? answer.trees : [];
   }
@@ -158,12 +144,11 @@ export class MeshJobs {
    * @returns null if it has none, or does not say
    */
   async askForTreeRoot(node: NodeId, project: string): Promise<string | null> {
-    if (!hasFeature(this.#options.link(node)?.protocol, 'treeRootQuestion')) return null;
     const answer = await this.questions.ask(node, { kind: 'tree_root', project }, TREE_ROOT_MS_MAX);
     return answer.kind === 'tree_root' ? answer.root : null;
   }
 
-  /** Asks this node, or one of protocol 8, for the running containers of an attempt. */
+  /** Asks a node for the running containers of an attempt. */
   async askForContainers(
     node: NodeId,
     key: AttemptKey,
@@ -177,14 +162,11 @@ export class MeshJobs {
     return err(answer.kind === 'error' ? answer.message : 'it answered something else');
   }
 
-  /** @throws MeshError, with `protocol_mismatch` if the node's release does not tell */
+  /** @throws MeshError */
   async askForUpkeep(node: NodeId): Promise<Upkeep> {
     const { self, link, upkeep } = this.#options;
     if (node === self()) return upkeep();
-    const protocol = link(node)?.protocol;
-    if (protocol === undefined) throw new MeshError('job_unreachable', 'it has no link');
-    if (!hasFeature(protocol, 'upkeepQuestion'))
-      throw new MeshError('protocol_mismatch', 'its release cannot be asked');
+    if (link(node) === null) throw new MeshError('job_unreachable', 'it has no link');
 
     const answer = await this.questions.ask(node, { kind: 'upkeep' }, UPKEEP_MS_MAX);
     if (answer.kind === 'error') throw errorOf(answer);

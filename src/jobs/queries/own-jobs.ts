@@ -167,7 +167,6 @@ export class LocalJobs {
     const what = stream === 'merged' ? 'the output' : stream;
     switch (failure.kind) {
       case 'past_end': {
-        // Clients of release 1.1.0 read the size from "has N bytes;", so these words must stay.
         const size = `${what} of job ${job} has ${countOf(failure.end, 'byte')}`;
         const message = `offset ${offset} is past the end: ${size}; nothing was read`;
         return { kind: 'error', code: 'offset_out_of_range', message, log_bytes: failure.end };

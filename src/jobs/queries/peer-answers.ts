@@ -165,7 +165,7 @@ export class PeerAnswers {
       case 'read':
         return this.#read(from, question, dropped);
       case 'forget':
-        return this.#forget(from, question.gives_up === true);
+        return this.#forget(from, question.gives_up);
       case 'only_copies': {
         const trees = await this.#options.files.onlyCopies(from);
         return { kind: 'only_copies', trees: trees.slice(0, TREES_REPORTED_MAX) };

@@ -1,7 +1,6 @@
 import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
-import { hasFeature } from '../../protocol/features.ts';
 import type { Steered, Steering } from '../../protocol/jobs/steering.ts';
 import { errorOf } from './peer-questions.ts';
 import { endText } from './merge-lists.ts';
@@ -98,14 +97,8 @@ export class JobSteering {
     const { self, localSteering, questions, link } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
     const isHere = node === self();
-    const needed = steering.act === 'withdraw' ? 'withdrawing' : 'steering';
-    const protocol = link(node)?.protocol;
-    if (!isHere && protocol === undefined)
+    if (!isHere && link(node) === null)
       throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
-    if (!isHere && !hasFeature(protocol, needed)) {
-      const text = `${name} has an earlier release of meshwork, whose jobs can't be attached to or stopped: update it`;
-      throw new MeshError('protocol_mismatch', text);
-    }
     const asked = isHere
       ? localSteering.answer(node, question)
       : questions.ask(node, question, ANSWER_MS_MAX, signal);

@@ -1,7 +1,7 @@
 // Schemas of the tools' results, which clients check. Unknown fields are allowed: later versions
 // may add some.
 import { z } from 'zod';
-import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
+import { REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
 import { fieldSchema } from '../../protocol/jobs/job-record.ts';
 import {
   JOB_REASONS,
@@ -215,13 +215,7 @@ const nodeShape = z.looseObject({
   arch: text.nullable(),
   cores: count.nullable(),
   slots: count.nullable(),
-  ...Object.fromEntries(
-    REPORTED_LOAD_NAMES.map((name) => [
-      name,
-      // A daemon of an earlier release does not send the later fields.
-      'later' in LOAD_FIELDS[name] ? count.nullish() : count.nullable(),
-    ]),
-  ),
+  ...Object.fromEntries(REPORTED_LOAD_NAMES.map((name) => [name, count.nullable()])),
   status: z.enum(['healthy', 'overloaded', 'unreachable']),
   capabilities: texts.optional(),
   labels: z.record(text, text).optional(),

@@ -82,8 +82,7 @@ export class LocalDirectories {
       return { ok: true, cwd, isOtherDirectory: !this.#isSameDirectory(evidence, found) };
 
     const originNote = cwd === path ? '' : ` (for "${path}" here)`;
-    const why = `the directory "${cwd}"${originNote} ${found.error} on that node`;
-    return refuse('cwd_missing', `${why}. ${SYNC_HINT}`);
+    return refuse('cwd_missing', `the directory "${cwd}"${originNote} ${found.error} on that node`);
   }
 
   /**
@@ -99,8 +98,7 @@ export class LocalDirectories {
     if (evidence.clean_commit !== null) return this.#findCheckout(evidence, atSamePath);
 
     const state = atSamePath.ok ? 'is another directory' : atSamePath.error;
-    const why = `"${path}" ${state} on that node, and its files are not sent`;
-    return refuse('files', `${why}. ${SYNC_HINT}`);
+    return refuse('files', `"${path}" ${state} on that node, and its files are not sent`);
   }
 
   async #findCheckout(evidence: CwdEvidence, atSamePath: FoundDirectory): Promise<Resolved> {
@@ -165,10 +163,6 @@ export class LocalDirectories {
     return below(this.#home, path) === null ? null : path;
   }
 }
-
-/** Only origins up to 1.7.0 show this. Later ones cut it off by its words, and give their own advice. */
-const SYNC_HINT =
-  'Files go along with a project alone: run `git init` in that folder, or add `--sync .`';
 
 const COMMIT_CHARS = 12;
 

@@ -112,9 +112,7 @@ export class Attempt {
     const asksReading = steering.act === 'look' && steering.asks_reading === true;
     if (!asksReading) return this.#steeredState();
     const isReading = await (this.#command.steering?.isReading() ?? false);
-    // A launcher reads its stdin all the time, whatever the command does.
-    const readsStdin = isReading === true && this.#order.launch === undefined;
-    return { ...this.#steeredState(), is_reading: isReading ?? true, reads_stdin: readsStdin };
+    return { ...this.#steeredState(), is_reading: isReading ?? true };
   }
 
   /**

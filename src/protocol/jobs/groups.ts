@@ -6,10 +6,7 @@ import { type JobId, ULID_ALPHABET } from '../../util/index.ts';
 export const GROUP_ITEMS_MAX = 128;
 /** Items that usually take longer than this are not grouped, however slow the link. */
 export const ITEM_MS_MAX = 1000;
-/**
- * Lower bounds of the two limits of `groupLimits`. Runners of earlier releases use these values for
- * all items.
- */
+/** Lower bounds of the two limits of `groupLimits`. */
 export const GROUP_MS_MIN = 1000;
 const SLOW_ITEM_MS_MIN = 250;
 

@@ -80,51 +80,36 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
     stream_id: streamIdSchema,
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
-  /** Sent to an executor, since version 3. Answered by `steer`. */
+  /** Sent to an executor. Answered by `steer`. */
   z.object({ kind: z.literal('steer'), ...attemptShape, steering: steeringSchema }),
-  /** Since version 3. Answered with `records`, `now_ms` and, if asked for, `load`. */
+  /** Answered with `records`, `now_ms` and, if asked for, `load`. */
   z.object({ kind: z.literal('watch'), ...watchShape }),
   /**
    * The asker leaves for good. Answered without records once its jobs, output and files are gone.
-   * Since version 2.
    */
   z.object({
     kind: z.literal('forget'),
-    /** Since version 5, trees with only copies stay, unless the asker gives these up. */
-    gives_up: z.boolean().optional(),
+    /** Trees with only copies stay, unless the asker gives these up. */
+    gives_up: z.boolean(),
   }),
-  /**
-   * Since version 5: which files exist only in the asker's trees there. Answered by `only_copies`.
-   */
+  /** Which files exist only in the asker's trees there. Answered by `only_copies`. */
   z.object({ kind: z.literal('only_copies') }),
-  /**
-   * Since version 5: where the shared tree of this project of the asker lies there. Answered by
-   * `tree_root`.
-   */
+  /** Where the shared tree of this project of the asker lies there. Answered by `tree_root`. */
   z.object({ kind: z.literal('tree_root'), project: projectKeySchema }),
-  /**
-   * Since version 5: look afresh for these programs, which a command needs. Answered by `tools`, as
-   * in the facts.
-   */
+  /** Look afresh for these programs, which a command needs. Answered by `tools`, as in the facts. */
   z.object({
     kind: z.literal('tools'),
     names: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
   }),
-  /**
-   * Sent by an admin, since version 2: take no new jobs of others (`drain`), or take them again.
-   * Answered by `drain`.
-   */
+  /** Sent by an admin: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
-  /**
-   * Since version 2: how many jobs that wait there could only run on this node. Answered by
-   * `stranded`.
-   */
+  /** How many jobs that wait there could only run on this node. Answered by `stranded`. */
   z.object({ kind: z.literal('stranded'), node: nodeIdSchema }),
-  /** Sent to an executor, since version 8. Answered by `containers`: those that still run. */
+  /** Sent to an executor. Answered by `containers`: those that still run. */
   z.object({ kind: z.literal('containers'), ...attemptShape, search: containerSearchSchema }),
-  /** Sent by an admin, since version 4. Answered by `upgrade`. */
+  /** Sent by an admin. Answered by `upgrade`. */
   z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
-  /** Since version 9. Answered by `upkeep`. */
+  /** Answered by `upkeep`. */
   z.object({ kind: z.literal('upkeep') }),
 ]);
 export type JobQuestion = z.infer<typeof jobQuestionSchema>;

@@ -90,9 +90,9 @@ const awaySchema = z.object({
    * overdue yet.
    */
   restarting: z.literal(true).optional(),
-  /** For how long the node has been silent. Earlier releases leave this out. */
+  /** For how long the node has been silent. */
   silent_ms: ms.optional(),
-  /** After `in_ms`, the job runs again on its origin. Earlier releases only read `fate`. */
+  /** After `in_ms`, the job runs again on its origin. */
   runs_here: z.literal(true).optional(),
 });
 export type NodeAway = z.infer<typeof awaySchema>;
@@ -208,10 +208,7 @@ export const jobRecordSchema = z.object({
    * it.
    */
   cluster_wait: text.optional(),
-  /**
-   * The mesh in which it was submitted. Absent in answers of the first release, and when it is not
-   * known.
-   */
+  /** The mesh in which it was submitted, if that is known. */
   mesh: meshIdSchema.optional(),
   /** Absent until the job has finished, and if its origin's daemon restarted meanwhile. */
   trace: jobTraceSchema.optional(),

@@ -206,10 +206,7 @@ const contextSchema = z
 export type JobContext = z.infer<typeof contextSchema>;
 export const contextField = { context: contextSchema.optional() };
 
-/**
- * Options of every attempt of a job. A new one must be `.optional()` and needs a feature in
- * ../features.ts.
- */
+/** Options of every attempt of a job. A new one must be `.optional()`, since stored jobs lack it. */
 export const executionSchema = z.object({
   command: commandSchema,
   /**
@@ -257,10 +254,7 @@ export const syncSpecSchema = z.object({
   returns: z.boolean(),
   /** Removes ignored products that earlier jobs left at the executor. */
   clean: z.boolean(),
-  /**
-   * `--live`: files move both ways while the job runs. Earlier releases neither send nor keep this
-   * field.
-   */
+  /** `--live`: files move both ways while the job runs. */
   live: z.boolean().optional(),
 });
 export type SyncSpec = z.infer<typeof syncSpecSchema>;

@@ -49,10 +49,7 @@ const REASON_CODES = [
   'memory',
   'overloaded',
   'full',
-  /**
-   * Another job holds a lock. Only requests that name locks get this answer, so no earlier release
-   * does.
-   */
+  /** Another job holds a lock. */
   'locked',
   'files',
   'cwd_missing',
@@ -293,7 +290,10 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
     differs: z.array(z.string().max(REASON_CHARS_MAX)).max(SETTINGS_MAX).optional(),
     /** The one of these phrases that announces a tunnel to a server of the origin. */
     tunnel_phrase: z.string().max(REASON_CHARS_MAX).optional(),
-    /** The variables that the executor's login sets. They win over those of the origin's login. */
+    /**
+     * The variables that the executor's login sets, which win over those of the origin's login. Its
+     * daemon adds them to what its rules answer.
+     */
     login_names: z.array(z.string().max(VARIABLE_CHARS_MAX)).max(LOGIN_NAMES_MAX).optional(),
     load: loadSchema,
   }),

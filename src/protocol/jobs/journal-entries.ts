@@ -24,7 +24,7 @@ const texts = z.array(z.string().max(4096)).max(ATTEMPTS_MAX);
 const count = z.int().nonnegative();
 /** Milliseconds since 1970 on this node's clock, for retention and for people. */
 const at_ms = z.number();
-/** The mesh in which a job was submitted. The first release did not write it. */
+/** The mesh in which a job was submitted. A stored entry may lack it. */
 const mesh = meshIdSchema.optional();
 
 /**
@@ -47,13 +47,12 @@ const placeEntrySchema = z.strictObject({
 export type PlaceEntry = z.infer<typeof placeEntrySchema>;
 
 /**
- * Set if a node has not shown what it can do: the try was lost, or its disk was nearly full. It is a
- * part of the outcome, since only there does 1.5.0 pass over an unknown field. Anywhere else, a user
- * who goes back would be told that the journal is damaged.
+ * Set if a node has not shown what it can do: the try was lost, or its disk was nearly full. It is
+ * stored as a part of the outcome.
  */
 const mishapSchema = z.object({
   mishap: z.enum(['lost', 'disk']).optional(),
-  /** Its products were lost to its node's clock. 1.6.0 would refuse a further `mishap`. */
+  /** Its products were lost to its node's clock. */
   clock: z.literal(true).optional(),
   /** It failed while the link at the project's path waited for a dialog of macOS. */
   dialog: z.literal(true).optional(),
@@ -69,7 +68,7 @@ const failedTrySchema = z.strictObject({
   outcome: outcomeSchema.and(mishapSchema),
   /** A hash of the project's lockfiles at that time. */
   lockfiles: z.string().max(64),
-  /** It runs again since its changes were held. Only 1.5.0 has written `shared`. */
+  /** It runs again since its changes were held. `shared` is only read, never written. */
   held: z.enum(['own', 'shared']).optional(),
   /** Names the paths that came home while it ran and were not taken back; null if there are none. */
   kept: z.string().max(4096).nullable(),

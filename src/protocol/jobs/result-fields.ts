@@ -1,8 +1,8 @@
 /**
  * The fields of a job's result. The record's schema, the run object, the schemas and reports of the
  * MCP tools and the page's list of facts are all made from this table. For a new field, add a row
- * here, give it a value where records are made (a measured one: where the executor reports the
- * end), and name it in a feature of ../features.ts.
+ * here, and give it a value where records are made (a measured one: where the executor reports the
+ * end).
  *
  * The table is plain data, because the command line reads it and does not load zod.
  */

@@ -54,10 +54,8 @@ export const steeredSchema = z.object({
    */
   modes: z.array(z.string().max(NAME_CHARS_MAX)).max(MODES_MAX).nullable(),
   stopped: z.boolean(),
-  /** False only if the command certainly wants no keys now. Earlier releases leave it out. */
+  /** False only if the command certainly wants no keys now. */
   is_reading: z.boolean().optional(),
-  /** True only if the command was seen to wait for input. Only an origin of 1.4.0 reads it. */
-  reads_stdin: z.boolean().optional(),
   /** It is too late to withdraw the command, which goes on. */
   has_begun: z.boolean().optional(),
   /** Why the asker may only watch, as a message for the user. The executor's daemon adds it. */

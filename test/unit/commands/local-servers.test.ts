@@ -48,7 +48,6 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     sentToAnyNode: () => sent,
     mayMention: async () => true,
     serversAmong: async (named) => new Set(named.filter((port) => listening.includes(port))),
-    isOlder: () => false,
   });
   return {
     back: ports?.back ?? [],

@@ -98,7 +98,7 @@ async function askToForward({ deny }: { deny: string[] }) {
     { ...ACCEPTING, running: () => [tree], config: { exec: { mode: 'shell', deny } }, user: null },
     new Tunnels({
       log,
-      link: () => ({ protocol: 4, send, mux: {} as StreamMux }),
+      link: () => ({ send, mux: {} as StreamMux }),
       admit: () => null,
     }),
   );

@@ -16,7 +16,7 @@ it.each([
     const server = createServer().listen(0, '127.0.0.1');
     await once(server, 'listening');
     const { port } = server.address() as AddressInfo;
-    const link: TunnelLink = { protocol: 4, isHere, send: () => true, mux: {} as StreamMux };
+    const link: TunnelLink = { isHere, send: () => true, mux: {} as StreamMux };
     const ports = new OriginPorts(new Tunnels({ log, link: () => link, admit: () => null }), log);
     onTestFinished(() => {
       ports.stop();

@@ -36,7 +36,7 @@ async function listen(onSocket: (socket: Socket) => void): Promise<number> {
 /** Two nodes whose link is lost, with all that is under way, whenever `isLost` says so. */
 async function rig(
   onSocket: (socket: Socket) => void,
-  { isLost = (): boolean => false, admits = true, losesDone = false, protocol = 4 } = {},
+  { isLost = (): boolean => false, admits = true, losesDone = false } = {},
 ) {
   const there = await listen(onSocket);
   let links: TunnelLink[] = [];
@@ -53,7 +53,6 @@ async function rig(
     const deliver = (arrive: () => void): void =>
       void setImmediate(() => links === made && (isLost() ? relink() : arrive()));
     const made: TunnelLink[] = (['first', 'second'] as const).map((kind, side) => ({
-      protocol,
       mux: new StreamMux((header, payload) => {
         const frame = Buffer.concat([header, payload ?? new Uint8Array()]);
         deliver(() => expect(made[1 - side]?.mux.receive(frame)).toBeNull());
@@ -92,7 +91,6 @@ it.each(firstOf([1, 2, 3, drawSeed()], 2))(
     const random = seededRandom(seed);
     const { dial, streamsOpen } = await rig((socket) => socket.pipe(socket), {
       isLost: () => random.next() < 0.02,
-      protocol: 3 + (seed % 2),
     });
     const sent = [0, 1, 70_000, 3_000_000].map((size) =>
       Buffer.alloc(size, `${size} of seed ${seed}`),
@@ -103,26 +101,18 @@ it.each(firstOf([1, 2, 3, drawSeed()], 2))(
   },
 );
 
-it.each([
-  { protocol: 4, wide: 32 },
-  { protocol: 3, wide: 0 },
-])(
-  'with protocol $protocol, $wide of 34 connections have the wide window',
-  async ({ protocol, wide }) => {
-    const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
-    onTestFinished(() => opened.mockRestore());
-    const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'), {
-      protocol,
-    });
-    const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
-    await Promise.all(clients.map((client) => once(client, 'data')));
-    const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
-    expect(credits).toHaveLength(STREAMS_PER_CONNECTION * clients.length);
-    expect(credits.filter((bytes) => bytes > TUNNEL_WINDOW_BYTES)).toHaveLength(
-      STREAMS_PER_CONNECTION * wide,
-    );
-  },
-);
+it('32 of 34 connections have the wide window', async () => {
+  const opened = vi.spyOn(StreamMux.prototype, 'openOutgoing');
+  onTestFinished(() => opened.mockRestore());
+  const { dial } = await rig((socket) => socket.on('error', () => undefined).write('hello'));
+  const clients = Array.from({ length: 34 }, () => dial().on('error', () => undefined));
+  await Promise.all(clients.map((client) => once(client, 'data')));
+  const credits = opened.mock.calls.map(([, creditBytes]) => creditBytes);
+  expect(credits).toHaveLength(STREAMS_PER_CONNECTION * clients.length);
+  expect(credits.filter((bytes) => bytes > TUNNEL_WINDOW_BYTES)).toHaveLength(
+    STREAMS_PER_CONNECTION * 32,
+  );
+});
 
 it('a server may end its half first, and still gets all', async () => {
   let got = '';

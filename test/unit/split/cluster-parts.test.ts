@@ -7,7 +7,7 @@ import { PartOutput } from '../../../src/split/suites/parts/part-output.ts';
 import { Parts } from '../../../src/split/suites/parts/parts.ts';
 import { suiteNodesOf } from '../../../src/split/suites/planning/suite-nodes.ts';
 import { reportOfCases, type Suite } from '../../../src/split/suites/test-runner.ts';
-import { makeJobId, MeshError } from '../../../src/util/index.ts';
+import { makeJobId } from '../../../src/util/index.ts';
 import { planPassingSuite, suiteNodeOf } from '../../fixtures/planned-suite.ts';
 
 const SILENT = { write: () => undefined, announce: () => undefined, showProgress: () => undefined };
@@ -82,7 +82,6 @@ interface Cluster {
   readonly roomAtMs: number;
   /** How long it takes until the submitter learns that a part has begun. */
   readonly newsMs?: number;
-  readonly isOfEarlierRelease?: boolean;
   /** The units that fail there. */
   readonly fails?: readonly string[];
   /** The user has ruled this machine out. */
@@ -91,7 +90,7 @@ interface Cluster {
 
 /** Runs the suite on a virtual clock. */
 async function play(cluster: Cluster) {
-  const { roomAtMs, newsMs = 0, isOfEarlierRelease = false, fails = [], isOnlyNode } = cluster;
+  const { roomAtMs, newsMs = 0, fails = [], isOnlyNode } = cluster;
   const beganMs = performance.now();
   const begunUnits: string[] = [];
   const jobs = new Map<string, { hasBegun: boolean; cancel: () => void }>();
@@ -131,7 +130,6 @@ async function play(cluster: Cluster) {
   };
   const call = vi.fn().mockImplementation(async (method: string, { job }: { job: string }) => {
     if (method === 'cancel') return jobs.get(job)?.cancel();
-    if (isOfEarlierRelease) throw new MeshError('protocol_mismatch', 'update it');
     return { has_begun: jobs.get(job)?.hasBegun };
   });
 
@@ -176,11 +174,6 @@ describe('a split run beside a cluster', () => {
     { state: 'is idle', cluster: { roomAtMs: 0 }, shareMax: 0.27 },
     { state: 'has room after 30 s', cluster: { roomAtMs: 30_000 }, shareMax: 0.65 },
     { state: 'stays full', cluster: { roomAtMs: NEVER }, shareMax: 1.02 },
-    {
-      state: 'stays full, and is of an earlier release',
-      cluster: { roomAtMs: NEVER, isOfEarlierRelease: true },
-      shareMax: 1.02,
-    },
   ])(
     'a suite takes at most $shareMax of its time beside a cluster that $state',
     async ({ cluster, shareMax }) => {

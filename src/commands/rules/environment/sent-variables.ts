@@ -43,11 +43,8 @@ export interface Submitter extends PathContext {
   readonly login: Variables;
   /** The names in `login` that come from /etc/environment and the like, and not from a profile. */
   readonly ofPam?: readonly string[] | undefined;
-  /**
-   * The variables that the executor's login sets, which win over those of `login`. Absent if its
-   * release does not tell. Such a release also takes no `env_if_found`.
-   */
-  readonly loginThere?: readonly string[] | undefined;
+  /** The variables that the executor's login sets, which win over those of `login`. */
+  readonly loginThere: readonly string[];
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Variables;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
@@ -156,7 +153,7 @@ export function filterEnv(given: Submitter): PassedOn {
  * A variable of /etc/environment counts as one of the login only if the executor has its own. Else it
  * is sent as one of the shell is: jobs on a node without a proxy may depend on that of their origin.
  */
-function loginOf({ login, ofPam = [], loginThere = [] }: Submitter): Variables {
+function loginOf({ login, ofPam = [], loginThere }: Submitter): Variables {
   const counts = (name: string): boolean => !ofPam.includes(name) || loginThere.includes(name);
   return Object.fromEntries(Object.entries(login).filter(([name]) => counts(name)));
 }
@@ -239,7 +236,7 @@ function verdictByPaths(variable: Variable, submitter: Submitter): Verdict {
   const [systemPath] = isOfLogin ? systemPathsIn(value) : [];
   if (systemPath === undefined) return { name, value, fate: 'everywhere', outside };
 
-  const canNodeLookForIt = submitter.loginThere !== undefined && ENV_NAME.test(name);
+  const canNodeLookForIt = ENV_NAME.test(name);
   if (canNodeLookForIt) return { name, value, fate: 'ifFound', outside };
   return {
     name,
@@ -266,7 +263,7 @@ function withinLimits(verdicts: readonly Verdict[], namesMax: number): Verdict[]
 
 /** Whether the executor does without this variable of the submitter's login, or has its own. */
 const isLeftToNode = (name: string, loginThere: Submitter['loginThere']): boolean =>
-  loginThere?.includes(name) === true ||
+  loginThere.includes(name) ||
   describesMachine(name) ||
   describesLoginMachine(name) ||
   isProxy(name) ||

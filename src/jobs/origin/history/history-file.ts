@@ -43,24 +43,24 @@ const speedSchema = z.strictObject({
   allowanceS: z.number().nonnegative(),
 });
 
-/** Up to 1.4.0, a node counted as known once it had this many comparisons. */
+/** Fewer stored comparisons than this tell nothing of a node. */
 const COMPARISONS_MIN = 3;
 const COMPARISONS_MAX = 31;
 
 const historyFileSchema = z.strictObject({
   version: z.literal(1),
   ids: z.array(nodeIdSchema).max(SAMPLE_NODES_MAX),
-  /** Up to 1.4.0: the base-2 logarithms of how slow runs were beside those on an ordinary node. */
+  /**
+   * In a file without `speeds`: the base-2 logarithms of how slow runs were beside those on an
+   * ordinary node.
+   */
   nodes: z
     .array(
       z.strictObject({ node: nodeIdSchema, comparisons: z.array(z.number()).max(COMPARISONS_MAX) }),
     )
     .max(NODES_MAX),
   runs: z.array(z.tuple([historyKey, samplesSchema])).max(KEYS_MAX),
-  /**
-   * Memory peaks in bytes of earlier runs, by the command's key. Files of the first release lack
-   * this field.
-   */
+  /** Memory peaks in bytes of earlier runs, by the command's key. */
   memory: z
     .array(z.tuple([historyKey, z.array(z.number().nonnegative()).min(1).max(PEAKS_MAX)]))
     .max(KEYS_MAX)
@@ -101,7 +101,6 @@ export function readHistory(path: string, self: NodeId, log: Logger): KeptHistor
   };
 }
 
-/** Migrates what releases up to 1.4.0 have learned of the nodes. */
 function speedsByComparisons(
   nodes: z.infer<typeof historyFileSchema>['nodes'],
   self: NodeId,

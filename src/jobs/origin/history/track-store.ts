@@ -6,7 +6,6 @@ import type { LineChecks } from '../../../commands/rules/line-checks.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
-import { isTooOldFor } from '../../../protocol/features.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
 import type { ConfirmingTries } from '../../../protocol/doctor.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
@@ -64,7 +63,7 @@ const leftStateSchema = z.object({
 export type LeftState = z.infer<typeof leftStateSchema>;
 
 const storedSchema = trackSnapshotSchema.extend({
-  /** The oldest comes first. Releases up to 1.7.0 drop this list. */
+  /** The oldest comes first. */
   left_states: z.array(leftStateSchema).optional(),
   confirming_tries: z.object({ count: z.number(), total_ms: z.number() }).optional(),
 });
@@ -100,7 +99,7 @@ export class TrackStore {
       options.log.warn('the record of where commands have passed begins anew', details);
     }
     const stored: z.infer<typeof storedSchema> = (read.ok ? read.value : null) ?? NO_TRACK;
-    const marks = stored.marks ?? earlierMarksIn(options.home.jobs);
+    const marks = stored.marks ?? separateMarksIn(options.home.jobs);
     this.#record = new TrackRecord({ ...stored, marks });
     this.#confirmingTries = stored.confirming_tries;
     this.#leftStates = stored.left_states ?? [];
@@ -135,7 +134,7 @@ export class TrackStore {
     return this.#renewWholes(spec).some((id) => this.#record.hasPassedOn(id, node, lockfiles));
   }
 
-  /** Those of the variables that none of these passes was sent: all, for the passes of 1.6.0. */
+  /** Those of the variables that none of these passes is known to have been sent. */
   variablesNewToWholes(
     spec: CommandInFolder,
     node: NodeId,
@@ -193,26 +192,14 @@ export class TrackStore {
   }
 
   /**
-   * The nodes on which a first try of this line would come to no verdict. A failure that only such
-   * a node has would be read on every call, so it gets the line only once it has passed its checks.
+   * The nodes on which a first try of this line would come to no verdict, so that a failure that only
+   * such a node has would be read on every call.
    */
-  nodesUnfitForFirstTry(
-    line: CommandInFolder,
-    { command, codes }: LineChecks,
-    lockfiles = '',
-  ): Refusals {
-    if (!this.isRuleOn) return new Map();
-
-    const isTooOld = (node: NodeId): boolean => isTooOldFor(this.#options.link(node), 'checkCodes');
-    const isUnfit = (node: NodeId): boolean => {
-      // Earlier releases have recorded passes of such lines by the exit code of the whole.
-      if (codes === 'lost') return true;
-      if (codes !== 'noted' || !isTooOld(node)) return false;
-      return !this.hasPassedOn({ ...line, command }, node, lockfiles);
-    };
+  nodesUnfitForFirstTry({ codes }: LineChecks): Refusals {
+    if (!this.isRuleOn || codes !== 'lost') return new Map();
 
     const reasons = [reasonOf('other', CODE_WOULD_BE_LOST)];
-    return new Map(this.#otherNodes.filter(isUnfit).map((node) => [node, reasons]));
+    return new Map(this.#otherNodes.map((node) => [node, reasons]));
   }
 
   /**
@@ -436,8 +423,8 @@ export class TrackStore {
   }
 }
 
-/** Releases up to 1.2.0 keep their marks in a file of their own, which is left to them. */
-function earlierMarksIn(folder: string): TrackSnapshot['marks'] {
+/** Beside a record without `marks`, they are stored in a file of their own. */
+function separateMarksIn(folder: string): TrackSnapshot['marks'] {
   const read = readJsonFile(join(folder, 'marks.json'), z.record(z.string(), z.string()));
   return Object.entries((read.ok ? read.value : null) ?? {});
 }

@@ -116,7 +116,7 @@ export class JobStoreState {
     this.open.set(job, withChange(open, change));
   }
 
-  /** Assigns this mesh to jobs without one. The first release did not record a job's mesh. */
+  /** Assigns this mesh to the jobs that are stored without one. */
   assignMissingMesh(mesh: MeshId): void {
     for (const [job, entry] of this.open)
       this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });

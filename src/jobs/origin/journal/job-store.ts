@@ -47,8 +47,6 @@ export interface JobStoreOptions {
   readonly keepMax: number;
   readonly keepDays: number;
   readonly wallMs: () => number;
-  /** Adds to each record of the journal what an earlier release has left out. */
-  readonly upgradeRecord?: (record: JobRecord) => JobRecord;
 }
 
 /**
@@ -92,7 +90,7 @@ export class JobStore {
       of: 'jobs',
       log: options.log,
       schema: originEntrySchema,
-      apply: (entry) => this.#state.apply(this.#upgraded(entry)),
+      apply: (entry) => this.#state.apply(entry),
       entries: () => this.#state.entries().map((entry) => this.#withoutSavedVariables(entry)),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
@@ -105,12 +103,6 @@ export class JobStore {
 
     this.dropOld();
     if (this.#journal.skippedCount > 0) this.#journal.rewrite();
-  }
-
-  #upgraded(entry: OriginEntry): OriginEntry {
-    const { upgradeRecord } = this.#options;
-    if (upgradeRecord === undefined || !('record' in entry)) return entry;
-    return { ...entry, record: upgradeRecord(entry.record) };
   }
 
   #withoutSavedVariables(entry: OriginEntry): OriginEntry {

@@ -260,7 +260,7 @@ async function leftOutNodes(
 
   const mayRunHere =
     mayGetSecondTry(spec, placement, { isCheckOrBuild }) && origin.canRunHere(placement);
-  const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(spec, checks, lockfiles) : [];
+  const unfit = mayRunHere && checks ? track.nodesUnfitForFirstTry(checks) : [];
   const withFullDisk = nodesWithFullDisk(origin.candidates());
   const failedWrongly = await track.leftOutNodes(trackedSpecOf(spec, checks), withFullDisk);
   const onTrial = [...unfit].filter(([node]) => !readsStateOn(node, command.states));

@@ -7,7 +7,6 @@ import type { PlacementRequest, ToolRules } from '../../../commands/rules/placem
 import type { ThisNode } from '../../../mesh/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
 import { waitUntil } from '../../../platform/pause.ts';
-import { hasFeature } from '../../../protocol/features.ts';
 import { type Reason, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import { hasBareClient } from '../../../protocol/mesh/facts.ts';
 import { requiredTools } from '../../executor/tools-here.ts';
@@ -48,7 +47,7 @@ export class ToolSearch {
    * be sent the job.
    */
   async askNodesThatLackTools(request: PlacementRequest, batch: string | undefined): Promise<void> {
-    const { origin, random, factsOfNode } = this.#options;
+    const { origin, random, factsOfNode, link } = this.#options;
     const required = requiredTools(request.requires);
     const names = [...request.tools, ...required].filter(
       (name) => name.length > 0 && name.length <= TOOL_CHARS_MAX,
@@ -67,16 +66,12 @@ export class ToolSearch {
       names.some((name) => hasBareClient(factsOfNode(id) ?? { tools: {} }, name));
     const searches = placement.rejected
       .filter(({ id, reasons }) => reasons.every(isAboutTools) || mayHaveEngineNow(id))
-      .filter(({ id }) => this.#canBeAsked(id))
+      .filter(({ id }) => link(id) !== null)
       .map(({ id }) => this.#searchOncePerBatch(id, names.slice(0, TOOLS_WANTED_MAX), batch));
 
     const hasOtherNode =
       placement.kind === 'candidates' && placement.ordered.some(({ isSelf }) => !isSelf);
     if (!hasOtherNode) await Promise.all(searches);
-  }
-
-  #canBeAsked(node: NodeId): boolean {
-    return hasFeature(this.#options.link(node)?.protocol, 'toolsQuestion');
   }
 
   #searchOncePerBatch(node: NodeId, names: string[], batch: string | undefined): Promise<void> {

@@ -20,10 +20,7 @@ import type {
 export const DROPPED_MAX = 10_000;
 
 export interface AttemptFacts extends GivenAttempt {
-  /**
-   * The mesh in which the job was submitted. The first release stored none; see
-   * `assignMissingMesh`.
-   */
+  /** The mesh in which the job was submitted. A stored entry may lack it; see `assignMissingMesh`. */
   readonly mesh?: MeshId | undefined;
   readonly cwd: string;
   readonly command: string;
@@ -127,7 +124,7 @@ export class AttemptRecords {
     this.#running.delete(attemptName(key));
   }
 
-  /** Sets the mesh of attempts that have none, because the first release started them. */
+  /** Sets the mesh of the attempts that are stored without one. */
   assignMissingMesh(mesh: MeshId): void {
     for (const attempts of [this.#running, this.#ended]) {
       for (const [name, facts] of attempts)

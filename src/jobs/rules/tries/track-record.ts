@@ -19,8 +19,8 @@ const HASH_CHARS = 12;
 const NO_LOCKFILES = 'e3b0c44298fc';
 
 /**
- * A pass holds only for the lockfiles that it had: a node may lack what later ones ask for. Releases
- * up to 1.4.0 stored the node alone, so their passes count only in projects without lockfiles.
+ * A pass holds only for the lockfiles that it had: a node may lack what later ones ask for. One
+ * that is stored as the node alone counts only in projects without lockfiles.
  */
 function passOf(node: string, lockfiles: string): string {
   const hash = lockfiles.slice(0, HASH_CHARS);
@@ -49,11 +49,10 @@ export const trackSnapshotSchema = z.object({
   passed: z.array(z.tuple([z.string(), z.array(z.string())])),
   left_out: z.array(leftOutSchema),
   failing: z.array(z.string()),
-  /** Absent in the records of releases up to 1.2.0. */
   marks: z.array(z.tuple([z.string(), z.string()])).optional(),
-  /** Each `sent` once, with the key and the `passOf` of its passes. Absent up to 1.6.0. */
+  /** Each `sent` once, with the key and the `passOf` of its passes. */
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
-  /** Each is a key and a node. Releases up to 1.8.0 drop this list. */
+  /** Each is a key and a node. */
   doubts: z.array(z.string()).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;

@@ -2,7 +2,6 @@
 // A job for each file would cost a third as much as a small file does.
 import { PassThrough } from 'node:stream';
 import { constants, gzipSync } from 'node:zlib';
-import { hasFeature } from '../../../protocol/features.ts';
 import { fillScript, messageOf, MS_PER_SECOND } from '../../../util/index.ts';
 import type { ApiClient, JobEvent, JobHandle, JobSpec, NodeReport } from '../../../client/types.ts';
 import { compileJobOf } from '../compilers/compilers.ts';
@@ -55,7 +54,7 @@ export class CompileSlot {
       ...compileJobOf(node, run, [fillScript(SERVE_SLOT)]),
       batch: run.batch,
       stdin: true,
-      ...(hasFeature(node.protocol, 'unrecordedOutput') && { unrecorded: true }),
+      unrecorded: true,
     };
     this.#job = api.submit(spec, {
       stdin: this.#stdin,

@@ -195,7 +195,7 @@ export class Parts {
 
   /**
    * A part may begin at this very moment, so its node decides. There is no answer for a job that has
-   * not reached its node, nor from a node of an earlier release.
+   * not reached its node.
    */
   async #cancelUnlessBegun(job: string): Promise<void> {
     const { api } = this.#options;

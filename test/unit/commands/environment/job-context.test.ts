@@ -11,8 +11,6 @@ import {
   applyContext,
   checkContext,
   type ContextTarget,
-  lostContextPhrases,
-  withZoneVariable,
 } from '../../../../src/commands/environment/job-context.ts';
 import { zoneOf } from '../../../../src/commands/environment/time-zone.ts';
 
@@ -75,32 +73,6 @@ describe('functions', () => {
     expect(withDefinitions({ kind: 'line', line: 'a|wc' }, EXPORTED)).toMatchObject({
       line: 'b () { a; }\nexport -f b\na () { b; }\nexport -f a\na|wc',
     });
-  });
-});
-
-describe('older nodes', () => {
-  const context = { limits: { s: { soft: 1 } }, zone: { name: 'Asia/Tokyo', rule: 'JST-9' } };
-
-  test.each([
-    { protocol: 2, phrases: [expect.stringMatching(/niceness of 7.*ulimit -s/)] },
-    { protocol: 4, phrases: [expect.stringContaining('your niceness of 7: ')] },
-    { protocol: 5, phrases: [] },
-  ])(
-    'a notice names what a command lacks on a node of protocol $protocol',
-    ({ protocol, phrases }) => {
-      const command = { kind: 'line', line: 'make' } as const;
-      expect(lostContextPhrases({ ...context, niceness: 7 }, command, { protocol })).toEqual(
-        phrases,
-      );
-    },
-  );
-
-  test('an older node gets the zone as a variable', () => {
-    expect(withZoneVariable(context, {})).toEqual({ TZ: 'Asia/Tokyo' });
-  });
-
-  test('the zone for an older node does not replace a TZ that is sent', () => {
-    expect(withZoneVariable(context, { TZ: 'UTC0' })).toEqual({ TZ: 'UTC0' });
   });
 });
 

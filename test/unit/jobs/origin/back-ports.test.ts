@@ -34,15 +34,13 @@ interface Restart {
   readonly serversBefore: number[];
   readonly serversAfter: number[];
   readonly nodeLeadsBack?: boolean;
-  /** The first daemon leaves nothing but its journal, as those up to 1.2.0 do. */
-  readonly isUpgrade?: boolean;
 }
 
 async function admittedAfter(restart: Restart): Promise<number[]> {
-  const { serversBefore, serversAfter, nodeLeadsBack = true, isUpgrade = false } = restart;
+  const { serversBefore, serversAfter, nodeLeadsBack = true } = restart;
   const journal = new MemoryJournalFile();
   const home = folder();
-  const { rig } = daemonWith(serversBefore, journal, isUpgrade ? folder() : home);
+  const { rig } = daemonWith(serversBefore, journal, home);
   const { job } = rig.service.submit(specOf({ durable: true }), rig.front().streams, () => null);
   await rig.run(job, nodeLeadsBack ? LEADS_BACK : {});
   journal.crash();
@@ -66,9 +64,4 @@ it("a restart opens no way back to a server that came up after the job's start",
 
 it('a way back outlasts a restart during which its server is down', async () => {
   expect(await admittedAfter({ serversBefore: [DATABASE], serversAfter: [] })).toEqual([DATABASE]);
-});
-
-it('a way back outlasts an upgrade from a release that kept no note of it', async () => {
-  const restart = { serversBefore: [DATABASE], serversAfter: [DATABASE], isUpgrade: true };
-  expect(await admittedAfter(restart)).toEqual([DATABASE]);
 });

@@ -5,7 +5,6 @@ import type { ActiveJob } from '../../../../src/jobs/origin/active-job.ts';
 import { followContainers } from '../../../../src/jobs/origin/container-ends.ts';
 import type { EndedResult } from '../../../../src/jobs/origin/groups.ts';
 import type { SharedState } from '../../../../src/jobs/origin/shared-state.ts';
-import { FEATURES } from '../../../../src/protocol/features.ts';
 import { err, ok, type Result } from '../../../../src/util/index.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 
@@ -21,7 +20,7 @@ async function end(code: number, answer: Result<object[], string>) {
     log: silentLogger,
     jobs: new Map(),
     self: () => 'desk',
-    link: () => ({ protocol: FEATURES.containers.since }),
+    link: () => ({}),
     factsOfNode: () => undefined,
     isDaemonEnding: () => false,
     projects: { projectOf: () => ({ root: '/app' }) },

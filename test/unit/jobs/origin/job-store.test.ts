@@ -71,15 +71,6 @@ const finished = (number: number): OriginEntry => ({
   record: recordFixture(jobId(number)),
 });
 
-test('a record that an earlier release has stored is upgraded when the journal is read', () => {
-  const file = new MemoryJournalFile();
-  storeOn(file).note(finished(1));
-
-  const store = storeOn(file, { upgradeRecord: (record) => ({ ...record, detail: 'upgraded' }) });
-
-  expect(store.finished.get(jobId(1))?.detail).toBe('upgraded');
-});
-
 test('what the job store has noted is there after a crash', () => {
   const file = new MemoryJournalFile();
   const store = storeOn(file);

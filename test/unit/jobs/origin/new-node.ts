@@ -37,7 +37,6 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     sentToAnyNode: () => ({}),
     mayMention: async () => true,
     serversAmong: async () => new Set(),
-    isOlder: () => false,
   },
   environments: {
     readSkippedFiles: async () => undefined,

@@ -33,7 +33,7 @@ function storeIn(jobs: string, secondTry: Setting = true): TrackStore {
       log: silentLogger,
       self: () => DESK,
       mesh: () => ({ trust: { members: new Map([DESK, TOWER, ATTIC].map((id) => [id, {}])) } }),
-      link: (node: NodeId) => ({ protocol: node === ATTIC ? 6 : 7 }),
+      link: () => ({}),
       hasThisPlatform: () => true,
       factsOfNode: () => ({ tools: {} }),
     }),
@@ -225,20 +225,15 @@ it('the second tries that have confirmed a failure are summed up since the last 
 });
 
 function unfitFor(store: TrackStore, text: string): NodeId[] {
-  const line = commandOf(text);
-  return [...store.nodesUnfitForFirstTry(line, lineChecksOf(line.command)).keys()];
+  return [...store.nodesUnfitForFirstTry(lineChecksOf(commandOf(text).command)).keys()];
 }
 
 it.each([
   { line: 'make check', unfit: [] },
-  { line: 'make check | tail', unfit: [ATTIC] },
+  { line: 'make check | tail', unfit: [] },
   { line: "sh -c 'make check | tail'", unfit: [TOWER, ATTIC] },
 ])('$line gets no first try where its code would be lost: $unfit', ({ line, unfit }) => {
   expect(unfitFor(storeIn(folder()), line)).toEqual(unfit);
-});
-
-it('a node of an earlier release gets a piped check once it has passed the plain one', () => {
-  expect(unfitFor(withPasses(ATTIC, CHECKS), 'make check | tail')).toEqual([]);
 });
 
 const MOCK = commandOf('make mock');

@@ -941,7 +941,8 @@ describe('a member that is not linked yet when this node starts', () => {
 
 test('a member that leaves is told of how many projects the files could not be removed', async () => {
   const net = new Net('ab');
-  const asked = () => net.node('a').questions.ask(idOf('b'), { kind: 'forget' }, 2000);
+  const asked = () =>
+    net.node('a').questions.ask(idOf('b'), { kind: 'forget', gives_up: false }, 2000);
   expect(await asked()).toMatchObject({ kind: 'records', records: [] });
   net.node('b').stillUsed = 2;
   expect(await asked()).toMatchObject({

@@ -430,9 +430,7 @@ describe('an explicit target', () => {
     expect(await machine(there, 'boot').resolve(evidence, EXPLICIT)).toEqual({
       ok: false,
       code: 'cwd_missing',
-      message: expect.stringContaining(
-        `the directory "${there}/p" (for "${here}/p" here) does not exist on that node.`,
-      ),
+      message: `the directory "${there}/p" (for "${here}/p" here) does not exist on that node`,
     });
   });
 

@@ -82,6 +82,7 @@ const submitter = (
 ): Submitter => ({
   variables,
   login: {},
+  loginThere: [],
   named: {},
   decisions: {},
   isOtherPlatform: false,

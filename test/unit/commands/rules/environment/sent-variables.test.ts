@@ -240,11 +240,6 @@ describe('the variables of the login', () => {
     expect(passed.everywhere).toEqual({ APP_STRICT: '1' });
   });
 
-  test('a variable of the login is sent to a node that does not say what its login sets', () => {
-    const passed = ofLogin({ APP_STRICT: '1' }, { loginThere: undefined });
-    expect(passed.everywhere).toEqual({ APP_STRICT: '1' });
-  });
-
   test.each([
     { name: 'NPM_TOKEN', value: 'hush' },
     { name: 'DATA', value: '/srv/data' },
@@ -287,13 +282,6 @@ describe('the variables of the login', () => {
 
   test('a variable of the login that names a place of the system is only offered to the node', () => {
     expect(variablesThere(ofLogin(JAVA), null)).toEqual({ env: {}, env_if_found: JAVA });
-  });
-
-  test("a variable of the login that names a place of the system is withheld from a node that can't look for it", () => {
-    expect(ofLogin(JAVA, { loginThere: undefined })).toMatchObject({
-      ifFound: {},
-      outside: [{ name: 'JAVA_HOME' }],
-    });
   });
 
   test("the login's variables leave room for those of the session", () => {

@@ -194,11 +194,6 @@ describe('the order', () => {
       load: { ...OVERLOADED, keep_free: 'when_overloaded' },
       first: 'small',
     },
-    {
-      node: 'is overloaded and of an earlier release',
-      load: { ...OVERLOADED, keep_free: undefined },
-      first: 'small',
-    },
     { node: 'is always kept free', load: { keep_free: 'always' }, first: 'small' },
     { node: 'is nearly out of memory', load: NEARLY_OUT, first: 'small' },
     {
