@@ -1,5 +1,5 @@
 // `meshwork attach`: follows a running job, and forwards keys to it.
-import { hasCode, MeshError, cliCommand } from '../../util/index.ts';
+import { cliCommand, MeshError, nullOn } from '../../util/index.ts';
 import type { ApiClient, JobRecord, Steered } from '../../client/types.ts';
 import { SHELL_COMMAND } from '../../jobs/rules/run-object.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
@@ -126,16 +126,6 @@ async function waitForStart(api: ApiClient, found: JobRecord): Promise<JobRecord
 }
 
 /** Asks the job's node how the command stands; null if it has ended. */
-async function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
-  try {
-    return await api.call('steer', { job, steering: { act: 'look' } });
-  } catch (error) {
-    if (hasCode(error, 'job_finished')) return null;
-    if (!hasCode(error, 'protocol_mismatch')) throw error;
-    throw new MeshError(
-      error.code,
-      `${error.message}. \`${cliCommand(`logs -f ${job}`)}\` shows its output`,
-      error,
-    );
-  }
+function inspectJob(api: ApiClient, job: string): Promise<Steered | null> {
+  return api.call('steer', { job, steering: { act: 'look' } }).catch(nullOn('job_finished'));
 }

@@ -164,9 +164,8 @@ export class MeshJobs {
 
   /** @throws MeshError */
   async askForUpkeep(node: NodeId): Promise<Upkeep> {
-    const { self, link, upkeep } = this.#options;
+    const { self, upkeep } = this.#options;
     if (node === self()) return upkeep();
-    if (link(node) === null) throw new MeshError('job_unreachable', 'it has no link');
 
     const answer = await this.questions.ask(node, { kind: 'upkeep' }, UPKEEP_MS_MAX);
     if (answer.kind === 'error') throw errorOf(answer);

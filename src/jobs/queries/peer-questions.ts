@@ -29,11 +29,13 @@ const unreachable = (message: string): NoAnswer => ({
 /** No member can send such an answer, since the schema drops unknown fields. */
 export const isNoAnswer = (answer: JobAnswer): answer is NoAnswer => 'isNoAnswer' in answer;
 
+/** The stream of a `read` ends with its link, and the callers of the others decide on a repeat. */
+const NOT_REPEATED: readonly JobQuestion['kind'][] = ['read', 'steer', 'upgrade'];
+
 /**
  * Sends queries ("questions") to other members. Each gets an answer, maybe an error such as
  * `job_unreachable`. If a link is lost and the next one comes within a second, open queries are
- * sent again, as that does no harm. The exceptions are `read` (its stream is gone), `steer`,
- * `upgrade` and `upkeep`.
+ * sent again, as that does no harm. `NOT_REPEATED` lists the exceptions.
  */
 export class PeerQuestions {
   readonly #node: ThisNode;
@@ -137,12 +139,7 @@ export class PeerQuestions {
   }
 
   #mayWaitForLink({ node, question }: Asked): boolean {
-    // The stream of a `read` ends with its link. And the next link may be one of an earlier
-    // release, which must not get the others.
-    return (
-      !['read', 'steer', 'upgrade', 'upkeep'].includes(question.kind) &&
-      this.#awaitedLinks.has(node)
-    );
+    return !NOT_REPEATED.includes(question.kind) && this.#awaitedLinks.has(node);
   }
 
   #stopAwaitingLink(node: NodeId): void {
@@ -151,10 +148,7 @@ export class PeerQuestions {
   }
 }
 
-/**
- * Error codes that a member's answer may carry. Any other comes from a newer version and becomes
- * `refused`.
- */
+/** Error codes that a member's answer may carry. Any other becomes `refused`. */
 const ANSWER_CODES: readonly string[] = [
   'bad_argument',
   'not_permitted',

@@ -94,15 +94,11 @@ export class JobSteering {
     steering: Steering,
     signal: AbortSignal,
   ): Promise<Steered> {
-    const { self, localSteering, questions, link } = this.#options;
+    const { self, localSteering, questions } = this.#options;
     const question = { kind: 'steer', job, attempt, steering } as const;
-    const isHere = node === self();
-    if (!isHere && link(node) === null)
-      throw new MeshError('job_unreachable', `${name}, where job ${job} runs, is unreachable`);
-    const asked = isHere
+    const answer = await (node === self()
       ? localSteering.answer(node, question)
-      : questions.ask(node, question, ANSWER_MS_MAX, signal);
-    const answer = await asked;
+      : questions.ask(node, question, ANSWER_MS_MAX, signal));
     if (answer.kind === 'steer') return answer.steered;
     throw answer.kind === 'error'
       ? errorOf(answer)
