@@ -99,13 +99,15 @@ interface Scan {
  */
 function mayHaveLeftJob(
   { ppid, sid }: ProcessRow,
+  attempt: AttemptKey,
   environmentOf: (pid: number) => string | null,
 ): boolean {
   // macOS tells no sessions, but gives each orphan to init.
   if (!system.hasProc) return ppid === 1;
   if (ppid === process.pid || sid <= 1) return false;
   // A job has its sessions to itself, so the variables of a session's leader speak for all in it.
-  return (environmentOf(sid) ?? '') === '';
+  const ofLeader = environmentOf(sid) ?? '';
+  return ofLeader === '' || carriesCookie(ofLeader, attempt);
 }
 
 /**
@@ -190,7 +192,8 @@ export class ProcessTree {
 
     const members = found.filter((row) => !servers.has(row));
     for (const row of members) this.#knownStartTags.set(row.pid, row.startTag);
-    return { members, mayLackSome: unread.some((row) => mayHaveLeftJob(row, environmentOf)) };
+    const mayLackSome = unread.some((row) => mayHaveLeftJob(row, this.#tree, environmentOf));
+    return { members, mayLackSome };
   }
 
   /**

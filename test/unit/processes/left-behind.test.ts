@@ -38,10 +38,11 @@ function startOrphan(cookie: Readonly<Record<string, string>>): number {
   return pid;
 }
 
-/** The next scan sees no variables of this process, as during its `exec`. */
+/** The next read finds no variables of this process, as during its `exec`. */
 function hideVariablesOnce(hiddenPid: number): void {
-  vi.spyOn(system, 'environments').mockResolvedValueOnce((pid) =>
-    pid === hiddenPid ? null : readEnvironment(pid),
+  const hidden = new Set([hiddenPid]);
+  vi.spyOn(system, 'environments').mockResolvedValue((pid) =>
+    hidden.delete(pid) ? null : readEnvironment(pid),
   );
 }
 
