@@ -1,6 +1,6 @@
 import { mkdtempSync, realpathSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { CLI, processesAt, startProgram } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -42,6 +42,16 @@ async function said<Name extends string>(
   const named = Object.keys(lines).map((name, at) => [name, outputs[at]]);
   return Object.fromEntries(named) as Record<Name, string>;
 }
+
+/**
+ * A line for `said` that runs meshwork as the account 12345. That account gets the package and
+ * Node.js at other paths, since they may lie in a folder that only root can enter.
+ */
+const asOtherAccount = (words: string): string => `
+  mkdir package && mount --bind '${dirname(dirname(CLI))}' package &&
+  touch node && mount --bind '${process.execPath}' node &&
+  setpriv --reuid 12345 --regid 12345 --clear-groups env HOME="$H" \\
+    ./node 'package/${basename(dirname(CLI))}/${basename(CLI)}' --home "$H" ${words}`;
 
 const FILL = 'cat /dev/zero > "$H/fill" 2>/dev/null || true';
 const refusedAsFull = (nodeHome: string) =>
@@ -124,12 +134,11 @@ it('a stopped node whose disk is full is purged only with --force', async () => 
 });
 
 it("a file of root's in the home is refused by its name, with a remedy", async () => {
-  const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
   const { upAsOther } = await said({
     up: 'm up',
     down: 'm down',
     giveAway: 'chown -R 12345 "$H"; chown root "$H/jobs"; chmod 711 "$H/.."',
-    upAsOther: `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" up`,
+    upAsOther: asOtherAccount('up'),
     purge: 'm leave --purge',
   });
   expect(upAsOther).toMatch(
@@ -160,12 +169,11 @@ it('a full disk costs entries of the audit log, which `status`, `doctor` and `au
 it.each(['500', '0'])(
   '`doctor` advises chmod to the owner of a home with mode %s, among its other checks',
   async (mode) => {
-    const other = 'setpriv --reuid 12345 --regid 12345 --clear-groups';
     const { doctorAsOwner: found } = await said({
       up: 'm up',
       down: 'm down',
       giveAway: `chown -R 12345 "$H"; chmod 711 "$H/.."; chmod ${mode} "$H"`,
-      doctorAsOwner: `${other} env HOME="$H" '${process.execPath}' '${CLI}' --home "$H" doctor`,
+      doctorAsOwner: asOtherAccount('doctor'),
     });
     expect(found).toMatch(new RegExp(`^! home .*\n +→ chmod u\\+rwX '${home()}'$`, 'm'));
     expect(found).toMatch(/^ {2}disk .* → 1\n$/ms);

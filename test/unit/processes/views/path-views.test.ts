@@ -57,6 +57,8 @@ function saidIn(
   const [program = '', ...args] = entered?.kind === 'argv' ? entered.argv : [];
   const { error, stdout, stderr } = spawnSync(program, args, {
     ...user,
+    // Another account may have no right to enter the checkout.
+    cwd: '/',
     env: { PATH: searchPath },
     // With a socket as stdin, bash would read ~/.bashrc.
     stdio: ['ignore', 'pipe', 'pipe'],
