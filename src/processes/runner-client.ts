@@ -41,6 +41,8 @@ import { leftoverGroups } from './control-groups.ts';
 const CLOSE_DEADLINE_MS = 8000;
 const REFUSALS_LOGGED_MAX = 32;
 const NOT_UNDERSTOOD = 'the runner, of another version, does not understand this';
+const TOO_OLD =
+  "this node's jobs from before its upgrade keep a runner that is too old for this command. Nothing was run. Try again once they have ended.";
 const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
@@ -56,7 +58,7 @@ type SteerEnd =
   | Steered
   /** The attempt is over. */
   | 'ended'
-  /** The runner's release does not know this request. */
+  /** The runner does not know this request. */
   | 'older';
 
 export interface RunHandlers {
@@ -87,6 +89,7 @@ export type Runner = Omit<
   RunnerClient,
   | 'pid'
   | 'isOutdated'
+  | 'knowsAllOrders'
   | 'difference'
   | 'isIdle'
   | 'authenticate'
@@ -134,6 +137,8 @@ export class RunnerClient {
   readonly kept: KeptAttempt[] = [];
   /** True for a runner that has another build or Node.js, or has a `difference`. */
   isOutdated = false;
+  /** False if its key names no build. Such a runner may ignore the optional fields of a run. */
+  knowsAllOrders = true;
   difference: RunnerDifference | null = null;
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
@@ -208,6 +213,7 @@ export class RunnerClient {
     if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
     if (this.#openAttempts.has(attemptName(key)))
       return reportNotRun('this attempt is running already.');
+    if (!this.knowsAllOrders && hasOptionalField(request)) return reportNotRun(TOO_OLD);
 
     this.#openAttempts.set(attemptName(key), { key, handlers, result: null, reportNotRun });
     const { logBytesMax, contain = true } = this.#options;
@@ -555,6 +561,9 @@ export class RunnerClient {
     this.#onIdle?.();
   }
 }
+
+const hasOptionalField = ({ keeps_leftovers, links, items, launch }: RunRequest): boolean =>
+  [keeps_leftovers, links, items, launch].some((field) => field !== undefined);
 
 function keptAttemptOf(message: FromRunnerOf<'runner.kept' | 'runner.ended'>): KeptAttempt {
   const key = attemptKey(message);

@@ -32,6 +32,8 @@ const CONNECT_RETRY_MS = 5;
 const END_DEADLINE_MS = 8000;
 const LOG_BYTES_MAX = 1024 * 1024;
 const HASH_CHARS = 12;
+/** The form of BUILD: a version and a commit. */
+const BUILD_NAME = /^\d.*\+/;
 /**
  * The runner's memory is mostly short-lived. A small young generation saves 12 MB under load
  * (measured).
@@ -89,7 +91,8 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
   runner.kill('SIGCONT');
   try {
     const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
-    const [build, , launchdJob, nodeJs] = keyOf(options).split(' ');
+    const [build = '', , launchdJob, nodeJs] = keyOf(options).split(' ');
+    client.knowsAllOrders = BUILD_NAME.test(build);
     client.difference = differenceOf(runner.pid, launchdJob);
     client.isOutdated = build !== BUILD || nodeJs !== ownNodeJs() || client.difference !== null;
     return client;
@@ -106,7 +109,7 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
 /**
  * Jobs inherit from the runner what it has inherited from the daemon that started it. The control
  * group decides whether they end with a login, and launchd's job whether they have the keychain.
- * @param launchdJob undefined for a runner of a release that did not note it
+ * @param launchdJob undefined if the runner's key does not name it
  */
 function differenceOf(pid: number, launchdJob: string | undefined): RunnerDifference | null {
   const hasOtherJob = launchdJob !== undefined && launchdJob !== ownLaunchdJob();

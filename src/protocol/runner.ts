@@ -1,6 +1,9 @@
 // Messages between a daemon and its runner on `runner.sock`. In StreamMux the daemon is the side
 // `first`, and only it opens streams. The runner imports only types from here and checks what it gets
 // by hand (src/processes/runner/orders.ts), because zod would cost memory and time at its start.
+//
+// All of these messages are frozen, with the schemas that they include. A runner outlives the upgrade
+// of its daemon, and starts new jobs until it is idle, so it may be of another release.
 import { z } from 'zod';
 import { LOG_STREAMS, logReadSchema } from './jobs/job-query.ts';
 import {
@@ -59,25 +62,16 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
      * Null: none.
      */
     output_bytes_max: z.int().nonnegative().nullable(),
-    /** 0: no output is written to the disk. Runners of earlier releases refuse that. */
+    /** 0: no output is written to the disk. */
     log_bytes_max: z.int().nonnegative(),
     /** Whether the attempt gets a control group, if the runner can make one. */
     contain: z.boolean(),
-    /**
-     * Processes that the command leaves running go on. A runner of an earlier release ends them.
-     */
+    /** Processes that the command leaves running go on. */
     keeps_leftovers: z.boolean().optional(),
-    /**
-     * The command starts only if each `path` leads to the folder `real`. A runner of an earlier
-     * release starts it anyway.
-     */
+    /** The command starts only if each `path` leads to the folder `real`. */
     links: z.array(z.object({ path: z.string().min(1), real: z.string().min(1) })).optional(),
     user: z.object({ uid: userId, gid: userId, groups: z.array(userId).max(1024) }).nullable(),
-    /**
-     * The items of a group, which run in place of `command`. A runner of an earlier release runs
-     * `command`, which does nothing, and reports no items. The field `group` of earlier daemons is
-     * ignored likewise.
-     */
+    /** The items of a group, which run in place of `command`. */
     items: groupField.group,
     /**
      * If set, `command` and `env` above start a launcher. It runs a script in `folder` that becomes
@@ -93,8 +87,6 @@ export const toRunnerSchema = z.discriminatedUnion('t', [
       })
       .optional(),
   }),
-  /** Daemons of earlier releases send this before a job. It has no effect. */
-  z.object({ t: z.literal('runner.expect') }),
   /** Ends the process tree: SIGTERM, after 5 s SIGKILL. Unknown attempts are ignored. */
   attemptMessage('runner.cancel', { signal: stopSignalSchema.optional() }),
   attemptMessage('runner.read', {
@@ -184,9 +176,7 @@ export const fromRunnerSchema = z.discriminatedUnion('t', [
    * The process tree is gone, and all output is in the log. Repeated until `runner.acknowledge`.
    */
   attemptMessage('runner.ended', runResultSchema.shape),
-  /**
-   * The runner ignored an order that it does not know, because the daemon is of a later release.
-   */
+  /** The runner ignored an order that it does not understand. */
   z.object({
     t: z.literal('runner.refused'),
     order: z.string().max(ORDER_CHARS_MAX),

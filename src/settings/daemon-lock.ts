@@ -44,11 +44,9 @@ const holderSchema = z.object({
   boot: z.string(),
   host: z.string(),
   pid_namespace: z.string(),
-  /**
-   * The holder saw the folder on a disk that other machines may share. Earlier releases do not say.
-   */
+  /** The holder saw the folder on a disk that other machines may share. */
   is_shared: z.boolean().optional(),
-  /** The inode of the lock's folder, which a copy does not have. Earlier releases do not say. */
+  /** The inode of the lock's folder, which a copy does not have. */
   folder: z.string().optional(),
   /** A random number, which tells this lock file from all others at its path. */
   nonce: z.string().regex(/^[0-9a-f]{16}$/),

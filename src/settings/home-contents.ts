@@ -23,19 +23,18 @@ export const SHARED_FOLDERS: readonly string[] = [
   'workspaces',
 ];
 
-/** Every release opens these before it is ready. */
+/** A daemon opens these before it is ready. */
 export const JOURNALS: readonly string[] = ['jobs/executor.journal', 'jobs/origin.journal'];
 const KEY = 'identity/key.pem';
 const CONFIG = 'config.toml';
 
-/** The files that a node of any release writes. A crash may leave a draft of each. */
+/** The files that a node may have stored. A crash may leave a draft of each. */
 const NODE_FILES = new Set([
   ...JOURNALS,
   ...JOURNALS.map((journal) => `${journal}.new`),
   KEY,
   'agents.log',
   'audit.log',
-  // Only earlier releases write this one.
   'builder-hint-given',
   'control.sock',
   'core-speed.json',
@@ -72,10 +71,10 @@ const NODE_FILES = new Set([
   'workspaces/work-trees.json',
 ]);
 
-/** Earlier releases put a random number into the names of drafts. */
+/** The name of a stored draft may hold a random number. */
 const DRAFT_ENDING = /\.(tmp|[0-9a-f]{12}\.tmp|tmp-[0-9a-f]{12})$/;
 
-/** The folders that a node of any release makes for itself alone. */
+/** The folders that a node may have made for itself alone. */
 const NODE_FOLDERS = new Set([
   'check-codes',
   'git-identities',

@@ -61,7 +61,7 @@ export function loadConfig(file: string, env: NodeJS.ProcessEnv, flags: ConfigFl
   return { config: check(merged, (key) => FLAG_NAMES[key] ?? key), warnings };
 }
 
-/** Whoever has set limits of their own expects the node to be spared beyond them, as up to 1.4.0. */
+/** Whoever has set limits of their own expects the node to be spared beyond them. */
 function withKeptFree(given: Table): Table {
   const overloaded = tableOf(given['overloaded']);
   if (Object.keys(overloaded).length === 0) return given;

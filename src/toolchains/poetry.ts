@@ -5,14 +5,6 @@ import { TASKS } from './forms/wrapper.ts';
 import { PYTHON_PINS, VIRTUALENV } from './python.ts';
 
 /**
- * Even with `in-project`, poetry takes an active environment, or one that it has for this path in
- * `virtualenvs.path`, before it makes a `.venv`. See `get` in
- * https://github.com/python-poetry/poetry/blob/main/src/poetry/utils/env/env_manager.py.
- * These two settings are in the line for nodes up to release 1.2.0, which know no `variables`.
- */
-export const POETRY_IN_TREE =
-  'POETRY_VIRTUALENVS_IN_PROJECT=true POETRY_VIRTUALENVS_PATH=.venv poetry';
-/**
  * The node makes a `.venv` even if the environment lies in poetry's cache here, so that it goes
  * when the tree does.
  */
@@ -21,7 +13,10 @@ export const POETRY = {
   tool: 'poetry',
   locks: ['poetry.lock'],
   inputs: ['poetry.lock', 'poetry.toml', ...PYTHON_PINS],
-  run: `${POETRY_IN_TREE} install --no-interaction`,
+  run: 'poetry install --no-interaction',
+  // Even with `in-project`, poetry takes an active environment, or one that it has for this path in
+  // `virtualenvs.path`, before it makes a `.venv`. See `get` in
+  // https://github.com/python-poetry/poetry/blob/main/src/poetry/utils/env/env_manager.py.
   variables: () => ({
     POETRY_VIRTUALENVS_CREATE: 'true',
     POETRY_VIRTUALENVS_IN_PROJECT: 'true',

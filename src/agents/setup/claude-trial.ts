@@ -63,7 +63,7 @@ function sessionStartHook(plugin: string): string {
     hooks: { SessionStart?: [{ hooks: [{ command: string }] }] };
   };
   const hook = hooks.SessionStart?.[0].hooks[0].command;
-  if (hook === undefined) throw new Error(`${plugin} is the plugin of an older meshwork`);
+  if (hook === undefined) throw new Error(`${plugin} has no hook for the start of a session`);
   return hook;
 }
 

@@ -72,7 +72,6 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
     writeIfChanged(join(home.shims, 'rules', name), `${rule}\n`);
   }
 
-  // Shells of release 1.1 have links to this file in their PATH, wherever the newer shims lie.
   const program = join(home.shims, GENERIC_SHIM);
   const script = shimScriptFor(built.script, home, cliPath);
   writeIfChanged(program, script);

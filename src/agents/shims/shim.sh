@@ -27,7 +27,7 @@ case $0 in */@prefix@* | */meshwork-shim) ;; *)
   PATH=$mw_path mw_rest=$mw_path:
   while [ "$mw_rest" ]; do
     mw_real=${mw_rest%%:*}/$mw_program mw_rest=${mw_rest#*:}
-    # A link to a shim of release 1.1 leads to this very script.
+    # A link that the user has made may lead to this very script.
     [ "$mw_real" -ef "$0" ] || [ "$mw_real" -ef "$mw_home/shims/meshwork-shim" ] && continue
     [ -f "$mw_real" ] && [ -x "$mw_real" ] && mw_exec "$mw_real" "$@"
   done

@@ -10,8 +10,8 @@ export type LockResult =
 
 /**
  * Takes the runner's lock unless its holder lives. Node.js has no flock, so the file has a pid and
- * a start time. The daemon's lock has another format. Both are read by other releases, since a
- * runner outlives the upgrade of its daemon.
+ * a start time. The daemon's lock has another format. Both are frozen, since a runner outlives the
+ * upgrade of its daemon.
  */
 export function takeLock(file: string): LockResult {
   const self = system.process(process.pid);

@@ -115,7 +115,7 @@ export class Macos implements System {
   isStillRunning(pid: number, startTag: string): boolean {
     const presentTag = this.process(pid)?.startTag;
     if (presentTag === undefined || startTag.endsWith(' UTC')) return presentTag === startTag;
-    // Earlier releases wrote the local time, and did not name its zone.
+    // A stored tag without a zone is in local time.
     const apartMs = Math.abs(Date.parse(`${startTag} UTC`) - Date.parse(presentTag));
     return apartMs <= ZONE_MS_MAX && apartMs % ZONE_STEP_MS === 0;
   }

@@ -103,10 +103,7 @@ export interface System {
    * locks and the CLI.
    */
   process(pid: number): ProcessRow | null;
-  /**
-   * Whether the process that a lock file names still runs. An earlier release may have written the
-   * tag. May block.
-   */
+  /** Whether the process that a lock file names still runs. May block. */
   isStillRunning(pid: number, startTag: string): boolean;
   /**
    * Whether the process may still run; cheap enough to poll. On macOS also true for a zombie or a

@@ -9,7 +9,7 @@ export interface MadePath {
   /** The topmost folder or link that was made for it. */
   readonly topmostMade: string;
   readonly path: string;
-  /** Where it leads if it is a link. Earlier releases did not note that. */
+  /** Where it leads if it is a link. A stored line may lack that. */
   readonly target?: string | undefined;
 }
 

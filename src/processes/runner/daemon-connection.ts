@@ -149,7 +149,7 @@ export class DaemonConnection {
     // This is no request, but the answer that `parseOrder` has made for one that it does not
     // understand.
     if (order.t === 'runner.refused') {
-      this.#options.log.warn('an order of another version is not understood', {
+      this.#options.log.warn('an order is not understood', {
         order: order.order,
       });
       from.sendControl(order);
@@ -183,9 +183,6 @@ export class DaemonConnection {
   ): void {
     const attempt = 'job' in order ? this.#attempts.running(order) : undefined;
     switch (order.t) {
-      // Only daemons of earlier releases send this.
-      case 'runner.expect':
-        return;
       case 'runner.cancel':
         return attempt?.cancel(order.signal);
       case 'runner.read':

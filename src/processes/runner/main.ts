@@ -83,8 +83,7 @@ async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true
 
 /**
  * The key keeps commands from using the socket by mistake. They can read it, so it is no security
- * boundary. It also names the runner's build and the launchd job and Node.js that have started it,
- * since a daemon of the first release would refuse those as fields of `runner.hello`.
+ * boundary. It also names the runner's build and the launchd job and Node.js that have started it.
  */
 function makeKey(file: string): string {
   const key = [BUILD, randomBytes(32).toString('hex'), process.env['STARTED_BY']].join(' ').trim();

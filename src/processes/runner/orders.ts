@@ -106,7 +106,6 @@ const isOrder = tagged<ToRunner, 't'>('t', {
       }),
     ),
   },
-  'runner.expect': {},
   'runner.cancel': { ...keyFields, signal: orAbsent(oneOf('SIGINT', 'SIGHUP', 'SIGTERM')) },
   'runner.read': {
     ...keyFields,
@@ -128,10 +127,7 @@ const isOrder = tagged<ToRunner, 't'>('t', {
   'runner.stop': {},
 });
 
-/**
- * @returns the request; a refusal to send back if it may come from a later release; or why it is
- *   malformed
- */
+/** @returns the request; a refusal to send back if it is not understood; or why it is malformed */
 export function parseOrder(json: string): ToRunner | RunnerRefused | string {
   const value = parseJson(json);
   if (isOrder(value)) return value;

@@ -104,12 +104,12 @@ export class MadePaths {
     const all = this.#readLines().map(parseLine);
     const recordedTargets = all.filter((made) => made.path === path).map((made) => made.target);
     if (recordedTargets.includes(target)) return true;
-    const isRecordedByEarlierRelease = recordedTargets.includes(undefined);
-    return isRecordedByEarlierRelease && this.#fitsEarlierRelease(target, all);
+    const isRecordedWithoutTarget = recordedTargets.includes(undefined);
+    return isRecordedWithoutTarget && this.#isOwnPlace(target, all);
   }
 
-  /** The links of earlier releases lead to a tree, or to another path that they made. */
-  #fitsEarlierRelease(target: string, all: readonly MadePath[]): boolean {
+  /** Own links lead to a tree, or to another path of the list. */
+  #isOwnPlace(target: string, all: readonly MadePath[]): boolean {
     const trees = join(dirname(this.#listFile), 'for');
     const realTrees = ifThere(() => realpathSync(trees)) ?? trees;
     const places = [trees, realTrees, ...all.map((made) => made.path)];

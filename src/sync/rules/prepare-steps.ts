@@ -1,7 +1,7 @@
 // Plans the "prepare steps": the commands, such as `npm ci`, by which an executor installs a
 // project's dependencies.
 import type { DependencyRecipe } from '../../toolchains/forms/dependency-recipe.ts';
-import { POETRY, POETRY_IN_TREE } from '../../toolchains/poetry.ts';
+import { POETRY } from '../../toolchains/poetry.ts';
 import { type TypedCommands, walkCommand } from '../../commands/rules/shell/command-walk.ts';
 import { toolsOf } from '../../commands/rules/tools/needed-tools.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
@@ -151,7 +151,7 @@ const POETRY_INSTALLS = ['install', 'sync', 'add', 'remove', 'update'];
  * They need only an empty one in the tree, or they would fill that of the node's own user. A whole
  * install could fail where they succeed, as with an outdated lockfile.
  */
-const EMPTY_ENVIRONMENT = { run: `${POETRY_IN_TREE} run true`, inputs: [] };
+const EMPTY_ENVIRONMENT = { run: 'poetry run true', inputs: [] };
 
 /**
  * The steps of `poetryStepOf` whose environment a command uses. The nearest lockfile above a call

@@ -189,7 +189,7 @@ describe.each([
 });
 
 describe.runIf(IS_LINUX)('macOS (the stand-ins need Linux)', () => {
-  it('the adapter for macOS recognises a process after a change of time zone, also by the local start time that earlier releases wrote', async () => {
+  it('the adapter for macOS recognises a process after a change of time zone, also by a stored local start time', async () => {
     const mac = new ImitatedMac({ timezone: 'NPT-5:45' });
     const system = adapterOn(mac);
     const tag = system.process(process.pid)?.startTag ?? '';

@@ -1,5 +1,4 @@
 import { expect, it } from 'vitest';
-import { POETRY_IN_TREE } from '../../../../src/toolchains/poetry.ts';
 import { findOutsideInstalls } from '../../../../src/sync/origin/installs/outside-installs.ts';
 import { stepsCalledFor } from '../../../../src/sync/rules/prepare-steps.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -71,7 +70,7 @@ it.each([
     const calls = subcommands.map((word) => ({ program: 'poetry', operands: [word], folder: '' }));
 
     expect(stepsCalledFor(stepsOnDemand, calls)).toMatchObject([
-      { run: `${POETRY_IN_TREE} ${first}`, makes: ['.venv'] },
+      { run: `poetry ${first}`, makes: ['.venv'] },
     ]);
   },
 );

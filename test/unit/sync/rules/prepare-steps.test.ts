@@ -102,7 +102,7 @@ describe('recipes', () => {
       '.venv',
       ['poetry.lock', 'requirements.txt'],
       'poetry',
-      'POETRY_VIRTUALENVS_IN_PROJECT=true POETRY_VIRTUALENVS_PATH=.venv poetry install --no-interaction',
+      'poetry install --no-interaction',
     ],
     ['Pipenv', '.venv', ['Pipfile.lock'], 'pipenv', 'PIPENV_VENV_IN_PROJECT=1 pipenv sync --dev'],
     [
