@@ -10,8 +10,6 @@ import { type HostileLink, newJob, start } from '../fixtures/hostile-peer.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
 const hostile = new HostileMesh();
-/** A hostile link speaks protocol 1 by default. This one has ports and steering. */
-const PROTOCOL = 3;
 const WAITS = { kind: 'line', line: 'sleep 600' };
 
 async function runningJob(link: HostileLink): Promise<string> {
@@ -29,7 +27,7 @@ const askedForForeignPort = sharedRun(async () => {
   onTestFinished(() => void server.close());
   await once(server, 'listening');
   const { port } = server.address() as AddressInfo;
-  const link = await hostile.open(PROTOCOL);
+  const link = await hostile.open();
   const own = await runningJob(link);
   const other = newJob();
 
@@ -71,7 +69,7 @@ it('a hostile member reaches no server of the node that is not its job', async (
 });
 
 it('a hostile member gets an answer to every way of steering, whatever the job', async () => {
-  const link = await hostile.open(PROTOCOL);
+  const link = await hostile.open();
   const own = await runningJob(link);
   const steerings = [
     ...['look', 'leave', 'suspend', 'stop', 'stop', 'continue'].map((act) => ({ act })),
