@@ -17,5 +17,9 @@ export const requireOnlyMember = (typed: string, { nodes }: StatusReport): NodeR
 export const isAdminHere = ({ nodes, local_node: own }: StatusReport): boolean =>
   nodes.some(({ id, roles }) => id === own && roles.includes('admin'));
 
+/** Whether the node is linked, and has this node's protocol. */
+export const sharesJobs = ({ reachable, mismatch }: NodeReport): boolean =>
+  reachable && mismatch === undefined;
+
 export const slotsInUse = (node: NodeReport): number =>
   (node.jobs_running ?? 0) - (node.jobs_slotless ?? 0);

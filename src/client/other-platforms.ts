@@ -1,10 +1,11 @@
 // Finds the nodes that get none of this machine's commands, only because of their platform.
+import { sharesJobs } from './nodes.ts';
 import type { ApiClient, NodeReport } from './types.ts';
 
 export const platformOf = ({ os, arch }: NodeReport): string => `${os}/${arch}`;
 
-export const takesJobs = ({ reachable, roles, slots }: NodeReport): boolean =>
-  reachable && roles.includes('run') && (slots ?? 0) > 0;
+export const takesJobs = (node: NodeReport): boolean =>
+  sharesJobs(node) && node.roles.includes('run') && (node.slots ?? 0) > 0;
 
 /** `leftOut` is empty if `route.os` of this machine allows other platforms. */
 export async function platformsOfMesh(api: ApiClient) {

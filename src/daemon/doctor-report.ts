@@ -88,8 +88,8 @@ function peerFindings(mesh: Mesh, id: NodeId): PeerFindings {
     local_network: missingLinks.localNetworkOf(id),
     refused: mesh.refusalOf(id),
     version: member?.facts.version ?? null,
-    protocol: link?.protocol ?? null,
-    ...(member?.load?.cluster === undefined ? {} : { is_cluster: true as const }),
+    has_other_protocol: mesh.protocols.adviceOn(id) !== null,
+    upgrade: mesh.protocols.adviceOnVersionOf(id),
     clock_ahead_ms: diagnostics.clockAheadMs(id),
     overloaded_ms: diagnostics.overloadedMs(id, nowMs()),
   };

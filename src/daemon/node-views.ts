@@ -1,5 +1,5 @@
 // Describes the nodes of the mesh for placement and for `meshwork status`.
-import { formatSize, ID_CHARS_SHOWN, type NodeId, olderNodeReport } from '../util/index.ts';
+import { formatSize, ID_CHARS_SHOWN, type NodeId } from '../util/index.ts';
 import type { NodeView, UnseenMember } from '../jobs/rules/scheduling/candidate.ts';
 import { isSshUrl } from '../platform/ssh.ts';
 import type {
@@ -130,7 +130,7 @@ export function statusReport(
     daemon_pid: process.pid,
     notices: [
       ...mesh.notices,
-      ...reachable.flatMap(olderReleaseNotices),
+      ...nodes.flatMap((node) => upgradeNotices(mesh, node)),
       ...sameNameNotices(nodes.filter(({ state }) => state !== 'left')),
       ...clusterNotices([{ ...own, reachable: true }, ...others]),
       ...others.filter(runsJobs).flatMap(lowDiskNotices),
@@ -152,7 +152,13 @@ function lowDiskNotices({ facts: { name }, load }: Pick<NodeView, 'facts' | 'loa
 function ownReport(mesh: Mesh, self: Described): NodeReport {
   const addresses = mesh.addresses.map(formatHostPort);
   const link: LinkReport = { state: 'alive', reachable: true, age_ms: 0, addresses };
-  return nodeReport(mesh, self, mesh.ownPaths, link);
+  const isOutdated = mesh.members.some(
+    ({ id, state }) => state !== 'left' && mesh.protocols.adviceOn(id)?.isReaderOlder === true,
+  );
+  return {
+    ...nodeReport(mesh, self, mesh.ownPaths, link),
+    ...(isOutdated && { needs_upgrade: true }),
+  };
 }
 
 function memberReport(
@@ -170,7 +176,7 @@ function memberReport(
     addresses: member.addresses.map(formatHostPort),
     ...absenceFields(mesh, id),
     ...optionalField('away', away),
-    ...optionalField('protocol', mesh.protocols.protocolOf(id)),
+    ...protocolFields(mesh, id),
     ...speedFields(mesh.links.speedOf(id)),
     ...optionalField('linked_at', mesh.linkedAt(id)),
     ...sshField(peer?.remoteAddress),
@@ -178,15 +184,29 @@ function memberReport(
   return nodeReport(mesh, { id, name: facts.name, facts, load }, peer?.ownPaths === true, link);
 }
 
+function protocolFields(
+  { protocols }: Mesh,
+  id: NodeId,
+): Pick<NodeReport, 'protocol' | 'mismatch' | 'needs_upgrade'> {
+  const advice = protocols.adviceOn(id);
+  return {
+    ...optionalField('protocol', protocols.protocolOf(id)),
+    ...optionalField('mismatch', advice?.text),
+    ...(advice?.isReaderOlder === false && { needs_upgrade: true }),
+  };
+}
+
 function unseenReport(mesh: Mesh, member: UnseenMember): NodeReport {
   const ownPaths = false;
-  const link = { ...NO_LINK, ...optionalField('protocol', mesh.protocols.protocolOf(member.id)) };
+  const link = { ...NO_LINK, ...protocolFields(mesh, member.id) };
   return nodeReport(mesh, { ...member, facts: null, load: null }, ownPaths, link);
 }
 
-function olderReleaseNotices(node: NodeReport): string[] {
-  const older = olderNodeReport(node);
-  return older === null ? [] : [`${node.name} ${older.found}. ${older.advice}`];
+/** Another protocol is told also while the node is away, since it will need the upgrade when back. */
+function upgradeNotices({ protocols }: Mesh, node: NodeReport): string[] {
+  const isWorthTelling = node.state !== 'left' && (node.reachable || node.mismatch !== undefined);
+  const advice = isWorthTelling ? protocols.adviceOnVersionOf(node.id as NodeId) : null;
+  return advice === null ? [] : [`${node.name} ${advice.text}`];
 }
 
 /** A link's speed as `status` and `explain` report it. */

@@ -53,12 +53,13 @@ function nodesToCheck(
 }
 
 async function checkTreeOn(
-  { link: linkTo, projects }: WorkspaceCheckOptions,
+  { link: linkTo, mesh, projects }: WorkspaceCheckOptions,
   project: Project,
   { node: nodeName, node_id: node }: NamedNode,
 ): Promise<Result<TreeCheck | null, string>> {
   const link = linkTo(node);
-  if (link === null) return err('it is not linked to this node now');
+  if (link === null)
+    return err(`it ${mesh().protocols.adviceOn(node)?.text ?? 'is not linked to this node now'}`);
   const scan = projects.service.scanRequest(project, await settingsOf(project));
   return projects.rounds.check({ scan, node, nodeName }, link);
 }

@@ -5,7 +5,12 @@ import { type NodeId, VERSION } from '../util/index.ts';
 import type { Peer } from './link-table.ts';
 import type { Member } from './rules/membership/membership-types.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
-import { type UpgradeAdvice, upgradeAdvice, type VersionedNode } from './rules/upgrade-advice.ts';
+import {
+  isOlder,
+  type UpgradeAdvice,
+  upgradeAdvice,
+  type VersionedNode,
+} from './rules/upgrade-advice.ts';
 
 /** What is needed of the mesh. */
 interface Members {
@@ -45,6 +50,12 @@ export class OtherProtocols {
   adviceOn(id: NodeId): UpgradeAdvice | null {
     if ((this.protocolOf(id) ?? PROTOCOL) === PROTOCOL) return null;
     return this.#advice(this.#self, id);
+  }
+
+  /** Like `adviceOn`, but also for a member of this protocol that has another version. */
+  adviceOnVersionOf(id: NodeId): UpgradeAdvice | null {
+    const [self, other] = [this.#describe(this.#self), this.#describe(id)];
+    return isOlder(self, other) || isOlder(other, self) ? this.#advice(this.#self, id) : null;
   }
 
   /**

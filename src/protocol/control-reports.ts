@@ -170,8 +170,15 @@ export interface NodeReport extends ReportedLoad, ReportedSpeed {
   /** Present only if this node dialled it through ssh: `ssh://…`. */
   readonly linked_through?: string;
   readonly version: string | null;
-  /** The protocol of the link to it; present only while there is one. */
+  /** Its protocol; present once it has answered this daemon. */
   readonly protocol?: number;
+  /**
+   * Present only if that is not this node's protocol, so that it gets no jobs: which of the two to
+   * upgrade and how, as a phrase to follow its name.
+   */
+  readonly mismatch?: string;
+  /** Present only if a member has a newer protocol than this one. */
+  readonly needs_upgrade?: true;
   readonly roles: readonly string[];
   readonly facts?: 'overridden';
   /**

@@ -44,12 +44,12 @@ export interface PeerFindings {
   /** Present only if its daemon has said that another one follows, which is not overdue yet. */
   readonly restarting?: true;
   readonly reachable: boolean;
-  /** Its address that the link uses. Older daemons don't tell. */
-  readonly linked_at?: string | null;
+  /** Its address that the link uses. */
+  readonly linked_at: string | null;
   /** The peer has an address that does not belong to this machine. */
   readonly elsewhere: boolean;
-  /** Where it is dialled, also addresses that it had earlier. Older daemons don't tell. */
-  readonly addresses?: readonly string[];
+  /** Where it is dialled, also addresses that it had earlier. */
+  readonly addresses: readonly string[];
   readonly dials: readonly DialAnswer[];
   /**
    * Present only if the peer has no link, and evidence of the cause is still to come: the end of a
@@ -61,14 +61,16 @@ export interface PeerFindings {
   /** What a linked Mac says of its permission for the local network, unless all is well. */
   readonly local_network?: 'trying' | 'denied' | undefined;
   /**
-   * Why the peer shares no protocol version with this node, or was refused, as a phrase to follow
+   * Why the peer is too old for a link, or was refused, as a phrase to follow
    * its name.
    */
   readonly refused: string | null;
   readonly version: string | null;
-  readonly protocol: number | null;
-  readonly is_cluster?: true;
-  /** How far its clock is ahead of this machine's; null if it does not tell. */
+  /** Whether the peer has another protocol, so that it gets no jobs and no questions. */
+  readonly has_other_protocol: boolean;
+  /** Null if the peer has this node's version. `text` follows its name. */
+  readonly upgrade: { readonly text: string; readonly remedy: string } | null;
+  /** How far its clock is ahead of this machine's; null before its first heartbeat. */
   readonly clock_ahead_ms: number | null;
   readonly overloaded_ms: number | null;
 }

@@ -1,7 +1,6 @@
 // The releases before 1.0.0, and what `status`, `doctor` and `upgrade` say of a node that is older
 // than this one.
-import { cliCommand } from './meshwork-command.ts';
-import { isOlderVersion, VERSION } from './version.ts';
+import { VERSION } from './version.ts';
 
 /**
  * These all report version 0.1.0, so only the protocol tells them apart. Each also lacks what later
@@ -25,39 +24,4 @@ export function earlierRelease(protocol: number | null | undefined): string | nu
   return release === undefined
     ? null
     : `0.1.0 (commit ${release.commit}, protocol ${release.protocol})`;
-}
-
-interface LinkedNode {
-  readonly name: string;
-  readonly version: string | null;
-  readonly protocol?: number | null;
-  readonly is_cluster?: true;
-}
-
-/**
- * Null unless the node is older than this one. `found` follows its name, and `remedy` is the
- * command in `advice`.
- */
-export function olderNodeReport(
-  node: LinkedNode,
-): Record<'found' | 'advice' | 'remedy', string> | null {
-  const { name, version, protocol } = node;
-  const byHand = {
-    advice: `Install ${VERSION} there and run \`meshwork restart\``,
-    remedy: `on ${name}: meshwork restart`,
-  };
-  const release = earlierRelease(protocol);
-  if (release !== null) {
-    const lacks = EARLIER_RELEASES.filter((one) => one.protocol >= (protocol ?? 0)).map(
-      (one) => one.lacks,
-    );
-    return { found: `has the older version ${release}, and lacks ${lacks.join(', ')}`, ...byHand };
-  }
-  if (version === null || !isOlderVersion(version, VERSION)) return null;
-
-  const found = `has the older version ${version}`;
-  // A cluster refuses upgrades by default.
-  if (node.is_cluster === true) return { found, ...byHand };
-  const remedy = cliCommand(`upgrade ${name}`);
-  return { found, advice: `An admin brings it ${VERSION} by \`${remedy}\``, remedy };
 }

@@ -3,6 +3,7 @@ import { append, MeshError, messageOf, MS_PER_SECOND, namesOf } from '../util/in
 import { isListed } from '../protocol/jobs/groups.ts';
 import { LINK_CLOSED_MS_MAX } from '../protocol/timings.ts';
 import { waitUpTo } from '../platform/pause.ts';
+import { sharesJobs } from '../client/nodes.ts';
 import type {
   ApiClient,
   JobRecord,
@@ -165,9 +166,7 @@ export class Feed {
       const status = await api.call('status', {});
       this.#applyStatus(status);
 
-      const asked = status.nodes
-        .filter(({ reachable }) => reachable)
-        .map(({ id }) => this.#poll(api, id));
+      const asked = status.nodes.filter(sharesJobs).map(({ id }) => this.#poll(api, id));
       await waitUpTo(Promise.all(asked), NODES_MS_MAX);
       return null;
     } catch (error) {

@@ -3,7 +3,7 @@ import { escapeControls, cliCommand, ID_CHARS_SHOWN, sumOf } from '../../util/in
 import type { JobRecord, NodeReport, StatusReport } from '../../client/types.ts';
 import { listedCommand } from '../../jobs/rules/part-title.ts';
 import { LOAD_FIELDS, REPORTED_LOAD_NAMES } from '../../protocol/mesh/load-fields.ts';
-import { slotsInUse } from '../../client/nodes.ts';
+import { sharesJobs, slotsInUse } from '../../client/nodes.ts';
 import {
   displayWidth,
   fitted,
@@ -224,6 +224,7 @@ function notesOf(node: NodeReport, isLocal: boolean): string {
 
   const notes: string[] = [];
   if (needsLink && !node.reachable) notes.push('no link');
+  if (node.needs_upgrade === true) notes.push('needs an upgrade');
   if (node.draining === true) notes.push('drained');
   // Its jobs don't see their projects' own paths.
   if (node.other_paths === true) notes.push('other paths');
@@ -249,12 +250,13 @@ export function shortStatus(
   if (only !== undefined) return `meshwork: ${shortStatusOfNode(only)}`;
 
   const here = nodes.filter(({ id }) => id === ownId);
-  const others = nodes.filter(({ id, reachable }) => id !== ownId && reachable);
+  const others = nodes.filter((node) => node.id !== ownId && sharesJobs(node));
   const elsewhere = others.length > 0 ? `, ${usedSlotsText(others)} elsewhere` : '';
   return `meshwork: ${usedSlotsText(here)} slots here${waitingText(here)}${elsewhere}`;
 }
 
 function shortStatusOfNode(node: NodeReport): string {
+  if (node.needs_upgrade === true) return `${node.name} needs an upgrade`;
   if (node.reachable) return `${usedSlotsText([node])} slots on ${node.name}${waitingText([node])}`;
   return `${node.name} is ${node.restarting === true ? 'restarting' : 'unreachable'}`;
 }

@@ -16,6 +16,7 @@ import {
 import { findInPath } from '../../split/variables.ts';
 import type { NodeReport } from '../../client/types.ts';
 import type { Check } from '../../protocol/doctor.ts';
+import { sharesJobs } from '../../client/nodes.ts';
 import { advice, checkOf, type Finding, pass } from './check.ts';
 
 const NAME = 'builds';
@@ -25,7 +26,7 @@ const ANSWER_MS_MAX = 10 * MS_PER_SECOND;
 /** A machine without a compiler, or without another node in reach, gets no line. */
 export async function buildChecks(api: ApiClient): Promise<Check[]> {
   const { nodes, local_node: ownId } = await api.call('status', {});
-  const others = nodes.filter((node) => node.reachable && node.id !== ownId);
+  const others = nodes.filter((node) => sharesJobs(node) && node.id !== ownId);
   const programs = COMPILERS.flatMap((name) => findInPath(name, process.env) ?? []);
   if (others.length === 0 || programs.length === 0) return [];
 

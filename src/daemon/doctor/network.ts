@@ -101,7 +101,7 @@ function isLinkedOtherwise({ address, kind }: DialAnswer, { peers }: DoctorRepor
   // The node of another mesh answers there, and `--peer` can't make it a member.
   if (kind === 'untrusted') return false;
   const present = peers.filter(({ state }) => state !== 'left');
-  const owners = present.filter(({ addresses = [] }) => addresses.includes(address));
+  const owners = present.filter(({ addresses }) => addresses.includes(address));
   const meant = owners.length > 0 ? owners : present;
   return meant.length > 0 && meant.every(({ reachable }) => reachable);
 }

@@ -1,12 +1,5 @@
 // `doctor`'s checks of each peer's link, version, clock, load and acceptance of jobs.
-import {
-  formatDuration,
-  isOlderVersion,
-  messageOf,
-  olderNodeReport,
-  cliCommand,
-  VERSION,
-} from '../../util/index.ts';
+import { formatDuration, messageOf, VERSION } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
 import type { Check, DoctorReport, PeerFindings } from '../../protocol/doctor.ts';
 import type { JobSpec } from '../../protocol/jobs/job-spec.ts';
@@ -40,21 +33,19 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
   const each = present.map(async (peer) => {
     const link = withReinstallAdvice(linkFinding(peer, network), peer, report);
     const findings = [link, ...denialFindings(peer, network)];
-    if (peer.reachable)
-      findings.push(
-        versionFinding(peer),
-        clockFinding(peer),
-        loadFinding(peer),
-        await jobsFinding(api, peer),
-      );
+    if (peer.reachable) findings.push(versionFinding(peer), clockFinding(peer), loadFinding(peer));
+    if (takesQuestions(peer)) findings.push(await jobsFinding(api, peer));
     return findings.map((finding) => checkOf(peer, finding));
   });
   return (await Promise.all(each)).flat();
 }
 
+export const takesQuestions = (peer: PeerFindings): boolean =>
+  peer.reachable && !peer.has_other_protocol;
+
 /** Whether a peer is linked; if not, how its addresses answered, and the cause. */
 function linkFinding(peer: PeerFindings, network: OwnNetwork): Finding {
-  const { name, reachable, refused, cause, linked_at: at = null } = peer;
+  const { name, reachable, refused, cause, linked_at: at } = peer;
   if (reachable) return pass('link', at === null ? 'is linked' : `is linked at ${at}`);
   if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
 
@@ -85,24 +76,13 @@ function denialFindings(peer: PeerFindings, network: OwnNetwork): Finding[] {
   return [fault('local network', text, remedy)];
 }
 
-/**
- * If the peer and this node have different releases, reports the older one as a fault, though they
- * work together.
- */
-function versionFinding(peer: PeerFindings): Finding {
-  const theirs = peer.version ?? VERSION;
-  if (isOlderVersion(VERSION, theirs)) {
-    const found = `has version ${theirs}, and this node the older ${VERSION}: an admin with that version can upgrade this node, or install it here`;
-    return fault('version', found, cliCommand('restart'));
-  }
-  const older = olderNodeReport(peer);
-  return older === null
-    ? pass('version', theirs)
-    : fault('version', `${older.found}. ${older.advice}`, older.remedy);
+function versionFinding({ version, upgrade }: PeerFindings): Finding {
+  if (upgrade === null) return pass('version', version ?? VERSION);
+  return fault('version', upgrade.text, upgrade.remedy);
 }
 
 function clockFinding({ clock_ahead_ms: aheadMs }: PeerFindings): Finding {
-  if (aheadMs === null) return pass('clock', 'is not told by its release');
+  if (aheadMs === null) return pass('clock', 'is not known yet');
   if (Math.abs(aheadMs) <= CLOCK_MS_MAX) return pass('clock', 'agrees with this machine');
   const found = `is ${formatDuration(Math.abs(aheadMs))} ${aheadMs > 0 ? 'ahead of' : 'behind'} this machine's: builds take old files for new ones. Set the clock of the one that is wrong`;
   return fault('clock', found, system.clockSyncCommand);

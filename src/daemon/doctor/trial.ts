@@ -134,11 +134,8 @@ const OUTPUT_CHARS_SHOWN = 160;
 interface Trial {
   readonly api: ApiClient;
   readonly node: NodeId;
-  /**
-   * The test project's folder. Null for a node of the first release, which can't be asked to remove
-   * a project.
-   */
-  readonly root: string | null;
+  /** The test project's folder. */
+  readonly root: string;
   readonly interrupted: AbortSignal;
 }
 
@@ -152,10 +149,10 @@ export async function trialChecks(
   execUser: string,
   interrupted: AbortSignal,
 ): Promise<Check[]> {
-  const self = { id: report.id, name: report.name, reachable: true, protocol: null };
+  const self = { id: report.id, name: report.name, reachable: true, has_other_protocol: false };
   const nodes = [self, ...report.peers.filter(({ state }) => state !== 'left')];
   const each = nodes.map(async (node) => {
-    const trial = { api, node: node.id as NodeId, root: null, interrupted };
+    const trial = { api, node: node.id as NodeId, interrupted };
     const findings = await tryNode(trial, node, node === self ? execUser : '');
     return findings.map((finding) => checkOf(node, finding));
   });
@@ -163,21 +160,22 @@ export async function trialChecks(
 }
 
 async function tryNode(
-  trial: Trial,
-  { reachable, protocol }: Pick<PeerFindings, 'reachable' | 'protocol'>,
+  trial: Omit<Trial, 'root'>,
+  node: Pick<PeerFindings, 'reachable' | 'has_other_protocol'>,
   execUser: string,
 ): Promise<Finding[]> {
-  if (!reachable) return [fault(TRIAL, 'nothing was tried, since it has no link')];
-  const isFirstRelease = protocol === 1;
+  if (!node.reachable) return [fault(TRIAL, 'nothing was tried, since it has no link')];
+  if (node.has_other_protocol)
+    return [fault(TRIAL, 'nothing was tried, since it has another protocol')];
   try {
-    return await (isFirstRelease ? tryAll(trial) : tryInProject(trial, execUser));
+    return await tryInProject(trial, execUser);
   } catch (error) {
     return [fault(TRIAL, `could not be made: ${messageOf(error)}`, commandIn(messageOf(error)))];
   }
 }
 
 /** @param execUser the account that must be able to write into the project here, or '' */
-async function tryInProject(trial: Trial, execUser: string): Promise<Finding[]> {
+async function tryInProject(trial: Omit<Trial, 'root'>, execUser: string): Promise<Finding[]> {
   const { api, node } = trial;
   const root = realpathSync(mkdtempSync(join(tmpdir(), 'meshwork-try-')));
   const remove = (): void => rmSync(root, { recursive: true, force: true });
@@ -205,10 +203,7 @@ async function tryAll(trial: Trial): Promise<Finding[]> {
   const findings: Finding[] = [];
   for (const step of STEPS) {
     if (trial.interrupted.aborted) break;
-    const finding =
-      step === FILES && trial.root === null
-        ? pass(step.name, 'not tried: its release cannot be asked to remove the project afterwards')
-        : await tryStep(trial, step);
+    const finding = await tryStep(trial, step);
     findings.push(finding);
     if (finding.name === TRIAL) break;
   }
@@ -276,14 +271,11 @@ const notTried = (step: Step, why: string): string =>
 const specOf = ({ node, root }: Trial, { script, stdin, terminal }: Step): JobSpec => ({
   ...NOOP_JOB,
   command: { kind: 'argv', argv: ['sh', '-c', `${TRIAL_PREFIX} ${script}`] },
-  cwd: root ?? '/',
+  cwd: root,
   target: { kind: 'node', node },
   stdin: stdin !== undefined || terminal !== undefined,
   terminal: terminal ?? null,
-  sync:
-    root === null
-      ? null
-      : { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
+  sync: { root, include: [], exclude: [], outputs: [], returns: true, clean: false },
 });
 
 /** Submits a step's job, and acts as its user: types keys or cancels it. */
@@ -311,7 +303,7 @@ function submit({ api, root }: Trial, { stdin, whenReady }: Step, spec: JobSpec)
     result,
     stdout,
     stderr,
-    root: root ?? '/',
+    root,
   }));
   return { job, ended, hasStarted: (): boolean => hasStarted || stdout.length > 0 };
 }

@@ -6,6 +6,7 @@ import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import { cliCommand, hasCode, messageOf, type NodeId, quoteWord } from '../../util/index.ts';
 import { advice, checkOf, fault, type Finding, pass } from './check.ts';
+import { takesQuestions } from './peers.ts';
 
 const SERVICE = 'service';
 const SLEEP_ACTION = 'org.freedesktop.login1.inhibit-block-sleep';
@@ -17,7 +18,7 @@ type Command = (words: string) => string;
 
 /** Checks this node and each linked peer. */
 export async function upkeepChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
-  const peers = report.peers.filter(({ reachable, state }) => reachable && state !== 'left');
+  const peers = report.peers.filter((peer) => takesQuestions(peer) && peer.state !== 'left');
   const each = [report, ...peers].map(async ({ id, name }) => {
     const findings = await api.call('upkeep', { node: id as NodeId }).then(
       (upkeep) => (id === report.id ? upkeepFindings(upkeep) : peerFindings(upkeep, name)),
@@ -29,7 +30,6 @@ export async function upkeepChecks(api: ApiClient, report: DoctorReport): Promis
 }
 
 function untoldFinding(error: unknown): Finding {
-  if (hasCode(error, 'protocol_mismatch')) return pass(SERVICE, 'is not told by its release');
   if (hasCode(error, 'not_permitted')) return pass(SERVICE, 'is not told to this node');
   return fault(SERVICE, `could not be looked at: ${messageOf(error)}`);
 }

@@ -386,6 +386,20 @@ export class OriginEnds {
     return this.#singleNotices.takeDue(job, session, root, [`ran here: ${lockAdvice}`], nowMs());
   }
 
+  /** Tells each session once that its commands stay here for want of an upgrade. */
+  #upgradeNotices({ job, spec }: ActiveJob, { kind, upgradeAdvice }: JobResult): string[] {
+    if (kind !== 'ended' || upgradeAdvice === undefined) return [];
+    const inAnyProject = '';
+    const notices = [`ran here: ${upgradeAdvice}`];
+    return this.#singleNotices.takeDue(
+      job,
+      { submitter: spec.submitter },
+      inAnyProject,
+      notices,
+      nowMs(),
+    );
+  }
+
   /** Each failure that prints the tree's path is told, but not each build that bundles it. */
   #treePathNotices(active: ActiveJob, { ended, place }: EndedResult): string[] {
     const path = this.#shared.projects.returns.otherPathOf(ended);
@@ -421,6 +435,7 @@ export class OriginEnds {
         ...noticesOf(active),
         ...this.#unsentFolders.takeDue(active, result),
         ...this.#lockfileNotices(active, result),
+        ...this.#upgradeNotices(active, result),
       ],
       noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
       notShownRecently: (notices) =>

@@ -205,6 +205,12 @@ export class JobOutput {
     if (node === self() || (mux === null && own.ranHere(job))) return own.read(request, sink);
     if (mux !== null) return this.#readFromPeer({ node, mux }, request, sink, signal);
 
+    const advice = this.#options.mesh().protocols.adviceOn(node);
+    if (advice !== null)
+      return errorAnswer(
+        'protocol_mismatch',
+        `${record.executed_on}, where job ${job} ran, ${advice.text}`,
+      );
     const text = `${record.executed_on ?? 'the node'}, where job ${job} ran, is unreachable, and its output is there`;
     return errorAnswer('job_unreachable', text);
   }

@@ -221,6 +221,8 @@ const nodeShape = z.looseObject({
   labels: z.record(text, text).optional(),
   addresses: texts.optional(),
   version: text.nullable(),
+  mismatch: text.optional(),
+  needs_upgrade: z.literal(true).optional(),
   roles: texts,
 });
 

@@ -1,6 +1,6 @@
-// Words which of two nodes of different protocols needs an upgrade, by which command, and where.
+// Words which of two nodes of different versions needs an upgrade, by which command, and where.
 import { PROTOCOL, PROTOCOLS } from '../../protocol/version.ts';
-import { cliCommand, quoteWord, VERSION } from '../../util/index.ts';
+import { cliCommand, isOlderVersion, quoteWord, VERSION } from '../../util/index.ts';
 
 export interface VersionedNode {
   readonly name: string;
@@ -16,6 +16,7 @@ export interface VersionedNode {
 }
 
 export interface UpgradeAdvice {
+  readonly isReaderOlder: boolean;
   /** A phrase to follow the name of the node that the reader is not at. */
   readonly text: string;
   /** The command in it, with the node to type it on unless that is the reader's. */
@@ -38,7 +39,7 @@ export function upgradeAdvice(
   other: VersionedNode,
   members: readonly VersionedNode[],
 ): UpgradeAdvice {
-  const isReaderOlder = protocolOf(reader) < protocolOf(other);
+  const isReaderOlder = isOlder(reader, other);
   const [older, newer] = isReaderOlder ? [reader, other] : [other, reader];
   const { before, words, at } = stepFor(older, newer, [reader, ...members]);
 
@@ -49,8 +50,10 @@ export function upgradeAdvice(
   const found = isReaderOlder
     ? `has the newer ${releaseOf(other)}, so this node needs an upgrade`
     : `has the older ${releaseOf(other)}, and needs an upgrade`;
+  const isApart = protocolOf(reader) !== protocolOf(other);
   return {
-    text: `${found} before they run commands together: ${action}`,
+    isReaderOlder,
+    text: `${found}${isApart ? ' before the two can run commands together' : ''}: ${action}`,
     remedy: at === reader ? command : `on ${at.name}: ${command}`,
   };
 }
@@ -62,7 +65,7 @@ function stepFor(
 ): Step {
   const install = `install meshwork ${newer.version ?? VERSION}`;
   const admins = members.filter(({ isAdmin }) => isAdmin);
-  const upgradedAdmin = admins.find(({ protocol }) => protocol === newer.protocol);
+  const upgradedAdmin = admins.find((admin) => admin.protocol !== null && !isOlder(admin, newer));
   const name = quoteWord(older.name);
 
   if (upgradedAdmin !== undefined && protocolOf(older) < PROTOCOLS.oldest)
@@ -74,6 +77,11 @@ function stepFor(
 }
 
 const protocolOf = ({ protocol }: VersionedNode): number => protocol ?? PROTOCOL;
+
+export const isOlder = (one: VersionedNode, other: VersionedNode): boolean =>
+  protocolOf(one) === protocolOf(other)
+    ? isOlderVersion(one.version ?? VERSION, other.version ?? VERSION)
+    : protocolOf(one) < protocolOf(other);
 
 const releaseOf = (node: VersionedNode): string =>
   node.version === null ? `protocol ${protocolOf(node)}` : `version ${node.version}`;

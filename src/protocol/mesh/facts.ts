@@ -63,7 +63,7 @@ const loadShape = Object.fromEntries(
     const field = LOAD_FIELDS[name];
     const schemaOfKind = loadValues[field.kind];
     const schema = 'nullable' in field ? schemaOfKind.nullable() : schemaOfKind;
-    return [name, 'later' in field ? schema.optional() : schema];
+    return [name, 'optional' in field ? schema.optional() : schema];
   }),
 );
 export const loadSchema = z.object(

@@ -14,23 +14,20 @@ interface LoadField {
    */
   readonly reported?: true;
   readonly column?: string;
-  /** Nodes of the first release neither send nor get this field: it is absent then. */
-  readonly later?: true;
+  /** It may be absent. */
+  readonly optional?: true;
 }
 
 export const LOAD_TEXT_CHARS_MAX = 600;
 
 /**
- * A node's load, sampled at most once a second. A new field must be `later`, and have a feature in
- * ../features.ts.
+ * A node's load, sampled at most once a second. Heartbeats carry it between all protocols
+ * (../frozen.ts), so a new field must be `optional`.
  */
 export const LOAD_FIELDS = {
   jobs_running: { kind: 'count', reported: true },
-  /**
-   * Those of the running jobs that take no slot. Absent if every job takes one there, as on older
-   * nodes.
-   */
-  jobs_slotless: { kind: 'count', reported: true, later: true },
+  /** Those of the running jobs that take no slot. */
+  jobs_slotless: { kind: 'count', reported: true, optional: true },
   /** Jobs submitted at this node that wait for a slot. */
   jobs_queued: { kind: 'count', reported: true },
   cpu_percent: { kind: 'percent', reported: true, column: 'CPU' },
@@ -43,32 +40,29 @@ export const LOAD_FIELDS = {
   slots_free: { kind: 'count' },
   /** Decided by the node's own limits (`overloaded.*` in config.toml). */
   overloaded: { kind: 'flag' },
-  draining: { kind: 'flag', later: true },
+  draining: { kind: 'flag', optional: true },
   /**
    * The memory that the running commands leave for a further one. Absent if any command may start.
    */
-  memory_room_bytes: { kind: 'bytes', later: true },
+  memory_room_bytes: { kind: 'bytes', optional: true },
   /**
    * A message on why commands wait in the node's cluster or are refused; '' if none do, absent
    * without a cluster.
    */
-  cluster: { kind: 'text', later: true },
+  cluster: { kind: 'text', optional: true },
   /** The CPUs that one job should ask of the node's cluster at most. Absent if that is unknown. */
-  cluster_job_cpus: { kind: 'count', later: true },
+  cluster_job_cpus: { kind: 'count', optional: true },
   /**
    * The speed of one core, about 1000 for an ordinary one. Only ratios matter. Absent until it is
-   * measured, on older nodes, and on those that hand their commands to a cluster.
+   * measured, and on nodes that hand their commands to a cluster.
    */
-  core_speed: { kind: 'average', reported: true, later: true },
-  /**
-   * The node's `overloaded.keep_free`. Absent on older nodes, which behave as with
-   * `when_overloaded`.
-   */
-  keep_free: { kind: 'text', later: true },
+  core_speed: { kind: 'average', reported: true, optional: true },
+  /** The node's `overloaded.keep_free`. */
+  keep_free: { kind: 'text', optional: true },
   /** The room on the disk of the node's trees, if that is nearly full. Absent otherwise. */
-  low_disk_bytes: { kind: 'bytes', later: true },
+  low_disk_bytes: { kind: 'bytes', optional: true },
   /** Set while macOS reports critical pressure on its memory. Absent otherwise. */
-  memory_critical: { kind: 'flag', later: true },
+  memory_critical: { kind: 'flag', optional: true },
 } as const satisfies Record<string, LoadField>;
 
 type Fields = typeof LOAD_FIELDS;
@@ -80,12 +74,12 @@ type ValueOf<F extends LoadField> = F extends { kind: 'flag' }
       ? number | null
       : number;
 
-type LaterName = {
-  [K in keyof Fields]: Fields[K] extends { later: true } ? K : never;
+type OptionalName = {
+  [K in keyof Fields]: Fields[K] extends { optional: true } ? K : never;
 }[keyof Fields];
 
-export type Load = { [K in Exclude<keyof Fields, LaterName>]: ValueOf<Fields[K]> } & {
-  [K in LaterName]?: ValueOf<Fields[K]> | undefined;
+export type Load = { [K in Exclude<keyof Fields, OptionalName>]: ValueOf<Fields[K]> } & {
+  [K in OptionalName]?: ValueOf<Fields[K]> | undefined;
 };
 export type ReportedLoadName = {
   [K in keyof Fields]: Fields[K] extends { reported: true } ? K : never;

@@ -101,6 +101,7 @@ export function stateOf(
   const absence = absenceOf(machine);
   if (!reachable || state !== 'alive' || machine.away !== undefined)
     return { kind: 'away', text: `${absence}${since}` };
+  if (machine.needs_upgrade === true) return { kind: 'away', text: 'needs an upgrade' };
 
   const taken = slotsTaken(machine);
   if (slots !== null && taken >= slots) return { kind: 'busy', text: 'busy: all slots taken' };

@@ -407,8 +407,8 @@ export class AttemptWatch {
   #waitAnew(job: OriginJob, state: DetachedState, nowMs: number): void {
     const endsAtMs = nowMs + this.#shared.timings.reconnectMs;
     const times = { sinceMs: nowMs, endsAtMs, deadlineMs: nowMs + this.#shared.timings.refusedMs };
-    const { name } = state.place;
-    const detail = `runs on ${name}, which ${this.#shared.nodeView(state.place.node)?.mismatch ?? ''}`;
+    const { node, name } = state.place;
+    const detail = `runs on ${name}, which ${this.#shared.nodeView(node)?.mismatch}`;
     this.#shared.move(job, { ...state, ...times }, detail);
   }
 

@@ -1,8 +1,10 @@
 // People leave background jobs and `map` alone, so these outwait an absence of the only nodes that
 // can take them. The caller of any other job is at hand, and is better served by a refusal.
 import { MS_PER_SECOND, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
+import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { Rejection } from './candidate.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
+import { hasOnlyMismatch } from './node-objections.ts';
 import type { OriginState } from './origin-state.ts';
 
 const MINUTE_MS = 60 * MS_PER_SECOND;
@@ -54,14 +56,26 @@ export class AwaitedNodes {
 
     const mayComeBack = ({ id }: Rejection): boolean =>
       patience !== OF_MAP || this.#shared.nodeView(id)?.isDownOnRequest !== true;
+    // A background job that was accepted before one of the two was upgraded waits for the other.
+    const awaitsUpgrade = ({ id, reasons }: Rejection): boolean =>
+      patience === OF_BACKGROUND_JOB && hasOnlyMismatch(this.#shared.nodeView(id), reasons);
     const away = rejected.filter(
-      (node) => this.#isAway(node) && mayComeBack(node) && this.#couldTake(node.id, job),
+      (node) =>
+        (this.#isAway(node) || awaitsUpgrade(node)) &&
+        mayComeBack(node) &&
+        this.#couldTake(node.id, job),
     );
     if (away.length === 0) return null;
 
     const awaited = away.filter(
       ({ id }) => nowMs - this.#awaySinceMs(id, job, nowMs) < patience.ms,
     );
+    const outdated = awaited.find(awaitsUpgrade);
+    if (outdated !== undefined)
+      return {
+        isOver: false,
+        text: `waits for ${outdated.name}, which ${reasonsText(outdated.reasons)}`,
+      };
     return awaited.length === 0
       ? { isOver: true, text: refusalText(away, patience) }
       : { isOver: false, text: waitText(awaited, patience) };

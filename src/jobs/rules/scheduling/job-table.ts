@@ -63,6 +63,7 @@ export interface OriginJob {
   readonly route: string;
   readonly keptHereBy?: ReasonToStay | undefined;
   readonly lockAdvice?: string | undefined;
+  readonly upgradeAdvice?: string | undefined;
   readonly idleWithoutFolder?: readonly string[] | undefined;
 }
 

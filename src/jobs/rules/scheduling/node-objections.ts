@@ -2,7 +2,7 @@
 import type { NodeId, Random } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { hasBareClient } from '../../../protocol/mesh/facts.ts';
-import { type Candidate, isDrained, type UnseenMember } from './candidate.ts';
+import { type Candidate, isDrained, type NodeView, type UnseenMember } from './candidate.ts';
 import { fitVersions } from './fitting-versions.ts';
 import {
   type JobHistory,
@@ -221,12 +221,16 @@ function barredReasons({ barred, isSelf }: Candidate, { target }: PlacementReque
   return barred === undefined || isOwnCommand ? [] : [reasonOf('denied', barred)];
 }
 
+/** Whether the node's protocol is all that keeps it from a job. Of the reasons, that is always one. */
+export const hasOnlyMismatch = (node: NodeView | undefined, reasons: readonly Reason[]): boolean =>
+  node?.mismatch !== undefined && reasons.length === 1;
+
 export const NO_LINK = reasonOf('unreachable', 'has no link to this node');
 
 function stateReasons(node: Candidate): Reason[] {
   const reasons: Reason[] = [];
   if (node.mismatch !== undefined) {
-    reasons.push(reasonOf('other', node.mismatch));
+    reasons.push(predicateOf('other', node.mismatch));
   } else if ((node.stopped || node.restarting) && node.state !== 'left') {
     const text = node.stopped ? 'is stopped (start meshwork there)' : 'is restarting';
     reasons.push(reasonOf('state', text), NO_LINK);

@@ -234,6 +234,8 @@ export type JobResult = JobEnd & {
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
   /** Set if the job has stayed only because its dependencies have no lockfile. */
   readonly lockAdvice?: string;
+  /** Set if it has stayed because the node that could take it has another protocol. */
+  readonly upgradeAdvice?: string;
   /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
   readonly idleWithoutFolder?: readonly string[];
   readonly automatic: boolean;

@@ -265,6 +265,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
     ...(job.keptHereBy && { keptHereBy: job.keptHereBy }),
+    ...(job.upgradeAdvice !== undefined && { upgradeAdvice: job.upgradeAdvice }),
     ...(job.lockAdvice !== undefined && { lockAdvice: job.lockAdvice }),
     ...(job.idleWithoutFolder && { idleWithoutFolder: job.idleWithoutFolder }),
     automatic: isAutomatic(job.submission.placement),

@@ -9,6 +9,7 @@ import { findMissingCopies } from './missing-copies.ts';
 import {
   type Assessment,
   assessNode,
+  hasOnlyMismatch,
   hasPrograms,
   NO_LINK,
   type PlacementContext,
@@ -21,7 +22,7 @@ import {
   optionalTools,
 } from '../../../commands/rules/placement-request.ts';
 import { handicapOf, rank, type Scored } from './ranking.ts';
-import { reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
+import { predicateOf, reasonOf, reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import { toolDifferences } from './requirements.ts';
 import { NAMED, noNodeText, routeText } from './route-text.ts';
 import { routeSentences } from './routes.ts';
@@ -45,6 +46,8 @@ export interface RankedCandidate {
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
   /** That of the project, if nothing else keeps the job here. */
   readonly lockAdvice?: string | undefined;
+  /** Names a node that would compete for the job after an upgrade, if no other one does now. */
+  readonly upgradeAdvice?: string;
   readonly tools: ReturnType<typeof toolDifferences>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
@@ -206,10 +209,12 @@ function placeAutomatically(
   );
   const { keptHereBy } = choice;
   const lockAdvice = staysForInstall(choice, assessed) ? request.workspace?.lockAdvice : undefined;
+  const upgradeAdvice = upgradeAdviceFor(choice, assessed);
   const ordered = ranked.map((node) => ({
     ...node,
     ...(keptHereBy && { keptHereBy }),
     ...(lockAdvice !== undefined && { lockAdvice }),
+    ...(upgradeAdvice !== null && { upgradeAdvice }),
   }));
   return {
     kind: 'candidates',
@@ -222,11 +227,22 @@ function placeAutomatically(
 }
 
 /** Whether the job can't leave, but could if some node were able to install its dependencies. */
-function staysForInstall({ nodes, explanation }: Choice, assessed: readonly Assessment[]): boolean {
-  if (explanation.kind === 'rule' || nodes.some(({ isSelf }) => !isSelf)) return false;
+function staysForInstall(choice: Choice, assessed: readonly Assessment[]): boolean {
+  if (!lacksOtherNodes(choice)) return false;
   return assessed
     .map(reasonsOf)
     .some((reasons) => reasons.length > 0 && reasons.every(({ code }) => code === 'needs_prepare'));
+}
+
+const lacksOtherNodes = ({ nodes, explanation }: Choice): boolean =>
+  explanation.kind !== 'rule' && nodes.every(({ isSelf }) => isSelf);
+
+function upgradeAdviceFor(choice: Choice, assessed: readonly Assessment[]): string | null {
+  const outdated = assessed.find(
+    (item) => item.node.state === 'alive' && hasOnlyMismatch(item.node, reasonsOf(item)),
+  );
+  if (outdated === undefined || !lacksOtherNodes(choice)) return null;
+  return `${outdated.node.name} ${outdated.node.mismatch}`;
 }
 
 const hasCapabilities = (item: Assessment): boolean =>
@@ -239,7 +255,7 @@ const UNSEEN_REASONS: readonly Reason[] = [
 
 function unseenRejection({ id, name, mismatch, barred }: UnseenMember): Rejection {
   const cause = barred ?? mismatch;
-  const reasons = cause === undefined ? UNSEEN_REASONS : [reasonOf('other', cause)];
+  const reasons = cause === undefined ? UNSEEN_REASONS : [predicateOf('other', cause)];
   return { id, name, reasons, fitsWithAnyOs: false, isTemporary: false };
 }
 

@@ -61,6 +61,7 @@ export class SlotExchange {
         route,
         keptHereBy: node.keptHereBy,
         lockAdvice: node.lockAdvice,
+        upgradeAdvice: node.upgradeAdvice,
         idleWithoutFolder,
       },
       reserving,

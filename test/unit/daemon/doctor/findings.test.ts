@@ -13,7 +13,6 @@ import { peerChecks } from '../../../../src/daemon/doctor/peers.ts';
 import { VERSION } from '../../../../src/util/version.ts';
 import type { ExplainReport } from '../../../../src/protocol/control-reports.ts';
 import type { DoctorReport, PeerFindings } from '../../../../src/protocol/doctor.ts';
-import { PROTOCOLS } from '../../../../src/protocol/version.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { ON_LAN } from '../../../fixtures/link-evidence.ts';
 
@@ -27,7 +26,11 @@ const PEER: PeerFindings = {
   cause: null,
   refused: null,
   version: VERSION,
-  protocol: PROTOCOLS.newest,
+  has_other_protocol: false,
+  upgrade: null,
+  linked_at: null,
+  addresses: [],
+  cause: null,
   clock_ahead_ms: 20,
   overloaded_ms: null,
 };
@@ -65,34 +68,9 @@ test('`doctor` asks for the report again while a peer that was just lost is bein
 describe('a peer', () => {
   test.each<[string, Partial<PeerFindings>, RegExp]>([
     [
-      'an older version',
-      { version: '0.0.9' },
-      /^version: has the older version 0\.0\.9.* → meshwork upgrade laptop$/,
-    ],
-    [
-      'an older version and a cluster',
-      { version: '0.0.9', is_cluster: true },
-      /^version: has the older version 0\.0\.9.* → on laptop: meshwork restart$/,
-    ],
-    [
-      'a newer version',
-      { version: '99.0.0' },
-      /^version: .*this node the older.* → meshwork restart$/,
-    ],
-    [
-      'the protocol of the first release',
-      { protocol: 1 },
-      /commit 7c0b640, protocol 1.*lacks `drain`.*`upgrade`/,
-    ],
-    [
-      'protocol 3',
-      { protocol: 3 },
-      /4b0980ad, protocol 3\), and lacks `--lock`.* → on laptop: meshwork restart$/,
-    ],
-    [
-      'a prerelease of this version',
-      { version: `${VERSION}-rc.1` },
-      /^version: has the older version/,
+      'another version',
+      { upgrade: { text: 'has the older version 0.0.9', remedy: 'meshwork upgrade laptop' } },
+      /^version: has the older version 0\.0\.9 → meshwork upgrade laptop$/,
     ],
     [
       'a clock that is late',
