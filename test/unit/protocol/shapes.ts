@@ -1,12 +1,7 @@
 // Describes every message as text, with one line for each field, so that a change can be read.
 import { z } from 'zod';
 import { apiHelloSchema, apiRequestSchema } from '../../../src/protocol/control-requests.ts';
-import { helloRefusalSchema, helloSchema } from '../../../src/protocol/mesh/hello.ts';
-import {
-  pairHeadSchema,
-  pairReplySchema,
-  pairRequestSchema,
-} from '../../../src/protocol/mesh/pairing.ts';
+import { FROZEN_SCHEMAS } from '../../../src/protocol/frozen.ts';
 import { FAMILIES } from '../../../src/protocol/peer-messages.ts';
 import { fromRunnerSchema, toRunnerSchema } from '../../../src/protocol/runner.ts';
 import * as gitCalls from '../../../src/protocol/sync/git-calls.ts';
@@ -30,29 +25,33 @@ const named = (prefix: string, exports: object): [string, z.ZodType][] =>
     value instanceof z.ZodType ? [[`${prefix}.${name.replace(/Schema$/, '')}`, value]] : [],
   );
 
-/** The messages of a link, which `messageFor` trims, by their type. */
+/** The messages of a link that are not frozen, by their type. */
 const linkMessages = (): [string, z.ZodType][] =>
-  Object.values(FAMILIES).flatMap((family) =>
-    ('options' in family ? family.options : [family]).map((one) => [one.shape.t.value, one]),
-  ) as [string, z.ZodType][];
+  Object.values(FAMILIES)
+    .filter((family) => !Object.values<z.ZodType>(FROZEN_SCHEMAS).includes(family))
+    .flatMap((family) =>
+      ('options' in family ? family.options : [family]).map((one) => [one.shape.t.value, one]),
+    ) as [string, z.ZodType][];
 
-/** The messages whose later fields a feature lists. The newcomer trims `pair.request` itself. */
-export const TRIMMED = new Set([...linkMessages().map(([type]) => type), 'pair.request']);
-
-/** The messages within one MESHWORK_HOME begin with this. */
-export const LOCAL = 'local.';
-
-export function presentShapes(): Shapes {
-  const messages = [
+/** What nodes of one protocol, and a daemon and its clients, send each other. */
+export const shapesOfProtocol = (): Shapes =>
+  shapesOf([
     ...linkMessages(),
-    ...named('hello', { hello: helloSchema, refusal: helloRefusalSchema }),
-    ...named('pair', { head: pairHeadSchema, request: pairRequestSchema, reply: pairReplySchema }),
     ...named('tree', { call: addressedCallSchema, reply: answerSchema }),
     ...named('tree.answer', TREE_ANSWERS),
     ...named('git', gitCalls),
-    ...named('local', { hello: apiHelloSchema, request: apiRequestSchema }),
+    ...named('local', { request: apiRequestSchema }),
+  ]);
+
+/** What passes between different protocols. A runner outlives the upgrade of its daemon. */
+export const frozenShapes = (): Shapes =>
+  shapesOf([
+    ...named('frozen', FROZEN_SCHEMAS),
+    ...named('local', { hello: apiHelloSchema }),
     ...named('local', { toRunner: toRunnerSchema, fromRunner: fromRunnerSchema }),
-  ];
+  ]);
+
+function shapesOf(messages: readonly [string, z.ZodType][]): Shapes {
   const places = messages.flatMap(([name, schema]) =>
     placesOf(z.toJSONSchema(schema, { io: 'input', unrepresentable: 'any' }), `${name} `),
   );

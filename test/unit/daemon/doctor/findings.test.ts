@@ -30,7 +30,6 @@ const PEER: PeerFindings = {
   upgrade: null,
   linked_at: null,
   addresses: [],
-  cause: null,
   clock_ahead_ms: 20,
   overloaded_ms: null,
 };

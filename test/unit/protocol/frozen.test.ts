@@ -1,0 +1,58 @@
+import { expect, test } from 'vitest';
+import { isFrozenMessage, readFrozen, refusalOf } from '../../../src/protocol/frozen.ts';
+import type { Load } from '../../../src/protocol/mesh/facts.ts';
+import { commonProtocol, PROTOCOL, protocolsOf } from '../../../src/protocol/version.ts';
+
+const KEY = { job: '01ARZ3NDEKTSV4RRFFQ69G5FAV', attempt: 1 };
+const ask = (question: object): object => ({ t: 'query.ask', id: 1, question });
+const UPGRADE = ask({
+  kind: 'upgrade',
+  step: { step: 'result', id: '3f2504e0-4f89-41d3-9a0c-0305e82c3301' },
+});
+
+test.each([
+  [{ t: 'member.accuse', incarnation: 1, state: 'dead' }, true],
+  [UPGRADE, true],
+  [{ t: 'doubles.seen', daemons: [] }, false],
+  [{ t: 'job.ack', ...KEY }, false],
+  [ask({ kind: 'upkeep' }), false],
+])('a node of another protocol may get %j: %s', (message, isAllowed) => {
+  expect(isFrozenMessage(JSON.stringify(message))).toBe(isAllowed);
+});
+
+test.each(['{', '7', 'null', '{"t":"of.a.later.protocol"}', '{"t":"job.ack"}'])(
+  'its message %s is ignored',
+  (json) => {
+    expect(readFrozen(json)).toBeNull();
+  },
+);
+
+test.each([
+  [
+    { t: 'job.reserve', ...KEY },
+    { t: 'job.refused', full: false },
+  ],
+  [
+    { t: 'job.attach', ...KEY, streams: null },
+    { t: 'job.attached', running: true },
+  ],
+  [
+    { t: 'job.attach', ...KEY, streams: { stdout: 1 } },
+    { t: 'job.gone', kind: 'unknown' },
+  ],
+  [ask({ kind: 'of a later protocol' }), { t: 'query.answer', answer: { kind: 'error' } }],
+])('its request %j gets %j', (message, answer) => {
+  const request = readFrozen(JSON.stringify(message));
+  if (request === null || request === 'shared') throw new Error('it is not read as a request');
+  expect(refusalOf(request, 'is newer', {} as Load)).toMatchObject(answer);
+});
+
+test.each([
+  ['1-13', 13],
+  ['1-4', 4],
+  ['4-99', PROTOCOL],
+  ['1-3', null],
+  [undefined, null],
+])('a node with the header %s is greeted with protocol %s', (header, protocol) => {
+  expect(commonProtocol(protocolsOf(header))).toBe(protocol);
+});
