@@ -12,7 +12,7 @@ const ADDRESSES_MAX = 16;
  */
 const CLOCK_SAMPLES_MAX = 8;
 
-/** A daemon of any release closes its links with this reason after `down`, so it never changes. */
+/** A daemon closes its links with this reason after `down`. It is read across protocols. */
 export const STOPPED_ON_REQUEST = 'asked to';
 /** After a signal to end, the reason is that signal's name. */
 const STOP_REASONS: readonly string[] = [STOPPED_ON_REQUEST, 'SIGTERM', 'SIGINT', 'SIGHUP'];

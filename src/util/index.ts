@@ -26,7 +26,6 @@ export * from './paths.ts';
 export * from './platform-alias.ts';
 export * from './random.ts';
 export * from './recent-map.ts';
-export * from './releases.ts';
 export * from './result.ts';
 export * from './shell-start.ts';
 export * from './shell-text.ts';

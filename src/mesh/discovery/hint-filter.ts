@@ -25,7 +25,6 @@ export const REPEAT_MS = 2000;
 /** An mDNS answer as it came from the network. Nothing in it is authenticated or checked yet. */
 export interface MdnsAnswer {
   readonly id: unknown;
-  /** Nodes of earlier releases announce no name. */
   readonly name?: unknown;
   readonly port: unknown;
   /** The sender's address, which is the most likely to work. */

@@ -41,7 +41,7 @@ export function describeDoubled(doubled: DoubledNode, name: string, self: Daemon
 /** Two machines may have one host name, and two homes one machine. So all three are named. */
 function placeOf(daemon: Daemon, self: Daemon): string {
   const { host, path, addresses } = daemon;
-  if (isUntold(daemon)) return `${host} (an earlier release)`;
+  if (isUntold(daemon)) return `${host} (which does not describe itself)`;
 
   const details = [
     ...(isSameRun(daemon, self) ? ['here'] : []),

@@ -63,8 +63,7 @@ export function saveRoster(
   submitOnly: boolean,
 ): void {
   try {
-    // The field is written only if true: the first release rejects a file that has it, and the user
-    // may downgrade.
+    // Without the field, the grant decides.
     const submitOnlyField = submitOnly ? { submit_only: true } : {};
     const roster = { version: 1, mesh_id: meshId, ...submitOnlyField, statements };
     writeJsonFile(path, roster, { indent: 1, flush: true });

@@ -16,7 +16,7 @@ export interface CarriedSocket {
 
 /**
  * Calls `onBytes` whenever bytes arrive. While many do, their sender gets receipts: pongs without a
- * ping (RFC 6455 §5.5.3), which nodes of every release take for a sign of life.
+ * ping (RFC 6455 §5.5.3), which the peer takes for a sign of life.
  */
 export function watchArrivingBytes(
   { socket, connection }: CarriedSocket,

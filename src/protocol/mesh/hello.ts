@@ -69,14 +69,10 @@ export const helloSchema = z.object({
    */
   incarnation: z.int().nonnegative(),
   name: nodeNameSchema,
-  /**
-   * Whether commands there see projects at the projects' own paths. Not sent to nodes of the first
-   * release.
-   */
+  /** Whether commands there see projects at the projects' own paths. */
   own_paths: z.boolean().optional(),
-  /** Those of the account that runs commands there. Release 1.2.0 and earlier ones don't tell. */
+  /** Those of the account that runs commands there. */
   homes: homesSchema.optional(),
-  /** Since version 6. */
   daemon: daemonSchema.optional(),
   /** Chosen by the side that dials, repeated by the other. */
   link_id: z.string().regex(LINK_ID),

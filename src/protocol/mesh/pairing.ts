@@ -161,7 +161,7 @@ export const pairRequestSchema = z.object({
   node: nodeIdSchema,
   /** Just a label. */
   name: z.string().regex(/^[A-Za-z0-9._-]{1,63}$/),
-  /** Nobody chose the name, so the grant may have it with a number. Since version 13. */
+  /** Nobody chose the name, so the grant may have it with a number. */
   may_number: z.boolean().optional(),
   /**
    * The roles that the joiner accepts, of those that are offered. `join --submit-only` leaves out

@@ -1,6 +1,5 @@
 // The steps by which an admin node installs its build of meshwork on another node. They are sent as
-// requests of job-query.ts, since version 4. Later releases must not change them: every upgrade
-// runs between two different builds.
+// questions (job-query.ts), also between different protocols (../frozen.ts).
 import { z } from 'zod';
 import { KIB } from '../../util/index.ts';
 

@@ -3,10 +3,7 @@
 export const STREAM_HEADER_BYTES = 5;
 /** Largest DATA payload. It limits how long one stream can delay the others on its socket. */
 export const STREAM_CHUNK_BYTES_MAX = 64 * 1024;
-/**
- * Largest DATA payload of sync calls and of streams that `widens`. Nodes of the first release
- * refuse such frames.
- */
+/** Largest DATA payload of sync calls and of streams that `widens`. */
 export const STREAM_LARGE_CHUNK_BYTES_MAX = 256 * 1024;
 export const STREAM_ID_MAX = 0x7fff_ffff;
 

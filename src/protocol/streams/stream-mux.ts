@@ -229,10 +229,7 @@ export class IncomingStream extends StreamEnd<IncomingHandlers> {
     this.handlers.onEnd();
   }
 
-  /**
-   * Grants a second window, and allows large frames by a credit of 0, which a sender of the first
-   * release ignores.
-   */
+  /** Grants a second window, and allows large frames by a credit of 0. */
   #widen(): void {
     this.#bytesUntilWide = Number.POSITIVE_INFINITY;
     this.#ungrantedBytes += STREAM_WINDOW_BYTES;

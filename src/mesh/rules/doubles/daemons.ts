@@ -35,7 +35,7 @@ export const isOriginalOf = ({ original }: DoubledNode, daemon: Daemon): boolean
   original !== null && isSameRun(original, daemon);
 
 /**
- * Stands for a daemon of an earlier release, which says nothing of itself. All such daemons of a
+ * Stands for a daemon whose hello says nothing of it, as frozen.ts allows. All such daemons of a
  * node count as one run, and their incarnations decide between their links.
  */
 export function untoldDaemon(node: NodeId, host: string): Daemon {

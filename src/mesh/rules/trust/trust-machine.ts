@@ -209,7 +209,7 @@ export class TrustMachine {
   }
 
   #onStatements(from: NodeId, message: TrustStatements, clock: TrustClock): TrustEffect[] {
-    // Nodes of the first release keep and send superseded grants for ever.
+    // A peer may still hold grants that are superseded here.
     const unknown = message.statements.filter(
       (statement) =>
         !this.#store.hasSignature(statement.sig) &&
