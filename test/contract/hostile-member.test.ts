@@ -305,7 +305,6 @@ describe('jobs', () => {
       stderr_bytes: 0,
       truncated: false,
       left_running: 0,
-      changes: null,
       duration_ms: 1,
     });
     link.send({

@@ -81,7 +81,7 @@ export class GroupItems {
     const { group, end } = item;
     if (end === undefined) return [{ ...group, job }];
 
-    const result = { ...emptyResult(end.outcome), ...end, changes: null };
+    const result = { ...emptyResult(end.outcome), ...end };
     const standInWhileGroupRuns = { atMs: group.startedAtMs, acked: true };
     const endOfGroup = group.end ?? standInWhileGroupRuns;
     return [{ ...group, job, end: { ...endOfGroup, result } }];

@@ -83,8 +83,7 @@ function endUnjournaled({ post, log }: RestoreOptions, runner: Runner, key: Atte
 
 /**
  * Collects the changes of those attempts in trees that no longer run.
- * @returns `inRunner` with the changes added, and the attempts in trees that the runner lost, with
- *   an unknown outcome
+ * @returns `inRunner`, and the attempts in trees that the runner lost, with an unknown outcome
  */
 async function collectChangesOfEnded(
   inTrees: readonly AttemptFacts[],
@@ -97,8 +96,8 @@ async function collectChangesOfEnded(
     if (ofRunner?.kind === 'running') continue;
 
     const result = ofRunner?.result ?? unknownResult('the runner that ran it is gone');
-    const changes = await trees.collect(key, result.outcome);
-    byName.set(attemptName(key), { kind: 'ended', ...key, result: { ...result, changes } });
+    await trees.collect(key);
+    byName.set(attemptName(key), { kind: 'ended', ...key, result });
   }
   return [...byName.values()];
 }

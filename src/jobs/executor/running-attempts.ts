@@ -150,9 +150,9 @@ export class RunningAttempts {
   /** The attempt keeps its slot until its changes are collected. */
   async #recordEndOnceCollected(attempt: AuditedAttempt, result: RunResult): Promise<void> {
     const { workspaces } = this.#options;
-    const changes = await workspaces.collect(attempt, result.outcome);
+    await workspaces.collect(attempt);
     const dependencies = await workspaces.changedDependencies(attempt);
-    this.#recordEnd(attempt, { ...result, changes, ...dependencies });
+    this.#recordEnd(attempt, { ...result, ...dependencies });
   }
 
   /**

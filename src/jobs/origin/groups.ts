@@ -70,7 +70,7 @@ function endOfEarlierItem(
   // If the executor's disk has lost output, any item may be affected.
   const { job, attempt, lost } = group;
   const facts = { ...emptyResult(item.outcome), lost, ...item };
-  return { t: 'job.ended', job, attempt, changes: null, ...facts };
+  return { t: 'job.ended', job, attempt, ...facts };
 }
 
 /** The results of an ended group's items. What is known only of the whole goes to the last one. */

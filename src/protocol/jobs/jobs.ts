@@ -15,7 +15,6 @@ import {
   requirementsSchema,
   terminalSizeSchema,
 } from './job-spec.ts';
-import { changePackSchema } from '../sync/changes.ts';
 import { STREAM_ID_MAX } from '../streams/stream-frame.ts';
 import { STREAM_CREDIT_BYTES_MAX } from '../streams/stream-mux.ts';
 
@@ -171,8 +170,6 @@ export const checkCodesSchema = z.array(exitCode).max(CHECK_CODES_MAX);
 export const attemptResultSchema = runResultSchema.extend({
   /** With `notes_codes`: the exit codes of the line's checks, in the order of their ends. */
   check_codes: checkCodesSchema.optional(),
-  /** What the attempt changed in its tree; null if no project was sent. */
-  changes: changePackSchema.nullable(),
   ...mapFields(MEASURED_FIELDS, () => z.number().nonnegative().optional()),
   /** Present if the executor ended the command because its origin had been away for this long. */
   origin_away_ms: z.number().nonnegative().optional(),

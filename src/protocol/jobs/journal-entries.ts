@@ -192,7 +192,8 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
   }),
   /** The attempt went to the background. */
   ofAttempt('detached', {}),
-  ofAttempt('ended', { ...attemptResultSchema.shape, at_ms }),
+  // `changes` is not used. It is written as null, since 1.9.0 needs it after a failed upgrade.
+  ofAttempt('ended', { ...attemptResultSchema.shape, changes: z.unknown(), at_ms }),
   /** The origin has stored the end. */
   ofAttempt('acked', {}),
   /** The output was deleted. Only this entry remains of the attempt. */

@@ -1,8 +1,6 @@
 // The schemas for what a job changed in its project, as results and messages report it.
 import { z } from 'zod';
 import { firstThatFit, summedCounts } from '../../util/index.ts';
-import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX } from '../limits.ts';
-import { manifestHashSchema } from './manifest.ts';
 
 export const CHANGES_SHOWN_MAX = 200;
 export const LEFT_THERE_MAX = 50;
@@ -11,8 +9,6 @@ export const LEFT_THERE_MAX = 50;
  * them are escaped.
  */
 export const CHANGES_SHOWN_CHARS_MAX = 16 * 1024;
-export const CHANGE_PROBLEM_CHARS_MAX = 1000;
-export const CHANGES_NAMED_MAX = 50;
 const COUNTED_FOLDERS_MAX = 8;
 const OTHER_FOLDERS = 'other folders';
 const PATH_CHARS_MAX = 8192;
@@ -20,63 +16,12 @@ const count = z.int().nonnegative();
 const shownPath = z.string().max(PATH_CHARS_MAX);
 const paths = z.array(shownPath).max(CHANGES_SHOWN_MAX);
 
-const TOO_LONG = `more than ${CHANGES_SHOWN_CHARS_MAX} characters`;
-const fitsIntoMessage = (list: readonly string[]): boolean =>
-  list.join('').length <= CHANGES_SHOWN_CHARS_MAX;
-
 /**
  * Ignored files that stayed on the executor: their topmost path, and the count and size of those
  * that changed.
  */
 export const leftThereSchema = z.object({ path: shownPath, files: count, bytes: count });
 export type LeftThere = z.infer<typeof leftThereSchema>;
-
-/**
- * Part of `job.ended` in protocols 1 and 2: sums up the "change pack", the archive of a job's
- * changed files.
- */
-export const changePackSchema = z.object({
-  /** New and changed files, links and folders, without products of earlier jobs. */
-  changed: count,
-  deleted: count,
-  /** Size of the pack; 0 if nothing changed, so that there is no pack. */
-  pack_bytes: count,
-  pack_sha256: z.string().regex(/^([0-9a-f]{64})?$/),
-  /** The first changed and deleted paths, as text. */
-  named: z.array(shownPath).max(CHANGES_NAMED_MAX).refine(fitsIntoMessage, TOO_LONG),
-  left_there: z
-    .array(leftThereSchema)
-    .max(LEFT_THERE_MAX)
-    .refine((left) => fitsIntoMessage(left.map(({ path }) => path)), TOO_LONG),
-  left_more: count,
-  /** The job's output globs that fit no file. */
-  unmatched: z.array(z.string().max(GLOB_CHARS_MAX)).max(OUTPUT_GLOBS_MAX),
-  /** Why some changes are not in the pack. */
-  problem: z.string().max(CHANGE_PROBLEM_CHARS_MAX).nullable(),
-  /**
-   * The manifest that the changes are relative to: the one that was placed last, maybe for a later
-   * job.
-   */
-  base: manifestHashSchema.optional(),
-  /**
-   * The job was interrupted while other jobs ran in its tree. Their packs carry its changes, except
-   * ignored files.
-   */
-  others_bring: z.literal(true).optional(),
-});
-export type ChangePack = z.infer<typeof changePackSchema>;
-
-export const NO_CHANGE_PACK: ChangePack = {
-  changed: 0,
-  deleted: 0,
-  pack_bytes: 0,
-  pack_sha256: '',
-  named: [],
-  left_there: [],
-  left_more: 0,
-  unmatched: [],
-  problem: null,
-};
 
 /** How many entries were cut from each list of changes. */
 const moreSchema = z.object({

@@ -74,10 +74,7 @@ type LinkEntry = Readonly<z.infer<typeof linkEntrySchema>>;
 
 const folderEntrySchema = z.object({
   kind: z.literal('folder'),
-  /**
-   * The folder's FOLDER_MODE_BITS. They are absent in rounds with nodes of protocols 1 and 2, which
-   * know none.
-   */
+  /** The folder's FOLDER_MODE_BITS. A stored entry may lack them. */
   mode: z.int().min(0).max(FOLDER_MODE_BITS).optional(),
   /**
    * The folder is not empty, but the scan lists nothing in it: it holds only a secret or

@@ -1,5 +1,4 @@
 // Types and limits for a project's files and their paths and hashes.
-import { z } from 'zod';
 
 /** Fixed limits on a project's files. Settings can only lower them. */
 export const MANIFEST_ENTRIES_MAX = 1_000_000;
@@ -22,14 +21,6 @@ declare const brand: unique symbol;
 export type TreePath = string & { readonly [brand]: 'TreePath' };
 /** SHA-256 of an object's bytes, 64 hexadecimal digits. */
 export type ObjectHash = string & { readonly [brand]: 'ObjectHash' };
-/** SHA-256 of a manifest's canonical encoding, 64 hexadecimal digits. */
-export type ManifestHash = string & { readonly [brand]: 'ManifestHash' };
-
-const HASH = /^[0-9a-f]{64}$/;
-export const isManifestHash = (text: string): text is ManifestHash => HASH.test(text);
-export const manifestHashSchema = z
-  .string()
-  .refine(isManifestHash, { message: 'is not a SHA-256 in hexadecimal' });
 
 export interface Chunk {
   readonly hash: ObjectHash;

@@ -8,8 +8,7 @@ import {
   unreachable,
 } from '../../util/index.ts';
 import type { LeaseKey } from '../rules/sync-events.ts';
-import type { ChangePack } from '../../protocol/sync/changes.ts';
-import { type Outcome, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
+import { REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { placeOf, type ProjectPlace } from './project-path.ts';
 import { stepPathProblem } from './dependency-installer.ts';
@@ -265,16 +264,15 @@ export class TreeSessions {
   }
 
   /** Makes this host see what a job has written on another one. Never throws. */
-  async collect(key: AttemptKey, _outcome?: Outcome): Promise<ChangePack | null> {
+  async collect(key: AttemptKey): Promise<void> {
     const { files, launcher, log } = this.#options;
     const leased = this.#inUse.get(attemptName(key));
-    if (!leased || launcher.elsewhere === null) return null;
+    if (!leased || launcher.elsewhere === null) return;
     try {
       await files.listChanges(leased.openedTree.id, 'any host');
     } catch (error) {
       log.error('what a job changed could not be collected', { ...key, error: messageOf(error) });
     }
-    return null;
   }
 
   /**

@@ -86,7 +86,7 @@ export class ExecutorAnswers {
   }
 
   ended({ from, result, ...attempt }: AttemptOf<'ended'>): void {
-    this.send(from, { t: 'job.ended', ...attemptKey(attempt), changes: null, ...result });
+    this.send(from, { t: 'job.ended', ...attemptKey(attempt), ...result });
   }
 
   #refused(

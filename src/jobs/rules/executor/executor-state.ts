@@ -1,6 +1,5 @@
 // The inputs, effects and shared types of the `Executor` state machine.
 import type { LeaseInput, LeaseKey } from '../../../sync/rules/sync-events.ts';
-import type { ChangePack } from '../../../protocol/sync/changes.ts';
 import type { AttemptKey, JobId, NodeId } from '../../../util/index.ts';
 import type {
   JobMessage,
@@ -11,12 +10,11 @@ import type {
 } from '../../../protocol/jobs/jobs.ts';
 import type { TerminalSize } from '../../../protocol/jobs/job-spec.ts';
 
-/** How an attempt ended. `changes` is absent or null if it had no workspace. */
+/** How an attempt ended. */
 export type AttemptResult = RunResult & {
   readonly check_codes?: number[] | undefined;
   readonly changed_dependencies?: string | undefined;
   readonly origin_away_ms?: number | undefined;
-  readonly changes?: ChangePack | null;
   readonly memory_peak_bytes?: number | undefined;
 };
 

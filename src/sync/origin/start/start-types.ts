@@ -34,7 +34,7 @@ export interface JobStartsOptions extends ThisNode {
     job: JobId,
     notices: readonly string[],
     sent: SentFiles,
-    noticesOnPackages?: readonly string[],
+    noticesOnPackages: readonly string[],
     isLinkPending?: boolean,
   ) => void;
   /** Tells the job's client at once what is going to happen, or when the job gets its next node. */

@@ -96,7 +96,7 @@ export async function compareAndMendAgreedState(
 }
 
 /** The node's own links, with their folders. They count as changed once their work trees are gone here. */
-function leftOverLinks({ ownLinks = [] }: ScanThere, changed: ReadonlySet<string>): string[] {
+function leftOverLinks({ ownLinks }: ScanThere, changed: ReadonlySet<string>): string[] {
   const links = ownLinks.filter((path) => changed.has(path));
   return [...links, ...foldersAboveAll(links)].filter((path) => changed.has(path));
 }

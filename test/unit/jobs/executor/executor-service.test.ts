@@ -24,7 +24,6 @@ import type {
   Runner,
 } from '../../../../src/processes/runner-client.ts';
 import type { JobMessage, JobMessageOf, RunResult } from '../../../../src/protocol/jobs/jobs.ts';
-import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
 import { IDLE_AT_EXECUTOR } from '../../../fixtures/idle-services.ts';
 import { PLAIN_ATTEMPT } from '../../../fixtures/plain-spec.ts';
@@ -496,7 +495,6 @@ describe('a daemon that starts again', () => {
     async (_what, kept) => {
       const home = await homeAfterCrash();
       const calls: string[] = [];
-      const changes = { ...NO_CHANGE_PACK, changed: 1 };
       const ended = (): string =>
         second.attempts.records.get(key)?.end === null ? 'under way' : 'written down';
       const workspaces: AttemptTrees = {
@@ -509,7 +507,7 @@ describe('a daemon that starts again', () => {
         wrappersOf: () => [],
         isInUse: () => true,
         changedDependencies: async () => ({}),
-        collect: async () => (calls.push(`collect ${ended()}`), changes),
+        collect: async () => void calls.push(`collect ${ended()}`),
         isInTrees: () => true,
         restore: async () => void calls.push('restore'),
       };
@@ -519,7 +517,7 @@ describe('a daemon that starts again', () => {
       await nextTurn();
       expect(calls).toEqual(['restore', 'collect under way', 'release written down']);
       second.attach(null);
-      expect(second.sent.at(-1)).toMatchObject({ t: 'job.ended', changes });
+      expect(second.sent.at(-1)).toMatchObject({ t: 'job.ended' });
       await second.die();
     },
   );

@@ -7,7 +7,6 @@ import type {
   ExecutorInput,
 } from '../../../../src/jobs/rules/executor/executor-state.ts';
 import { emptyResult } from '../../../../src/protocol/jobs/jobs.ts';
-import { NO_CHANGE_PACK } from '../../../../src/protocol/sync/changes.ts';
 import { makeJobId } from '../../../../src/util/ids.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
 import { idOf } from '../rules/scheduling/nodes.ts';
@@ -21,7 +20,7 @@ const ignore = () => undefined;
 function attemptsInTree() {
   let finishCollecting = ignore;
   const collected = new Promise((resolve) => {
-    finishCollecting = () => void resolve(NO_CHANGE_PACK);
+    finishCollecting = () => void resolve(undefined);
   });
   const options = {
     ...fakeNode({ runner: () => null, home: { checkCodes: '/nowhere' } }),

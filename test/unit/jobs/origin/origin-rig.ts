@@ -244,7 +244,6 @@ export class OriginRig {
       stderr_bytes: 0,
       truncated: false,
       left_running: 0,
-      changes: null,
       duration_ms: 1,
     };
     this.receive({ t: 'job.ended', job, attempt: 1, outcome, ...counts, ...more });

@@ -69,7 +69,6 @@ const LEFT_ONE: JobEnded = {
   attempt: 1,
   ...emptyResult({ kind: 'exited', code: 0 }),
   left_running: 1,
-  changes: null,
 };
 const WAS_ENDED = '1 process that the command left running was ended';
 const HABIT = 'nohup ./work.sh > log 2>&1 &';

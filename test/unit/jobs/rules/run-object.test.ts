@@ -78,7 +78,6 @@ const ended = (outcome: Outcome, changes: Partial<JobEnded> = {}): JobResult => 
     stderr_bytes: 0,
     truncated: false,
     left_running: 0,
-    changes: null,
     duration_ms: 9.5,
     ...changes,
   },
@@ -188,7 +187,6 @@ test.each(Object.keys(MEASURED_FIELDS))(
   (name) => {
     const measured = attemptResultSchema.parse({
       ...emptyResult({ kind: 'exited', code: 0 }),
-      changes: null,
       [name]: 5,
     });
     const record = jobRecordSchema.parse(recordOf(ended(measured.outcome, measured), CONTEXT));

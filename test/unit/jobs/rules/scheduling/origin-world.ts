@@ -127,7 +127,6 @@ export class OriginWorld {
       stderr_bytes: 0,
       truncated: false,
       left_running: 0,
-      changes: null,
       duration_ms: 1,
     };
     return this.receive(from, { t: 'job.ended', job, attempt, outcome, ...counts });
