@@ -9,7 +9,7 @@ import {
   DependencyInstaller,
   type ExecutorFiles,
   FirstCopies,
-  JobEnds,
+  type JobEnds,
   JobStarts,
   LiveRounds,
   type Project,
@@ -37,6 +37,8 @@ import type { Executor } from '../jobs/rules/executor/executor.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { ThisNode } from '../mesh/index.ts';
+import { JobEndsWithPacks } from './migration/job-ends.ts';
+import { PackedChanges } from './migration/packed-changes.ts';
 
 const SWEEP_MS = HOUR_MS;
 /** The first cleanup comes late enough that it does not delay jobs, which need the same thread. */
@@ -81,6 +83,7 @@ export class LocalProjects implements ProjectSync {
   readonly rounds: RoundQueue;
   /** Brings a job's changes home. */
   readonly returns: JobEnds;
+  readonly packed: PackedChanges;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly temporary: TemporaryProjects;
   readonly #options: LocalProjectsOptions;
@@ -129,7 +132,8 @@ export class LocalProjects implements ProjectSync {
       isAboutToStart: (job) => options.originJobs().isAboutToStart(job),
     });
 
-    this.returns = new JobEnds(rounds, this.#jobs);
+    this.packed = new PackedChanges(home.workspaces);
+    this.returns = new JobEndsWithPacks(rounds, this.#jobs, this.packed);
 
     this.sync = new JobStarts({
       ...shared,
@@ -423,6 +427,7 @@ export class LocalProjects implements ProjectSync {
         log.info('the shelf let go of old changes', { jobs });
       await files.sweep(config.workspaces.keep_days);
       if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
+      await this.packed.sweep(process.uptime() * 1000);
     } catch (error) {
       log.warn('workspaces could not be looked through', { error: messageOf(error) });
     }

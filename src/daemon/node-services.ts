@@ -58,6 +58,7 @@ import { DrainControl } from './drain-control.ts';
 import { UpgradeControl } from './upgrade-control.ts';
 import { settleDataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
+import { withKinds } from './migration/job-records.ts';
 import { nodeViews, unseenMembers } from './node-views.ts';
 import type { ServerAccess } from '../commands/index.ts';
 import { upkeepOf } from './upkeep.ts';
@@ -334,6 +335,7 @@ function openJobStore({ home, config, log }: NodeSetup): JobStore {
   return JobStore.open(home.originJournal, {
     log,
     keepMax: config.jobs.keep_max,
+    upgradeRecord: withKinds,
     keepDays: config.jobs.keep_days,
     wallMs: () => Date.now(),
   });

@@ -66,7 +66,9 @@ async function listWorkspaces(
   { proves }: ApiParams<'workspaces'>,
 ): Promise<ApiResults['workspaces']> {
   const { files, nameIfKnown } = options;
-  const lossesIfAsked = proves === true ? { losses: await onlyCopiesAtStake(options) } : {};
+  const onPacked = await options.projects.packed.notices();
+  const lossesIfAsked =
+    proves === true ? { losses: [...(await onlyCopiesAtStake(options)), ...onPacked] } : {};
 
   const { workspaces: trees } = await files.list();
   const workspaces = trees.map(({ origin, inUse, usedMs, onlyCopies, ...otherFields }) => ({
@@ -82,7 +84,11 @@ async function listWorkspaces(
   const origins = trees.map(({ origin }) => origin);
   const onlyCopies = trees.flatMap((tree) => tree.onlyCopies);
   return {
-    notices: [...onlyCopyNotices(options, onlyCopies), ...(await leftoverNotices(options))],
+    notices: [
+      ...onlyCopyNotices(options, onlyCopies),
+      ...(await leftoverNotices(options)),
+      ...onPacked,
+    ],
     workspaces,
     projects,
     unfetched: unfetchedJobsOf(origins, options),

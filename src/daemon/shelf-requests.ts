@@ -66,6 +66,9 @@ export class ShelfRequests {
       followsRound: hasRoundChangedFiles,
     } as const;
     const taken = await this.#applyOrUndo(request, paths, cwd);
+    const onPacked = await projects.packed.noticesOn(job);
+    if (taken === null && onPacked.length > 0)
+      throw new MeshError('nothing_to_apply', onPacked.join('\n'));
     if (lateRound === null && taken === null && this.#lacksChanges(job))
       throw unchangedError('nothing_to_apply', `what job ${job} changed is not kept any more`);
 
@@ -79,7 +82,8 @@ export class ShelfRequests {
       paths === undefined ? withoutAdvice(lateRound) : (lateRound?.notices ?? []);
     const hasRoundBroughtNews = hasRoundChangedFiles || ofRound.held_back.length > 0;
     const noticesIfNoneTaken = hasRoundBroughtNews ? [] : [nothingWaitsText(job, isRunning)];
-    return { job, changes, notices: [...roundNotices, ...(taken?.notices ?? noticesIfNoneTaken)] };
+    const notices = [...roundNotices, ...(taken?.notices ?? noticesIfNoneTaken), ...onPacked];
+    return { job, changes, notices };
   }
 
   /** Brings what is still on the job's node, and gives that up if the client goes away. */
@@ -131,6 +135,7 @@ export class ShelfRequests {
     const notices = [
       ...(typeof lateRoundOrWhyNot === 'string' ? [lateRoundOrWhyNot] : []),
       ...report.notices,
+      ...(await projects.packed.noticesOn(job)),
     ];
     return { ...report, job: this.#loneJobOf(report.job), notices };
   }

@@ -94,6 +94,7 @@ const NODE_FOLDERS = new Set([
   'workspaces/sent',
   'workspaces/sent-content',
   'workspaces/store',
+  'workspaces/unpacked-changes',
 ]);
 
 /** What a node names after a job, an attempt, a node, a project, a process or a random number. */
@@ -134,10 +135,11 @@ const isNodePath = (path: string): boolean =>
   isNodeFile(path) || NODE_FOLDERS.has(path) || isNamedById(path) || AUDIT_SEGMENT.test(path);
 
 /**
- * Whether this path, which a node has written, holds the trees of an origin or the shelf of a
- * project.
+ * Whether this path, which a node has written, holds the trees of an origin, the shelf of a
+ * project, or unpacked changes.
  */
-export const isTreeOrShelf = (path: string): boolean => /^workspaces\/(for|projects)\//.test(path);
+export const isTreeOrShelf = (path: string): boolean =>
+  /^workspaces\/(for\/|projects\/|unpacked-changes$)/.test(path);
 
 /** The names at the top of the home that a node has to read and write. */
 export const topNamesInUse = (home: string): string[] =>

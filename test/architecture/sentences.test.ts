@@ -32,6 +32,7 @@ const READERS: Readonly<Record<string, string>> = {
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
 
   'commands/rules/files/word-uses.ts': 'looks into a list of kinds, whose names have two words',
+  'daemon/migration/job-records.ts': 'reads stored sentences, which never change',
   'mcp/results/said-once.ts': 'compares two texts to drop a repeat, whatever their words are',
 };
 

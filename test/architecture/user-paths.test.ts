@@ -10,7 +10,7 @@ const ROOT = resolve(import.meta.dirname, '../..');
  * `src/platform/files/user-files.ts`.
  */
 const MAY_TOUCH: Record<string, string> = {
-  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* jobs/cluster/*
+  'what is in MESHWORK_HOME': `processes/runner/* settings/* mesh/audit/* daemon/daemon-log daemon/migration/* daemon/load-history platform/program-hash platform/files/disk-clock commands/environment/git-identity commands/environment/time-zone platform/storage/* mesh/identity/* jobs/cluster/*
     client/api-client split/history split/split-facts daemon/control/server daemon/daemon daemon/drain-control mesh/stored-state
     jobs/executor/check-codes jobs/origin/history/tries-by-hand jobs/origin/history/history-file jobs/origin/journal/variable-files sync/origin/project-registry sync/origin/secret-decisions
     sync/origin/tree-jobs platform/storage/instance-lock processes/copied-runner processes/runner-start processes/views/made-paths
@@ -37,7 +37,7 @@ const LENT: Record<string, string> = {
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs client/system-service
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file platform/machine/core-speed
-    jobs/containers/followed-containers sync/origin/work-trees`,
+    jobs/containers/followed-containers sync/origin/work-trees daemon/migration/*`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
     'sync/files/* sync/executor/preparation sync/executor/dependency-installer',
 };

@@ -1,284 +1,187 @@
-import { execFileSync } from 'node:child_process';
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import type { RunObject } from '../../src/client/types.ts';
-import { CLI, processesAt, TestMesh, type StatusJson, type TestNode } from '../fixtures/nodes.ts';
-import { until } from '../fixtures/until.ts';
+import { resolveHome } from '../../src/settings/home-paths.ts';
+import { removeHome } from '../../src/settings/remove-home.ts';
+import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import {
-  buildAt,
-  EIGHTH_RELEASE,
-  ELEVENTH_RELEASE,
-  FIFTH_RELEASE,
-  FOURTH_RELEASE,
-  hasCommit,
-  NINTH_RELEASE,
-  RELEASED,
-  SECOND_RELEASE,
-  SEVENTH_RELEASE,
-  SIXTH_RELEASE,
-  TENTH_RELEASE,
-  THIRD_RELEASE,
-  TWELFTH_RELEASE,
-} from '../fixtures/other-builds.ts';
-import { folderOfRun } from '../fixtures/run-folder.ts';
-import { someOf } from '../fixtures/soak.ts';
+  restoreHomes,
+  STORED_RELEASES,
+  type StoredHomes,
+  TIMED_LINE,
+} from '../fixtures/stored-homes.ts';
 
-const EARLIER = [
-  RELEASED,
-  SECOND_RELEASE,
-  THIRD_RELEASE,
-  FOURTH_RELEASE,
-  FIFTH_RELEASE,
-  SIXTH_RELEASE,
-  SEVENTH_RELEASE,
-  EIGHTH_RELEASE,
-  NINTH_RELEASE,
-  TENTH_RELEASE,
-  ELEVENTH_RELEASE,
-];
-const RELEASES = [...someOf(EARLIER, 4), TWELFTH_RELEASE].filter(hasCommit);
+/** These kept held changes in packs, and had no shelf. */
+const WITH_PACKS = ['protocol-1', 'protocol-2'];
+/** Otherwise what is stored would expire a week after it was made. */
+const KEEPS_ALL = { MESHWORK_JOBS_KEEP_DAYS: '3650', MESHWORK_WORKSPACES_KEEP_DAYS: '3650' };
 
 /**
- * What users of the released version have and cannot make again is there after an update in place:
- * changes that wait for `apply`, versions kept aside, decisions about secrets, ended jobs,
- * identity, mesh, history and settings.
+ * What users cannot make again is there after an upgrade. `scripts/store-homes.mjs` shows what each
+ * release has done in its homes.
  */
-describe.each(RELEASES)('a MESHWORK_HOME that the release %s wrote', (release) => {
-  const released = buildAt(release);
+describe.each(STORED_RELEASES)('the homes that %s has left', (release) => {
+  const hasPacks = WITH_PACKS.includes(release);
   let mesh: TestMesh;
   let desk: TestNode;
   let tower: TestNode;
+  let jobs: StoredHomes['jobs'];
+  let said: StoredHomes['said'];
+  let auditLog: string;
   let project: string;
-  /** What the released version said before the update. */
-  const before = new Map<string, unknown>();
-  const jobs = {
-    held: '',
-    cancelled: '',
-    cancelledToo: '',
-    conflict: '',
-    ended: '',
-    here: '',
-    there: '',
-    ofTower: '',
-  };
 
-  const read = (name: string): string => readFileSync(join(project, name), 'utf8');
-  const git = (...args: readonly string[]): unknown => execFileSync('git', args, { cwd: project });
-  const gate = (name: string): string => join(mesh.root, name);
-  const waitFor = (name: string): string => `until [ -e '${gate(name)}' ]; do sleep 0.05; done`;
-
-  const runOn = async (node: string, line: string, from = desk): Promise<RunObject> =>
-    JSON.parse(
-      (
-        await from.run(['run', '--json', '--on', node, '--', line], { cwd: project })
-      ).stdout.toString(),
-    );
-
-  async function background(node: string, line: string): Promise<string> {
-    const job = (
-      await desk.must(['run', '--background', '--on', node, '--', line], { cwd: project })
-    ).trim();
-    await until('it has begun', async () =>
-      (await desk.run(['logs', job])).stdout.includes('begun'),
-    );
-    return job;
-  }
-
-  async function cancelled(line: string): Promise<string> {
-    const job = await background('tower', `${line}; echo begun; sleep 98764`);
-    await desk.must(['cancel', job]);
-    expect((await desk.run(['wait', job])).code).toBe(130);
-    return job;
-  }
-
-  const apply = async (node: TestNode, job: string): Promise<RunObject['changes']> =>
-    ((await node.json(['apply', job])) as { changes: RunObject['changes'] }).changes;
-
-  async function update(node: TestNode): Promise<void> {
-    node.install(null);
-    await node.must(['restart']);
-    await mesh.linked();
-    expect(processesAt(node.home).some(({ args }) => args.includes(CLI))).toBe(true);
-  }
-
-  const FACTS: Readonly<Record<string, () => Promise<unknown>>> = {
-    'the identity and the mesh': async () => {
-      const { mesh_id, local_node, nodes } = (await desk.json(['status'])) as StatusJson;
-      return {
-        mesh_id,
-        local_node,
-        nodes: nodes.map(({ id, name, state, roles }) => ({ id, name, state, roles })),
-      };
-    },
-    'decisions about secrets': async () =>
-      ((await desk.json(['secrets'], { cwd: project })) as { files: unknown }).files,
-    'ended jobs': async () => {
-      const { jobs: all } = (await desk.json(['jobs', '--all'])) as {
-        jobs: Record<string, unknown>[];
-      };
-      return all.filter(({ state }) => state === 'finished');
-    },
-    'output of ended jobs': async () => [
-      await desk.must(['logs', jobs.ended]),
-      await desk.must(['logs', '--stream', 'stderr', jobs.ended]),
-      await desk.must(['logs', jobs.cancelled]),
-    ],
-    'how long commands take': async () => {
-      const report = (await desk.json(['explain', '--', 'echo out; echo err >&2'], {
-        cwd: project,
-      })) as {
-        expected: { seconds_here: number; source: string };
-      };
-      expect(report.expected.source).toBe('history');
-      return report.expected;
-    },
-  };
+  const read = (...path: readonly string[]): string => readFileSync(join(...path), 'utf8');
+  const apply = (node: TestNode, job: string) => node.call('apply', { job });
+  const unpacked = (node: TestNode, job: string): string =>
+    join(node.home, 'workspaces/unpacked-changes', `${job}.1`);
 
   beforeAll(async () => {
-    const builds = { desk: released.cli, tower: released.cli };
-    // The settings are there before the first start, which saves a restart of both nodes.
-    const settings = join(folderOfRun('settings-'), 'config.toml');
-    writeFileSync(
-      settings,
-      execFileSync('git', ['--git-dir=.git', 'show', `${release}:config/meshwork.example.toml`]),
-    );
-    const script = `mkdir -p -m 700 "$0"; cp ${settings} "$0"; exec "$@"`;
     mesh = await TestMesh.start(['desk', 'tower'], {
-      builds,
-      launcherOf: (root) => ({
-        desk: ['sh', '-ec', script, join(root, 'desk')],
-        tower: ['sh', '-ec', script, join(root, 'tower')],
-      }),
+      pair: false,
+      env: { desk: KEEPS_ALL, tower: KEEPS_ALL },
+      prepare: async (unstarted) => {
+        desk = unstarted.node('desk');
+        tower = unstarted.node('tower');
+        const ports = { desk: await desk.reservePort(), tower: await tower.reservePort() };
+        const stored = restoreHomes(release, unstarted.root, ports);
+        ({ jobs, said } = stored);
+        auditLog = stored.entries.find(({ path }) => path === 'tower/audit.log')?.text ?? '';
+      },
     });
-    desk = mesh.node('desk');
-    tower = mesh.node('tower');
-
     project = mesh.folder('project');
-    for (const name of ['mine.txt', 'other.txt']) writeFileSync(join(project, name), 'first\n');
-    writeFileSync(join(project, '.gitignore'), '.env\n.env.local\n');
-    for (const name of ['.env', '.env.local']) writeFileSync(join(project, name), 'TOKEN=1\n');
-    git('init', '-q');
-    git('add', '.');
-    git('-c', 'user.name=n', '-c', 'user.email=e@e', 'commit', '-qm', 'first');
-    await desk.must(['secrets', 'send', '.env'], { cwd: project });
-    await desk.must(['secrets', 'skip', '.env.local'], { cwd: project });
-
-    jobs.ended = (await runOn('desk', 'echo out; echo err >&2')).job_id;
-    jobs.held = (await runOn('tower', 'echo "export A=1" > .envrc')).job_id;
-    jobs.cancelled = await cancelled('echo late > late.txt; rm other.txt');
-    jobs.cancelledToo = await cancelled('echo later > later.txt');
-    const conflict = runOn(
-      'tower',
-      `touch '${gate('begun')}'; ${waitFor('edited')}; echo theirs > mine.txt`,
-    );
-    await until('it runs', () => existsSync(gate('begun')));
-    writeFileSync(join(project, 'mine.txt'), 'mine\n');
-    writeFileSync(gate('edited'), '');
-    jobs.conflict = (await conflict).job_id;
-    jobs.ofTower = (await runOn('desk', 'echo "{}" > .mcp.json', tower)).job_id;
-    jobs.here = await background('desk', `echo begun; ${waitFor('updated')}; echo over; exit 6`);
-    jobs.there = await background(
-      'tower',
-      `echo begun; ${waitFor('updated')}; echo made > made.txt`,
-    );
-
-    for (const [name, ask] of Object.entries(FACTS)) before.set(name, await ask());
-    await update(desk);
+    await mesh.linked();
   });
-  afterAll(async () => {
-    await mesh.stop();
-    released.remove();
+  afterAll(() => mesh.stop());
+
+  it('the identity and the mesh are the same', async () => {
+    expect(await desk.status()).toMatchObject(said.status);
   });
 
-  it.each(Object.entries(FACTS))(
-    'a home of an earlier release opens whole: %s',
-    async (name, ask) => {
-      expect(await ask()).toEqual(before.get(name));
-    },
-  );
-
-  it('no notice calls anything in the home of an earlier release damaged or unknown', async () => {
-    const { notices } = await desk.status();
-    expect(notices.join('\n')).not.toMatch(/damaged|cannot|unknown/);
+  it('no node calls anything damaged or unknown', async () => {
+    for (const node of mesh.nodes) {
+      expect((await node.status()).notices.join('\n')).not.toMatch(/damaged|cannot|unknown|copy/);
+      expect(read(node.home, 'daemon.log')).not.toMatch(/damaged|malformed|cannot be read/);
+    }
   });
 
-  it('the settings file of an earlier release is still there after the update', () => {
-    expect(readFileSync(join(desk.home, 'config.toml'), 'utf8')).toContain('[exec]');
+  it('the settings stay', () => {
+    expect(read(desk.home, 'config.toml')).toContain('keep_max = 77');
   });
 
-  it('jobs that ran during the update end as they would have, here and on the other node', async () => {
-    writeFileSync(gate('updated'), '');
-    expect((await desk.run(['wait', jobs.here])).code).toBe(6);
-    expect(await desk.must(['logs', jobs.here])).toBe('begun\nover\n');
-    expect((await desk.run(['wait', jobs.there])).code).toBe(0);
-    expect(read('made.txt')).toBe('made\n');
+  it('decisions about secrets stay', async () => {
+    expect(await desk.json(['secrets'], { cwd: project })).toMatchObject({ files: said.secrets });
   });
 
-  it('changes that wait on a node of the released version are applied', async () => {
-    expect(await apply(desk, jobs.held)).toMatchObject({ returned: ['.envrc'], held_back: [] });
-    expect(read('.envrc')).toBe('export A=1\n');
-    expect(await apply(desk, jobs.cancelled)).toMatchObject({
-      returned: ['late.txt'],
-      deleted: ['other.txt'],
-    });
-    expect(read('late.txt')).toBe('late\n');
-    expect(existsSync(join(project, 'other.txt'))).toBe(false);
+  it('ended jobs are listed as they were', async () => {
+    const listed = (await desk.json(['jobs', '--all'])) as { jobs: { job_id: string }[] };
+    expect(listed.jobs.filter(({ job_id }) => job_id !== jobs.uncollected)).toEqual(said.jobs);
+  });
+
+  it('the output of ended jobs stays, here and on the other node', async () => {
+    const outputs = await Promise.all([
+      desk.must(['logs', '--stream', 'stdout', jobs.ended]),
+      desk.must(['logs', '--stream', 'stderr', jobs.ended]),
+      desk.must(['logs', jobs.cancelled]),
+    ]);
+    expect(outputs).toEqual(['out\n', 'err\n', said.output]);
+  });
+
+  it('it is still known how long commands take', async () => {
+    const report = await desk.json(['explain', '--', TIMED_LINE], { cwd: project });
+    expect(report).toMatchObject({ expected: { ...said.expected, source: 'history' } });
+  });
+
+  it('the audit log stays, and goes on without a gap', async () => {
+    expect(await tower.json(['audit'])).toMatchObject({ ok: true });
+    if (auditLog !== '') expect(read(tower.home, 'audit.log')).toContain(auditLog);
   });
 
   it('a job’s version of a file that changed here is kept aside', () => {
-    expect(read('mine.txt')).toBe('mine\n');
-    expect(readFileSync(join(desk.home, 'conflicts', jobs.conflict, 'mine.txt'), 'utf8')).toBe(
-      'theirs\n',
-    );
+    expect(read(desk.home, 'conflicts', jobs.conflict, 'mine.txt')).toBe('theirs\n');
   });
 
-  it('changes that an updated node keeps for another one are applied there', async () => {
-    expect(await apply(tower, jobs.ofTower)).toMatchObject({
-      returned: ['.mcp.json'],
-      held_back: [],
+  describe.runIf(!hasPacks)('with a shelf', () => {
+    it('a job that ended while its origin was away brings its changes home', async () => {
+      expect((await desk.run(['wait', jobs.uncollected])).code).toBe(0);
+      expect(read(project, 'made.txt')).toBe('made\n');
     });
-    expect(read('.mcp.json')).toBe('{}\n');
+
+    it('held changes are applied', async () => {
+      await apply(desk, jobs.held);
+      expect(read(project, '.envrc')).toBe('export A=1\n');
+      await apply(tower, jobs.ofTower);
+      expect(read(mesh.folder('spare'), '.mcp.json')).toBe('{}\n');
+    });
+
+    it('the changes of a cancelled job are applied, and its advice goes', async () => {
+      expect((await apply(desk, jobs.cancelled)).changes.deleted).toEqual(['other.txt']);
+      expect(read(project, 'link')).toBe('late\n');
+      const { notices } = await desk.call('job', { job: jobs.cancelled });
+      expect(notices.join('\n')).not.toContain('apply');
+    });
+
+    it('what a job has changed is undone', async () => {
+      await desk.call('undo', { job: jobs.undone, cwd: project });
+      expect(read(project, 'undone.txt')).toBe('first\n');
+    });
   });
 
-  it('changes that wait are applied once the other node is updated, too, and the project goes on there', async () => {
-    await update(tower);
-    expect(await apply(desk, jobs.cancelledToo)).toMatchObject({ returned: ['later.txt'] });
-    expect(read('later.txt')).toBe('later\n');
-    expect(await runOn('tower', 'cat later.txt mine.txt')).toMatchObject({
-      stdout: 'later\nmine\n',
-      return_code: 0,
+  describe.runIf(hasPacks)('with packs', () => {
+    it('a job that ended while its origin was away says on which node its changes are', async () => {
+      const { error } = await desk.call('wait', { job: jobs.uncollected, wait_ms: null });
+      expect(error?.message).toContain('has stayed on tower');
+      await expect(apply(desk, jobs.uncollected)).rejects.toThrow('has stayed on tower');
     });
+
+    it('`workspaces` there names the folder that has them', async () => {
+      expect(await tower.must(['workspaces'])).toContain(unpacked(tower, jobs.uncollected));
+      expect(read(unpacked(tower, jobs.uncollected), 'files/made.txt')).toBe('made\n');
+    });
+
+    it('`apply` says where held changes are, and they are there', async () => {
+      await expect(apply(desk, jobs.held)).rejects.toThrow(unpacked(desk, jobs.held));
+      expect(read(unpacked(desk, jobs.held), 'files/.envrc')).toBe('export A=1\n');
+    });
+
+    it('the changes of a cancelled job are plain files, with a list of what it deleted', async () => {
+      // The first release fetched them only for `apply`.
+      const keeper = release === 'protocol-1' ? tower : desk;
+      await keeper.call('workspaces', {});
+      expect(read(unpacked(keeper, jobs.cancelled), 'files/link')).toBe('late\n');
+      expect(read(unpacked(keeper, jobs.cancelled), 'deleted.txt')).toBe('other.txt\n');
+    });
+
+    it('unpacked changes count as work that `uninstall` would lose', async () => {
+      const { losses } = await tower.call('workspaces', { proves: true });
+      expect(losses?.join('\n')).toContain(unpacked(tower, jobs.uncollected));
+    });
+  });
+
+  it('the project goes on in its tree', async () => {
+    const line = 'cat mine.txt; echo new > new.txt';
+    expect(await desk.must(['run', '--on', 'tower', '--', line], { cwd: project })).toBe('mine\n');
+    expect(read(project, 'new.txt')).toBe('new\n');
+    const { workspaces } = await tower.call('workspaces', {});
+    expect(workspaces.filter(({ root }) => root === project)).toMatchObject([{ slots: 1 }]);
+  });
+
+  it('a clean-up keeps the tree that has an only copy', async () => {
+    await tower.call('workspaces_rm', { names: [] });
+    const { workspaces } = await tower.call('workspaces', {});
+    const logging = workspaces.find(({ root }) => root === mesh.folder('logging'));
+    expect(logging?.only_copies).toContainEqual(expect.stringMatching(/^logs/));
+  });
+
+  it.runIf(!hasPacks)('a clean-up removes the tree that has none', async () => {
+    const { workspaces } = await tower.call('workspaces', {});
+    expect(workspaces.map(({ root }) => root)).not.toContain(mesh.folder('spare'));
+  });
+
+  it('`uninstall` knows every file of a home', async () => {
+    await Promise.all(mesh.nodes.map((node) => node.down()));
+    for (const { home } of mesh.nodes) {
+      removeHome(resolveHome(home, {}));
+      expect(readdirSync(home)).toEqual(['config.toml']);
+    }
   });
 });
-
-describe.each(someOf([SECOND_RELEASE, THIRD_RELEASE].filter(hasCommit), 1))(
-  'a node of the release %s',
-  (release) => {
-    it.each(someOf(['inviter', 'joiner'], 1))(
-      'a node of an earlier release pairs as the %s, and jobs with files run both ways',
-      async (old) => {
-        const mesh = await TestMesh.start(['inviter', 'joiner'], {
-          builds: { [old]: buildAt(release).cli },
-        });
-        try {
-          for (const [from, to] of [
-            ['inviter', 'joiner'],
-            ['joiner', 'inviter'],
-          ] as const) {
-            const cwd = mesh.folder(from);
-            writeFileSync(join(cwd, '.meshworkignore'), '');
-            writeFileSync(join(cwd, 'in'), from);
-            const ran = await mesh
-              .node(from)
-              .json(['run', '--on', to, '--', 'tr a-z A-Z < in > out'], { cwd });
-            expect(ran).toMatchObject({ executed_on: to, changes: { returned: ['out'] } });
-            expect(readFileSync(join(cwd, 'out'), 'utf8')).toBe(from.toUpperCase());
-          }
-        } finally {
-          await mesh.stop();
-        }
-      },
-    );
-  },
-);

@@ -142,7 +142,7 @@ async function hasNothingStaged(repository: Repository): Promise<boolean> {
  */
 async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
   const cacheOfRounds = new HashCache(tree.hashFile);
-  const { settledMs } = tree;
+  const settledMs = wasFilledWithoutRounds(tree) ? 0 : tree.settledMs;
   const { remakeable, repositories } = await scanByOwnRules(tree);
   return {
     isRemakeable: ({ path }) => isWithin(path, remakeable),
@@ -151,6 +151,11 @@ async function evidenceOfHashCache(tree: Tree): Promise<Evidence> {
     isCopiedRef: ({ stat }) => Promise.resolve(stat.ctimeMs <= settledMs),
   };
 }
+
+/** Protocols 1 and 2 have left such trees. Their times don't tell what the origin has got. */
+const wasFilledWithoutRounds = ({ record, meta }: Tree): boolean =>
+  typeof record['manifest'] === 'string' ||
+  lstatOrNull(bytesOfText(join(meta, 'old-origin'))) !== null;
 
 async function wasCachedBefore(
   settledMs: number,

@@ -47,6 +47,8 @@ export interface JobStoreOptions {
   readonly keepMax: number;
   readonly keepDays: number;
   readonly wallMs: () => number;
+  /** Adds to each record of the journal the fields that it was stored without. */
+  readonly upgradeRecord?: (record: JobRecord) => JobRecord;
 }
 
 /**
@@ -90,7 +92,7 @@ export class JobStore {
       of: 'jobs',
       log: options.log,
       schema: originEntrySchema,
-      apply: (entry) => this.#state.apply(entry),
+      apply: (entry) => this.#state.apply(this.#upgraded(entry)),
       entries: () => this.#state.entries().map((entry) => this.#withoutSavedVariables(entry)),
       rewriteBytesMin: REWRITE_BYTES_MIN,
     });
@@ -103,6 +105,12 @@ export class JobStore {
 
     this.dropOld();
     if (this.#journal.skippedCount > 0) this.#journal.rewrite();
+  }
+
+  #upgraded(entry: OriginEntry): OriginEntry {
+    const { upgradeRecord } = this.#options;
+    if (upgradeRecord === undefined || !('record' in entry)) return entry;
+    return { ...entry, record: upgradeRecord(entry.record) };
   }
 
   #withoutSavedVariables(entry: OriginEntry): OriginEntry {
