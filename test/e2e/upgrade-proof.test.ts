@@ -12,10 +12,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { buildHashOf, copyPackage } from '../../src/client/program-folder.ts';
-import { VERSION } from '../../src/util/index.ts';
 import { CLI, TestMesh } from '../fixtures/nodes.ts';
-import { until } from '../fixtures/until.ts';
-import { buildAt, FOURTH_RELEASE, hasCommit } from '../fixtures/other-builds.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 let folder: string;
@@ -23,15 +20,12 @@ let mesh: TestMesh;
 
 const packageOf = (name: string): string => join(folder, name, 'meshwork');
 
-/**
- * Starts `desk` with the build under test and `tower` with another one, each from a package of its
- * own.
- */
-function withTowerOf(towerCli: () => string): void {
+/** Starts `desk` and `tower`, each from a package of its own. Their builds differ by a comment. */
+function withTwoBuilds(): void {
   beforeAll(async () => {
     folder = realpathSync(mkdtempSync(join(tmpdir(), 'mw-upgrade-')));
     copyPackage(dirname(dirname(CLI)), packageOf('desk'));
-    copyPackage(dirname(dirname(towerCli())), packageOf('tower'));
+    copyPackage(dirname(dirname(CLI)), packageOf('tower'));
     const builds = {
       desk: join(packageOf('desk'), 'dist/cli.js'),
       tower: join(packageOf('tower'), 'dist/cli.js'),
@@ -79,8 +73,8 @@ async function expectGoingBack(brokenFile: string): Promise<void> {
   await expectThatTowerRunsProjects();
 }
 
-describe('upgrade of a node of this release', () => {
-  withTowerOf(() => CLI);
+describe('the proof of an upgrade', () => {
+  withTwoBuilds();
 
   it.each([/^workspace-worker-.*\.cjs$/, /^mdns-worker\.js$/, /^shims\.json$/])(
     '`upgrade` sends no package that lacks the file %s',
@@ -123,40 +117,3 @@ describe('upgrade of a node of this release', () => {
     await mesh.linked();
   }
 });
-
-describe.runIf(hasCommit(FOURTH_RELEASE))(
-  'upgrade of a node of 1.0.0, whose installer knows no proof',
-  () => {
-    withTowerOf(() => buildAt(FOURTH_RELEASE).cli);
-
-    it('the upgrade of a node of 1.0.0 goes back from a build that runs no command of a project', () =>
-      expectGoingBack('workspace-worker.js'));
-
-    it('`upgrade` takes a node of 1.0.0 to this build during a job, whose output and files arrive whole', async () => {
-      const cwd = mesh.folder('during-upgrade');
-      const gate = join(mesh.root, 'upgraded');
-      writeTree(cwd, { '.meshwork.toml': '', sent: 'text\n' });
-      const line = [
-        'cp sent before; echo begun',
-        `until [ -e '${gate}' ]; do sleep 0.1; done`,
-        'cp sent after; echo ended; exit 7',
-      ].join('\n');
-      const job = mesh.node('desk').start(['run', '--on', 'tower', '--', line], { cwd });
-      await until('the job runs', () => job.stdoutSoFar().length > 0);
-
-      expect(await upgrade()).toMatch(/^0: tower went from version 1\.0\.0/);
-      writeFileSync(gate, '');
-
-      const { code, stdout, stderr } = await job.done;
-      expect(code, stderr.toString()).toBe(7);
-      expect(stdout.toString()).toBe('begun\nended\n');
-      expect(readFileSync(join(cwd, 'before'), 'utf8')).toBe('text\n');
-      expect(readFileSync(join(cwd, 'after'), 'utf8')).toBe('text\n');
-      await mesh
-        .node('desk')
-        .sees('the new version', ({ nodes }) => nodes.every((node) => node['version'] === VERSION));
-      expect(buildHashOf(packageOf('tower'))).toBe(buildHashOf(packageOf('desk')));
-      await expectThatTowerRunsProjects();
-    });
-  },
-);

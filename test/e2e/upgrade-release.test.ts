@@ -1,59 +1,25 @@
-/**
- * Takes two nodes from an earlier release to this build by the steps of docs/upgrading.md, while jobs run
- * in both directions.
- */
+/** Takes nodes of the last release to this build by the two steps of docs/upgrading.md. */
 import { execFileSync } from 'node:child_process';
-import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
-import { VERSION } from '../../src/util/index.ts';
+import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { lockHolder } from '../../src/platform/storage/instance-lock.ts';
-import { CLI, PATIENT, type Ran, TestMesh, type TestNode } from '../fixtures/nodes.ts';
-import {
-  buildAt,
-  EIGHTH_RELEASE,
-  ELEVENTH_RELEASE,
-  hasCommit,
-  NINTH_RELEASE,
-  SEVENTH_RELEASE,
-  SIXTH_RELEASE,
-  TENTH_RELEASE,
-  TWELFTH_RELEASE,
-} from '../fixtures/other-builds.ts';
+import { VERSION } from '../../src/util/index.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { lacks } from '../fixtures/needs.ts';
+import { CLI, type Ran, type Running, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { buildAt, hasCommit, LAST_RELEASE } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
-import { sharedRun } from '../fixtures/shared-run.ts';
-import { someOf } from '../fixtures/soak.ts';
+import { stepsInOrder } from '../fixtures/shared-run.ts';
+import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
-const EARLIER = [
-  { version: '1.2.0', commit: SIXTH_RELEASE },
-  { version: '1.3.0', commit: SEVENTH_RELEASE },
-  { version: '1.4.0', commit: EIGHTH_RELEASE },
-  { version: '1.5.0', commit: NINTH_RELEASE },
-  { version: '1.6.0', commit: TENTH_RELEASE },
-  { version: '1.7.0', commit: ELEVENTH_RELEASE },
-];
-const PREVIOUS = { version: '1.8.0', commit: TWELFTH_RELEASE };
-const RELEASES = [...someOf(EARLIER, 1), PREVIOUS].filter(({ commit }) => hasCommit(commit));
+const OLD = '1.9.0';
+const hasRelease = hasCommit(LAST_RELEASE);
 
-const DIRECTIONS = [
-  { from: 'desk', to: 'tower' },
-  { from: 'tower', to: 'desk' },
-] as const;
-type Direction = (typeof DIRECTIONS)[number];
-
-const LONG_JOBS = DIRECTIONS.flatMap(
-  (direction) =>
-    [
-      { ...direction, begun: 'before desk was upgraded' },
-      { ...direction, begun: 'before tower was upgraded' },
-    ] as const,
-);
-type LongJob = (typeof LONG_JOBS)[number];
-
-const nameOf = ({ from, begun }: LongJob): string => `${from} ${begun}`.replaceAll(' ', '-');
 const textAt = (project: string, name: string): string => readFileSync(join(project, name), 'utf8');
 const shown = ({ code, stdout, stderr }: Ran) => ({
   code,
@@ -63,231 +29,353 @@ const shown = ({ code, stdout, stderr }: Ran) => ({
 
 function makeProject(mesh: TestMesh, name: string): string {
   const project = mesh.folder(name);
-  writeTree(project, { '.gitignore': 'build/\n', source: 'first\n', outdated: '' });
+  writeTree(project, { source: 'first\n' });
   const commit = 'git -c user.name=n -c user.email=e@e commit -qm first';
   execFileSync('sh', ['-ec', `git init -q; git add .; ${commit}`], { cwd: project });
   return project;
 }
 
-/** Counts on stdout, on stderr and in a file until the gate exists, so a gap anywhere would show. */
-const countingLine = (gate: string): string =>
-  [
-    'mkdir build; cp source build/early; count=0',
-    `until [ -e '${gate}' ]; do`,
-    '  count=$((count + 1)); echo $count; echo "err $count" >&2; echo $count >> build/log; sleep 0.2',
-    'done',
-    'echo $count > build/count; echo second >> source; rm outdated',
-  ].join('\n');
+/** Makes the file `GATE.begun`, and writes into its project once `gate` exists. */
+const gatedLine = (gate: string): string =>
+  `touch '${gate}.begun'; until [ -e '${gate}' ]; do sleep 0.1; done; tr a-z A-Z < source > made`;
+const whenBegun = (gate: string) => until('the job runs', () => existsSync(`${gate}.begun`));
 
-const countTo = (last: number, prefix = ''): string =>
-  Array.from({ length: last }, (_, index) => `${prefix}${index + 1}\n`).join('');
-
-async function startLongJob(mesh: TestMesh, job: LongJob, gate: string) {
-  const project = makeProject(mesh, nameOf(job));
-  const words = ['run', '--on', job.to, '--', countingLine(gate)];
-  const { done, stdoutSoFar } = mesh.node(job.from).start(words, { cwd: project });
-  await until(`the job of ${nameOf(job)} runs`, () => stdoutSoFar().length > 0);
-  return { job, project, done };
+/** @returns what a command on the node `to` has made of a file of the project */
+async function roundTrip(mesh: TestMesh, from: TestNode, to: string): Promise<string> {
+  const cwd = makeProject(mesh, `${from.name}-to-${to}`);
+  await from.must(['run', '--on', to, '--', 'tr a-z A-Z < source > made'], { cwd });
+  return textAt(cwd, 'made');
 }
 
-/** Runs a command that reads a file of the project, and writes another. */
-async function runShortJob(mesh: TestMesh, { from, to }: Direction, project: string) {
-  writeFileSync(join(project, 'question'), 'edited\n');
-  const line = 'cat source; tr a-z A-Z < question > answer';
-  const ran = shown(await mesh.node(from).run(['run', '--on', to, '--', line], { cwd: project }));
-  return { ...ran, answer: ran.code === 0 ? textAt(project, 'answer') : null };
+const seesLinked = (node: TestNode, name: string, version: string) =>
+  node.sees(`${name} of ${version}`, ({ nodes }) =>
+    nodes.some((one) => one.name === name && one.reachable && one['version'] === version),
+  );
+
+function startBox({ alone }: { readonly alone: boolean }): Promise<SshMachine> {
+  const env = { MESHWORK_LISTEN: '127.0.0.1:0', MESHWORK_MDNS: 'off', MESHWORK_SLOTS: '4' };
+  return SshMachine.start(realpathSync(folderOfRun('box-')), { alone, env });
 }
 
-/** Runs a short job from each node, in a new project. */
-async function runShortJobs(mesh: TestMesh, label: string) {
-  const runFrom = (direction: Direction) =>
-    runShortJob(mesh, direction, makeProject(mesh, `${direction.from}-${label}`));
-  return { desk: await runFrom(DIRECTIONS[0]), tower: await runFrom(DIRECTIONS[1]) };
-}
+const runOn = ({ path }: SshMachine, line: string): Promise<Ran> =>
+  startProgram('ssh', ['box', `PATH=~/.local/bin:$PATH; ${line}`], { env: { PATH: path } }).done;
 
-/** Waits for the end of a long job, and then goes on in its project. */
-async function followUp(mesh: TestMesh, started: Awaited<ReturnType<typeof startLongJob>>) {
-  const { job, project, done } = started;
-  const ended = shown(await done);
-  expect(ended.code, `${nameOf(job)}: ${ended.stderr}`).toBe(0);
+describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
+  'the upgrade of desk, of box that only ssh reaches, and of laptop that is off',
+  () => {
+    let prefixes: string;
+    let box: SshMachine;
+    let mesh: TestMesh;
+    let desk: TestNode;
+    let laptop: TestNode;
+    let mcp: McpSession;
+    let foreground: Running;
 
-  const count = Number(textAt(project, 'build/count'));
-  const files = {
-    early: textAt(project, 'build/early'),
-    log: textAt(project, 'build/log'),
-    source: textAt(project, 'source'),
-    status: execFileSync('git', ['status', '--short'], { cwd: project, encoding: 'utf8' }),
-  };
+    const runnerOfDesk = (): number | null => lockHolder(join(desk.home, 'runner.lock'));
 
-  const next = await runShortJob(mesh, job, project);
-  const check = shown(await mesh.node(job.from).run(['workspaces', 'check'], { cwd: project }));
-  return { ended, count, files, next, check };
-}
+    beforeAll(async () => {
+      prefixes = realpathSync(folderOfRun('prefixes-'));
+      box = await startBox({ alone: true });
+      const release = packageOf(buildAt(LAST_RELEASE).cli);
+      const builds = {
+        desk: install(release, join(prefixes, 'desk')),
+        laptop: install(release, join(prefixes, 'laptop')),
+      };
+      mesh = await TestMesh.start(['desk', 'laptop'], {
+        builds,
+        env: { desk: { PATH: box.path } },
+      });
+      desk = mesh.node('desk');
+      laptop = mesh.node('laptop');
+      await desk.must(['add', 'box', '--name', 'box']);
+    });
+    afterAll(async () => {
+      await runOn(box, 'meshwork down');
+      await mesh.stop().finally(() => box.stop());
+    });
 
-async function versionsSeenBy(node: TestNode): Promise<Record<string, unknown>> {
-  const { nodes } = await node.status();
-  return Object.fromEntries(nodes.map((one) => [one.name, one['version']]));
-}
+    const step = stepsInOrder();
 
-const runnerOf = (node: TestNode): number | null => lockHolder(join(node.home, 'runner.lock'));
+    /** Each of desk and box has a background job on the other. */
+    const atWork = step(async () => {
+      const jobOf = (name: string) => ({
+        project: makeProject(mesh, name),
+        gate: join(mesh.root, `${name}.gate`),
+      });
+      const jobs = { desk: jobOf('of-desk'), box: jobOf('of-box'), foreground: jobOf('typed') };
+      await desk.must(['run', '--background', '--on', 'box', '--', gatedLine(jobs.desk.gate)], {
+        cwd: jobs.desk.project,
+      });
+      await runOn(
+        box,
+        `cd '${jobs.box.project}' && meshwork run --background --on desk -- "${gatedLine(jobs.box.gate)}"`,
+      );
+      foreground = desk.start(['run', '--on', 'box', '--', gatedLine(jobs.foreground.gate)], {
+        cwd: jobs.foreground.project,
+      });
+      for (const { gate } of Object.values(jobs)) await whenBegun(gate);
 
-async function upgradeMeshOf(commit: string) {
-  const prefixes = realpathSync(folderOfRun('prefixes-'));
-  const release = packageOf(buildAt(commit).cli);
-  const builds = {
-    desk: install(release, join(prefixes, 'desk')),
-    tower: install(release, join(prefixes, 'tower')),
-  };
-  const env = { desk: PATIENT, tower: PATIENT };
-  const mesh = await TestMesh.start(['desk', 'tower'], { builds, env });
-  onTestFinished(() => mesh.stop());
-  const desk = mesh.node('desk');
-  const tower = mesh.node('tower');
+      await laptop.must(['run', '--local', '--', 'echo before the upgrade']);
+      await laptop.down();
+      const cli = join(prefixes, 'desk/bin/meshwork');
+      mcp = await McpSession.start(desk.home, mesh.root, {}, [], cli);
+      await mcp.call('cluster_status', {});
+      return { jobs, runner: runnerOfDesk() };
+    });
 
-  const runnersOfRelease = [desk, tower].map(runnerOf);
-  const gate = join(mesh.root, 'gate');
-  const startLongJobs = (begun: LongJob['begun']) =>
-    Promise.all(
-      LONG_JOBS.filter((job) => job.begun === begun).map((job) => startLongJob(mesh, job, gate)),
+    const installed = step(async () => {
+      install(packageOf(CLI), join(prefixes, 'desk'));
+      const cwd = makeProject(mesh, 'beside');
+      const ran = async (...words: string[]) => shown(await desk.run(words, { cwd }));
+      return {
+        auto: await ran('run', '--auto', '--', 'echo here; exit 3'),
+        status: await ran('status'),
+        refused: {
+          run: await ran('run', '--on', 'box', '--', 'true'),
+          invite: await ran('invite'),
+          doctor: await ran('doctor'),
+        },
+      };
+    });
+
+    it('a shim or hook beside the old daemon runs its command here', async () => {
+      expect((await installed()).auto).toMatchObject({ code: 3, stdout: 'here\n' });
+    });
+
+    it('`status` beside the old daemon lists the nodes, and names `upgrade`', async () => {
+      const { status } = await installed();
+      expect(status).toMatchObject({ code: 0, stdout: expect.stringMatching(/box.*`meshwork upgrade/s) });
+    });
+
+    it.each(['run', 'invite', 'doctor'] as const)(
+      '`%s` beside the old daemon names `upgrade`',
+      async (command) => {
+        const { stdout, stderr } = (await installed()).refused[command];
+        expect(stdout + stderr).toMatch(/meshwork upgrade/);
+      },
     );
-  const earlyJobs = await startLongJobs('before desk was upgraded');
 
-  install(packageOf(CLI), join(prefixes, 'desk'));
-  await desk.must(['restart']);
-  await mesh.linked();
-  const inMixedMesh = await runShortJobs(mesh, 'mixed');
-  const { notices } = await desk.status();
-  const lateJobs = await startLongJobs('before tower was upgraded');
+    const upgraded = step(async () => {
+      const upgrade = shown(await desk.run(['upgrade']));
+      const callsOfAgent = [
+        await mcp.call('cluster_status', {}),
+        await mcp.call('cluster_bash', { command: 'true' }),
+      ];
+      await mcp.close();
+      const ofForeground = shown(await foreground.done);
+      return { upgrade, callsOfAgent, ofForeground, runner: runnerOfDesk() };
+    });
 
-  const upgrade = shown(await desk.run(['upgrade']));
-  await mesh.linked();
-  const besideLongJobs = await runShortJobs(mesh, 'beside');
+    it('`upgrade` first names the node that is off, then restarts this one, then upgrades the other', async () => {
+      const { code, stdout } = (await upgraded()).upgrade;
+      expect(stdout.trim().split('\n')).toEqual([
+        expect.stringMatching(/^laptop was not changed: it is off.*`meshwork upgrade laptop/),
+        `desk was restarted, and went from version ${OLD} to ${VERSION}`,
+        expect.stringContaining(`box went from version ${OLD} to ${VERSION}`),
+      ]);
+      expect(code).toBe(1);
+    });
 
-  const runnersUnderJobs = [desk, tower].map(runnerOf);
-  writeFileSync(gate, '');
-  const longJobs = new Map<string, Awaited<ReturnType<typeof followUp>>>();
-  for (const started of [...earlyJobs, ...lateJobs])
-    longJobs.set(nameOf(started.job), await followUp(mesh, started));
+    it('`upgrade` names the job in the foreground that it ends, and no other', async () => {
+      const { stderr } = (await upgraded()).upgrade;
+      expect(stderr).toMatch(/^meshwork: the upgrade ends job \w+ \(`touch .*typed\.gate.*\n$/);
+    });
 
-  const runners = { runnersOfRelease, runnersUnderJobs, runnersAtEnd: [desk, tower].map(runnerOf) };
-  const versions = {
-    seenByDesk: await versionsSeenBy(desk),
-    seenByTower: await versionsSeenBy(tower),
-  };
-  const commandOfTower = await tower.must(['--version']);
-  return {
-    inMixedMesh,
-    notices,
-    upgrade,
-    besideLongJobs,
-    longJobs,
-    runners,
-    versions,
-    commandOfTower,
-  };
-}
+    it('a command in the foreground of the last release fails, and says that meshwork was upgraded', async () => {
+      const { ofForeground } = await upgraded();
+      expect(ofForeground).toMatchObject({ code: 125, stderr: expect.stringContaining('upgrade') });
+    });
 
-describe.each(RELEASES)('the upgrade of a mesh of $version', ({ version, commit }) => {
-  const upgradeOfMesh = sharedRun(() => upgradeMeshOf(commit));
+    it('an MCP server of the last release says to restart the agent, whatever is called', async () => {
+      const refusal = { isError: true, text: expect.stringContaining('restart the agent') };
+      expect((await upgraded()).callsOfAgent).toMatchObject([refusal, refusal]);
+    });
 
-  async function outcomeOf(job: LongJob) {
-    const outcome = (await upgradeOfMesh()).longJobs.get(nameOf(job));
-    if (outcome === undefined) throw new Error(`no job ${nameOf(job)} has run`);
-    return outcome;
+    it('the runner of the last release stays for as long as it has jobs', async () => {
+      expect((await upgraded()).runner).toBe((await atWork()).runner);
+    });
+
+    const jobsEnded = step(async () => {
+      const { jobs } = await atWork();
+      await seesLinked(desk, 'box', VERSION);
+      const besideThem = await roundTrip(mesh, desk, 'box');
+      for (const { gate } of [jobs.desk, jobs.box]) writeFileSync(gate, '');
+      for (const { project } of [jobs.desk, jobs.box])
+        await until(`the file of ${project} is home`, () => existsSync(join(project, 'made')));
+      return {
+        besideThem,
+        check: shown(await desk.run(['workspaces', 'check'], { cwd: jobs.desk.project })),
+        desk: textAt(jobs.desk.project, 'made'),
+        box: textAt(jobs.box.project, 'made'),
+      };
+    });
+
+    it.each(['desk', 'box'] as const)(
+      'a background job that %s began before the upgrade brings its file home',
+      async (origin) => {
+        expect((await jobsEnded())[origin]).toBe('FIRST\n');
+      },
+    );
+
+    it('`workspaces check` finds no fault after a job that has outlived the upgrade', async () => {
+      expect((await jobsEnded()).check).toMatchObject({ code: 0 });
+    });
+
+    it('a new command runs beside the jobs that have outlived the upgrade', async () => {
+      expect((await jobsEnded()).besideThem).toBe('FIRST\n');
+    });
+
+    const laptopIsBack = step(async () => {
+      await laptop.up();
+      return (await seesLinked(desk, 'laptop', OLD)).notices;
+    });
+
+    it('a node that comes back is listed as needing an upgrade', async () => {
+      expect(await laptopIsBack()).toContainEqual(
+        expect.stringMatching(/^laptop has the older version .*`meshwork upgrade laptop/),
+      );
+    });
+
+    const proofFailed = step(async () => {
+      const cli = realpathSync(join(prefixes, 'desk/bin/meshwork'));
+      const worker = join(dirname(cli), 'workspace-worker.js');
+      const whole = readFileSync(worker);
+      writeFileSync(worker, 'throw new Error("broken");');
+      const upgrade = shown(await desk.run(['upgrade', 'laptop']));
+      writeFileSync(worker, whole);
+      return {
+        upgrade,
+        version: await laptop.must(['--version']),
+        ran: await laptop.must(['run', '--local', '--', 'echo works']),
+        jobs: await laptop.must(['jobs', '--all']),
+      };
+    });
+
+    it('a node of the last release goes back after a failed proof', async () => {
+      const { upgrade, version } = await proofFailed();
+      expect(upgrade).toMatchObject({
+        code: 1,
+        stdout: expect.stringMatching(
+          /^laptop went back to .*could not run a small job with files/,
+        ),
+      });
+      expect(version.split('\n')[0]).toBe(OLD);
+    });
+
+    it('a node that has gone back runs commands, and knows its earlier jobs', async () => {
+      const { ran, jobs } = await proofFailed();
+      expect(ran).toBe('works\n');
+      expect(jobs).toContain('echo before the upgrade');
+    });
+
+    const laptopUpgraded = step(async () => {
+      await seesLinked(desk, 'laptop', OLD);
+      const upgrade = shown(await desk.run(['upgrade']));
+      await seesLinked(desk, 'laptop', VERSION);
+      return { upgrade, made: await roundTrip(mesh, desk, 'laptop') };
+    });
+
+    it('a second `upgrade` changes only the node that has come back', async () => {
+      expect((await laptopUpgraded()).upgrade).toEqual({
+        code: 0,
+        stdout: `box has this build already\nlaptop went from version ${OLD} to ${VERSION}\n`,
+        stderr: '',
+      });
+    });
+
+    it('a node that was upgraded later runs commands with files', async () => {
+      expect((await laptopUpgraded()).made).toBe('FIRST\n');
+    });
+  },
+);
+
+describe.runIf(hasRelease)('a new program beside a daemon of the last release', () => {
+  async function oldMeshOf(...names: string[]): Promise<TestMesh> {
+    const prefixes = realpathSync(folderOfRun('prefixes-'));
+    const release = packageOf(buildAt(LAST_RELEASE).cli);
+    const builds = names.map((name) => [name, install(release, join(prefixes, name))] as const);
+    const mesh = await TestMesh.start(names, { builds: Object.fromEntries(builds) });
+    onTestFinished(() => mesh.stop());
+    return mesh;
   }
 
-  it.each(DIRECTIONS)(
-    '$from runs a command with files on $to while only desk is upgraded',
-    async ({ from }) => {
-      const { inMixedMesh } = await upgradeOfMesh();
-      expect(inMixedMesh[from]).toMatchObject({ code: 0, stdout: 'first\n', answer: 'EDITED\n' });
-    },
-  );
+  it('`upgrade` at a terminal waits for a job in the foreground, and then restarts a mesh of one', async () => {
+    const mesh = await oldMeshOf('desk');
+    const desk = mesh.node('desk');
+    const gate = join(mesh.root, 'gate');
+    const job = desk.start(['run', '--', gatedLine(gate)], { cwd: makeProject(mesh, 'app') });
+    await whenBegun(gate);
+    desk.install(null);
 
-  // Until the next release, this build has the version of the last one.
-  it.runIf(version !== VERSION)(
-    '`status` advises the upgrade of a node of an earlier release',
-    async () => {
-      expect((await upgradeOfMesh()).notices).toContainEqual(
-        expect.stringMatching(`tower has the older version ${version}.*\`meshwork .*upgrade tower`),
-      );
-    },
-  );
+    const aborted = await atTerminal(desk, ['upgrade'], [['[Y/n]', '\u0003']]);
+    const openGate = (): void => writeFileSync(gate, '');
+    const { shown: said } = await atTerminal(
+      desk,
+      ['upgrade'],
+      [
+        ['[Y/n]', '\r'],
+        ['waits for them', openGate],
+      ],
+    );
 
-  it('`upgrade` takes a node of an earlier release to this version while its jobs run', async () => {
-    expect((await upgradeOfMesh()).upgrade).toMatchObject({
-      code: 0,
-      stdout: `tower went from version ${version} to ${VERSION}; ${LONG_JOBS.length} jobs ran on\n`,
+    expect(aborted.shown).toContain('nothing was changed');
+    expect(said).toContain(`desk was restarted, and went from version ${OLD} to ${VERSION}`);
+    expect(await job.done).toMatchObject({ code: 0 });
+  });
+
+  it('`upgrade` on a node that is no admin changes nothing, and says where to run it', async () => {
+    const tower = (await oldMeshOf('desk', 'tower')).node('tower');
+    const { daemon_pid: pid } = await tower.status();
+    tower.install(null);
+
+    const { code, stderr } = shown(await tower.run(['upgrade']));
+    expect({ code, stderr }).toEqual({
+      code: 125,
+      stderr: expect.stringMatching(
+        /no admin.*nothing was changed.*on desk.*restart.* upgrades only/,
+      ),
     });
+    expect((await tower.status()).daemon_pid).toBe(pid);
   });
 
-  it('a runner of an earlier release stays for as long as it has jobs', async () => {
-    const { runnersOfRelease, runnersUnderJobs } = (await upgradeOfMesh()).runners;
-    expect(runnersUnderJobs).toEqual(runnersOfRelease);
+  it('`restart` and `upgrade` bring home the file of a background job that ends between them', async () => {
+    const mesh = await oldMeshOf('desk', 'tower');
+    const desk = mesh.node('desk');
+    const cwd = makeProject(mesh, 'app');
+    const gate = join(mesh.root, 'gate');
+    const line = `${gatedLine(gate)}; touch '${gate}.ended'`;
+    const words = ['run', '--background', '--on', 'tower', '--', line];
+    const { job_id: job } = (await desk.json(words, { cwd })) as { job_id: string };
+    await whenBegun(gate);
+
+    desk.install(install(packageOf(CLI), realpathSync(folderOfRun('prefix-'))));
+    await desk.must(['restart']);
+    writeFileSync(gate, '');
+    await until('the job has ended', () => existsSync(`${gate}.ended`));
+    await desk.must(['upgrade']);
+
+    await desk.must(['wait', job]);
+    expect(textAt(cwd, 'made')).toBe('FIRST\n');
   });
-
-  it('a runner of an earlier release is replaced once it is idle', async () => {
-    const { runnersOfRelease, runnersAtEnd } = (await upgradeOfMesh()).runners;
-    for (const pid of runnersAtEnd) expect([null, ...runnersOfRelease]).not.toContain(pid);
-  });
-
-  it('both nodes see this version everywhere after the upgrade', async () => {
-    const upgraded = { desk: VERSION, tower: VERSION };
-    const { versions } = await upgradeOfMesh();
-    expect(versions).toEqual({ seenByDesk: upgraded, seenByTower: upgraded });
-  });
-
-  it('the command that npm has installed for an earlier release has this version after `upgrade`', async () => {
-    expect((await upgradeOfMesh()).commandOfTower.split('\n')[0]).toBe(VERSION);
-  });
-
-  it.each(DIRECTIONS)(
-    '$from runs a new command on $to beside the jobs that have outlived the upgrade',
-    async ({ from }) => {
-      const ran = (await upgradeOfMesh()).besideLongJobs[from];
-      expect(ran).toMatchObject({ code: 0, stdout: 'first\n', answer: 'EDITED\n' });
-    },
-  );
-
-  it.each(LONG_JOBS)(
-    'a job from $from on $to that began $begun succeeds with its whole output',
-    async (job) => {
-      const { ended, count } = await outcomeOf(job);
-      // A notice says that the gate lies outside of the project.
-      const ownStderr = ended.stderr.replaceAll(/^meshwork: .*\n/gm, '');
-      expect({ ...ended, stderr: ownStderr }).toEqual({
-        code: 0,
-        stdout: countTo(count),
-        stderr: countTo(count, 'err '),
-      });
-    },
-  );
-
-  it.each(LONG_JOBS)(
-    'a job from $from on $to that began $begun brings all its changes back',
-    async (job) => {
-      const { files, count } = await outcomeOf(job);
-      expect(files).toEqual({
-        early: 'first\n',
-        log: countTo(count),
-        source: 'first\nsecond\n',
-        status: ' D outdated\n M source\n',
-      });
-    },
-  );
-
-  it.each(LONG_JOBS)(
-    'the next command works in the project of a job from $from on $to that began $begun',
-    async (job) => {
-      const { next } = await outcomeOf(job);
-      expect(next).toMatchObject({ code: 0, stdout: 'first\nsecond\n', answer: 'EDITED\n' });
-    },
-  );
-
-  it.each(LONG_JOBS)(
-    '`workspaces check` finds no fault after a job from $from on $to that began $begun',
-    async (job) => {
-      expect((await outcomeOf(job)).check).toMatchObject({ code: 0 });
-    },
-  );
 });
+
+it.runIf(hasRelease && !lacks('sshd'))(
+  '`add` brings a member of the last release up to date',
+  async () => {
+    const box = await startBox({ alone: false });
+    const builds = { desk: buildAt(LAST_RELEASE).cli };
+    const mesh = await TestMesh.start(['desk'], { builds, env: { desk: { PATH: box.path } } });
+    const desk = mesh.node('desk');
+    try {
+      await desk.must(['add', 'box', '--name', 'box']);
+      desk.install(null);
+      await desk.must(['restart']);
+
+      expect(await desk.json(['add', 'box'])).toMatchObject({ change: 'updated' });
+      expect(await roundTrip(mesh, desk, 'box')).toBe('FIRST\n');
+    } finally {
+      await runOn(box, 'meshwork down');
+      await mesh.stop().finally(() => box.stop());
+    }
+  },
+);

@@ -17,7 +17,7 @@ import { dirname, join, resolve } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, type TestContext } from 'vitest';
 import { buildHashOf, copyPackage, sha256Of } from '../../src/client/program-folder.ts';
 import type { UpgradeStep } from '../../src/protocol/mesh/upgrade.ts';
-import { type NodeId, VERSION } from '../../src/util/index.ts';
+import { errorCodeOf, type NodeId, VERSION } from '../../src/util/index.ts';
 import { CLI, type StatusJson, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { until } from '../fixtures/until.ts';
 import { ownPort } from '../fixtures/own-port.ts';
@@ -93,10 +93,10 @@ const auditOf = (home: string): string[] =>
     .map((line) => JSON.parse(line) as { event: string; outcome: string })
     .flatMap(({ event, outcome }) => (event === 'upgrade' ? outcome : []));
 
-/** Sends one step of an upgrade from desk, without the command line. */
-async function sendTo(name: string, step: UpgradeStep) {
+/** Sends one step of an upgrade without the command line. */
+async function sendTo(name: string, step: UpgradeStep, from = desk) {
   const node = (await mesh.node(name).status()).local_node as NodeId;
-  return desk.call('upgrade', { node, step });
+  return from.call('upgrade', { node, step });
 }
 
 const offerOf = (version: string, id: string): UpgradeStep => ({
@@ -159,6 +159,9 @@ describe('upgrade', () => {
 
   const askedByMember = step(async () => ({
     result: await upgrade(mesh.node('tower'), 'laptop'),
+    offer: await sendTo('laptop', offerOf(VERSION, randomUUID()), mesh.node('tower')).catch(
+      errorCodeOf,
+    ),
     audit: auditOf(mesh.node('laptop').home),
   }));
 
@@ -168,7 +171,10 @@ describe('upgrade', () => {
   });
 
   it('a node records that it has refused an upgrade to a member that is no admin', async () => {
-    expect((await askedByMember()).audit).toEqual(['refused: it is no admin']);
+    expect(await askedByMember()).toMatchObject({
+      offer: 'not_permitted',
+      audit: ['refused: it is no admin'],
+    });
   });
 
   const twoTransfers = step(async () => {

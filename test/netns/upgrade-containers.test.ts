@@ -1,6 +1,6 @@
 /**
- * Takes a Mac and its builder from an earlier release to this build by the steps of
- * docs/upgrading.md, while a job and a detached container of the real docker run.
+ * Takes a Mac and its builder from the last release to this build by the steps of
+ * docs/upgrading.md, while a background job and a detached container of the real docker run.
  */
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -9,16 +9,7 @@ import { VERSION } from '../../src/util/index.ts';
 import { findEngines, IMAGE } from '../fixtures/container-builder.ts';
 import { ContainerRig } from '../fixtures/container-rig.ts';
 import { CLI } from '../fixtures/nodes.ts';
-import {
-  buildAt,
-  EIGHTH_RELEASE,
-  ELEVENTH_RELEASE,
-  hasCommit,
-  NINTH_RELEASE,
-  SEVENTH_RELEASE,
-  TENTH_RELEASE,
-  TWELFTH_RELEASE,
-} from '../fixtures/other-builds.ts';
+import { buildAt, hasCommit, LAST_RELEASE } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
@@ -29,16 +20,6 @@ const FOLLOWER = 'containers: web';
 const STARTED_AT = "docker inspect --format '{{.State.Running}} {{.State.StartedAt}}' web";
 const LONG_JOB = 'echo begun; until [ -e gate ]; do sleep 0.1; done; echo made > made; echo ended';
 
-const RELEASES = [
-  { version: '1.3.0', commit: SEVENTH_RELEASE, followsContainers: false },
-  { version: '1.4.0', commit: EIGHTH_RELEASE, followsContainers: true },
-  { version: '1.5.0', commit: NINTH_RELEASE, followsContainers: true },
-  { version: '1.6.0', commit: TENTH_RELEASE, followsContainers: true },
-  { version: '1.7.0', commit: ELEVENTH_RELEASE, followsContainers: true },
-  { version: '1.8.0', commit: TWELFTH_RELEASE, followsContainers: true },
-].filter(({ commit }) => hasCommit(commit));
-type Release = (typeof RELEASES)[number];
-
 const engines = findEngines();
 
 const textAt = (project: string, name: string): string => readFileSync(join(project, name), 'utf8');
@@ -47,19 +28,20 @@ const textAt = (project: string, name: string): string => readFileSync(join(proj
 const installIn = (home: string, packed: string): string =>
   realpathSync(install(packed, join(home, '.local')));
 
-async function startOldMesh(commit: string): Promise<ContainerRig> {
+async function startOldMesh(): Promise<ContainerRig> {
   if (engines === null) throw new Error('this machine has no container engines');
   const rig = new ContainerRig();
   onTestFinished(() => rig.stop());
-  const release = packageOf(buildAt(commit).cli);
+  const release = packageOf(buildAt(LAST_RELEASE).cli);
   await rig.start(engines, (home) => installIn(home, release));
   return rig;
 }
 
 async function upgradeBoth(rig: ContainerRig) {
   installIn(rig.parts.mac.env.HOME, packageOf(CLI));
-  await rig.restart(rig.desk);
   const upgrade = await rig.meshwork('/', 'upgrade');
+  // For a daemon that runs, this only learns its new process.
+  await rig.desk.up();
   await rig.linked();
   return upgrade;
 }
@@ -75,8 +57,8 @@ async function cancelFollower(rig: ContainerRig): Promise<boolean> {
   return (await rig.meshwork('/', 'cancel', follower['job_id'] ?? '')).code === 0;
 }
 
-async function upgradeFrom({ commit, followsContainers }: Release) {
-  const rig = await startOldMesh(commit);
+async function upgradeUnderWork() {
+  const rig = await startOldMesh();
   const site = rig.project({ 'index.html': 'hello\n', notes: 'first\n', '.gitignore': '*.db\n' });
   const edit = ['run', '--on', 'builder', '--', 'echo second > notes'];
   const edited = (await rig.desk.json(edit, { cwd: site })) as { job_id: string };
@@ -85,20 +67,20 @@ async function upgradeFrom({ commit, followsContainers }: Release) {
   await rig.onBuilder("docker exec web sh -c 'echo data > /app/app.db'");
 
   const work = rig.project({ source: 'first\n' });
-  const job = rig.desk.start(['run', '--on', 'builder', '--', LONG_JOB], { cwd: work });
-  await until('the job runs', () => job.stdoutSoFar().length > 0);
+  const words = ['run', '--background', '--on', 'builder', '--', LONG_JOB];
+  const { job_id: job } = (await rig.desk.json(words, { cwd: work })) as { job_id: string };
+  await until('the job runs', async () => (await rig.desk.must(['logs', job])).includes('begun'));
 
   const upgrade = await upgradeBoth(rig);
 
-  writeFileSync(join(work, 'gate'), '');
-  const { code, stdout } = await job.done;
-  const longJob = { code, stdout: stdout.toString(), made: textAt(work, 'made') };
+  await rig.desk.must(['run', '--on', 'builder', '--', 'touch gate'], { cwd: work });
+  const { code } = await rig.desk.run(['wait', job]);
+  const longJob = { code, stdout: await rig.desk.must(['logs', job]), made: textAt(work, 'made') };
 
   const notesBeforeUndo = textAt(site, 'notes');
   await rig.desk.must(['undo', edited.job_id], { cwd: site });
   const notes = [notesBeforeUndo, textAt(site, 'notes')];
 
-  if (!followsContainers) await rig.meshwork(site, 'run', '--', 'docker ps');
   const written = await rig.onBuilder('docker exec web cat /app/app.db');
   writeFileSync(join(site, 'index.html'), 'edited\n');
   await until('the container serves the edit', async () => (await rig.fetch(PORT)) === 'edited\n');
@@ -109,36 +91,37 @@ async function upgradeFrom({ commit, followsContainers }: Release) {
   return { upgrade, longJob, notes, written, containerBefore, containerAfter, runningAtEnd };
 }
 
-describe.runIf(engines !== null).each(RELEASES)('an upgrade from $version', (release) => {
-  const upgradeUnderWork = sharedRun(() => upgradeFrom(release));
+describe.runIf(engines !== null && hasCommit(LAST_RELEASE))('an upgrade with containers', () => {
+  const upgraded = sharedRun(upgradeUnderWork);
 
-  it('`upgrade` takes a builder with a container from an earlier release to this version', async () => {
-    const jobs = release.followsContainers ? '2 jobs' : '1 job';
-    expect((await upgradeUnderWork()).upgrade).toMatchObject({
+  it('`upgrade` takes a builder with a container from the last release to this version', async () => {
+    expect((await upgraded()).upgrade).toMatchObject({
       code: 0,
-      stdout: `builder went from version ${release.version} to ${VERSION}; ${jobs} ran on\n`,
+      stdout: expect.stringContaining(
+        `builder went from version 1.9.0 to ${VERSION}; 2 jobs ran on`,
+      ),
     });
   });
 
-  it('a job that began under an earlier release ends with its output and its file', async () => {
-    const { longJob } = await upgradeUnderWork();
+  it('a job that began under the last release ends with its output and its file', async () => {
+    const { longJob } = await upgraded();
     expect(longJob).toEqual({ code: 0, stdout: 'begun\nended\n', made: 'made\n' });
   });
 
-  it('`undo` takes back a job of an earlier release', async () => {
-    expect((await upgradeUnderWork()).notes).toEqual(['second\n', 'first\n']);
+  it('`undo` takes back a job of the last release', async () => {
+    expect((await upgraded()).notes).toEqual(['second\n', 'first\n']);
   });
 
-  it('a container that an earlier release has started runs through the upgrade', async () => {
-    const { containerBefore, containerAfter } = await upgradeUnderWork();
+  it('a container that the last release has started runs through the upgrade', async () => {
+    const { containerBefore, containerAfter } = await upgraded();
     expect(containerAfter).toBe(containerBefore);
   });
 
-  it('a container of an earlier release keeps the file that it wrote before the upgrade', async () => {
-    expect((await upgradeUnderWork()).written).toBe('data\n');
+  it('a container of the last release keeps the file that it wrote before the upgrade', async () => {
+    expect((await upgraded()).written).toBe('data\n');
   });
 
-  it('`cancel` stops a container of an earlier release', async () => {
-    expect((await upgradeUnderWork()).runningAtEnd).toBe('');
+  it('`cancel` stops a container of the last release', async () => {
+    expect((await upgraded()).runningAtEnd).toBe('');
   });
 });
