@@ -8,7 +8,14 @@ import { VERSION } from '../../src/util/index.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { lacks } from '../fixtures/needs.ts';
-import { CLI, type Ran, type Running, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import {
+  CLI,
+  type Ran,
+  type Running,
+  startProgram,
+  TestMesh,
+  type TestNode,
+} from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, LAST_RELEASE } from '../fixtures/other-builds.ts';
 import { install, packageOf } from '../fixtures/packed-builds.ts';
 import { folderOfRun } from '../fixtures/run-folder.ts';
@@ -144,7 +151,10 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
 
     it('`status` beside the old daemon lists the nodes, and names `upgrade`', async () => {
       const { status } = await installed();
-      expect(status).toMatchObject({ code: 0, stdout: expect.stringMatching(/box.*`meshwork upgrade/s) });
+      expect(status).toMatchObject({
+        code: 0,
+        stdout: expect.stringMatching(/box.*`meshwork upgrade/s),
+      });
     });
 
     it.each(['run', 'invite', 'doctor'] as const)(

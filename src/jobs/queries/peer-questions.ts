@@ -131,8 +131,12 @@ export class PeerQuestions {
   #awaitLink(node: NodeId, text: string): void {
     this.#stopAwaitingLink(node);
     const giveUp = (): void => {
+      // A link of another protocol does not end this wait, and may carry an upgrade by now.
+      this.#open.settleAll(
+        unreachable(text),
+        (asked) => asked.node === node && this.#mayWaitForLink(asked),
+      );
       this.#awaitedLinks.delete(node);
-      this.#open.settleAll(unreachable(text), (asked) => asked.node === node);
     };
     // This timer must not keep the daemon alive when it ends.
     this.#awaitedLinks.set(node, setTimeout(giveUp, this.#relinkMs).unref());

@@ -939,6 +939,16 @@ describe('a member that is not linked yet when this node starts', () => {
   });
 });
 
+test('a step of an upgrade outlasts the wait for a link that can carry jobs', async () => {
+  const net = new Net('ab');
+  const { questions } = net.node('a');
+  net.deaf.add(idOf('b'));
+  questions.linkExpected(idOf('b'));
+  const step = { step: 'result', id: '00000000-0000-4000-8000-000000000000' } as const;
+  const answer = await questions.ask(idOf('b'), { kind: 'upgrade', step }, 2 * RELINK_MS);
+  expect(answer).toMatchObject({ message: expect.stringContaining('did not answer') });
+});
+
 test('a member that leaves is told of how many projects the files could not be removed', async () => {
   const net = new Net('ab');
   const asked = () =>
