@@ -47,7 +47,7 @@ async function beginStart(rig: RoundsRig, number: number, name: string): Promise
 /** What the scheduler is told of a start when its node shows that it is still there. */
 function detailAtSignOfLife(rig: RoundsRig, number: number, name: string): string | undefined {
   const key = { job: jobId(number), attempt: 1 };
-  const nothingNew = { phase: 'receiving', files: 0, bytes: 0, line: '' } as const;
+  const nothingNew = { phase: 'receiving', line: '' } as const;
   rig.starts.receive(idOf(name), { t: 'ws.progress', ...key, ...nothingNew });
   const last = rig.posted.at(-1);
   return last?.kind === 'sync_progress' ? last.detail : undefined;

@@ -12,13 +12,14 @@ import { JobEnds, type ReturnResult } from '../../../../src/sync/origin/job-ends
 import { FirstCopies } from '../../../../src/sync/origin/start/first-copies.ts';
 import { JobStarts } from '../../../../src/sync/origin/start/job-starts.ts';
 import type { StartMessage } from '../../../../src/sync/origin/start/start-types.ts';
+import type { Demand } from '../../../../src/sync/origin/round-request.ts';
 import { RoundQueue } from '../../../../src/sync/origin/round-queue.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import { ProjectService } from '../../../../src/sync/origin/project-service.ts';
 import { LiveRounds } from '../../../../src/sync/origin/live-rounds.ts';
 import { TreeJobs } from '../../../../src/sync/origin/tree-jobs.ts';
-import type { TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
+import type { TreeChannel, TreeLink } from '../../../../src/sync/thread/tree-channel.ts';
 import { userFiles } from '../../../../src/platform/files/user-files.ts';
 import { pause } from '../../../../src/platform/pause.ts';
 import type {
@@ -54,6 +55,20 @@ const CONFIG = {
     keep_days: 1,
   },
 };
+
+/** The rig's nodes answer no calls of rounds. */
+class QueueWithoutCalls extends RoundQueue {
+  /** A real round confirms a guessed grant at its first answer. */
+  override run(demand: Demand): Promise<RoundOutcome> {
+    void demand.starting?.confirmGuess?.();
+    return super.run(demand);
+  }
+
+  /** A real node sends a scan when a job ends. */
+  override openChannel(link: TreeLink): TreeChannel {
+    return Object.assign(super.openChannel(link), { takeExpected: () => null });
+  }
+}
 
 /** What a round tells that has brought these files. */
 export const bringing = (...returned: string[]): Partial<RoundOutcome> => ({
@@ -175,7 +190,7 @@ export class RoundsRig {
       },
       receiverOf: () => null,
     });
-    const rounds = new RoundQueue({
+    const rounds = new QueueWithoutCalls({
       tell: () => undefined,
       noteAllHome: (job) => this.allHome.add(job),
       ...shared,
