@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { readdirSync, readFileSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { resolveHome } from '../../src/settings/home-paths.ts';
 import { removeHome } from '../../src/settings/remove-home.ts';
+import { HashCache } from '../../src/sync/scan/hash-cache.ts';
 import { TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import {
   restoreHomes,
@@ -10,11 +11,18 @@ import {
   type StoredHomes,
   TIMED_LINE,
 } from '../fixtures/stored-homes.ts';
+import { treeAt } from '../fixtures/tree-places.ts';
 
 /** These kept held changes in packs, and had no shelf. */
 const WITH_PACKS = ['protocol-1', 'protocol-2'];
 /** Otherwise what is stored would expire a week after it was made. */
 const KEEPS_ALL = { MESHWORK_JOBS_KEEP_DAYS: '3650', MESHWORK_WORKSPACES_KEEP_DAYS: '3650' };
+
+function noteAsScanned(tree: string, path: string): void {
+  const cache = new HashCache(`${dirname(tree)}.slot/look`);
+  cache.set(path, statSync(join(tree, path)), 0, null, null);
+  cache.flush();
+}
 
 /**
  * What users cannot make again is there after an upgrade. `scripts/store-homes.mjs` shows what each
@@ -100,7 +108,7 @@ describe.each(STORED_RELEASES)('the homes that %s has left', (release) => {
     expect(read(desk.home, 'conflicts', jobs.conflict, 'mine.txt')).toBe('theirs\n');
   });
 
-  describe.runIf(!hasPacks)('with a shelf', () => {
+  function testShelf(): void {
     it('a job that ended while its origin was away brings its changes home', async () => {
       expect((await desk.run(['wait', jobs.uncollected])).code).toBe(0);
       expect(read(project, 'made.txt')).toBe('made\n');
@@ -124,9 +132,9 @@ describe.each(STORED_RELEASES)('the homes that %s has left', (release) => {
       await desk.call('undo', { job: jobs.undone, cwd: project });
       expect(read(project, 'undone.txt')).toBe('first\n');
     });
-  });
+  }
 
-  describe.runIf(hasPacks)('with packs', () => {
+  function testPacks(): void {
     it('a job that ended while its origin was away says on which node its changes are', async () => {
       const { error } = await desk.call('wait', { job: jobs.uncollected, wait_ms: null });
       expect(error?.message).toContain('has stayed on tower');
@@ -155,26 +163,29 @@ describe.each(STORED_RELEASES)('the homes that %s has left', (release) => {
       const { losses } = await tower.call('workspaces', { proves: true });
       expect(losses?.join('\n')).toContain(unpacked(tower, jobs.uncollected));
     });
-  });
+  }
+
+  describe('changes that wait', hasPacks ? testPacks : testShelf);
 
   it('the project goes on in its tree', async () => {
+    const tree = treeAt(tower, project) ?? 'no tree';
     const line = 'cat mine.txt; echo new > new.txt';
     expect(await desk.must(['run', '--on', 'tower', '--', line], { cwd: project })).toBe('mine\n');
-    expect(read(project, 'new.txt')).toBe('new\n');
-    const { workspaces } = await tower.call('workspaces', {});
-    expect(workspaces.filter(({ root }) => root === project)).toMatchObject([{ slots: 1 }]);
+    expect([read(project, 'new.txt'), read(tree, 'new.txt')]).toEqual(['new\n', 'new\n']);
   });
 
   it('a clean-up keeps the tree that has an only copy', async () => {
+    // A later scan must not make a file pass for one that has come home.
+    if (hasPacks) noteAsScanned(treeAt(tower, mesh.folder('logging')) ?? 'no tree', 'logs/run.log');
     await tower.call('workspaces_rm', { names: [] });
     const { workspaces } = await tower.call('workspaces', {});
     const logging = workspaces.find(({ root }) => root === mesh.folder('logging'));
     expect(logging?.only_copies).toContainEqual(expect.stringMatching(/^logs/));
   });
 
-  it.runIf(!hasPacks)('a clean-up removes the tree that has none', async () => {
+  it('a clean-up removes the tree that has none, unless no round has seen it', async () => {
     const { workspaces } = await tower.call('workspaces', {});
-    expect(workspaces.map(({ root }) => root)).not.toContain(mesh.folder('spare'));
+    expect(workspaces.some(({ root }) => root === mesh.folder('spare'))).toBe(hasPacks);
   });
 
   it('`uninstall` knows every file of a home', async () => {
