@@ -26,7 +26,6 @@ const READERS: Readonly<Record<string, string>> = {
   'cli/add/ssh-session.ts': OF_ANOTHER_PROGRAM,
   'cli/help/help-texts.ts': OF_ANOTHER_PROGRAM,
   'cli/uninstall/traces.ts': OF_ANOTHER_PROGRAM,
-  'client/api-client.ts': OF_ANOTHER_PROGRAM,
   'daemon/doctor/commands.ts': OF_ANOTHER_PROGRAM,
   'daemon/doctor/trial.ts': OF_ANOTHER_PROGRAM,
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
