@@ -60,7 +60,9 @@ test('`doctor` asks for the report again while a peer that was just lost is bein
     dials: [{ address: '10.0.0.2:47470', kind: 'refused', message: 'nobody listens' }],
   };
   const peers = [{ ...lost, dialling: true }, refused];
-  const api = { call: () => Promise.resolve({ peers: [peers.shift()] }) } as unknown as ApiClient;
+  const api = {
+    call: () => Promise.resolve({ peers: [peers.shift()], network: ON_LAN }),
+  } as unknown as ApiClient;
   expect((await reportAfterDials(api)).peers).toEqual([refused]);
 });
 
@@ -154,6 +156,7 @@ test.each([
 const mdnsFinding = (state: 'off' | 'failed') =>
   multicastFinding({
     mdns: { state, message: 'EADDRINUSE' },
+    network: ON_LAN,
     peers: [],
   } as unknown as DoctorReport);
 
