@@ -9,6 +9,7 @@ import { type GitChange, prepareGitChange } from '../../../../src/sync/repositor
 import { GitEndpoint } from '../../../../src/sync/repository/git-endpoint.ts';
 import type { GitCall } from '../../../../src/sync/repository/git-link.ts';
 import { GIT_PIECE_BYTES, gitFingerprintsSchema } from '../../../../src/protocol/sync/git-calls.ts';
+import { KeyedQueue } from '../../../../src/util/keyed-queue.ts';
 import { NO_GIT_MAINTENANCE } from '../../../fixtures/round-trips.ts';
 
 export const START = 'git init -q -b main; seq 9 > a; echo 1 > b; git add .; git commit -qm start';
@@ -101,9 +102,11 @@ export class TwoFolders {
     between,
   }: RoundOptions = {}): ReturnType<GitRound['afterPlacing']> {
     const { here, there } = this.sides;
+    // An executor serves the calls for one tree in their order.
+    const calls = new KeyedQueue();
     const call: GitCall = async (args, body = new Uint8Array(0)) => {
       this.calls.push((args as { request: { kind: string } }).request.kind);
-      const answer = await there.serve(throughJson(args), body);
+      const answer = await calls.run('tree', () => there.serve(throughJson(args), body));
       expect(Math.max(body.length, answer.body.length)).toBeLessThanOrEqual(GIT_PIECE_BYTES);
       return { value: throughJson(answer.value), body: answer.body };
     };
