@@ -231,6 +231,8 @@ export async function joinMesh(
     const answered = await transport.pair({ ...address, expectedPeer: inviter, makeRequest });
     if (answered.ok) return { ...checkReply(answered.value, identity, token, wants), address };
     if (answered.error.kind === 'revoked') throw keyRevoked();
+    if (answered.error.kind === 'protocol_mismatch')
+      throw new MeshError('protocol_mismatch', `${answered.error.message}; nothing was changed`);
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
   throw inviterUnreachable(failures, token);
