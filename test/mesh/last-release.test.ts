@@ -2,7 +2,7 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { type Ran, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { type Ran, sleepWords, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { buildAt, hasCommit, LAST_RELEASE } from '../fixtures/other-builds.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { until } from '../fixtures/until.ts';
@@ -141,6 +141,17 @@ describe.runIf(HAS_RELEASE)('a node of the last release', () => {
       .sees('no role of gone', ({ nodes }) =>
         nodes.every(({ name, roles }) => name !== 'gone' || (roles as string[]).length === 0),
       );
+  });
+
+  it.each(['logs', 'cancel'])('has a job whose `%s` names the upgrade', async (command) => {
+    const mesh = await startMesh(['fresh', 'old'], ['fresh', 'old']);
+    const words = ['run', '--background', '--on', 'old', '--', sleepWords()];
+    const job = (await mesh.node('fresh').must(words, { cwd: newProject(mesh, 'project') })).trim();
+    await mesh.node('old').sees('the job', ({ nodes }) => nodes[0]?.['jobs_running'] === 1);
+    onTestFinished(async () => void (await mesh.node('old').run(['cancel', job])));
+
+    await upgradeByHand(mesh, 'fresh');
+    expect(textOf(await mesh.node('fresh').run([command, job]))).toMatch(NAMES_UPGRADE);
   });
 
   it.each([

@@ -175,6 +175,7 @@ export class JobDirectory {
     if (record.state === 'finished' && record.reason !== 'unknown') {
       throw new MeshError('job_finished', `job ${job} ${endText(record)}; nothing was done`);
     }
+    this.requireSameProtocol(record);
     // Ask the node that reported the job first: it is the origin (even if its id has changed) or
     // the executor.
     const targets = new Set([by, record.origin_id, record.executed_on_id ?? by]);
@@ -189,6 +190,16 @@ export class JobDirectory {
       'job_unreachable',
       `${unreachableText(record)}, so it may run on; cancel it again later`,
     );
+  }
+
+  /** @throws MeshError `protocol_mismatch` if the job's node is linked, but would ignore a cancel */
+  requireSameProtocol({ job, executed_on_id: node }: JobRecord): void {
+    const mesh = this.#options.mesh();
+    if (node === null || mesh.links.get(node) === null) return;
+    const advice = mesh.protocols.adviceOn(node);
+    if (advice === null) return;
+    const text = `job ${job} can only be cancelled on ${mesh.nameOf(node)}, which ${advice.text}`;
+    throw new MeshError('protocol_mismatch', text);
   }
 
   /**

@@ -72,8 +72,11 @@ export class MeshJobs {
   }
 
   async cancel({ job }: ApiParams<'cancel'>, signal: AbortSignal): Promise<ApiResults['cancel']> {
+    const { originJobs } = this.#options;
+    const [own] = isJobId(job) ? originJobs.find(job) : [];
+    if (own !== undefined && own.state !== 'finished') this.directory.requireSameProtocol(own);
     // Most jobs are cancelled where they were submitted, so no other node needs to be asked.
-    if (isJobId(job) && this.#options.originJobs.cancel(job)) return { cancelled: true, job };
+    if (isJobId(job) && originJobs.cancel(job)) return { cancelled: true, job };
     return this.directory.cancel(job, signal);
   }
 

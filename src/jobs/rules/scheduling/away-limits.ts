@@ -145,11 +145,15 @@ export class AwayLimits {
 
   /** A background job runs on while its node is linked, but has another protocol. */
   awaitsUpgrade(job: JobId, state: DetachedState): boolean {
-    const { endsWithClient, heardAtMs } = this.#shared.options;
-    const { node } = state.place;
-    const isLinked = (heardAtMs?.(node) ?? null) !== null;
-    const isWanted = state.cancelDeadlineMs === null && endsWithClient?.(job) !== true;
-    return isLinked && isWanted && this.#shared.nodeView(node)?.mismatch !== undefined;
+    const isInBackground = this.#shared.options.endsWithClient?.(job) !== true;
+    return (
+      isInBackground && state.cancelDeadlineMs === null && this.#linkedMismatch(state) !== null
+    );
+  }
+
+  #linkedMismatch({ place: { node } }: DetachedState): string | null {
+    const isLinked = (this.#shared.options.heardAtMs?.(node) ?? null) !== null;
+    return isLinked ? (this.#shared.nodeView(node)?.mismatch ?? null) : null;
   }
 
   whyLost(job: JobId, state: DetachedState, overdueAtMs: number, nowMs: number): string | null {
@@ -162,6 +166,8 @@ export class AwayLimits {
     if (isMember?.(at.node) === false || view?.state === 'left') {
       return `${at.name} left the mesh after the command was sent there: it may have run`;
     }
+    const mismatch = this.#linkedMismatch(state);
+    if (mismatch !== null) return `the command ${howFarItRan} on ${at.name}, which ${mismatch}`;
     if (nowMs >= this.cancelEndsAtMs(job, state)) return this.whyCancelIsGivenUp(state, nowMs);
     if (state.isAttachSent) {
       if (nowMs < state.deadlineMs) return null;
