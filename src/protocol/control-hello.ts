@@ -30,6 +30,6 @@ export function otherProtocolError(older: 'daemon' | 'program', daemonVersion: s
   const text =
     older === 'daemon'
       ? `${daemon} is older than this program, and the two cannot work together: run \`${cliCommand('upgrade')}\``
-      : `this program is older than ${daemon}, as after an upgrade, and the two cannot work together: restart the agent, or run the command again`;
+      : `this program is older than ${daemon}, as after an upgrade, so it is refused and its jobs in the foreground end: restart the agent, or run the command again`;
   return new MeshError('protocol_mismatch', text);
 }
