@@ -243,15 +243,9 @@ builds.push(
   }),
 );
 await chmod('dist/cli.js', 0o755);
-const { CATCHERS_FOLDER, CAUGHT_IN_PATH, NODE_CATCHER } = await exportsOf(
-  'src/split/catcher-files.ts',
-);
+const { CATCHERS_FOLDER, NODE_CATCHER } = await exportsOf('src/split/catcher-files.ts');
 await cp(`src/split/catchers/${NODE_CATCHER}`, `dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`);
 await chmod(`dist/${CATCHERS_FOLDER}/${NODE_CATCHER}`, 0o644);
-for (const name of CAUGHT_IN_PATH) {
-  await cp('src/split/catchers/former-catcher.sh', `dist/${CATCHERS_FOLDER}/${name}/${name}`);
-  await chmod(`dist/${CATCHERS_FOLDER}/${name}/${name}`, 0o755);
-}
 await cp('src/platform/service/find-node.sh', 'dist/find-node.sh');
 await chmod('dist/find-node.sh', 0o644);
 await writeFile('dist/meshwork.1', execFileSync(process.execPath, ['dist/cli.js', 'manual']));

@@ -4,10 +4,7 @@
 /** This folder lies beside dist/cli.js. */
 export const CATCHERS_FOLDER = 'catchers';
 export const NODE_CATCHER = 'catch-in-node.cjs';
-/**
- * `catch-in-path.sh` stands in the PATH for each of these. The package has `former-catcher.sh` as
- * NAME/NAME.
- */
+/** `catch-in-path.sh` stands in the PATH for each of these. */
 export const CAUGHT_IN_PATH: readonly string[] = [
   'cargo',
   'coverage',
