@@ -54,7 +54,8 @@ export class OtherProtocols {
 
   /** Like `adviceOn`, but also for a member of this protocol that has another version. */
   adviceOnVersionOf(id: NodeId): UpgradeAdvice | null {
-    const [self, other] = [this.#describe(this.#self), this.#describe(id)];
+    const self = this.#describe(this.#self);
+    const other = this.#describe(id);
     return isOlder(self, other) || isOlder(other, self) ? this.#advice(this.#self, id) : null;
   }
 

@@ -1,4 +1,5 @@
 import { connect, type ConnectionOptions, type TLSSocket } from 'node:tls';
+import { PROTOCOLS, PROTOCOLS_HEADER, protocolsText } from '../../../../src/protocol/version.ts';
 import { base32, type MeshId, type NodeId } from '../../../../src/util/ids.ts';
 import { type LogFields, type Logger, silentLogger } from '../../../../src/util/log.ts';
 import type { KeepaliveTimes } from '../../../../src/mesh/transport/peer-socket-link.ts';
@@ -129,6 +130,7 @@ export const UPGRADE_HEADERS: Readonly<Record<string, string>> = {
   'Sec-WebSocket-Version': '13',
   'Sec-WebSocket-Key': Buffer.alloc(16).toString('base64'),
   'Sec-WebSocket-Protocol': 'meshwork.control.1',
+  [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS),
 };
 
 export function upgradeText(path: string, headers: Readonly<Record<string, string>>): string {

@@ -3,7 +3,12 @@ import { connect as connectTls_, type TLSSocket } from 'node:tls';
 import { afterEach, beforeAll, describe, expect, test } from 'vitest';
 import { WebSocket } from 'ws';
 import { MIB } from '../../../../src/util/units.ts';
-import { PROTOCOLS } from '../../../../src/protocol/version.ts';
+import {
+  PROTOCOL,
+  PROTOCOLS,
+  PROTOCOLS_HEADER,
+  protocolsText,
+} from '../../../../src/protocol/version.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 import { makeTestIdentity, type TestIdentity } from '../../../fixtures/test-certificate.ts';
 import {
@@ -23,7 +28,7 @@ const LINK_ID = 'a'.repeat(26);
 const hello = (fields: object = {}): string =>
   JSON.stringify({
     type: 'hello',
-    protocol: 1,
+    protocol: PROTOCOL,
     mesh: MESH,
     incarnation: 1,
     name: 'x',
@@ -78,7 +83,7 @@ async function openWebSocket(
     cert: identity.certPem,
     rejectUnauthorized: false,
     perMessageDeflate: false,
-    headers: { ...headers },
+    headers: { [PROTOCOLS_HEADER]: protocolsText(PROTOCOLS), ...headers },
   });
   cleanup.add(() => socket.terminate());
   const messages: string[] = [];
@@ -242,7 +247,7 @@ describe('an upgrade is refused with a plain HTTP status', () => {
   test.each([
     { key: 'unknown', asks: 'control', status: 403, logged: 'untrusted' },
     { key: 'revoked', asks: 'pair', status: 403, logged: 'revoked' },
-    { key: 'own', asks: 'control', status: 403, logged: 'self' },
+    { key: 'own', asks: 'pair', status: 403, logged: 'self' },
     { key: 'missing', asks: 'control', status: 401, logged: 'no_certificate' },
     { key: 'missing', asks: 'pair', status: 401, logged: 'no_certificate' },
   ] as const)(
@@ -348,6 +353,9 @@ describe('a hello is refused', () => {
       sockets.close();
       server.close();
     });
+    sockets.on('headers', (headers) =>
+      headers.push(`${PROTOCOLS_HEADER}: ${protocolsText(PROTOCOLS)}`),
+    );
     sockets.on('connection', (socket) => {
       socket.on('message', () =>
         socket.send('{"type":"refuse","code":"protocol_mismatch","protocol":3}'),
@@ -663,4 +671,21 @@ describe('who never finishes', () => {
       expect(peer.logged.length).toBeLessThan(12);
     },
   );
+});
+
+test('a link to a node of another protocol sends only frozen messages', async () => {
+  const peer = await target();
+  const headers = { [PROTOCOLS_HEADER]: `1-${PROTOCOL - 1}` };
+  const { socket, messages } = await openWebSocket(peer, friend, 'meshwork.control.1', headers);
+  socket.send(hello({ protocol: PROTOCOL - 1 }));
+  await until('the hello', () => messages.length > 0);
+  await openWebSocket(peer, friend, 'meshwork.bulk.1', { 'x-meshwork-link': LINK_ID });
+  const link = await until('the link', () => peer.links[0] ?? null);
+
+  const accusation = '{"t":"member.accuse","incarnation":1,"state":"dead"}';
+  link.sendControl('{"t":"doubles.seen","daemons":[]}');
+  link.sendControl(accusation);
+
+  await until('a message', () => messages.length > 1);
+  expect(messages.slice(1)).toEqual([accusation]);
 });
