@@ -41,12 +41,6 @@ export { WorkTrees } from './origin/work-trees.ts';
 export { TreeJobs } from './origin/tree-jobs.ts';
 export type { Project } from './thread/executor-interface.ts';
 export type { ExecutorFiles } from './thread/executor-operations.ts';
-export type {
-  HeldFact,
-  ShelfTerms,
-  ShelvedJob,
-  Unshelved,
-  UndoRequest,
-} from './thread/origin-interface.ts';
+export type { ShelfTerms, ShelvedJob, Unshelved, UndoRequest } from './thread/origin-interface.ts';
 export type { ProjectFiles, RemovedWorkTree } from './thread/origin-operations.ts';
 export { SyncThread } from './thread/sync-thread.ts';

@@ -52,7 +52,9 @@ function remedyOf(result: RunObject): string | undefined {
 }
 
 const otherNotices = (result: RunObject): string[] =>
-  result.notices.filter((one) => one !== remedyOf(result) && !wasShown(one));
+  result.notices.filter(
+    (one) => ![remedyOf(result), result.error?.message].includes(one) && !wasShown(one),
+  );
 
 /** Whether meshwork exits with 125 although the command has ended with a code of its own. */
 const isExitHidden = ({ reason, error }: RunObject): boolean =>

@@ -1,11 +1,12 @@
 // Takes a job from a first try on another node to its second try here, and notes what both have
 // shown. The rules are in `src/jobs/rules/tries`.
+import { type DoubtKind, effectsOfDoubt } from '../../commands/rules/doubts.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry, Mishap } from '../../protocol/jobs/journal-entries.ts';
-import { isUnchanged, NONE_OMITTED } from '../../protocol/sync/changes.ts';
-import type { HeldFact, ReturnResult } from '../../sync/index.ts';
+import { isUnchanged } from '../../protocol/sync/changes.ts';
+import type { ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
@@ -33,11 +34,11 @@ import {
   failsHereTooText,
   fullDiskFailureText,
   noVerdictText,
+  ranAgainAndAvoidsText,
   ranAgainAndStaysText,
   ranAgainText,
   repeatRunsHereText,
   type TrustReason,
-  whyHeldStays,
   wrongFailureText,
 } from '../rules/tries/try-texts.ts';
 import {
@@ -83,7 +84,7 @@ function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boole
 }
 
 /** Whether a second try here could follow an attempt on that node. */
-function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
+export function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
   const { prepared } = active;
   if (prepared === null || node === shared.self()) return false;
   if (readsStateOn(node, prepared.states)) return false;
@@ -207,74 +208,14 @@ export function firstTryForReaders(
   return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
-const heldFactsOf = (returned?: ReturnResult | null): HeldFact[] =>
-  returned?.noticeFacts?.flatMap((fact) => fact.held ?? []) ?? [];
-
-/**
- * Whether a command that left unasked has had a change held that it would have made here. In a
- * shared tree another command may have made it. An untracked file, as in sources that a build
- * unpacks, is seldom what the command was run for. And what is held for a circumstance, such as a
- * switch of the branch, is the user's to apply.
- */
-function hasOwnChangeHeld({ spec, prepared }: ActiveJob, returned?: ReturnResult | null): boolean {
-  if (!leavesOnlyIfWorthIt(spec) || prepared?.placement.mustLeave !== undefined) return false;
-
-  const held = heldFactsOf(returned);
-  const areAllOwn = held.every(({ isForItself, jobs }) => isForItself && jobs === 1);
-  return areAllOwn && held.some(({ hasTrackedFile }) => hasTrackedFile === true);
-}
-
-/**
- * Whether an attempt with held changes has given its user something that a second try would give
- * again. The sources that came in the last round don't count, since all of them are taken back before
- * the job ends. Products and logs can't be taken back, and sources of an earlier round may have been
- * read by now.
- */
-function hasDelivered({ streams }: ActiveJob, returned: ReturnResult): boolean {
-  const { returned: written, deleted, more = NONE_OMITTED } = returned.changes;
-  const cameHome = written.length + deleted.length + more.returned + more.deleted;
-  const canBeTakenBack = heldFactsOf(returned).at(-1)?.sourcesBrought ?? 0;
-  return cameHome > canBeTakenBack || (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0;
-}
-
-/**
- * Keeps a command here from now on, if it left unasked, its own changes were held, and this machine
- * can run it.
- * @returns the notice for a result that no second try replaces
- */
-export function markIfChangesHeld(
-  { track, origin }: SharedState,
-  active: ActiveJob,
-  { place }: EndedResult,
-  returned: ReturnResult,
-): string[] {
-  const { spec, prepared } = active;
-  if (prepared === null || !hasOwnChangeHeld(active, returned)) return [];
-  if (!origin.canRunHere(prepared.placement)) return [];
-
-  const why = whyHeldStays(place.name);
-  track.mark(trackedSpecOf(spec, prepared.checks), why);
-  return [`${why}, so it runs locally from now on: run it again to have that change made here`];
-}
-
-/** @param returned is given once the attempt's changes have come back */
+/** Whether an attempt gets a second try for the way in which it has ended. See also `job-doubts.ts`. */
 export function isDueForSecondTry(
   shared: SharedState,
   active: ActiveJob,
   { place, ended }: EndedResult,
-  returned?: ReturnResult,
 ): boolean {
-  const { firstTry } = active;
-  const lacksProducts = returned?.lacksProducts === true;
-  const hasHeldChanges =
-    returned !== undefined && hasOwnChangeHeld(active, returned) && !hasDelivered(active, returned);
-  const mayMakeUp =
-    (lacksProducts || hasHeldChanges) && mayRunHereAgain(shared, active, place.node);
-  const isOnTrial = firstTry !== null && whyFailureCounts(active, ended) === null;
-  if (returned === undefined ? !isOnTrial : !mayMakeUp) return false;
-
-  const facts = factsOfTry(shared, active, { place, ended });
-  return needsSecondTry({ ...facts, lacksProducts, hasHeldChanges });
+  const isOnTrial = active.firstTry !== null && whyFailureCounts(active, ended) === null;
+  return isOnTrial && needsSecondTry(factsOfTry(shared, active, { place, ended }));
 }
 
 /**
@@ -343,7 +284,11 @@ const mayFollowLostTry = (shared: SharedState, active: ActiveJob, lost: PastTry)
   mayRunHereAgain(shared, active, lost.place.node) &&
   needsSecondTry(factsOfTry(shared, active, lost));
 
-function factsOfTry(shared: SharedState, active: ActiveJob, { place, ended }: PastTry): EndedTry {
+export function factsOfTry(
+  shared: SharedState,
+  active: ActiveJob,
+  { place, ended }: PastTry,
+): EndedTry {
   const { job, endRequest, streams } = active;
   return {
     attempt: ended.attempt,
@@ -372,6 +317,8 @@ export interface TryAtHome {
   readonly endedMs: number;
   /** That round has held all its changes, since it had failed. */
   readonly isFailedTry?: true;
+  /** Set if it runs again for a doubt. */
+  readonly doubt?: DoubtKind;
 }
 
 /**
@@ -382,7 +329,7 @@ export async function takeBackFirstTry(
   shared: SharedState,
   active: ActiveJob,
   { place, ended }: PastTry,
-  { returned, endedMs, isFailedTry }: TryAtHome,
+  { returned, endedMs, isFailedTry, doubt }: TryAtHome,
 ): Promise<FailedTry | null> {
   const { projects, track } = shared;
   const { job, spec } = active;
@@ -401,8 +348,6 @@ export async function takeBackFirstTry(
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
   const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
-  const clock = returned?.noticeFacts?.some(({ isLossByClock }) => isLossByClock);
-  const isHeld = isFailedTry !== true && hasOwnChangeHeld(active, returned);
   return {
     attempt: ended.attempt,
     node: place.node,
@@ -410,11 +355,10 @@ export async function takeBackFirstTry(
     outcome: {
       ...outcomeOfTry(active, ended),
       ...(mishap !== undefined && { mishap }),
-      ...(clock === true && { clock }),
+      ...(doubt !== undefined && { doubt }),
       ...(isFailedTry && active.wasLinkPending === true && { dialog: true }),
     },
     lockfiles: await track.hashOfLockfiles(spec),
-    ...(isHeld && { held: 'own' }),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
 }
@@ -507,9 +451,14 @@ export function learnFromTries(
     return reason === null ? [] : [countedFailureText(result.place.name, reason)];
   }
 
-  if (failed.held !== undefined) return [ranAgainAndStaysText(failed)];
-
   const tracked = trackedSpecOf(spec, prepared?.checks);
+  const { doubt } = failed.outcome;
+  if (doubt === 'held change' && leavesOnlyIfWorthIt(spec)) return [ranAgainAndStaysText(failed)];
+  if (effectsOfDoubt(doubt).liesThere === true) {
+    track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
+    return [ranAgainAndAvoidsText(failed)];
+  }
+
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
   if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 

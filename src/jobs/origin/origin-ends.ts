@@ -24,10 +24,10 @@ import {
   outcomeForChanges,
   resultOfEarlierItem,
 } from './groups.ts';
+import { doubtForSecondTry, markIfChangesHeld, withDoubtsOfJob } from './job-doubts.ts';
 import {
   isDueForSecondTry,
   lostTryToRepeat,
-  markIfChangesHeld,
   outcomeOfTry,
   type PastTry,
   queueSecondTry,
@@ -161,7 +161,8 @@ export class OriginEnds {
     // If their changes did not come, these items wait for the round at the end of the group.
     if (isDaemonEnding() || returned.missing !== null) return;
 
-    const items = drafts.map((item) => this.#withChanges(group, item, returned));
+    const judged = withDoubtsOfJob(this.#shared, group, returned);
+    const items = drafts.map((item) => this.#withChanges(group, item, judged));
     closeItems(this.#shared, group, items, place);
   }
 
@@ -231,12 +232,15 @@ export class OriginEnds {
       ? Promise.resolve(onContainers).then(() => returns.bringBack(end))
       : returns.bringBack(end);
 
-    void Promise.all([finalDrafts, returning, onContainers]).then(([final, returned, notices]) => {
+    void Promise.all([finalDrafts, returning, onContainers]).then(([final, ofRounds, notices]) => {
+      const returned = withDoubtsOfJob(this.#shared, active, ofRounds);
       const onMark = markIfChangesHeld(this.#shared, active, result, returned);
       const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
-      return isDueForSecondTry(this.#shared, active, result, returned)
-        ? this.#runHereAgain(active, result, result, records.job, { returned, endedMs: Date.now() })
-        : this.#closeWithChanges(active, result, records, returned);
+      const doubt = doubtForSecondTry(this.#shared, active, result, returned);
+      if (doubt === null) return this.#closeWithChanges(active, result, records, returned);
+
+      const atHome = { returned, endedMs: Date.now(), doubt: doubt.kind };
+      return this.#runHereAgain(active, result, result, records.job, atHome);
     });
   }
 

@@ -52,8 +52,8 @@ export type PlaceEntry = z.infer<typeof placeEntrySchema>;
  */
 const mishapSchema = z.object({
   mishap: z.enum(['lost', 'disk']).optional(),
-  /** Its products were lost to its node's clock. */
-  clock: z.literal(true).optional(),
+  /** The kind of the doubt for which it runs again, see `src/commands/rules/doubts.ts`. */
+  doubt: z.string().max(64).optional(),
   /** It failed while the link at the project's path waited for a dialog of macOS. */
   dialog: z.literal(true).optional(),
 });
@@ -68,7 +68,7 @@ const failedTrySchema = z.strictObject({
   outcome: outcomeSchema.and(mishapSchema),
   /** A hash of the project's lockfiles at that time. */
   lockfiles: z.string().max(64),
-  /** It runs again since its changes were held. `shared` is only read, never written. */
+  /** Only earlier releases have written this. */
   held: z.enum(['own', 'shared']).optional(),
   /** Names the paths that came home while it ran and were not taken back; null if there are none. */
   kept: z.string().max(4096).nullable(),

@@ -1,4 +1,5 @@
 // Brings a job's changes home when it ends, and tells the user if that fails.
+import type { Acceptance, Doubt, DoubtedJob } from '../../commands/rules/doubts.ts';
 import {
   type AttemptKey,
   attemptName,
@@ -7,15 +8,14 @@ import {
   MeshError,
   namesOf,
   type NodeId,
-  textOfBytes,
 } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
 import { endedByItself, hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
-import { applyCommand, namesOfPaths } from '../round/notices/report.ts';
-import { otherPlaceText, type RoundFault, type RoundOutcome } from '../thread/origin-interface.ts';
+import { namesOfPaths } from '../round/notices/report.ts';
+import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';
 import {
   heldNotice,
   lateNotice,
@@ -67,8 +67,9 @@ export interface ReturnResult {
   readonly missing: string | null;
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
-  /** The command has passed, but its products have not become the ones here. */
-  readonly lacksProducts?: true;
+  readonly doubts?: RoundOutcome['doubts'];
+  /** What `judgeDoubts` needs to know of the job. Absent if it has no doubts to be judged. */
+  readonly doubted?: Pick<DoubtedJob, 'isCheck' | 'isLive' | 'accepts'>;
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
@@ -162,7 +163,8 @@ export class JobEnds {
       // Whatever is built here from now on must not be replaced when these products come at last.
       this.#jobs.update(key, { purpose: undefined });
       const why = `another program is at work in ${namesOfPaths(round.busyBuilds ?? [])}`;
-      return { ...result, ...heldChanges(job.job, job.terms.nodeName, why), lacksProducts: true };
+      const text = heldNotice(job.job, job.terms.nodeName, why);
+      return withDoubt(result, { kind: 'busy build', text });
     }
 
     // Another round may have brought the changes since this one failed.
@@ -441,30 +443,26 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   noticeFacts: job.noticeFacts,
   olderPrograms: job.olderPrograms,
   missing: null,
-  ...(needsProducts(job, outcome) && lostProductsOf(job)),
+  doubts: job.doubts,
+  doubted: { isCheck: job.purpose === 'check', isLive: job.isLive, accepts: acceptancesOf(job) },
+});
+
+function acceptancesOf({ namesOs, asked, terms }: TreeJob): Acceptance[] {
+  const given: Acceptance[] = [];
+  if (namesOs === true) given.push('--os');
+  if (asked.length > 0) given.push('--out');
+  if (terms.budget === null) given.push('--clean');
+  return given;
+}
+
+const withDoubt = (result: ReturnResult, doubt: Doubt): ReturnResult => ({
+  ...result,
+  doubts: [...(result.doubts ?? []), doubt],
 });
 
 /** The exit code of a check, of a live job such as a shell, and of a failure stands without them. */
 const needsProducts = ({ purpose, isLive }: TreeJob, outcome: Outcome): boolean =>
   hasPassed(outcome) && purpose !== 'check' && !isLive;
-
-function lostProductsOf({
-  job,
-  terms,
-  changes,
-  lostProducts = [],
-  noticeFacts = [],
-}: TreeJob): Partial<ReturnResult> {
-  if (lostProducts.length === 0) return {};
-  const whyLeft =
-    noticeFacts.find(({ isLossByClock }) => isLossByClock)?.notice ??
-    `${terms.nodeName} ${otherPlaceText(terms)}`;
-  const why = lostProducts.some((path) => changes.conflicts.includes(textOfBytes(path)))
-    ? `that was changed here too: it is on the shelf, and ${applyCommand(job, lostProducts)} takes it`
-    : `${whyLeft}: run it with --local, fetch files with --out, or do without them by --no-return`;
-  const missing = `what it made of ${namesOfPaths(lostProducts)} on ${terms.nodeName} is not here, since ${why}`;
-  return { missing, lacksProducts: true };
-}
 
 /** What is too large for a round can't be held, and `--out` does not fetch it for a repeated job. */
 function outputsLeftByRepeatOf(job: TreeJob): Partial<ReturnResult> {
@@ -505,7 +503,9 @@ function withFault(
   if (code === 'paused') {
     const notice = `what it changed stays on ${nodeName} for now, since ${message}`;
     const noticeFacts = [...(result.noticeFacts ?? []), { notice, remedyFor }];
-    return { ...result, notices: [...result.notices, notice], noticeFacts };
+    const told = { ...result, notices: [...result.notices, notice], noticeFacts };
+    // In other pauses, as for a rebase on that node, nobody knows whether the job changed anything.
+    return remedyFor === job ? withDoubt(told, { kind: 'waiting change', text: notice }) : told;
   }
 
   const why = `it could not be brought here (${message})`;

@@ -1,5 +1,6 @@
 // Passes the outcome of a round on: to the clients of running jobs, to the records of the tree's
 // jobs, and to what the scheduler knows of the project.
+import { amongOtherJobs, type Doubt, effectsOfDoubt } from '../../commands/rules/doubts.ts';
 import { type JobId, namesOf, RecentMap } from '../../util/index.ts';
 import {
   type Changes,
@@ -91,7 +92,9 @@ export class RoundRecords {
 
   #noteIfAllHome(before: TreeJob): void {
     const job = this.#options.jobs.get(before);
-    if (job?.stage !== 'returned' || (job.lostProducts ?? []).length > 0) return;
+    if (job?.stage !== 'returned') return;
+
+    if (job.doubts?.some(({ kind }) => effectsOfDoubt(kind).waits !== true)) return;
 
     const { held_back: held, conflicts, more = NONE_OMITTED } = job.changes;
     const onShelf = held.length + conflicts.length + more.held_back + more.conflicts;
@@ -137,12 +140,17 @@ export class RoundRecords {
     const { jobs, projects } = this.#options;
     const { terms, outcome } = round;
     const ofRound = newsOf(round);
-    const hasNews = !isUnchanged(ofRound.changes) || ofRound.notices.length > 0;
+    const hasNews =
+      !isUnchanged(ofRound.changes) || ofRound.notices.length + ofRound.doubts.length > 0;
     if (hasNews) projects.noteApplied(terms.scan.project);
 
+    // What an earlier job has left pending may be held or lose only now.
+    const followsOther = jobs.inTree(terms).some(({ stage }) => stage === 'partly returned');
     for (const job of round.jobs) {
       const mayHaveMadeProducts = job.purpose === 'build' || round.jobs.length === 1;
-      const news = mayHaveMadeProducts ? ofRound : { ...ofRound, lostProducts: [], bundles: [] };
+      const isAlone = round.jobs.length === 1 && !followsOther;
+      const doubts = isAlone ? ofRound.doubts : amongOtherJobs(ofRound.doubts, mayHaveMadeProducts);
+      const news = { ...ofRound, doubts, bundles: mayHaveMadeProducts ? ofRound.bundles : [] };
       // A job that ended during the round needs another round.
       const isFinalRound =
         hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);
@@ -206,19 +214,19 @@ interface News {
   readonly changes: Changes;
   readonly notices: readonly string[];
   readonly noticeFacts: readonly NoticeFact[];
-  readonly lostProducts: readonly string[];
+  readonly doubts: readonly Doubt[];
   readonly bundles: readonly string[];
 }
 
 function newsOf(round: FinishedRound): News {
-  const { changes, notices, noticeFacts = [], lostProducts = [], fault } = round.outcome;
+  const { changes, notices, noticeFacts = [], doubts = [], fault } = round.outcome;
   const pauseNotices = pauseNoticesForResults(round);
   const pauseFacts = pauseNotices.map((notice) => ({ notice, remedyFor: fault?.remedyFor }));
   return {
     changes,
     notices: [...notices, ...pauseNotices],
     noticeFacts: [...noticeFacts, ...pauseFacts],
-    lostProducts,
+    doubts,
     bundles: round.outcome.bundles ?? [],
   };
 }
@@ -229,12 +237,15 @@ function withNews(job: TreeJob, news: News): Partial<TreeJob> {
   const noticeFacts = notices.flatMap(
     (text) => allFacts.find(({ notice }) => notice === text) ?? [],
   );
-  const lost = new Set([...(job.lostProducts ?? []), ...news.lostProducts]);
-  const lostProducts = [...lost].slice(0, CHANGES_SHOWN_MAX);
+  const isOutdated = (old: Doubt): boolean =>
+    news.doubts.some(
+      ({ kind, mayBeOthers }) => kind === old.kind && mayBeOthers === old.mayBeOthers,
+    );
+  const doubts = [...(job.doubts ?? []).filter((old) => !isOutdated(old)), ...news.doubts];
   const allBundles = new Set([...(job.bundles ?? []), ...news.bundles]);
   const bundles = [...allBundles].slice(0, CHANGES_SHOWN_MAX);
   const changes = joinedChanges(job.changes, news.changes);
-  return { changes, notices, noticeFacts, lostProducts, bundles };
+  return { changes, notices, noticeFacts, doubts, bundles };
 }
 
 function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {

@@ -59,7 +59,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly changes: Changes;
   readonly notices: readonly string[];
   readonly noticeFacts?: readonly NoticeFact[];
-  readonly lostProducts?: RoundOutcome['lostProducts'];
+  readonly doubts?: RoundOutcome['doubts'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
   readonly bundles?: RoundOutcome['bundles'];
 }

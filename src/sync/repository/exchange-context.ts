@@ -1,5 +1,6 @@
 // What a round hands to the exchange of each of its repositories, and every step of that exchange
 // reads.
+import type { DoubtKind } from '../../commands/rules/doubts.ts';
 import type { GitFingerprints } from '../../protocol/sync/git-calls.ts';
 import type { AgreedStates } from './agreed-states.ts';
 import type { GitChange } from './git-shelf.ts';
@@ -20,7 +21,7 @@ export interface ExchangeContext {
   readonly mode: 'full' | 'outward' | 'overwrite';
   /** The repository lies in an ignored folder, so that its files are products. */
   readonly isClone: boolean;
-  readonly notify: (notice: string) => void;
+  readonly notify: (kind: DoubtKind, notice: string) => void;
   /** For a notice that stays true from round to round, so that not every round repeats it. */
   readonly notifyOnce: (notice: string) => void;
   readonly shelve: (change: GitChange, whyHeld: 'held' | 'another branch' | null) => void;

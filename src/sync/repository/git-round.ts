@@ -307,7 +307,7 @@ export class GitRound {
     if (Date.now() - lastShownMs < REPEAT_MS) return;
 
     here.lastEventMs.set(notice, Date.now());
-    notify(notice);
+    notify('only informs', notice);
   }
 }
 

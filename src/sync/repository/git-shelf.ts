@@ -143,7 +143,7 @@ async function planChange(
     nameInPlaceOfNode,
     isOnOtherBranch,
   );
-  return ok({ repository, now, delta, notices });
+  return ok({ repository, now, delta, notices: notices.map(({ text }) => text) });
 }
 
 async function carryOutPlan(

@@ -1,5 +1,6 @@
 // Brings what a node has changed in a repository into the one here, or onto the shelf. Objects come
 // first, then new stashes, and then the refs, the index and the settings.
+import { informing, type Notice } from '../../commands/rules/doubts.ts';
 import { shownPath } from '../../protocol/sync/tree-path.ts';
 import {
   branchOf,
@@ -58,7 +59,7 @@ interface Merge extends Applied {
   /** The states that were merged. The one there lacks the changes that only the user may make. */
   readonly inputs: GitStates;
   /** What the user has yet to be told about the merge. */
-  readonly notices: readonly string[];
+  readonly notices: readonly Notice[];
 }
 
 /** The node's changes to one repository in one round. The caller stores what is agreed. */
@@ -138,7 +139,7 @@ export class IncomingChanges {
       const { delta, notices } = await reconcile(repository, inputs, nodeName, isOnOtherBranch);
       const applied = await this.#applyWithUndo(repository, here, delta);
       if (applied !== null) {
-        notices.push(...noticesOfKeptSettings(here, delta, applied.here));
+        notices.push(...noticesOfKeptSettings(here, delta, applied.here).map(informing));
         return { ...applied, repository, inputs, notices };
       }
 
@@ -152,11 +153,11 @@ export class IncomingChanges {
     const notices = [...merge.notices];
     if (destination === 'other branch' && deltaOf(merge.inputs.agreed, there).length > 0) {
       await this.#shelveUncommitted(merge, there);
-      notices.push(...this.#noticesOfOtherBranch(merge, there));
+      notices.push(...this.#noticesOfOtherBranch(merge, there).map(informing));
     }
 
-    for (const notice of notices)
-      notify(folder === '' ? notice : `${shownPath(folder)}: ${notice}`);
+    for (const { kind, text } of notices)
+      notify(kind, folder === '' ? text : `${shownPath(folder)}: ${text}`);
   }
 
   async #shelveUncommitted({ repository, inputs }: Merge, there: GitState): Promise<void> {

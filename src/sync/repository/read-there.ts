@@ -96,5 +96,5 @@ async function repairThere(context: ExchangeContext): Promise<void> {
       `the commit of its HEAD there is lost. After \`${remedy}\` in that repository's top folder, yours is sent anew`,
     );
   }
-  notify(`${shownGit(folder)} on ${nodeName} had lost objects, and got them again`);
+  notify('only informs', `${shownGit(folder)} on ${nodeName} had lost objects, and got them again`);
 }

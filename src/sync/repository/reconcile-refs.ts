@@ -1,6 +1,7 @@
 // Merges what was done in git here and there. If both committed to one branch, the node's commits
 // are replayed on top of those here, as by a rebase. Only plumbing is used, so no merge driver,
 // hook or signing program runs.
+import { informing, type Notice } from '../../commands/rules/doubts.ts';
 import {
   branchOf,
   clashesWith,
@@ -37,8 +38,8 @@ export async function reconcile(
   states: GitStates,
   nodeName: string,
   isOnOtherBranch: boolean,
-): Promise<{ delta: GitDelta; notices: string[] }> {
-  const notices: string[] = [];
+): Promise<{ delta: GitDelta; notices: Notice[] }> {
+  const notices: Notice[] = [];
   const replays: Replays = { repository, notices, newIds: new Map() };
   const takenBranches = new Set(await repository.branchesOfOthers());
   if (isOnOtherBranch) takenBranches.add(branchOf(states.here) ?? '');
@@ -50,7 +51,7 @@ export async function reconcile(
     taken: takenBranches,
     replay: (agreed, here, there) => replay(replays, agreed, here, there),
     merge: (agreed, here, there) => mergeEntries(repository, [agreed, here, there]),
-    notify: (notice) => notices.push(notice),
+    notify: (kind, text) => notices.push({ kind, text }),
   });
   return { delta: await withTagsMoved(replays, delta), notices };
 }
@@ -125,7 +126,7 @@ async function mergeTexts(
  */
 interface Replays {
   readonly repository: Repository;
-  readonly notices: string[];
+  readonly notices: Notice[];
   /** The new id of each commit, by its old one. */
   readonly newIds: Map<string, string>;
 }
@@ -200,7 +201,7 @@ async function pickAll(
 
   for (const { oldId, newId, isNewCommit } of picked) {
     newIds.set(oldId, newId);
-    if (isNewCommit) notices.push(`commit ${shortId(oldId)} is now ${shortId(newId)}`);
+    if (isNewCommit) notices.push(informing(`commit ${shortId(oldId)} is now ${shortId(newId)}`));
   }
   return tip;
 }
@@ -238,7 +239,9 @@ async function withTagsMoved(
     const isSigned = isAnnotated && /^-----BEGIN /m.test(text);
     if (isSigned) {
       const remedy = `make it anew on ${shortId(newCommit)}`;
-      notices.push(`${tag} stays on ${shortId(oldCommit)}, since it is signed: ${remedy}`);
+      notices.push(
+        informing(`${tag} stays on ${shortId(oldCommit)}, since it is signed: ${remedy}`),
+      );
       continue;
     }
 
@@ -246,7 +249,7 @@ async function withTagsMoved(
       ? await repository.writeObject('tag', text.replace(oldCommit, newCommit))
       : newCommit;
     moved.set(key, target);
-    notices.push(`${tag} is now on ${shortId(newCommit)}`);
+    notices.push(informing(`${tag} is now on ${shortId(newCommit)}`));
   }
   return [...moved];
 }

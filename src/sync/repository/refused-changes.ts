@@ -101,6 +101,7 @@ export function noteNewIndexEntries(
   if (withheldFiles.length === 0) return;
   const names = listOf(withheldFiles.map((path) => childPath(folder, path)));
   notify(
+    'only informs',
     `${nodeName} added to git's index what still stays here: ${names}; ` +
       '`git rm -f --cached FILE` takes it out again, before a commit here takes in your version',
   );

@@ -88,12 +88,14 @@ export function followDeletionThere(
   if (isSubmodule && destination !== 'shelf' && hasOnlyDotGit()) {
     files.remove(`${workTree}/.git`);
     notify(
+      'only informs',
       `the submodule ${shownPath(folder)} was removed on ${nodeName}. Its commits stay here, and "git submodule update --init" checks it out again`,
     );
     return 'removed';
   }
 
   notify(
+    'only informs',
     `${shownGit(folder)} was deleted on ${nodeName}. It stays here with all its commits, until you delete it yourself`,
   );
   return 'kept';

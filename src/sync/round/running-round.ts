@@ -86,6 +86,7 @@ export function outcomeOf(
   fault: RoundFault | null,
 ): RoundOutcome {
   const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
-  const lists = { notices: [...report.notices], lostProducts: [...report.lostProducts] };
+  const doubts = [...report.doubts].map(([kind, text]) => ({ kind, text }));
+  const lists = { notices: [...report.notices], doubts };
   return { atMs, ...conclusion, ...lists, fault, changes, advice, noticeFacts, sent, running };
 }

@@ -1,5 +1,6 @@
 // Merges a node's changes of a repository with those here, key by key of their `GitState`. Where
 // they conflict, here wins, and the node's ref gets another name, so that no commit is lost.
+import type { DoubtKind } from '../../commands/rules/doubts.ts';
 import {
   BRANCHES,
   branchOf,
@@ -34,7 +35,7 @@ interface GitInputs extends GitStates {
   replay(agreed: string | null, here: string, there: string): Promise<string | null>;
   /** Merges the entries of a path in the index. Returns null if they conflict. */
   merge(agreed: string | null, here: string, there: string): Promise<string | null>;
-  notify(notice: string): void;
+  notify(kind: DoubtKind, notice: string): void;
 }
 
 /** The new values of keys here. Null deletes a key. */
@@ -87,6 +88,7 @@ async function decideKey(inputs: GitInputs, key: string, there: string | null): 
   if (inputs.taken.has(key)) return there === null ? KEEP : { kind: 'displace', value: there };
   if (key === 'HEAD' && inputs.taken.has(branchOf(inputs.there) ?? '')) {
     inputs.notify(
+      'only informs',
       `${shortName(there ?? '')} is checked out in another work tree, so HEAD here stays as it is`,
     );
     return KEEP;
@@ -155,6 +157,7 @@ function storeDisplaced(
     const name = freeNameFor({ ref, value }, inputs, newValues, clashes);
     if (here.get(name) !== value) newValues.set(name, value);
     inputs.notify(
+      'displaced commits',
       `the commits of ${nodeName} are in ${shortName(name)}, since ${shortName(ref)} here can't take them`,
     );
   }

@@ -17,11 +17,11 @@ it.each([
     states: { there, overBudget: [{ paths: [path] }], ignoredRootOf: () => top },
     scans: { skewMs: SKEW_MS },
   };
-  const report = { lostProducts: new Set<string>(), notify: vi.fn(), noticeFacts: [] };
+  const report = { doubts: new Map<string, string>(), notify: vi.fn() };
 
   noteUnfitBuilds({ request: { nodeName: 'tower' }, report } as never, situation as never, [
     { path: top, why: 'over budget', files: 1, bytes: 1 },
   ]);
 
-  expect(report.lostProducts.has(top)).toBe(isLost);
+  expect(report.doubts.has('clocks apart')).toBe(isLost);
 });

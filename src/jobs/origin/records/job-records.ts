@@ -1,5 +1,6 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its
 // result.
+import { effectsOfDoubt, judgeDoubts } from '../../../commands/rules/doubts.ts';
 import {
   ERROR_CHARS_MAX,
   type JobError,
@@ -29,7 +30,7 @@ import {
   originAwayTextWithAdvice,
   waitsLong,
 } from '../../rules/node-away-text.ts';
-import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
+import { hasSucceeded, NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, Loss, RecordContext } from './record-context.ts';
@@ -183,8 +184,20 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
 /** Completes a record with what came back from the job's tree. */
 export function withChanges(record: JobRecord, returned: ReturnResult): JobRecord {
   const { changes } = returned;
-  const error = record.error ?? missingChangesError(record.job, returned);
+  const error =
+    record.error ?? missingChangesError(record.job, returned) ?? doubtError(record, returned);
   return withNoticesOfRounds({ ...record, error, changes, finished_ms: Date.now() }, returned);
+}
+
+function doubtError(record: JobRecord, { doubts = [], doubted }: ReturnResult): JobError | null {
+  if (doubted === undefined || !hasSucceeded(record)) return null;
+  const { doubt } = judgeDoubts(doubts, { ...doubted, isNodeChosen: record.auto_routed }) ?? {};
+  if (doubt === undefined) return null;
+
+  const error = incompleteError(doubt.text);
+  if (effectsOfDoubt(doubt.kind).waits !== true) return error;
+  const isItemOfGroup = (record.group ?? record.job) !== record.job;
+  return { ...error, kind: isItemOfGroup ? 'changes_missing' : 'changes_wait' };
 }
 
 function missingChangesError(job: JobId, { missing, fate }: ReturnResult): JobError | null {

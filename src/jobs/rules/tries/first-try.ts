@@ -145,10 +145,8 @@ export interface EndedTry {
   readonly tookMs: number;
   /** The time that remains for a second try, since both tries share one time limit. */
   readonly leftMs?: number;
-  /** It has passed, but its products have not become the ones here. */
-  readonly lacksProducts?: boolean;
-  /** It left unasked, a change of its own is held, and its user has got nothing of it yet. */
-  readonly hasHeldChanges?: boolean;
+  /** Its result is in doubt, however it has ended. */
+  readonly isInDoubt?: boolean;
   /** It may have got input that a second try could not get. */
   readonly mayHaveTakenInput: boolean;
   /** The job was cancelled meanwhile, or its client has stopped reading. */
@@ -159,11 +157,9 @@ export interface EndedTry {
 
 /** Whether the way in which a try has ended calls for another (T2). */
 export function needsSecondTry(ended: EndedTry): boolean {
-  const { outcome, lacksProducts = false, leftMs = Infinity } = ended;
-  const lacksChanges =
-    lacksProducts || (ended.hasHeldChanges === true && outcome.kind === 'exited');
+  const { outcome, leftMs = Infinity } = ended;
   const lacksVerdict = outcome === UNTOLD || outcome === LOST;
-  const isInDoubt = hasFailedByItself(outcome) || lacksVerdict || lacksChanges;
+  const isInDoubt = hasFailedByItself(outcome) || lacksVerdict || ended.isInDoubt === true;
   const hasTime = leftMs > ended.tookMs;
   if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
   return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;

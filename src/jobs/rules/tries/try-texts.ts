@@ -1,6 +1,7 @@
 // Words what users read about first and second tries.
+import { effectsOfDoubt } from '../../../commands/rules/doubts.ts';
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
-import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
@@ -13,10 +14,6 @@ function endText(outcome: Outcome): string {
   return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
 }
 
-/** A try that has passed is followed by another only if its products did not arrive. */
-const hasOnlyLostProducts = ({ outcome }: FailedTry): boolean =>
-  outcome.kind === 'exited' && outcome.code === 0;
-
 const failureText = ({ name, outcome }: FailedTry): string =>
   outcome.kind === 'unknown'
     ? `its check left no exit code on ${name}`
@@ -24,24 +21,24 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 
 /** Follows "Runs locally:". */
 export function whySecondTryStays(failed: FailedTry): string {
-  if (failed.held !== undefined) return whyHeldStays(failed.name);
+  const { doubt } = failed.outcome;
+  if (doubt !== undefined || hasPassed(failed.outcome)) return whyDoubtStays(doubt, failed.name);
   if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
   if (failed.outcome.dialog === true)
     return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
   if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
-  if (failed.outcome.clock === true && hasOnlyLostProducts(failed))
-    return `what it built can't be copied back while the clock of ${failed.name} is off`;
-  return hasOnlyLostProducts(failed)
-    ? `what it built on ${failed.name} could not replace what is here`
-    : `${failureText(failed)}, where this exact command has never passed`;
+  return `${failureText(failed)}, where this exact command has never passed`;
 }
 
 /** Follows "Runs locally:". */
-export const whyHeldStays = (name: string): string =>
-  `some of what it changed on ${name} was held back for safety`;
+export const whyDoubtStays = (kind: string | undefined, name: string): string =>
+  effectsOfDoubt(kind).whyAgain?.(name) ?? `its result on ${name} is in doubt`;
 
 export const ranAgainAndStaysText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it ran again locally, and runs locally from now on${keptText(failed)}`;
+
+export const ranAgainAndAvoidsText = (failed: FailedTry): string =>
+  `${whySecondTryStays(failed)}, so it ran again locally. ${leftOutText(failed.name)}${keptText(failed)}`;
 
 export const betweenTriesText = (failed: FailedTry): string =>
   `${whySecondTryStays(failed)}, so it runs again locally; only what follows counts`;

@@ -186,6 +186,7 @@ export function reportClonesLeft(
 
   const consequence = 'so git in such a folder here acts on the repository around it';
   report.notifyIfAny(
+    'only informs',
     leftThere,
     (names) => `the .git of ${names} stayed on ${request.nodeName}, ${consequence}`,
   );

@@ -59,10 +59,12 @@ export function reportEqualLines(
     (path) => merged.has(path) && writingOf(path).there === 'unknown',
   );
   report.notifyIfAny(
+    'only informs',
     keptOnce,
     (names) => `${finding}, and they are kept once, not twice, in ${names}`,
   );
   report.notifyIfAny(
+    'only informs',
     keptTwiceUnproven,
     (names) => `${finding}; both seem to have appended them, so they are kept twice in ${names}`,
   );

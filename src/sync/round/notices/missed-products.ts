@@ -1,33 +1,61 @@
 // Finds the products of jobs that a round has not brought here. A job that has passed without them
 // has not succeeded, since whoever runs its program gets an older one.
+import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import { isBuildState } from '../../rules/machine-code.ts';
 import { isResult } from '../../rules/round/job-products.ts';
 import type { LeftFiles } from '../../rules/round/left-there.ts';
 import { filesOf, hasSameContent, isFileOrLink } from '../../rules/round/path-states.ts';
+import { otherPlaceText } from '../../thread/origin-interface.ts';
 import type { Round } from '../running-round.ts';
 import { firstStartMs, type Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { clocksApartText, keptByClocks } from './clocks-apart.ts';
+import { applyCommand, namesOfPaths } from './report.ts';
 
 const COVERAGE = /(?:^|\/)(?:\.?coverage|htmlcov|\.nyc_output)$/;
+
+const WAYS_TO_PRODUCTS =
+  'run it with --local, fetch files with --out, or do without them by --no-return';
+
+/**
+ * Notes that these products have not become the ones here. That is told only if it fails a job.
+ * @param why follows "is not here, since"
+ */
+export function doubtProducts(
+  { request, report }: Pick<Round, 'request' | 'report'>,
+  kind: DoubtKind,
+  paths: readonly string[],
+  why = `${request.nodeName} ${otherPlaceText(request)}: ${WAYS_TO_PRODUCTS}`,
+): void {
+  if (paths.length === 0) return;
+  const names = namesOfPaths([...new Set(paths)]);
+  const text = `what it made of ${names} on ${request.nodeName} is not here, since ${why}`;
+  report.doubts.set(kind, text);
+}
 
 /**
  * Notes the products that have lost a conflict. Other commands than builds lose only a build
  * folder, and only if they were alone, since nobody else can have made it then.
  */
 export function noteLostProducts(
-  { report, shelfWriter }: Pick<Round, 'report' | 'shelfWriter'>,
+  round: Pick<Round, 'request' | 'report' | 'shelfWriter'>,
   { states, jobs }: Situation,
   { losers, units }: Decided,
 ): void {
   const hasBuild = jobs.some(({ purpose }) => purpose === 'build');
   if (!hasBuild && jobs.length !== 1) return;
 
+  const lost = new Set<string>();
   for (const { path, entry } of losers) {
-    if (shelfWriter.losses.get(path) !== 'there' || !isFileOrLink(entry)) continue;
+    if (round.shelfWriter.losses.get(path) !== 'there' || !isFileOrLink(entry)) continue;
     if (isResult(states, units, path) && (hasBuild || units.has(path)))
-      report.lostProducts.add(units.get(path)?.name ?? path);
+      lost.add(units.get(path)?.name ?? path);
   }
+
+  const maker = jobs.find(({ stage }) => stage !== 'running') ?? jobs[0];
+  const apply = applyCommand(maker?.job ?? '', [...lost]);
+  const why = `that was changed here too: it is on the shelf, and ${apply} takes it`;
+  doubtProducts(round, 'product conflict', [...lost], why);
 }
 
 /**
@@ -35,7 +63,7 @@ export function noteLostProducts(
  * a node's clock will keep its products there.
  */
 export function noteUnfitBuilds(
-  { request, report }: Pick<Round, 'request' | 'report'>,
+  round: Pick<Round, 'request' | 'report'>,
   situation: Situation,
   left: readonly LeftFiles[],
 ): void {
@@ -44,7 +72,8 @@ export function noteUnfitBuilds(
   const builds = jobs.filter(({ purpose }) => purpose === 'build');
   if (!builds.every((job) => job.wantsBuildHere) || !builds.some((job) => job.awaitsProducts))
     return;
-  for (const { path, why } of left) if (why === 'unportable') report.lostProducts.add(path);
+  const unfit = left.flatMap(({ path, why }) => (why === 'unportable' ? path : []));
+  doubtProducts(round, 'unfit build', unfit);
 
   // Other old files count, since a build may have found its products up to date.
   const sinceUs = (firstStartMs(builds) + scans.skewMs) * 1000;
@@ -55,10 +84,10 @@ export function noteUnfitBuilds(
   const lost = left.filter(({ path, why }) => why === 'over budget' && roots.has(path));
   if (lost.length === 0) return;
 
-  for (const { path } of lost) report.lostProducts.add(path);
-  const notice = clocksApartText(request.nodeName, scans.skewMs);
-  report.notify(notice);
-  report.noticeFacts.push({ notice, isLossByClock: true });
+  const notice = clocksApartText(round.request.nodeName, scans.skewMs);
+  round.report.notify('only informs', notice);
+  const paths = lost.map(({ path }) => path);
+  doubtProducts(round, 'clocks apart', paths, `${notice}: ${WAYS_TO_PRODUCTS}`);
 }
 
 /**

@@ -48,12 +48,14 @@ function noticesOf(
   const remove = quotedCommand(`run --on ${node} -- rm PATH`);
   const remedy = `--include sends what .meshworkignore names, and ${remove} removes a copy`;
   report.notifyIfAny(
+    'only informs',
     outdated,
     (names) =>
       `${names} changed here and ${pluralize(outdated, 'is', 'are')} left out now, ` +
       `so ${node} has another version: ${remedy}`,
   );
   report.notifyIfAny(
+    'only informs',
     unchecked,
     (names) =>
       `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,

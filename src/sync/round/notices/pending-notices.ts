@@ -1,7 +1,7 @@
 // Tells jobs that have ended which of their changes stayed on the node, and why. `left-there.ts`
 // finds those files, and `ways-home.ts` words how to fetch them.
 import { type LeftFiles, rootAmong } from '../../rules/round/left-there.ts';
-import { pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
+import { isSource, pathsWhere, withWholeUnits } from '../../rules/round/path-states.ts';
 import type { LeftThere } from '../../../protocol/sync/changes.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Round } from '../running-round.ts';
@@ -38,6 +38,7 @@ export async function reportAndNoteLeft(
   const isNews = noteUnreadable(round.syncState, situation.scans);
   reportLeftFiles(
     round,
+    situation.scans,
     left.filter(({ path }) => isNews(path)),
     await findOutdatedHere(round, situation, outputs),
   );
@@ -64,6 +65,7 @@ function noteUnreadable(syncState: SyncState, { there }: Scans): (path: string) 
 
 function reportLeftFiles(
   round: Pick<Round, 'request' | 'syncState' | 'report'>,
+  { here }: Scans,
   left: readonly LeftFiles[],
   outdatedHere: readonly string[],
 ): void {
@@ -73,7 +75,10 @@ function reportLeftFiles(
   const leavingSecrets = secretsToWithdraw(round);
   const missed = left.filter(({ path }) => !isHandedOver(path) && !leavingSecrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
-  explainLeft(request, report, missed, outdatedHere);
+  // A rule for a folder also stands for a link that has its name.
+  const isFolder = true;
+  const isIgnored = (path: string): boolean => here.ignoredRootOf(path, isFolder) !== null;
+  explainLeft(request, report, missed, outdatedHere, isIgnored);
 }
 
 /**
@@ -94,6 +99,7 @@ function reportInterruptedAmongOthers(
   const didAnythingCome = report.returned.size + report.deleted.size > 0;
   if (jobs.length > 1 && wasAnyInterrupted && didAnythingCome) {
     report.notify(
+      'only informs',
       `a command was cut off on ${request.nodeName} while others ran in the project there, ` +
         'so all that they changed came here',
     );
@@ -107,7 +113,7 @@ const isPending = (syncState: SyncState, { postponed }: Decided, path: string): 
 /** Changes that wait for a program here to close their files count as held back. */
 function reportOpenHere(
   { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
-  { jobs }: Situation,
+  { jobs, states }: Situation,
   decided: Decided,
 ): void {
   const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
@@ -118,11 +124,12 @@ function reportOpenHere(
 
   const job = jobs[0]?.job ?? '';
   const apply = quotedCommand(`apply ${job}`);
-  report.notifyOfRemedy(
-    job,
+  report.notify(
+    blocked.some((path) => isSource(states, path)) ? 'waiting change' : 'only informs',
     `a program here is writing to ${namesOfPaths(blocked)}, ` +
       `so what was changed in it on ${request.nodeName} is not here: ` +
       `once it is closed, ${apply} or the next command there brings the change`,
+    { remedyFor: job },
   );
 }
 
@@ -138,6 +145,7 @@ function reportOpenThere(
   if (waiting.length === 0) return;
 
   report.notifyOfLeft(
+    'only informs',
     waiting.slice(0, NAMED_PATHS_MAX),
     `${namesOfPaths(waiting)} ${pluralize(waiting, 'stays', 'stay')} on ${request.nodeName} for now, ` +
       `since a program there is still writing to ${namesOfPaths(unclosed)}: ` +
@@ -161,6 +169,7 @@ function reportNewlyUnsearched(
   unsearchedLastTime.set(syncState, unsearchedForWrites);
 
   report.notifyIfAny(
+    'only informs',
     newlyUnsearched,
     (names) =>
       `${names} ${pluralize(newlyUnsearched, 'is', 'are')} left out, ` +
@@ -193,6 +202,7 @@ function reportInstalls(
   syncState.dependenciesOnlyThere = onlyThere;
 
   report.notifyIfAny(
+    'only informs',
     newlyOnlyThere,
     (names) =>
       `${names} ${pluralize(newlyOnlyThere, 'is', 'are')} installed only on ${request.nodeName}, ` +
@@ -228,8 +238,10 @@ export function reportPendingGit(
   if (endedJob === undefined && !isAskedFor) return;
 
   const whyNotHere = `what changed in git on ${request.nodeName} is not here yet, since ${git.whyChangesStayedThere}`;
-  if (endedJob === undefined) return report.notify(`${whyNotHere}: try again afterwards`);
+  if (endedJob === undefined)
+    return report.notify('only informs', `${whyNotHere}: try again afterwards`);
 
   const apply = quotedCommand(`apply ${endedJob.job}`);
-  report.notifyOfRemedy(endedJob.job, `${whyNotHere}: ${apply} brings it afterwards`);
+  const notice = `${whyNotHere}: ${apply} brings it afterwards`;
+  report.notify('waiting change', notice, { remedyFor: endedJob.job });
 }

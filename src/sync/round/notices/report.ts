@@ -1,3 +1,4 @@
+import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import {
   cappedChanges,
   type Changes,
@@ -33,8 +34,8 @@ export class Report {
   readonly deleted = new Set<string>();
   readonly conflicts = new Set<string>();
   readonly held = new Set<string>();
-  /** The products that the jobs were run for, and that have not become the ones here. */
-  readonly lostProducts = new Set<string>();
+  /** The newest text for each kind of doubt, also if the notices have no room for it. */
+  readonly doubts = new Map<DoubtKind, string>();
   /** Only the write logs of split suites are told of these. */
   rewrites = NO_REWRITES;
   leftThere: readonly LeftThere[] = [];
@@ -62,20 +63,20 @@ export class Report {
     this.sent = { files: this.sent.files + files, bytes: this.sent.bytes + bytes };
   }
 
-  notify = (notice: string): void => {
+  notify = (kind: DoubtKind, notice: string, facts?: Omit<NoticeFact, 'notice'>): void => {
     if (this.notices.size < NOTICES_MAX) this.notices.add(notice);
+    if (facts !== undefined) this.noticeFacts.push({ notice, ...facts });
+    if (kind !== 'only informs') this.doubts.set(kind, notice);
   };
 
-  /** Adds a notice that tells the user to run `apply` for this job. */
-  notifyOfRemedy(job: string, notice: string, held?: NoticeFact['held']): void {
-    this.notify(notice);
-    this.noticeFacts.push({ notice, remedyFor: job, ...(held && { held }) });
-  }
-
   /** Adds a notice that says why these paths stayed on the node, so that clients need not. */
-  notifyOfLeft(namedPaths: readonly string[], notice: string, { isRoutine = false } = {}): void {
-    this.notify(notice);
-    this.noticeFacts.push({ notice, explainedPaths: namedPaths.map(textOfBytes), isRoutine });
+  notifyOfLeft(
+    kind: DoubtKind,
+    namedPaths: readonly string[],
+    notice: string,
+    { isRoutine = false } = {},
+  ): void {
+    this.notify(kind, notice, { explainedPaths: namedPaths.map(textOfBytes), isRoutine });
   }
 
   /**
@@ -83,11 +84,12 @@ export class Report {
    * their names.
    */
   notifyIfAny(
+    kind: DoubtKind,
     paths: readonly string[],
     wordNotice: (names: string) => string,
     shownMax?: number,
   ): void {
-    if (paths.length > 0) this.notify(wordNotice(namesOfPaths(paths, shownMax)));
+    if (paths.length > 0) this.notify(kind, wordNotice(namesOfPaths(paths, shownMax)));
   }
 
   /**

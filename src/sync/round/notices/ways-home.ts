@@ -8,6 +8,8 @@ import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface
 import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
 
 export const BUILDS_NAMED_MAX = 3;
+/** The user has chosen so, or it is what a server leaves, such as a socket or its own data. */
+const EXPECTED: readonly WhyLeft[] = ['option', 'special', 'unreadable'];
 
 /**
  * Adds one notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
@@ -19,20 +21,26 @@ export function explainLeft(
   report: Report,
   left: readonly LeftFiles[],
   outdatedHere: readonly string[],
+  isIgnored: (path: string) => boolean,
 ): void {
   const pathsByReason = new Map<WhyLeft, string[]>();
   for (const { why, path } of left) append(pathsByReason, why, path);
 
   const builds = pathsByReason.get('unportable') ?? [];
-  if (outdatedHere.length > 0) report.notifyOfLeft(builds, wordOutdated(request, outdatedHere));
+  if (outdatedHere.length > 0)
+    report.notifyOfLeft('only informs', builds, wordOutdated(request, outdatedHere));
   else if (builds.length > 0)
-    report.notifyOfLeft(builds, wordOwnBuilds(request, builds), { isRoutine: true });
+    report.notifyOfLeft('only informs', builds, wordOwnBuilds(request, builds), {
+      isRoutine: true,
+    });
 
   for (const [why, paths] of pathsByReason) {
     const reasonAndWay = wordReasonAndWay(request, why, paths);
     if (reasonAndWay === null) continue;
 
+    const lacksSource = !EXPECTED.includes(why) && !paths.every(isIgnored);
     report.notifyOfLeft(
+      lacksSource ? 'source left there' : 'only informs',
       paths.slice(0, NAMED_PATHS_MAX),
       `${namesOfPaths(paths)} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
     );

@@ -92,6 +92,7 @@ export async function clearRemovedHere(
 
   const deletion = `a folder was deleted on ${request.nodeName}`;
   report.notifyIfAny(
+    'only informs',
     toKeep,
     (names) => `${deletion}, but what had not gone there is still here: ${names}`,
   );
@@ -121,7 +122,11 @@ export async function clearRemovedThere(
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
   const keptText = `what had not come from ${request.nodeName} is still there`;
-  report.notifyIfAny(staying, (names) => `a folder is gone here, but ${keptText}: ${names}`);
+  report.notifyIfAny(
+    'only informs',
+    staying,
+    (names) => `a folder is gone here, but ${keptText}: ${names}`,
+  );
 }
 
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {

@@ -106,20 +106,26 @@ async function gitLinesOf(store: ProjectStore, sets: readonly ShelfSet[]): Promi
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const report = new Report();
   report.notifyIfAny(
+    'only informs',
     replacedIgnoredFiles(sets),
     (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
   );
   report.notifyIfAny(
+    'only informs',
     foldersWithNewMode(sets),
     (names) => `it changed the permissions of folders: ${names}`,
   );
   if (sets.some(({ isGone }) => isGone))
-    report.notify('the shelf has let go of some of its changes, for their age or its size');
+    report.notify(
+      'only informs',
+      'the shelf has let go of some of its changes, for their age or its size',
+    );
 
   const jobCount = new Set(sets.flatMap(({ jobs }) => jobs)).size;
   if (jobCount > 1) {
     const isBatchNamed = sets[0]?.batch === job;
     report.notify(
+      'only informs',
       isBatchNamed
         ? `these are the changes of a whole batch, in which ${jobCount} commands ran`
         : `${jobCount - 1} more ran in the project on that node meanwhile, ` +

@@ -222,6 +222,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   const report = new Report();
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
   report.notifyIfAny(
+    'only informs',
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
     (jobNames) =>
       `to stay within ${limit}, ` +
@@ -232,6 +233,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   for (const set of atRisk) {
     const command = quotedCommand(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
     report.notifyIfAny(
+      'only informs',
       shownPaths(set.files),
       (names) =>
         `the shelf, with ${limit}, is short of room for versions of ${names}; ` +

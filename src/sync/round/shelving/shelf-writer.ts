@@ -1,9 +1,15 @@
 // Puts the changes of one round on the shelf, in one set for each reason, and tells the user at the
 // round's end what is held and what lost a conflict.
 import { join } from 'node:path';
+import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import { folderOf, isProtected } from '../../../protocol/sync/tree-path.ts';
 import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
-import { type HoldReason, isHeldForItself, needsWarning } from '../../rules/round/held-changes.ts';
+import {
+  type HoldReason,
+  isHeldForItself,
+  isHeldForItsJob,
+  needsWarning,
+} from '../../rules/round/held-changes.ts';
 import {
   type EndpointName,
   hasSameContent,
@@ -34,6 +40,8 @@ export class ShelfWriter {
    * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
+  /** The sources among these whose version there has lost to other work than that of its batch. */
+  readonly lostSources = new Set<string>();
   readonly reasonsWithTrackedFiles = new Set<HoldReason>();
   readonly #request: RoundRequest;
   readonly #store: ProjectStore;
@@ -179,15 +187,21 @@ export class ShelfWriter {
 
     const [job = ''] = set.jobs;
     const notice = describeHeldChanges(why, names, job, this.#request);
-    this.#report.notifyOfRemedy(job, notice, {
-      isForItself: isHeldForItself(why),
-      jobs: set.jobs.length,
-      hasTrackedFile: this.reasonsWithTrackedFiles.has(why),
-      sourcesBrought: this.#report.sourcesBrought,
-    });
+    const facts = { remedyFor: job, sourcesBrought: this.#report.sourcesBrought };
+    this.#report.notify(this.#kindOfHolding(set, why), notice, facts);
     if (why === 'restored' && this.#request.jobs.length > 0)
       this.#syncState.update({ restoreNotice: notice });
     if (!needsWarning(why)) this.#report.advice.push(notice);
+  }
+
+  #kindOfHolding({ files, git }: ShelfSet, why: HoldReason): DoubtKind {
+    // A new file, as in sources that a command unpacks, is seldom what it was run for.
+    if (isHeldForItself(why))
+      return this.reasonsWithTrackedFiles.has(why) ? 'held change' : 'only informs';
+    if (isHeldForItsJob(why)) return 'only informs';
+
+    const hasSource = files.some(({ before, after }) => (after ?? before)?.top === undefined);
+    return hasSource || git.length > 0 ? 'waiting change' : 'only informs';
   }
 
   #copyAndReportLosers(set: ShelfSet): void {
@@ -207,11 +221,12 @@ export class ShelfWriter {
     if (copied.length > 0) writeConflictCopies(this.#store, folder, copied);
 
     const where = copied.length === 0 ? 'on the shelf' : `in ${folder}`;
-    this.#report.notifyOfRemedy(
-      job,
+    this.#report.notify(
+      lost.some(({ path }) => this.lostSources.has(path)) ? 'conflict' : 'only informs',
       `${namesOfPaths(names)} changed both here and on ${this.#request.nodeName}, ` +
         `and could not be merged: ${this.#describeWinner(lost)} stayed, the other is ${where}, ` +
         `and ${applyCommand(job, names)} takes that instead`,
+      { remedyFor: job },
     );
   }
 

@@ -322,11 +322,17 @@ function shelveLosers(
     request.isSecondCopy ||
     (wasJobCutOff && provenanceOf(store, states, path)?.isSecondCopy === true);
 
+  const isBatch = request.batch !== undefined;
   const files: ShelfFile[] = [];
   for (const { path, entry, side } of losers) {
     if (postponed.has(path)) continue;
 
     shelfWriter.losses.set(path, losesToSecondCopy(path) ? 'first copy' : side);
+    // The items of a batch would overwrite each other here, too.
+    const mayLoseToItem = isBatch && provenanceOf(store, states, path) !== undefined;
+    if (side === 'there' && isSource(states, path) && !mayLoseToItem)
+      shelfWriter.lostSources.add(path);
+
     const winner = entryAfter(plan, states.here, path);
     files.push(
       withRootAndUnit({ path, before: winner, after: entry, isApplied: false }, states, units),

@@ -169,10 +169,12 @@ async function prepareGitSteps(unshelving: Unshelving, set: ShelfSet): Promise<G
     if (!isGitChangeDue(unshelving, shelved)) continue;
 
     const path = childPath(shelved.change.repository, '.git');
-    const prepared = await prepareGitChange(store.git, shelved.change, direction, report.notify);
+    const prepared = await prepareGitChange(store.git, shelved.change, direction, (notice) =>
+      report.notify('only informs', notice),
+    );
     if (!prepared.ok) {
       report.conflicts.add(path);
-      report.notify(prepared.error);
+      report.notify('only informs', prepared.error);
       return null;
     }
     steps.push({ index, path, prepared: prepared.value });
@@ -191,7 +193,10 @@ async function carryOutGitSteps(
     const isGitBusy = change === null;
     if (isGitBusy) {
       report.conflicts.add(path);
-      report.notify('git is at work here, so its part was left: try again when it is done');
+      report.notify(
+        'only informs',
+        'git is at work here, so its part was left: try again when it is done',
+      );
     } else {
       report.returned.add(path);
       set = { ...set, git: set.git.with(index, { change, isApplied: !isUndo }) };
@@ -204,6 +209,7 @@ async function carryOutGitSteps(
 function reportSharedSet({ report, job }: Unshelving, { jobs, batch, nodeName }: ShelfSet): void {
   if (jobs.length <= 1 || batch === job) return;
   report.notify(
+    'only informs',
     `${jobs.length} commands ran in the project on ${nodeName} before this came home, ` +
       'and their changes go together',
   );
@@ -223,6 +229,7 @@ function reportDroppedSets(
   // The paths of a dropped set are unknown, so the failure is put down to the whole project.
   if (dropped.some(wouldBeDue)) report.conflicts.add('.');
   report.notify(
+    'only informs',
     `the shelf has let go of changes of ${job}, ` +
       'for their age (jobs.keep_days) or its size (workspaces.shelf_bytes_max)',
   );
@@ -240,6 +247,7 @@ function reportUnnamedLosers(
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(unitOrPath))];
   report.notifyIfAny(
+    'only informs',
     losers,
     (names) =>
       `${names} lost a conflict, and comes only if you name it: ${applyCommand(job, losers)}`,
@@ -259,6 +267,7 @@ function reportNothingDue(unshelving: Unshelving): void {
 
   if (followsRound === true) return;
   report.notify(
+    'only informs',
     isUndo
       ? `no change of ${job} is in effect here; to take back an earlier job, give its id`
       : `the changes of ${job} are here already`,

@@ -71,14 +71,17 @@ export async function moveUnrecordedFiles(
 
   for (const path of [...unmoved, ...unrespelled]) report.conflicts.add(path);
   report.notifyIfAny(
+    'only informs',
     unmoved,
     (names) => `a folder was renamed, but this stays at its old place: ${names}`,
   );
   report.notifyIfAny(
+    'only informs',
     unrespelled,
     (names) => `${names} keeps its spelling, since not all in it may move`,
   );
   report.notifyIfAny(
+    'only informs',
     leftInRemovedFolders(here, recorded, [...renames, ...respellings]),
     (names) => `a folder was to go, but what never travelled is still in it: ${names}`,
   );

@@ -130,6 +130,7 @@ async function findAndReportPathsInUse(
   const paths = new Set([...replaced.map(({ path }) => path), ...units.keys()]);
   const open = await store.endpoint.beingWritten([...paths]);
   report.notifyIfAny(
+    'only informs',
     open,
     (names) => `a program here is writing to ${names}: try again once it is closed`,
   );
@@ -214,7 +215,11 @@ function reportFailures(report: Report, failures: ReadonlyMap<string, string>): 
   for (const path of failures.keys()) report.conflicts.add(path);
   for (const why of new Set(failures.values())) {
     const affected = pathsWhere(failures, (reason) => reason === why);
-    report.notifyIfAny(affected, (names) => `${names} stayed as it is, since ${why}`);
+    report.notifyIfAny(
+      'only informs',
+      affected,
+      (names) => `${names} stayed as it is, since ${why}`,
+    );
   }
 }
 
@@ -234,5 +239,9 @@ function reportEditedSince(unshelving: Unshelving, states: States, paths: readon
   }
 
   const hint = `${quotedCommand(`diff ${job}`)} shows the job's change`;
-  report.notifyIfAny(files, (names) => `${names} changed here since, and stayed as it is: ${hint}`);
+  report.notifyIfAny(
+    'only informs',
+    files,
+    (names) => `${names} changed here since, and stayed as it is: ${hint}`,
+  );
 }

@@ -17,6 +17,7 @@ import { filesOf, hasSameContent, timeOf } from '../../rules/round/path-states.t
 import type { RoundJob } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { machineCodeAmong } from '../contents/machine-code-there.ts';
+import { doubtProducts } from '../notices/missed-products.ts';
 import { lastScanUpTo } from '../state/start-scans.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
@@ -101,6 +102,7 @@ async function reportOutdatedFolders(
     const name = textOfBytes(folder) || '.';
     const remedy = `run \`cmake ${pathWord(name)}\` here, in the project's folder,`;
     report.notifyIfAny(
+      'only informs',
       differing.filter((path) => !programs.has(path)),
       (names) =>
         `${escapeControls(name)}/ is out of date here, since what ${request.nodeName} has configured from newer sources stays there (${names}): ${remedy} before you test or use it`,
@@ -130,7 +132,7 @@ function noteGoals({ syncState }: Round, { goals = [] }: RoundJob): void {
 }
 
 function noteLost(
-  { report }: Round,
+  round: Round,
   { states, jobs }: Situation,
   build: RoundJob,
   paths: readonly string[],
@@ -142,6 +144,8 @@ function noteLost(
 
   // A node that only has another path always keeps its build. That fails only over an older one.
   const lost = build.doesBuildRunHere ? paths.filter((path) => states.here.has(path)) : paths;
-  for (const { path, entry } of filesOf(states.there, lost))
-    report.lostProducts.add(states.unportableRootOf(path, entry) ?? path);
+  const roots = filesOf(states.there, lost).map(
+    ({ path, entry }) => states.unportableRootOf(path, entry) ?? path,
+  );
+  doubtProducts(round, 'unfit build', roots);
 }

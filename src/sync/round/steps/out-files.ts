@@ -179,6 +179,7 @@ function withoutHardLink(entry: Entry): Entry {
 
 function reportNotReplaced(request: RoundRequest, report: Report, paths: readonly string[]): void {
   report.notifyIfAny(
+    'only informs',
     paths,
     (names) =>
       `${names} ${pluralize(paths, 'is', 'are')} as new here as on ${request.nodeName}, ` +

@@ -47,7 +47,7 @@ export async function withdrawSecrets(round: Round): Promise<string[]> {
   for (const [path, obstacle] of obstacles) {
     const { problem, remedy } = describeObstacle(request.nodeName, path, obstacle);
     if (isBeforeStart) throw new RoundError('refused', `${problem}; nothing was run. ${remedy}.`);
-    report.notify(problem);
+    report.notify('only informs', problem);
   }
   return isBeforeStart ? noticesOfSharedSecrets(round) : [];
 }

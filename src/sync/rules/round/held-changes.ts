@@ -45,6 +45,10 @@ export const needsWarning = (why: string): boolean =>
 export const isHeldForItself = (why: HoldReason): boolean =>
   needsWarning(why) || ['lfs', 'moved away', 'unfit install'].includes(why);
 
+/** Whether a change is held since no job with an exit code that counts has made it. */
+export const isHeldForItsJob = (why: HoldReason): boolean =>
+  ['no job', 'cut off', 'failed try', 'repeated'].includes(why);
+
 /** A job that has run in a tree since the last full round. */
 export interface JobInTree {
   /** A job is interrupted if it was cancelled, timed out or lost. */

@@ -123,7 +123,7 @@ export class TwoFolders {
       nodeName: 'n1',
       mode,
       bytesMax,
-      notify: (notice) => this.told.push(notice),
+      notify: (_kind, notice) => this.told.push(notice),
       shelve: (change, waits) => this.shelf.push({ change: throughJson(change), waits }),
     });
     await deciding?.(round);

@@ -95,7 +95,7 @@ it.each<{ end: string; ended: Partial<EndedTry>; needs: boolean }>([
   { end: 'passed', ended: { outcome: { kind: 'exited', code: 0 } }, needs: false },
   {
     end: 'passed, but lost its products,',
-    ended: { outcome: { kind: 'exited', code: 0 }, lacksProducts: true },
+    ended: { outcome: { kind: 'exited', code: 0 }, isInDoubt: true },
     needs: true,
   },
   { end: 'got Ctrl-C', ended: { outcome: { kind: 'signaled', signal: 'SIGINT' } }, needs: false },
