@@ -15,8 +15,11 @@ main.o: main.c
 \tcc -c $<
 test: app
 \ttest -x app
+lint:
+\tcc -fsyntax-only main.c
 `,
   'test.sh': './app && exit $1\n',
+  'app.test.js': `require('node:child_process').execSync('sleep 1; ./app');\n`,
 };
 
 const RED_CMAKE = {
@@ -157,7 +160,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
       const run = (await testsThere())[step];
       ranOn('laptop', run);
       expect(onPrograms(run)).toEqual([
-        expect.stringMatching(/^app is older on laptop .*auto_route.*\[classes\] bound/),
+        expect.stringMatching(/^app is older on laptop .*auto_route/),
       ]);
     },
   );
@@ -169,4 +172,28 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
       expect(notices.join()).not.toContain('older on laptop');
     },
   );
+
+  const routedTests = sharedRun(async () => {
+    const root = machines.project(FILES);
+    await machines.on('laptop', root, 'make test');
+    await edit(root, 1);
+    await machines.on('desk', root, 'make');
+    const test = await machines.bash(root, 'node --test');
+    const linter = await machines.bash(root, 'make lint');
+    await edit(root, 0);
+    await machines.on('laptop', root, 'make test');
+    return { test, linter, afterBuildThere: await machines.bash(root, 'node --test') };
+  });
+
+  it('a test that compiles nothing avoids the Mac whose program is older', async () => {
+    expect((await routedTests()).test).toMatchObject({
+      executed_on: 'desk',
+      return_code: 1,
+      route: expect.stringContaining('laptop has an older build of app'),
+    });
+  });
+
+  it.each(['linter', 'afterBuildThere'] as const)('a check still leaves: %s', async (step) => {
+    ranOn('laptop', (await routedTests())[step]);
+  });
 });

@@ -35,6 +35,7 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   /** Set if the job is a build whose bundle would lack the variables of a skipped file. */
   readonly reasonOfBundle: ReasonToStay | null;
   readonly canRunHere: boolean;
+  readonly hasSlots: boolean;
   readonly acceptsAnyPlatform: boolean;
   readonly isForModel: boolean;
   /** `route.os` of config.toml. */
@@ -80,7 +81,9 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node, hasNeededBuild = false) =>
-      whyAvoided(facts, node, hasNeededBuild ? undefined : neededBuild),
+      hasNeededBuild
+        ? whyAvoided(facts, node)
+        : (whyAvoided(facts, node, neededBuild) ?? whyTestMeetsOldProgram(facts, node)),
     keepsOwnBuild: (node) => facts.placeDifference(node) !== null,
     productsAt,
     imagesAt,
@@ -172,6 +175,24 @@ function whyAvoided(facts: PlacementFacts, node: NodeId, neededBuild?: string): 
 
   const difference = facts.recentDifference(node);
   return difference === null ? null : { text: difference };
+}
+
+/** Nobody knows which programs a test starts. One that compiles brings the node's up to date. */
+function whyTestMeetsOldProgram(
+  { scanned, canRunHere, hasSlots, placeDifference }: PlacementFacts,
+  node: NodeId,
+): WhyAvoided | null {
+  if (scanned.programUse !== 'tests' || !canRunHere || !hasSlots) return null;
+  // A private tree has no program of earlier commands.
+  if (scanned.sync.clean || !scanned.sync.returns) return null;
+
+  const older = scanned.survey.olderPrograms[scanned.nodesWithTree.indexOf(node)] ?? [];
+  if (older.length === 0 || placeDifference(node) === null) return null;
+  const names = namesOf(older, older.length, NAMES_SHOWN_MAX);
+  return {
+    text: `has an older build of ${names}, which the tests may start`,
+    grammar: 'predicate',
+  };
 }
 
 /** Names ignored files too large for automatic routing to send, unless a node has newer ones. */

@@ -189,6 +189,7 @@ export class ProjectService {
       scanned,
       purpose: classified.purpose,
       canRunHere,
+      hasSlots,
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
       acceptsAnyPlatform: spec.requires.os === 'any',
       isForModel: spec.from_mcp === true,

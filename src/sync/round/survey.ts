@@ -43,6 +43,7 @@ import type { ScanHere } from '../scan/scan-types.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey, SurveyRequest } from '../thread/origin-interface.ts';
 import { hashOfLockfiles } from './lockfile-hash.ts';
+import { programsOlderIn } from './notices/old-programs.ts';
 import { type ScanSummary, summaryOfScan } from './scan-summary.ts';
 import type { ProjectStore } from './state/project-store.ts';
 
@@ -82,14 +83,22 @@ export async function survey(
   store.repositories = scanned.value.repositories;
   // Beside other jobs, a round may be changing the project right now.
   if (!otherJobsRun) store.scanner.noteEarlyScan();
-  return ok(surveyOfScan(store, request, scanned.value));
+  return ok(await surveyOfScan(store, request, scanned.value));
 }
 
-function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHere): Survey {
+async function surveyOfScan(
+  store: ProjectStore,
+  request: SurveyRequest,
+  scan: ScanHere,
+): Promise<Survey> {
   const { project } = request.scan;
   const summary = summaryOfScan(scan, bytesOfText(project.root));
   const trees = request.nodesWithTree.map((node) => sharedTreeOn(store, node));
   const { buildTree } = scan.facts;
+  const olderOn = async (node: NodeId): Promise<string[]> =>
+    (await programsOlderIn(store.syncState(node, SHARED_TREE), store, scan.entries)).map(
+      textOfBytes,
+    );
 
   return {
     ...scan.facts,
@@ -104,6 +113,7 @@ function surveyOfScan(store: ProjectStore, request: SurveyRequest, scan: ScanHer
       buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),
     costsWithoutTree: cachedCosts(scan, summary, NO_TREE, request.budget),
     costsWithTree: trees.map((tree) => cachedCosts(scan, summary, tree, request.budget)),
+    olderPrograms: await Promise.all(request.nodesWithTree.map(olderOn)),
   };
 }
 

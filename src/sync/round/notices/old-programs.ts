@@ -1,14 +1,17 @@
 // Where each machine keeps its own build, either may run an old program without anybody noticing.
-// This compares the programs that both have, once a command has ended.
+// This compares the programs that both have, before a test is placed and once a command has ended.
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { largestOf } from '../../../util/index.ts';
 import { isWritten } from '../../rules/round/left-there.ts';
-import { outdatedPrograms, programsOfBoth } from '../../rules/round/named-builds.ts';
-import { filesOf, timeOf } from '../../rules/round/path-states.ts';
+import { outdatedPrograms, programsOfBoth, programsThere } from '../../rules/round/named-builds.ts';
+import { filesOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
 import type { OlderPrograms, RoundJob } from '../../thread/origin-interface.ts';
 import { machineCodeAmong } from '../contents/machine-code-there.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
-import { timesOf } from '../steps/named-build.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { SyncState } from '../state/sync-state.ts';
+import { madeHereUs, timesOf } from '../steps/named-build.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { namesOfPaths, pluralize } from './report.ts';
 import { BUILDS_NAMED_MAX } from './ways-home.ts';
@@ -38,25 +41,40 @@ export async function findOutdatedHere(
   return [...(await machineCodeAmong(round.store.endpoint, outdated))];
 }
 
+/** Placement can't ask a node for its programs, so their times are kept from round to round. */
+export function noteProgramsThere({ syncState }: Round, { states, scans }: Situation): void {
+  const noted = syncState.programsThere;
+  const programs = new Set(programsThere(states));
+  for (const path of noted.all.keys()) if (!programs.has(path)) noted.delete(path);
+  for (const path of programs)
+    noted.set(path, timeOf(states.there.get(path)) - scans.skewMs * 1000);
+  noted.flush();
+}
+
+/** The programs that were made later here than in the tree, as its last full round saw it. */
+export async function programsOlderIn(
+  { programsThere: noted }: SyncState,
+  store: ProjectStore,
+  here: Entries,
+): Promise<string[]> {
+  const older = pathsWhere(noted.all, (madeUs, path) => madeUs < madeHereUs(store, here, path));
+  return [...(await machineCodeAmong(store.endpoint, filesOf(here, older)))];
+}
+
+/** A test meets older programs only if its node was named, or if it can't run here. */
 export async function findOlderThere(
   round: Round,
-  situation: Situation,
+  { states: { here }, jobs }: Situation,
 ): Promise<OlderPrograms | undefined> {
-  const { states, jobs } = situation;
-  const test = jobs.find((job) => hasResult(job) && job.programUse === 'tests');
-  if (test === undefined) return undefined;
+  if (!jobs.some((job) => hasResult(job) && job.programUse === 'tests')) return undefined;
 
-  const { skewUs, madeHereUs } = timesOf(round, situation, test);
-  const older = programsOfBoth(states).filter(
-    (path) => timeOf(states.there.get(path)) - skewUs < madeHereUs(path),
-  );
-  const programs = [...(await machineCodeAmong(round.store.endpoint, filesOf(states.here, older)))];
+  const programs = await programsOlderIn(round.syncState, round.store, here);
   if (programs.length === 0) return undefined;
 
   const notice =
     `${namesOfPaths(programs, BUILDS_NAMED_MAX)} ${pluralize(programs, 'is', 'are')} older on ` +
     `${round.request.nodeName} than here. If the tests use ${pluralize(programs, 'it', 'one')}, ` +
-    'they have passed on an old build: run them with --local, or list them in ' +
-    '`[classes] bound` of .meshwork.toml';
-  return { notice, builtHereUs: largestOf(programs.map(madeHereUs)) };
+    'they have passed on an old build: run them with --local';
+  const timesUs = programs.map((path) => madeHereUs(round.store, here, path));
+  return { notice, builtHereUs: largestOf(timesUs) };
 }

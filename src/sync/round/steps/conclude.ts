@@ -6,7 +6,7 @@ import { overBudgetThere } from '../../rules/round/left-there.ts';
 import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../state/start-scans.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
-import { findOlderThere } from '../notices/old-programs.ts';
+import { findOlderThere, noteProgramsThere } from '../notices/old-programs.ts';
 import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
 import {
   reportAndNoteLeft,
@@ -63,6 +63,7 @@ async function concludeEndedJobs(
   ];
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
+  noteProgramsThere(round, situation);
   const olderPrograms = await findOlderThere(round, situation);
   return { missing, unmatched: outputs.unmatched, overBudget, busyBuilds, olderPrograms };
 }

@@ -1,5 +1,6 @@
 // Finds what is to be fetched after a build on a named node, and what can't come and so fails the
 // command. `src/sync/rules/round/named-builds.ts` has the rule.
+import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { escapeControls, pathWord, textOfBytes } from '../../../util/index.ts';
 import { OLDEST_US } from '../../rules/round/file-times.ts';
 import {
@@ -18,6 +19,7 @@ import type { RoundJob } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { machineCodeAmong } from '../contents/machine-code-there.ts';
 import { doubtProducts } from '../notices/missed-products.ts';
+import type { ProjectStore } from '../state/project-store.ts';
 import { lastScanUpTo } from '../state/start-scans.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
@@ -74,12 +76,15 @@ export function timesOf(
       entries: startScan?.entries ?? there,
     },
     skewUs: scans.skewMs * 1000,
-    madeHereUs: (path) => {
-      if (!here.has(path)) return -Infinity;
-      const timeUs = timeOf(here.get(path));
-      return timeUs > OLDEST_US ? timeUs : (store.fetchedTimes.get(path) ?? timeUs);
-    },
+    madeHereUs: (path) => madeHereUs(store, here, path),
   };
+}
+
+/** As in `BuildTimes`. */
+export function madeHereUs({ fetchedTimes }: ProjectStore, here: Entries, path: string): number {
+  if (!here.has(path)) return -Infinity;
+  const timeUs = timeOf(here.get(path));
+  return timeUs > OLDEST_US ? timeUs : (fetchedTimes.get(path) ?? timeUs);
 }
 
 /** Without this notice, `ctest` here would pass with the old list of tests and the old inputs. */

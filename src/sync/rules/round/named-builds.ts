@@ -178,15 +178,19 @@ const CARGO_TEST = /\/(?:deps|examples)\/[^/]+-[\da-f]{16}$/;
 const isProgramIn = (entries: RoundScope['there'], path: string): boolean =>
   ((fileOf(entries.get(path))?.mode ?? 0) & EXECUTABLE_BITS) !== 0 || path.endsWith('.a');
 
-/** The programs and libraries of which each machine has its own, the topmost first. */
-export function programsOfBoth(scope: RoundScope): string[] {
+/** The executable files and libraries of the node's own builds, the topmost first. */
+export function programsThere(scope: RoundScope): string[] {
   if (scope.unportable.size === 0) return [];
-  const { here, there } = scope;
+  const { there } = scope;
   return builtThere(scope)
-    .filter((path) => isProgramIn(there, path) && here.has(path))
+    .filter((path) => isProgramIn(there, path))
     .filter((path) => !isToolFile(there, path) && !CARGO_TEST.test(path))
     .toSorted((one, other) => foldersAbove(one).length - foldersAbove(other).length);
 }
+
+/** Those of which each machine has its own. */
+export const programsOfBoth = (scope: RoundScope): string[] =>
+  programsThere(scope).filter((path) => scope.here.has(path));
 
 /**
  * Those of these due files that are programs or libraries, and outdated here. A build here leaves

@@ -44,4 +44,5 @@ export const SURVEY: Survey = {
   isBuildTreeInBuildFolder: false,
   costsWithoutTree: lacking(PROJECT_BYTES),
   costsWithTree: [],
+  olderPrograms: [],
 };
