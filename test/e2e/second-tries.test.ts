@@ -861,12 +861,51 @@ describe('a command whose changes are held', () => {
     expect(stderr.toString()).toContain('runs locally from now on: run it again');
   });
 
-  it('a build whose products were delivered counts once, and says to run it again', async () => {
+  it('a build whose products were delivered counts once, fails, and says to run it again', async () => {
     const counts = `fs.appendFileSync('number', 'I'); ${FORMATS}`;
     const made = tracking(counts, { ...BUILDS, '.gitignore': 'number' });
-    const { notices } = await made.call('make build');
+    const { notices, success } = await made.call('make build');
+    expect(success).toBe(false);
     expect(made.text('number')).toBe('I');
     expect(notices).toContainEqual(expect.stringMatching(RUN_IT_AGAIN));
+  });
+
+  it('a build that `run` has sent, and whose change is held, makes it here', async () => {
+    const made = tracking(FORMATS, BUILDS);
+    await desk.must(['run', '--', 'make build'], made.options);
+    expect(Object.keys(TEXTS).map(made.text)).toEqual(['old!', 'old!']);
+  });
+
+  it('`wait` exits with 125 for a held change of a tracked file, until that is applied', async () => {
+    const made = tracking(FORMATS, { 'bump.cjs': "require('./check.cjs');" });
+    const words = ['run', '--background', '--on', 'tower', '--', 'node bump.cjs'];
+    const job = (await desk.must(words, made.options)).trim();
+    const { code, stderr } = await desk.run(['wait', job]);
+    expect(code).toBe(125);
+    expect(stderr.toString().split(`apply ${job}`)).toHaveLength(2);
+
+    await desk.must(['apply', job], made.options);
+    expect((await desk.run(['wait', job])).code).toBe(0);
+  });
+
+  it("no item of a `map` fails for another's held change", async () => {
+    const bumps = `require('./check.cjs'); if (process.argv[2] === 'bumps') { ${FORMATS} }`;
+    const made = tracking('', { 'bump.cjs': `const fs = require('node:fs'); ${bumps}` });
+    const words = ['map', '--on', 'tower', 'node bump.cjs {}', ':::', 'a', 'bumps', 'b', 'c'];
+    expect((await desk.run(words, made.options)).code).toBeLessThanOrEqual(1);
+  });
+
+  it('a build whose version of a source loses runs once, and exits with 125', async () => {
+    const generates = `fs.writeFileSync('notes.txt', 'generated');
+fs.writeFileSync(notes + '/edit-here', ''); waitFor('go');`;
+    const made = tracking(generates, BUILDS);
+    const building = desk.run(['run', '--auto', '--', 'make build'], made.options);
+    await until('it has generated', () => made.hasNote('edit-here'));
+    writeTree(made.cwd, { 'notes.txt': 'edited' });
+    made.signal('go');
+    const { code, stderr } = await building;
+    expect({ code, ran: made.ran() }).toEqual({ code: 125, ran: ['tower'] });
+    expect(stderr.toString()).toMatch(/apply \w+ notes\.txt/);
   });
 
   it('a formatter changes a CLAUDE.md that is not yet added to git', async () => {

@@ -56,10 +56,10 @@ export function doubtForSecondTry(
   const { outcome } = result.ended;
   const mayRunAgain = (doubt: Doubt): boolean => {
     if (!isOwnHeldChange(doubt)) return hasPassed(outcome);
-    if (active.prepared?.isRunToBuild === true && hasPassed(outcome)) return true;
+    const hasBuilt = active.prepared?.isRunToBuild === true && hasPassed(outcome);
     // A formatter may fail just because it has changed a file.
     const hasExitedUnasked = leavesOnlyIfWorthIt(active.spec) && outcome.kind === 'exited';
-    return hasExitedUnasked && !hasDelivered(active, returned);
+    return (hasBuilt || hasExitedUnasked) && !hasDelivered(active, returned);
   };
   const judgement = judgeDoubts(doubts, { ...doubted, isNodeChosen: true, mayRunAgain });
   return judgement?.follows === 'second try' ? judgement.doubt : null;

@@ -1,0 +1,82 @@
+/** Unless a command is a check, its exit code of 0 says that its changes to sources are here. */
+import { expect, it } from 'vitest';
+import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
+
+const nodes = new RoundsInProcess();
+
+const WORKFLOW = '.github/workflows/ci.yml';
+const FILES = {
+  '.gitignore': '*.tmp\n',
+  'gen.ts': 'old\n',
+  [WORKFLOW]: 'v1\n',
+  'bump.sh': `echo v2 > ${WORKFLOW}\n`,
+};
+
+it('a generator whose version of a source loses fails, and is told how to apply it', async () => {
+  const p = await nodes.project(FILES);
+  const job = await p.start('n1');
+  await job.only('echo generated > gen.ts');
+  await p.here.only('echo edited > gen.ts');
+  expect(await job.end()).toMatchObject({
+    return_code: 0,
+    success: false,
+    error: { code: 'incomplete', message: expect.stringContaining(`apply ${job.id} gen.ts`) },
+  });
+});
+
+it('a bump whose change of a tracked workflow is held fails, and is told how to apply it', async () => {
+  const p = await nodes.project(FILES);
+  const { error, job_id: job } = await p.play('n1', 'sh bump.sh');
+  expect(error?.message).toContain(`apply ${job}`);
+});
+
+it('a failure keeps its own exit code although its change is held', async () => {
+  const p = await nodes.project(FILES);
+  const { return_code: code, error } = await p.play('n1', 'sh bump.sh; exit 3');
+  expect({ code, error }).toEqual({ code: 3, error: undefined });
+});
+
+it('a command that unpacks a new .vscode succeeds', async () => {
+  const p = await nodes.project(FILES);
+  const unpacks = 'mkdir -p lib/.vscode; echo {} > lib/.vscode/tasks.json';
+  expect(await p.play('n1', unpacks)).toMatchObject({ success: true });
+});
+
+it('a command whose ignored file loses succeeds', async () => {
+  const p = await nodes.project(FILES);
+  const job = await p.start('n1');
+  await job.only('echo there > a.tmp');
+  await p.here.only('echo here > a.tmp');
+  expect(await job.end()).toMatchObject({ success: true });
+});
+
+it("a job does not fail for another's held change in the same tree", async () => {
+  const p = await nodes.project(FILES);
+  const bystander = await p.start('n1');
+  await p.play('n1', 'sh bump.sh');
+  expect(await bystander.end()).toMatchObject({ success: true });
+});
+
+it('a live job keeps its exit code although its change is held', async () => {
+  const p = await nodes.project(FILES);
+  expect(await p.play('n1', 'sh bump.sh', { sync: { live: true } })).toMatchObject({
+    success: true,
+    changes: { held_back: [WORKFLOW] },
+  });
+});
+
+it('a command whose edit is held since the branch is another now fails', async () => {
+  const p = await nodes.project(FILES);
+  const job = await p.start('n1');
+  await job.only('echo generated > gen.ts');
+  await p.here.only('git switch -qc other; touch b; git add b; git commit -qm b');
+  expect((await job.end()).error?.message).toContain('since you are on another branch now');
+});
+
+it('a command whose tag has to take another name here fails', async () => {
+  const p = await nodes.project(FILES);
+  const job = await p.start('n1');
+  await job.only('git tag v2');
+  await p.here.only('git commit -q --allow-empty -m later; git tag v2');
+  expect((await job.end()).error?.message).toContain("since v2 here can't take them");
+});
