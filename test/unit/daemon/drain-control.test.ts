@@ -21,7 +21,7 @@ const NAMES = new Map([
   [AWAY, 'away'],
 ]);
 
-/** A node that is linked to `desk`, and to `old`, which is of the first release. */
+/** A node that is linked to `desk`, and to `old`, which has another protocol. */
 function rig(
   roles: readonly Role[] = ['submit', 'run', 'admin'],
   answer: (node: NodeId, question: DrainQuestion) => JobAnswer = (_, { kind }) =>
@@ -35,10 +35,7 @@ function rig(
     node,
     { node, name, roles: node === SELF ? roles : ['submit'] },
   ]);
-  const links = [
-    { id: DESK, protocol: 2 },
-    { id: OLD, protocol: 1 },
-  ];
+  const links = [{ id: DESK }];
   const options = {
     home,
     audit: { append: (entry: AuditEntry) => void audit.push(entry) },
@@ -48,6 +45,9 @@ function rig(
       trust: { members: new Map(members as never) },
       members: [...NAMES].map(([id, name]) => ({ id, facts: { name }, state: 'alive' })),
       links: { peers: links, get: (node: NodeId) => links.find(({ id }) => id === node) ?? null },
+      protocols: {
+        adviceOn: (node: NodeId) => (node === OLD ? { text: 'needs an upgrade' } : null),
+      },
     }),
     ask: (node: NodeId, question: DrainQuestion) => {
       asked.push(`${question.kind} ${NAMES.get(node)}`);
@@ -145,7 +145,7 @@ describe('another node', () => {
     expect(control.isDrained).toBe(false);
   });
 
-  test('`drain` asks the nodes that understand it which of their jobs wait for the drained one', async () => {
+  test('`drain` asks the other nodes which of their jobs wait for the drained one', async () => {
     const { control, asked } = rig();
     expect((await control.change({ drain: true })).notices).toEqual([
       expect.stringContaining('1 queued job'),
@@ -161,7 +161,7 @@ describe('another node', () => {
   test.each([
     ['nobody', 'unknown_node', /no node "nobody".*nothing was changed/],
     ['away', 'node_unreachable', /away is not linked.*nothing was changed.*`meshwork drain` there/],
-    ['old', 'protocol_mismatch', /old runs a release.*nothing was changed.*`meshwork restart`/],
+    ['old', 'protocol_mismatch', /old needs an upgrade/],
   ])('draining another node fails with a reason (%s): %s', async (node, code, message) => {
     const { control, asked } = rig();
     await expect(control.change({ node, drain: true })).rejects.toMatchObject({

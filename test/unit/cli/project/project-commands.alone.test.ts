@@ -236,7 +236,7 @@ describe('diff', () => {
 });
 
 describe('workspaces', () => {
-  const listing = { notices: ['a disk is full'], workspaces: [], store_bytes: 0 };
+  const listing = { notices: ['a disk is full'], workspaces: [], projects: [], store_bytes: 0 };
   const removal = { removed: ['app'], bytes: 2048, notices: [] };
 
   test('`workspaces` says when there are none, above its notices', async () => {
@@ -274,7 +274,12 @@ describe('workspaces', () => {
 
 describe('secrets', () => {
   const cwd = process.cwd();
-  const report = { root: '/p', notices: [], files: [{ path: '.env', decision: 'send' }] };
+  const report = {
+    root: '/p',
+    notices: [],
+    files: [{ path: '.env', decision: 'send' }],
+    variables: [],
+  };
 
   test('`secrets send` decides for the directory that one is in', async () => {
     await secretsCommand(textContext(daemon(report)), 'send', ['.env']);
