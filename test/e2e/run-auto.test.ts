@@ -108,8 +108,9 @@ describe('a heavy command', () => {
     desk.setFacts({});
     writeFileSync(join(cwd, 'a.txt'), 'here\n');
     writeFileSync(join(gate, 'go'), '');
-    const { said } = told(await running);
-    expect(said).toMatch(/^meshwork: ran on tower; .*\n$/);
+    const { said, code } = told(await running);
+    expect(code).toBe(125);
+    expect(said).toMatch(/^meshwork: the command ended with exit 0, but .* on tower.*\n$/);
     expect(said).toMatch(/`meshwork apply \w+ a\.txt[ `]/);
     expect(said).toMatch(/\.envrc; `meshwork apply [^`]+` applies it/);
   });

@@ -882,7 +882,7 @@ describe('a command whose changes are held', () => {
     const job = (await desk.must(words, made.options)).trim();
     const { code, stderr } = await desk.run(['wait', job]);
     expect(code).toBe(125);
-    expect(stderr.toString().split(`apply ${job}`)).toHaveLength(2);
+    expect(stderr.toString().match(/`meshwork apply \w+/g)).toHaveLength(1);
 
     await desk.must(['apply', job], made.options);
     expect((await desk.run(['wait', job])).code).toBe(0);

@@ -77,7 +77,8 @@ function reportLeftFiles(
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
   // A rule for a folder also stands for a link that has its name.
   const isFolder = true;
-  const isIgnored = (path: string): boolean => here.ignoredRootOf(path, isFolder) !== null;
+  const isIgnored = (path: string): boolean =>
+    here.ignoredRootOf(path, isFolder) !== null || here.excluded.get(path) === 'ignore_file';
   explainLeft(request, report, missed, outdatedHere, isIgnored);
 }
 

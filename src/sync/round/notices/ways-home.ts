@@ -9,7 +9,7 @@ import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } 
 
 export const BUILDS_NAMED_MAX = 3;
 /** The user has chosen so, or it is what a server leaves, such as a socket or its own data. */
-const EXPECTED: readonly WhyLeft[] = ['option', 'special', 'unreadable'];
+const EXPECTED: readonly WhyLeft[] = ['option', 'secret', 'special', 'unreadable'];
 
 /**
  * Adds one notice for each reason. Where the reason is the user's own rule and `--out` helps, clients

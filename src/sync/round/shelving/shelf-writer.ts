@@ -198,7 +198,7 @@ export class ShelfWriter {
     // A new file, as in sources that a command unpacks, is seldom what it was run for.
     if (isHeldForItself(why))
       return this.reasonsWithTrackedFiles.has(why) ? 'held change' : 'only informs';
-    if (isHeldForItsJob(why)) return 'only informs';
+    if (isHeldForItsJob(why) || why === 'secret') return 'only informs';
 
     const hasSource = files.some(({ before, after }) => (after ?? before)?.top === undefined);
     return hasSource || git.length > 0 ? 'waiting change' : 'only informs';
