@@ -2,7 +2,7 @@
  * What a command wrote and did not bring home has a name and a way home, and `--out` loses nothing
  * here.
  */
-import { closeSync, existsSync, lstatSync, openSync, readFileSync, statSync } from 'node:fs';
+import { closeSync, existsSync, lstatSync, openSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
@@ -247,23 +247,43 @@ describe('a link here in the place of a folder there', () => {
 describe('a file that was sent before it was left out', () => {
   const OUTDATED = /data\/set.* changed here/;
 
-  it('a file that was sent before it was left out is named to each command that finds its old version, until that is gone or sent anew', async () => {
+  async function sentAndLeftOut(): Promise<PlayedProject> {
     const p = await inProcess.project({});
-    await p.here.only('mkdir data; echo old > data/set');
+    await p.here.only('mkdir data; echo old | tee data/set data/other');
     await p.play('n1', 'true');
     await p.here.only('echo data > .meshworkignore');
-    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
+    return p;
+  }
+
+  it.each([
+    { what: 'has changed here', here: 'echo new > data/set', read: 'old\n', isNamed: true },
+    { what: 'was only touched here', here: 'touch data/set', read: 'old\nold\n', isNamed: false },
+    { what: 'was deleted here', here: 'rm data/set', read: 'old\nold\n', isNamed: true },
+  ])(
+    'a left-out file that $what leaves a command $read to read',
+    async ({ here, read, isNamed }) => {
+      const p = await sentAndLeftOut();
+      await p.here.only(here);
+      const { stdout, notices } = await p.play('n1', 'cat data/*');
+      expect({ stdout, isNamed: OUTDATED.test(notices.join()) }).toEqual({ stdout: read, isNamed });
+    },
+  );
+
+  it('a left-out file whose old copy was removed stays here, and can be sent anew', async () => {
+    const p = await sentAndLeftOut();
     await p.here.only('echo new > data/set');
-    const stale = await p.play('n1', 'cat data/set');
-    expect(stale.stdout).toBe('old\n');
-    expect(stale.notices.join('\n')).toMatch(OUTDATED);
-    const sent = await p.play('n1', 'cat data/set', { sync: { include: ['data/set'] } });
-    expect(sent.stdout).toBe('new\n');
-    expect(sent.notices.join('\n')).not.toMatch(OUTDATED);
-    await p.here.only('echo newest > data/set');
-    expect((await p.play('n1', 'rm data/set')).notices.join('\n')).toMatch(OUTDATED);
-    expect((await p.play('n1', 'true')).notices.join('\n')).not.toMatch(OUTDATED);
-    expect(readFileSync(join(p.root, 'data/set'), 'utf8')).toBe('newest\n');
+    await p.play('n1', 'true');
+    await p.here.only('rm .meshworkignore');
+    expect(await p.play('n1', 'cat data/set')).toMatchObject({ stdout: 'new\n', notices: [] });
+  });
+
+  it('a left-out file that a command has changed is named to each command until it is gone', async () => {
+    const p = await sentAndLeftOut();
+    await p.play('n1', 'echo one > data/set');
+    await p.here.only('echo two > data/set');
+    const removal = await p.play('n1', 'cat data/set; rm data/set');
+    expect(removal).toMatchObject({ stdout: 'one\n', notices: [expect.stringMatching(OUTDATED)] });
+    expect((await p.play('n1', 'true')).notices).toEqual([]);
   });
 
   it('the first command after a folder is no longer left out finds the changes of both sides in it', async () => {

@@ -155,7 +155,11 @@ export interface WorkspaceTerms {
    * The other node that has the newest ignored products of this project; null if they are here or
    * nowhere.
    */
-  readonly productsAt: { readonly node: NodeId; readonly what: string } | null;
+  readonly productsAt: {
+    readonly node: NodeId;
+    readonly what: string;
+    readonly areOfChecks?: boolean;
+  } | null;
   /**
    * The node on which container commands of the project have left their images; null if there is
    * none.

@@ -187,7 +187,12 @@ export class JobEnds {
     const stageBeforeRound = why === null ? 'done' : 'interrupted';
     const stage = job.returns ? stageBeforeRound : 'returned';
     const awaitsProducts = job.purpose === 'build' && needsProducts(job, outcome);
-    this.#jobs.updateInMemory(job, { stage, whyInterrupted: why, awaitsProducts });
+    this.#jobs.updateInMemory(job, {
+      stage,
+      whyInterrupted: why,
+      awaitsProducts,
+      needsProducts: needsProducts(job, outcome),
+    });
   }
 
   /** The jobs that have ended by themselves, and whose changes a lost link has left on the node. */

@@ -21,13 +21,17 @@ const NODES_MAX = 32;
 const WHAT_CHARS_MAX = 500;
 const PRODUCTS_MAX = 64;
 const PRODUCTS_NAMED_MAX = 3;
+const OF_CHECKS = 'products of checks';
 
 const factsSchema = z.strictObject({
   key: projectKeySchema,
   root: z.string().max(PATH_CHARS_MAX),
   /** The git folder of the repository, if this is one of its linked work trees. */
   repository: z.string().max(PATH_CHARS_MAX).optional(),
-  /** Stored files may have this. It is not used. */
+  /**
+   * `OF_CHECKS` if only checks have left the products. Stored files may have other values. It has
+   * this name since 1.9.0, to which a failed upgrade goes back, refuses unknown keys.
+   */
   place: z.unknown().optional(),
   /**
    * An entry for each node that has a tree of the project, in the order in which they were noted.
@@ -178,6 +182,11 @@ export class ProjectRegistry {
     return this.#projects.get(key)?.products_at ?? null;
   }
 
+  /** Whether only checks have left the products of `productsAt`, and only for their size. */
+  areProductsOfChecks({ key }: ProjectRef): boolean {
+    return this.#projects.get(key)?.place === OF_CHECKS;
+  }
+
   /** The products, relative to the root, whose newest version is on that node. */
   productsOn(project: ProjectRef, node: NodeId): readonly string[] {
     const at = this.productsAt(project);
@@ -185,15 +194,20 @@ export class ProjectRegistry {
   }
 
   /** Notes that these products, and no others, stay on the tree's node. */
-  noteProducts({ scan: { project }, node, nodeName }: TreeTerms, paths: readonly string[]): void {
+  noteProducts(
+    { scan: { project }, node, nodeName }: TreeTerms,
+    paths: readonly string[],
+    areOfChecks = false,
+  ): void {
     if (paths.length === 0) {
       if (this.productsAt(project)?.node === node) this.setProductsAt(project, null);
       return;
     }
 
-    if (paths.join() === this.productsOn(project, node).join()) return;
+    const arePathsKnown = paths.join() === this.productsOn(project, node).join();
+    if (arePathsKnown && areOfChecks === this.areProductsOfChecks(project)) return;
     const what = `${namesOf(paths, paths.length, PRODUCTS_NAMED_MAX)} on ${nodeName}`;
-    this.setProductsAt(project, { node, what, paths: [...paths] });
+    this.setProductsAt(project, { node, what, paths: [...paths] }, areOfChecks);
   }
 
   /**
@@ -216,13 +230,14 @@ export class ProjectRegistry {
     this.#save({ ...facts, warm: [...otherTrees, { node }].slice(-NODES_MAX) });
   }
 
-  setProductsAt(project: ProjectRef, at: ProductsAt | null): void {
-    if (at === null) return this.#save({ ...this.#factsOf(project), products_at: null });
+  setProductsAt(project: ProjectRef, at: ProductsAt | null, areOfChecks = false): void {
+    const facts = { ...this.#factsOf(project), place: areOfChecks ? OF_CHECKS : undefined };
+    if (at === null) return this.#save({ ...facts, products_at: null });
     // The values come from another node. If they broke the schema, the whole file could not be read
     // again.
     const paths = at.paths.filter((path) => path.length <= PATH_CHARS_MAX).slice(0, PRODUCTS_MAX);
     const what = at.what.slice(0, WHAT_CHARS_MAX);
-    this.#save({ ...this.#factsOf(project), products_at: { node: at.node, what, paths } });
+    this.#save({ ...facts, products_at: { node: at.node, what, paths } });
   }
 
   #factsOf({ key, root }: ProjectRef): RegisteredProject {

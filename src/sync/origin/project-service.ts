@@ -185,6 +185,8 @@ export class ProjectService {
     const canRunHere = mustLeave === undefined && toolsOfOthers.length === 0;
     const hasSlots = factsOfNode(self())?.slots !== 0;
     const installDifferences = await this.installs.differences(scanned, canRunHere && hasSlots);
+    const productsAt = registry.productsAt(scanned.project);
+    const areOfChecks = registry.areProductsOfChecks(scanned.project);
     const facts = {
       scanned,
       purpose: classified.purpose,
@@ -196,7 +198,7 @@ export class ProjectService {
       machinesRouteOs: () => currentRouteOs(home.config, config),
       recentDifference: (node: NodeId) =>
         installDifferences.get(node) ?? this.wrongClocks.whyAvoided(scanned, node),
-      productsAt: registry.productsAt(scanned.project),
+      productsAt: productsAt && { ...productsAt, areOfChecks },
       imagesAt: registry.imagesAt(scanned.project),
       receiverOf,
       placeDifference: (node: NodeId) => this.placeDifference(scanned, node),

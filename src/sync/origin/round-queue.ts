@@ -231,12 +231,13 @@ export class RoundQueue {
   }
 
   #resolveWithoutRound(demand: QueuedDemand, recent: ReusableRound): void {
-    const { atMs, startNotices, boundHere } = recent.outcome;
+    const { atMs, startNotices, boundHere, isTreeOutdated } = recent.outcome;
     const outcome = {
       ...emptyOutcome(null),
       atMs: Math.max(atMs, Date.now() - 1),
       startNotices,
       boundHere,
+      isTreeOutdated,
     };
 
     this.#waiting.delete(demand);

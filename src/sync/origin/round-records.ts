@@ -185,7 +185,15 @@ export class RoundRecords {
     if (outcome.areClocksApart === true && !mayBeFollowed) return;
 
     const products = outcome.overBudget.filter(pinsProject).map(({ path }) => path);
-    this.#options.registry.noteProducts(terms, products);
+    const { registry } = this.#options;
+    const { project } = terms.scan;
+    const earlier = registry.productsOn(project, terms.node);
+    const haveOnlyChecksRun =
+      request.jobs.length > 0 && request.jobs.every(({ purpose }) => purpose === 'check');
+    const isOfChecks = (path: string): boolean =>
+      earlier.includes(path) ? registry.areProductsOfChecks(project) : haveOnlyChecksRun;
+    const areOfChecks = outcome.hasLeftOutProducts !== true && products.every(isOfChecks);
+    registry.noteProducts(terms, products, areOfChecks);
   }
 }
 

@@ -15,12 +15,10 @@ export class WrongClocks {
   whyAvoided(job: JobProject, node: NodeId): string | null {
     const found = this.#found.get(`${node} ${job.project.key}`);
     if (found === undefined || nowMs() - found.atMs > RECHECK_MS) return null;
-    return avoidsWrongClocks(job) ? found.why : null;
+    return mayStayHere(job) ? found.why : null;
   }
 }
 
-/** A job that its user has placed, or that can't run here, starts anyway, with a notice. */
-export const avoidsWrongClocks = ({
-  acceptsOtherPackages,
-  toolsOfOthers = [],
-}: JobProject): boolean => !acceptsOtherPackages && toolsOfOthers.length === 0;
+/** False for a job that its user has placed, or that can't run here. */
+export const mayStayHere = ({ acceptsOtherPackages, toolsOfOthers = [] }: JobProject): boolean =>
+  !acceptsOtherPackages && toolsOfOthers.length === 0;

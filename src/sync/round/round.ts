@@ -30,6 +30,7 @@ import { decide } from './steps/decide.ts';
 import { bringGitObjects, moveGitRefs } from './steps/git-steps.ts';
 import { CHANGED_MEANWHILE } from './placing/place-there.ts';
 import { placeFiles } from './steps/place.ts';
+import { removeOutdatedCopies } from './steps/remove-outdated-copies.ts';
 import { shelveChanges } from './steps/shelve-changes.ts';
 import { withdrawSecrets } from './steps/withdraw-secrets.ts';
 import { RoundError } from './tree-client.ts';
@@ -78,7 +79,7 @@ export async function runRound(
   return { ...outcome, bundles, rewrites: round.report.rewrites };
 }
 
-/** Runs the passes, and then withdraws secrets. Jobs also start while rounds pause. */
+/** Runs the passes, and then removes old copies and secrets. Jobs also start while rounds pause. */
 async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
   let conclusion = NOTHING_CONCLUDED;
   let pause: RoundError | null = null;
@@ -90,6 +91,7 @@ async function* runToEnd(round: Round): AsyncGenerator<Conclusion> {
     pause = error;
   }
 
+  conclusion = await removeOutdatedCopies(round, conclusion);
   const notices = await withdrawSecrets(round);
   yield { ...conclusion, startNotices: [...conclusion.startNotices, ...notices] };
   if (pause !== null) throw pause;

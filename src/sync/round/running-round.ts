@@ -24,7 +24,12 @@ export type Conclusion = Pick<
   | 'boundHere'
   | 'areClocksApart'
   | 'missedForClock'
->;
+  | 'isTreeOutdated'
+  | 'hasLeftOutProducts'
+> & {
+  /** The left-out files that the tree once got and still has, and that have changed here since. */
+  readonly outdatedCopies?: readonly string[];
+};
 
 export const NOTHING_CONCLUDED: Conclusion = {
   hasPending: false,

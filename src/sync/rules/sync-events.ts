@@ -38,6 +38,8 @@ export type SyncInput =
       readonly reason: Reason;
       /** The node is not asked again for this job. */
       readonly final: boolean;
+      /** The node is asked again only if the job has no other. */
+      readonly isAvoided?: true;
     });
 
 /**

@@ -248,7 +248,7 @@ export class SlotSearch {
 /** A score names the usable memory only if that is too little. */
 const hasEnoughMemory = ({ score }: RankedCandidate): boolean => score.usableMemoryBytes === null;
 
-/** Leaves out the nodes on which an attempt was lost, unless there are no others. */
+/** Leaves out the nodes that the job avoids, as after a lost attempt, unless there are no others. */
 function preferredNodes(
   job: OriginJob,
   ranked: readonly RankedCandidate[],

@@ -51,7 +51,7 @@ export class SyncWatch {
       case 'sync_failed':
         this.#releaseLease(job, state);
         return this.#requeueAfterFailure(
-          job,
+          input.isAvoided === true ? withAvoided(job, state.place.node) : job,
           state,
           { reason: input.reason, isFinal: input.final },
           nowMs,

@@ -59,7 +59,9 @@ export function mayGetSecondTry(
   // Here the command would see ignored files despite `--clean`, and would change the project
   // despite `--no-return`.
   const needsPrivateTree = sync !== null && (sync.clean || !sync.returns);
-  const hasProductsElsewhere = (placement.workspace?.productsAt ?? null) !== null;
+  const productsAt = placement.workspace?.productsAt ?? null;
+  // What only checks have left on a node, they make again here.
+  const hasProductsElsewhere = productsAt !== null && productsAt.areOfChecks !== true;
   return placement.mustLeave === undefined && !needsPrivateTree && !hasProductsElsewhere;
 }
 

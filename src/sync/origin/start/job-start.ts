@@ -35,7 +35,7 @@ import { withSecretsHint } from '../installs/secrets-hint.ts';
 import type { JobProject } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
-import { avoidsWrongClocks } from '../wrong-clocks.ts';
+import { mayStayHere } from '../wrong-clocks.ts';
 import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
@@ -68,6 +68,8 @@ export interface SharedByStarts {
    * so that it gets the executor's error.
    */
   readonly startedEarly: RecentMap<JobId, true>;
+  /** The jobs, each with a node, that have once passed over that node for its outdated tree. */
+  readonly passedOver: RecentMap<string, true>;
   readonly recurringNotices: RepeatedNotices;
 }
 
@@ -275,11 +277,15 @@ export class JobStart {
     if (this.#stage.name !== 'filling' || preventsStart(outcome.fault)) return;
     const { scanned } = this.#stage;
     const { rounds, jobs } = this.#options;
-    if (outcome.missedForClock !== undefined && avoidsWrongClocks(scanned))
+    if (outcome.missedForClock !== undefined && mayStayHere(scanned))
       return this.#avoidForClock(scanned, outcome.missedForClock);
 
     const otherJobs = rounds.jobsIn(terms);
-    this.#notices.push(...noticesOfRound(terms, outcome, otherJobs));
+    const notices = noticesOfRound(terms, outcome, otherJobs);
+    const isOutdated = outcome.isTreeOutdated === true || outcome.fault !== null;
+    if (isOutdated && this.#mayPassOverNode) return this.#passOverNode(scanned, notices);
+
+    this.#notices.push(...notices);
     this.#sent = outcome.sent;
 
     const isPreparing = this.#installSteps.length > 0;
@@ -295,6 +301,29 @@ export class JobStart {
     this.#stage = { name: 'awaiting ready', scanned };
     const isAloneInTree = otherJobs.length === 0;
     this.#sendFilled(scanned, record, isAloneInTree);
+  }
+
+  /** A job comes back to a node that it has passed over only if it has no other. */
+  get #mayPassOverNode(): boolean {
+    const { key, node, spec } = this.job;
+    return spec.target.kind !== 'node' && !this.#shared.passedOver.has(`${key.job} ${node}`);
+  }
+
+  /**
+   * Has the job placed again, since the node lacks its newest files. Later jobs try the node anew:
+   * most causes last only a moment, and only a round can see that one has ended.
+   */
+  #passOverNode(scanned: JobProject, notices: readonly string[]): void {
+    const { key, node, nodeName } = this.job;
+    const { announce, factsOfNode, self } = this.#options;
+    const message = 'it does not have the newest files of the project';
+    announce(key.job, `${nodeName} is avoided, since ${message}`, 'if placed again');
+    for (const notice of notices) announce(key.job, notice);
+
+    const canRunHere = mayStayHere(scanned) && factsOfNode(self())?.slots !== 0;
+    if (canRunHere) return this.#fail({ code: 'refused', message });
+    this.#shared.passedOver.set(`${key.job} ${node}`, true);
+    this.#fail({ code: 'busy', message }, { isAvoided: true });
   }
 
   #avoidForClock(scanned: JobProject, why: string): void {
@@ -433,7 +462,7 @@ export class JobStart {
   }
 
   /** Ends the start and tells the scheduler. */
-  #fail(fault: RoundFault): void {
+  #fail(fault: RoundFault, more?: { readonly isAvoided: true }): void {
     if (!this.#isUnderWay) return;
     const { key, node } = this.job;
     const { log, post } = this.#options;
@@ -441,7 +470,7 @@ export class JobStart {
     this.giveUp();
     log.info('files were not sent', { job: key.job, node, code: fault.code, why: fault.message });
     if (fault.code === 'quota') this.#noteFullQuota();
-    post(failureForScheduler(key, fault));
+    post({ ...failureForScheduler(key, fault), ...more });
   }
 
   #noteFullQuota(): void {

@@ -26,6 +26,7 @@ export class JobStarts {
     roundsAfterInstall: new Map(),
     lastGrants: new LastGrants(),
     startedEarly: new RecentMap(REMEMBERED_MAX),
+    passedOver: new RecentMap(REMEMBERED_MAX),
     recurringNotices: new RepeatedNotices(),
   };
 

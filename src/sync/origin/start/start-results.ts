@@ -49,7 +49,10 @@ export function noteInRegistry(
 }
 
 /** Tells the scheduler why a start has failed, and whether it may try that node again. */
-export function failureForScheduler(key: LeaseKey, fault: RoundFault): SyncInput {
+export function failureForScheduler(
+  key: LeaseKey,
+  fault: RoundFault,
+): Extract<SyncInput, { kind: 'sync_failed' }> {
   const final = !TRANSIENT_CODES.has(fault.code);
   return { kind: 'sync_failed', ...key, reason: refusalOf(fault), final };
 }

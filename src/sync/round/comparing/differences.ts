@@ -26,6 +26,7 @@ import type { SyncState } from '../state/sync-state.ts';
 import type { ScanThere } from '../tree-client.ts';
 import { hashChanges, type HashedEndpoint } from './hash-changes.ts';
 import { planLoan } from './lent-builds.ts';
+import { wantedProductMatcher } from './wanted-products.ts';
 
 /** The mode of a secret in a tree: only its owner may read it. */
 export const SECRET_MODE = 0o600;
@@ -178,7 +179,8 @@ export function scopeOfScans(
   // A first copy has no job. Under a running one, jj may be amid an operation.
   const sendsJj =
     request.starting.length > 0 || request.jobs.length + scans.there.running.length === 0;
-  const rules = { isSamePlace: request.isSamePlace, budget, followsBuild, sendsJj };
+  const isWanted = wantedProductMatcher(request, syncState, scans);
+  const rules = { isSamePlace: request.isSamePlace, budget, followsBuild, isWanted, sendsJj };
 
   // A clone that a job has made needs its folder here, even if it has no file yet.
   const repositories = [...scans.there.repositories, ...Object.keys(scans.allFingerprintsThere)];

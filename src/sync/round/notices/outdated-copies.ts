@@ -1,6 +1,6 @@
-// A file that was sent before it was left out stays in the tree, and later edits don't reach it. It
-// is not deleted, since people leave out large data on purpose once it has arrived. But no command
-// may read an old version without a notice.
+// A file that was sent before it was left out stays in the tree, since people leave out large data
+// on purpose once it has arrived. Later edits don't reach it. This finds the copies that they have
+// outdated, for `steps/remove-outdated-copies.ts`.
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { isRemadeByTool, rootAmong } from '../../rules/round/left-there.ts';
 import {
@@ -16,7 +16,7 @@ import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { TreeClient } from '../tree-client.ts';
 import { handedOverMatcher } from './handed-over.ts';
-import { pluralize, quotedCommand, Report } from './report.ts';
+import { quotedCommand, Report } from './report.ts';
 
 /**
  * How many sent and then left-out files are checked before a command. The folders of further ones
@@ -25,43 +25,33 @@ import { pluralize, quotedCommand, Report } from './report.ts';
 const CHECKED_FILES_MAX = 4096;
 
 /**
- * The notices for starting jobs about left-out files that the tree has in another version than the
- * project.
+ * Finds the left-out files that the tree still has, and whose size or time has changed here.
+ * @returns also a notice for the files that were too many to be checked
  */
-export async function outdatedCopyNotices(round: Round, situation: Situation): Promise<string[]> {
+export async function findOutdatedCopies(
+  round: Round,
+  situation: Situation,
+): Promise<Record<'outdated' | 'notices', readonly string[]>> {
   const leftOutRootByFile = sentAndLeftOut(round, situation);
-  if (leftOutRootByFile.size === 0) return [];
+  if (leftOutRootByFile.size === 0) return { outdated: [], notices: [] };
   const checked = [...leftOutRootByFile.keys()].slice(0, CHECKED_FILES_MAX);
   const uncheckedRoots = new Set([...leftOutRootByFile.values()].slice(CHECKED_FILES_MAX));
 
+  const node = round.request.nodeName;
+  const report = new Report();
+  report.notifyIfAny(
+    'only informs',
+    [...uncheckedRoots],
+    (names) =>
+      `${node} has ${names} as it was before it was left out, maybe older than here: ${remedyForCopy(node)}`,
+  );
+
   const changed = await changedHere(round.store, round.syncState, checked);
-  const outdated = await stillInTree(round.tree, changed);
-  return noticesOf(round.request.nodeName, outdated, [...uncheckedRoots]);
+  return { outdated: await stillInTree(round.tree, changed), notices: [...report.notices] };
 }
 
-function noticesOf(
-  node: string,
-  outdated: readonly string[],
-  unchecked: readonly string[],
-): string[] {
-  const report = new Report();
-  const remove = quotedCommand(`run --on ${node} -- rm PATH`);
-  const remedy = `--include sends what .meshworkignore names, and ${remove} removes a copy`;
-  report.notifyIfAny(
-    'only informs',
-    outdated,
-    (names) =>
-      `${names} changed here and ${pluralize(outdated, 'is', 'are')} left out now, ` +
-      `so ${node} has another version: ${remedy}`,
-  );
-  report.notifyIfAny(
-    'only informs',
-    unchecked,
-    (names) =>
-      `${node} has ${names} as it was before it was left out, maybe older than here: ${remedy}`,
-  );
-  return [...report.notices];
-}
+export const remedyForCopy = (node: string): string =>
+  `--include sends what .meshworkignore names, and ${quotedCommand(`run --on ${node} -- rm PATH`)} removes a copy`;
 
 /**
  * The files that the tree once got and may still have, each with the left-out path at or above it.

@@ -8,6 +8,7 @@ import { newestUnportable } from '../../rules/round/carried-products.ts';
 import {
   type EndpointName,
   isLog,
+  isSource,
   pathsWhere,
   type States,
   withWholeUnits,
@@ -43,9 +44,12 @@ export function startNoticesOf(
   request: RoundRequest,
   syncState: SyncState,
   pass: CompletedPass,
-): Pick<RoundOutcome, 'startNotices' | 'boundHere' | 'missedForClock'> {
+): Pick<RoundOutcome, 'startNotices' | 'boundHere' | 'missedForClock' | 'isTreeOutdated'> {
   const missed = missedPaths(request, syncState, pass.situation, pass.decided);
+  // No verdict hangs on a log, even if git does not ignore it.
+  const isNeeded = (path: string): boolean => isSource(pass.situation.states, path) && !isLog(path);
   return {
+    isTreeOutdated: missed.some(isNeeded),
     startNotices: undeliveredNotices(request, pass, missed),
     missedForClock: missedForClockText(request, pass.situation, missed),
     boundHere: unportableBuildsNewerHere(pass.situation).map((folder) => shownPath(folder)),

@@ -2,12 +2,13 @@
 // know, and both endpoints clean up.
 import type { PlacingResult, TreeCallOf } from '../../../protocol/sync/tree-calls.ts';
 import { textOfBytes } from '../../../util/index.ts';
+import { pinsProject } from '../../rules/newest-products.ts';
 import { overBudgetThere } from '../../rules/round/left-there.ts';
 import { filesOf, isSame, isSource, pathsWhere } from '../../rules/round/path-states.ts';
 import { keepStartScan } from '../state/start-scans.ts';
 import { busyBuildFolders, noteLostProducts } from '../notices/missed-products.ts';
 import { findOlderThere, noteProgramsThere } from '../notices/old-programs.ts';
-import { outdatedCopyNotices } from '../notices/outdated-copies.ts';
+import { findOutdatedCopies } from '../notices/outdated-copies.ts';
 import {
   reportAndNoteLeft,
   reportPendingGit,
@@ -44,7 +45,10 @@ async function concludeEndedJobs(
   round: Round,
   { situation, decided, placed }: CompletedPass,
 ): Promise<
-  Pick<Conclusion, 'missing' | 'unmatched' | 'overBudget' | 'busyBuilds' | 'olderPrograms'>
+  Pick<
+    Conclusion,
+    'missing' | 'unmatched' | 'overBudget' | 'hasLeftOutProducts' | 'busyBuilds' | 'olderPrograms'
+  >
 > {
   const outputs = await bringOutputs(round, situation);
   const missing = whyChangesAreMissing(round, [...placed.unplaced, ...outputs.unplaced]);
@@ -57,15 +61,21 @@ async function concludeEndedJobs(
   const toReport = busyBuilds.length === 0 ? decided : { ...decided, open: NONE_OPEN };
   await reportAndNoteLeft(round, situation, toReport, outputs);
 
-  const leftThere = [
-    ...overBudgetThere(situation.states, outputs.isTaken),
-    ...unlistedProducts(round.request, round.report, situation.scans),
-  ];
+  const unlisted = unlistedProducts(round.request, round.report, situation.scans);
+  const leftThere = [...overBudgetThere(situation.states, outputs.isTaken), ...unlisted];
+  const hasLeftOutProducts = unlisted.some(pinsProject);
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
   noteProgramsThere(round, situation);
   const olderPrograms = await findOlderThere(round, situation);
-  return { missing, unmatched: outputs.unmatched, overBudget, busyBuilds, olderPrograms };
+  return {
+    missing,
+    unmatched: outputs.unmatched,
+    overBudget,
+    hasLeftOutProducts,
+    busyBuilds,
+    olderPrograms,
+  };
 }
 
 function whyChangesAreMissing(
@@ -85,22 +95,26 @@ function whyChangesAreMissing(
 /**
  * Tells starting jobs what they do not get, and notes what the tree holds before they write to it.
  */
-async function informStartingJobs(
-  round: Round,
-  pass: CompletedPass,
-): Promise<Pick<Conclusion, 'startNotices' | 'boundHere' | 'missedForClock'>> {
+async function informStartingJobs(round: Round, pass: CompletedPass): Promise<Partial<Conclusion>> {
   const { situation, decided } = pass;
   keepStartScan(round.syncState, situation, round.atMs);
 
   const { startNotices, ...lacked } = startNoticesOf(round.request, round.syncState, pass);
+  const ofLateDependencies = lateDependencyNotices(round.request, situation.scans.here);
+  const copies = await findOutdatedCopies(round, situation);
   const allNotices = [
     ...noticesOfMissingGit(round, situation, decided, situation.repositories),
     ...startNotices,
     ...(situation.states.loan?.notices ?? []),
-    ...lateDependencyNotices(round.request, situation.scans.here),
-    ...(await outdatedCopyNotices(round, situation)),
+    ...ofLateDependencies,
+    ...copies.notices,
   ];
-  return { startNotices: allNotices, ...lacked };
+  return {
+    ...lacked,
+    startNotices: allNotices,
+    isTreeOutdated: lacked.isTreeOutdated === true || ofLateDependencies.length > 0,
+    outdatedCopies: copies.outdated,
+  };
 }
 
 /**

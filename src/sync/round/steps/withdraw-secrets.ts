@@ -70,7 +70,7 @@ async function tryToRemove(round: Round, paths: readonly string[]): Promise<Map<
     obstacles.set(path, { kind: round.report.whyNoRoom === null ? 'changed' : 'not shelved' });
     toRemove.delete(path);
   }
-  for (const [path, obstacle] of await remove(round, toRemove, whyExpendable))
+  for (const [path, obstacle] of await removeFromTree(round, toRemove, whyExpendable))
     obstacles.set(path, obstacle);
 
   for (const path of paths) if (!obstacles.has(path)) syncState.sentSecrets.delete(path);
@@ -81,7 +81,7 @@ async function tryToRemove(round: Round, paths: readonly string[]): Promise<Map<
  * What the tree has at these paths, except folders. Where even this scan lists nothing, the agreed
  * entry is given: the node removes a file only if it is as given, and says so if there is none.
  */
-async function findInTree(
+export async function findInTree(
   { request, store, syncState, tree }: Round,
   paths: readonly string[],
 ): Promise<Map<string, Entry | undefined>> {
@@ -155,7 +155,8 @@ async function shelveOnlyCopies(
   return (path, entry) => (wasHere(path, entry) ? 'agreed' : whyShelved(path, entry));
 }
 
-async function remove(
+/** @returns the paths that are still there */
+export async function removeFromTree(
   { store, syncState, tree }: Round,
   found: ReadonlyMap<string, Entry | undefined>,
   whyExpendable: WhyExpendable,

@@ -64,6 +64,8 @@ interface ScopeRules {
   readonly budget: Budget | null;
   /** A build has passed there. No budget may leave an older version here of what it has made. */
   readonly followsBuild?: boolean;
+  /** Whether a command was run for this file there. No budget holds back its ignored root. */
+  readonly isWanted?: (path: string, entry: Entry) => boolean;
   /** The round makes the `jjFolders` there as they are here. Other rounds leave them alone. */
   readonly sendsJj?: boolean;
 }
@@ -225,13 +227,21 @@ function wouldBeLeftOutHere(here: ScannedProject, there: ScannedEndpoint, path: 
 function dropOverBudget(
   states: NarrowingStates,
   here: ScannedProject,
-  { budget, followsBuild = false }: ScopeRules,
+  { budget, followsBuild = false, isWanted = () => false }: ScopeRules,
 ): readonly IgnoredFileSet[] {
   const isRebuilt = ({ paths }: IgnoredFileSet): boolean =>
     filesOf(states.there, paths).some(
       ({ path, entry }) => states.here.has(path) && !isSame(entry, states.agreed.get(path)),
     );
-  const fileSets = ignoredFileSetsOf(states, states.changed).filter(
+  const wantedRoots = new Set(
+    filesOf(states.there, states.changed)
+      .filter(({ path, entry }) => !isSame(entry, states.agreed.get(path)) && isWanted(path, entry))
+      .map(({ path }) => states.ignoredRootOf(path)),
+  );
+  const limited = [...states.changed].filter(
+    (path) => !wantedRoots.has(states.ignoredRootOf(path)),
+  );
+  const fileSets = ignoredFileSetsOf(states, limited).filter(
     (fileSet) => !here.isDependencyFolder(fileSet.name) && !(followsBuild && isRebuilt(fileSet)),
   );
   const overBudget = setsOverBudget(fileSets, budget);

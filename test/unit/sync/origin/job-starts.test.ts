@@ -1,7 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { RoundRecords } from '../../../../src/sync/origin/round-records.ts';
 import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
-import { LEASE, PRIVATE_TREE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
+import { awaited, LEASE, PRIVATE_TREE, type RoundsRig, roundsRigs } from './rounds-rig.ts';
 
 const newRig = roundsRigs();
 
@@ -57,7 +57,18 @@ test('a notice that several rounds had nobody to give to reaches the next job on
   expect(passOn([jobId(1)], []).startNotices).toEqual(['a.db stays there']);
 });
 
-test('a job that starts while rounds are paused is told that its files are old', async () => {
+test.each([
+  { why: 'rounds are paused', outcome: { fault: { code: 'paused', message: 'a rebase' } } },
+  { why: 'git holds a lock', outcome: { fault: { code: 'locked', message: 'index.lock' } } },
+  { why: 'a source has not arrived', outcome: { isTreeOutdated: true } },
+] as const)('a job leaves a node that meshwork has chosen if $why', async ({ outcome }) => {
+  const rig = newRig();
+  rig.tell = () => outcome;
+  const grant = await rig.submit(1, 'beta', {}, { kind: 'any' });
+  expect(await awaited(grant())).toMatchObject({ kind: 'sync_failed', final: true });
+});
+
+test('a job that starts on a named node while rounds are paused is told that its files are old', async () => {
   const rig = newRig();
   rig.tell = () => ({ fault: { code: 'paused', message: 'a rebase is under way there' } });
   expect(await rig.start(1)).toMatchObject({ kind: 'synced' });

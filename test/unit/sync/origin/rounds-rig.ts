@@ -242,9 +242,10 @@ export class RoundsRig {
     number: number,
     name = 'beta',
     sync: Partial<SyncSpec> = {},
+    target: JobSpec['target'] = { kind: 'node', node: name },
   ): Promise<() => Promise<SyncInput>> {
     const job = jobId(number);
-    const spec = await this.#examine(job, { kind: 'node', node: name }, sync);
+    const spec = await this.#examine(job, target, sync);
     const place = {
       node: idOf(name),
       name,

@@ -56,6 +56,13 @@ it.each<{
     placement: { workspace: { ...NEUTRAL_TERMS, productsAt } },
     may: false,
   },
+  {
+    job: 'a check after another has left its build there',
+    placement: {
+      workspace: { ...NEUTRAL_TERMS, productsAt: { ...productsAt, areOfChecks: true } },
+    },
+    may: true,
+  },
 ])('$job may get a second try: $may', ({ spec, placement, isCheckOrBuild = true, may }) => {
   expect(
     mayGetSecondTry({ sync: SHIPPED, ...spec }, { ...PLACEMENT, ...placement }, { isCheckOrBuild }),
