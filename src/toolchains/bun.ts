@@ -29,6 +29,13 @@ export const bun: Toolchain = {
     'bun x': { hasOwnSearchPath: true },
     bunx: { valueOptions: ['--package'], hasOwnSearchPath: true },
   },
+  testSummaries: [
+    {
+      of: 'bun test',
+      counts: / \d+ pass$| (\d+) skip$/,
+      namesTests: /^(?:-t|--test-name-pattern)\b/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

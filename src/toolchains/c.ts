@@ -49,6 +49,7 @@ export const c: Toolchain = {
     bound: [],
     live: [],
   },
+  testSummaries: [{ of: 'meson test', counts: /Ok: {4,}\d|Skipped: {8,}(\d+) *$/ }],
   machineCode: {
     sources: 'c cc cpp cxx m mm s',
     madeBy: {

@@ -135,6 +135,14 @@ export const cargo: Toolchain = {
     'cargo watch': { lineOptions: ['-s', '--shell'] },
     'rustup run': { operands: 1, hasOwnSearchPath: true },
   },
+  testSummaries: [
+    { of: 'cargo test', counts: /test result: \w+\. \d+ passed; \d+ failed; (\d+) ignored/ },
+    {
+      of: 'cargo nextest',
+      counts: / tests? run: .{0,80} (\d+) skipped/,
+      namesTests: /^(?:-E|--filter)/,
+    },
+  ],
   machineCode: {
     sources: 'rs',
     madeBy: {

@@ -52,6 +52,13 @@ export const cmake: Toolchain = {
     live: [],
     other: ['cmake -P'],
   },
+  testSummaries: [
+    {
+      of: 'ctest',
+      counts: /% tests passed|\((Skipped|Disabled)\)(?<=\d - .{1,200})/,
+      namesTests: /^(?:-R|--tests-regex)/,
+    },
+  ],
   machineCode: {
     // Its sources are those of the compilers that it runs.
     sources: '',

@@ -17,6 +17,13 @@ export const deno: Toolchain = {
     bound: of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
     live: of('deno', '--watch, run --watch, serve, task dev'),
   },
+  testSummaries: [
+    {
+      of: 'deno test',
+      counts: /\| \d+ failed(?: \(\d+ steps?\))?(?: \| (\d+) ignored(?: \((\d+) step)?)?/,
+      namesTests: /^--filter\b/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -21,6 +21,13 @@ export const dotnet: Toolchain = {
     live: ['dotnet watch'],
   },
   wrappers: { 'dotnet exec': {} },
+  testSummaries: [
+    {
+      of: 'dotnet test',
+      counts: /(?:Passed|succeeded): +\d+, [sS]kipped: +(\d+)/,
+      namesTests: /^--filter\b/,
+    },
+  ],
   machineCode: {
     sources: 'cs',
     madeBy: { dotnet: USUAL_SUBCOMMANDS },

@@ -15,6 +15,13 @@ export const elixir: Toolchain = {
     ),
     live: [...of('mix', 'phx.server, test.watch'), 'iex'],
   },
+  testSummaries: [
+    {
+      of: 'mix test',
+      counts: / tests?, \d+ failures?(?:, (\d+) excluded)?(?:, \d+ invalid)?(?:, (\d+) skipped)?/,
+      namesTests: /^--only\b|\.exs:\d/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -73,6 +73,8 @@ export const go: Toolchain = {
     'go run': { ...GO_TOOL, toolInWord: TOOL_IN_GO_PACKAGE },
     'go tool': GO_TOOL,
   },
+  // Only with `-v` or `-json` does it tell of a skipped test.
+  testSummaries: [{ of: 'go test', counts: /--- (?:PASS|(SKIP)): / }],
   machineCode: { sources: 'go', madeBy: { go: { ...USUAL_SUBCOMMANDS, onlyCompile: 'build' } } },
   dependencies: [
     {

@@ -78,6 +78,14 @@ export const gradle: Toolchain = {
       'bootRun, quarkusDev, jsBrowserDevelopmentRun, wasmJsBrowserDevelopmentRun, --continuous, -t',
     ),
   },
+  // A pass names its skipped tests only if `testLogging` has that event.
+  testSummaries: [
+    {
+      of: 'gradle test, gradle check',
+      counts: /> Task \S*:test$| (SKIPPED)$(?<=\S > (?!Task ).{1,300})/,
+      namesTests: /^--tests\b/,
+    },
+  ],
   machineCode: null,
   dependencies: [],
   reads: [

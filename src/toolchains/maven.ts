@@ -64,6 +64,14 @@ export const maven: Toolchain = {
     live: of('mvn', 'spring-boot:run, quarkus:dev'),
     other: ['mvn exec:*'],
   },
+  // The line of each class goes on with its time, and is left out.
+  testSummaries: [
+    {
+      of: 'mvn test, mvn verify',
+      counts: /Errors: \d+, Skipped: (\d+)(?:, Flakes: \d+)?$/,
+      namesTests: /^-D(?:it\.)?test=/,
+    },
+  ],
   machineCode: null,
   dependencies: [],
   reads: [

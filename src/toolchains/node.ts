@@ -166,6 +166,34 @@ export const node: Toolchain = {
     'pnpx, pnpm dlx': { valueOptions: ['--package'], hasOwnSearchPath: true },
     'yarn dlx': { valueOptions: ['-p', '--package'], hasOwnSearchPath: true },
   },
+  testSummaries: [
+    // While it runs at a terminal, only one blank follows `Tests`.
+    {
+      of: 'vitest',
+      counts:
+        / Tests {2}(?:\d+ (?:failed|passed|expected fail)(?: \| )?)*(?:(\d+) skipped)?|"numPendingTests": ?(\d+)/,
+    },
+    {
+      of: 'jest',
+      counts: /Tests: +(?:\d+ failed, )?(?:(\d+) skipped|\d+ (?:passed|todo))/,
+      isRedrawn: true,
+    },
+    {
+      of: 'mocha',
+      counts: / {2}\d+ passing \(| {2}(\d+) pending$/,
+      namesTests: /^(?:-[fg]$|--f?grep\b)/,
+    },
+    {
+      of: 'node --test, tsx --test',
+      counts: /[#ℹ] skipped (\d+)$/,
+      namesTests: /^--test-(?:name-pattern|only)\b/,
+    },
+    {
+      of: 'playwright test',
+      counts: / {2}\d+ passed \(| {2}(\d+) skipped$/,
+      namesTests: /^(?:-g$|--grep\b)/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -25,6 +25,13 @@ export const php: Toolchain = {
     live: of('php', '-S, artisan serve'),
   },
   wrappers: { 'composer exec': { hasOwnSearchPath: true } },
+  testSummaries: [
+    {
+      of: 'phpunit, pest, php artisan test',
+      counts: /OK \(\d+ test|, Assertions: \d+(?:.{0,100}, Skipped: (\d+))?/,
+      namesTests: /^--filter\b/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -147,6 +147,17 @@ export const python: Toolchain = {
       hasOwnSearchPath: true,
     },
   },
+  testSummaries: [
+    {
+      of: 'pytest, py.test',
+      counts: / (?:passed|failed|(?<=(\d+) )skipped)(?:, \d+ (?!skipped)[a-z ]{1,20})* in \d/,
+    },
+    {
+      of: 'unittest',
+      counts: /Ran \d+ tests? in \d|(?:OK|FAILED) \((?:\w+=\d+, )*skipped=(\d+)/,
+      namesTests: /^-k/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -37,6 +37,18 @@ export const ruby: Toolchain = {
     live: [],
   },
   wrappers: { 'bundle exec': { hasOwnSearchPath: true } },
+  testSummaries: [
+    {
+      of: 'rspec',
+      counts: / examples?, \d+ failures?(?:, (\d+) pending)?/,
+      namesTests: /^(?:-[eE]$|--example)/,
+    },
+    {
+      of: 'rake test, rails test',
+      counts: / errors, (\d+) skips/,
+      namesTests: /^(?:-n$|--name\b)/,
+    },
+  ],
   machineCode: null,
   dependencies: [
     {

@@ -17,6 +17,13 @@ export const swift: Toolchain = {
     bound: ['swift package-registry publish', 'pod'],
     live: [],
   },
+  testSummaries: [
+    {
+      of: 'swift test',
+      counts: /Executed \d+ tests?, with (?:(\d+) tests? skipped)?/,
+      namesTests: /^--filter\b/,
+    },
+  ],
   machineCode: {
     sources: 'swift',
     madeBy: { swift: USUAL_SUBCOMMANDS, swiftc: 'compiler' },

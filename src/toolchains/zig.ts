@@ -12,6 +12,13 @@ export const zig: Toolchain = {
     bound: [],
     live: [],
   },
+  testSummaries: [
+    {
+      of: 'zig test',
+      counts: /All \d+ tests passed|passed; (\d+) skipped/,
+      namesTests: /^--test-filter\b/,
+    },
+  ],
   machineCode: { sources: 'zig', madeBy: { zig: USUAL_SUBCOMMANDS } },
   dependencies: [],
   reads: [],

@@ -66,6 +66,15 @@ const KINDS_OF_DOUBTS = {
   /** A build works only on the node that has made it. */
   'unfit build': { ...LACKS_PRODUCTS, acceptedBy: ['--os', '--out', '--clean'] },
 
+  /** A pass counts more skipped tests than this machine is known to skip. */
+  'skipped tests': {
+    ifChosen: 'second try',
+    ifNamed: 'notice',
+    acceptedBy: ['--os'],
+    bindsChecks: true,
+    whyAgain: (node) => `it skipped more tests on ${node} than it is known to skip here`,
+  },
+
   /** The result is right, or as right as a run here would make it, or the user has chosen so. */
   'only informs': STANDS,
 } as const satisfies Record<string, Effects>;

@@ -9,6 +9,7 @@ import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts
 import { seeThroughWrappers } from './shell/inner-commands.ts';
 import { keepsShellPlain, startsProgram } from './shell/plain-shell.ts';
 import { parseShellLine, readWord } from './shell/shell-line.ts';
+import type { TestRun } from './test-summaries.ts';
 import type { TestSelection } from './test-selection.ts';
 
 /** With more, `withCodesNoted` could make a line too long for one argument. */
@@ -32,6 +33,8 @@ export interface LineChecks {
   readonly limitMs: number;
   /** The tests that it runs, if those are known. Only an origin looks for them. */
   readonly tests?: TestSelection | undefined;
+  /** Absent unless an origin has seen it call a test runner. */
+  readonly testRun?: TestRun | undefined;
 }
 
 /** What the syntax around a command means for it. */

@@ -78,12 +78,22 @@ export function runnerCallOf(
     ';',
   ]);
   const runner = canonicalName(call.name);
-  const words = textsOf(call.args);
-  const hasSubcommand =
-    syntax.subcommand !== undefined || (runner === 'vitest' && words[0] === 'run');
-  const args = words.slice(hasSubcommand ? 1 : 0);
   const aroundInScript = aroundInTestScript(counted, folderOf(call));
-  return { runner, call, around, aroundInScript, syntax, args };
+  return { runner, call, around, aroundInScript, syntax, args: argsOf(call, syntax) };
+}
+
+function argsOf({ name, args }: Invocation, { subcommand }: TestSyntax): Words {
+  const words = textsOf(args);
+  const hasSubcommand =
+    subcommand !== undefined || (canonicalName(name) === 'vitest' && words[0] === 'run');
+  return words.slice(hasSubcommand ? 1 : 0);
+}
+
+/** False for a program without a `TestSyntax`. */
+export function picksTestsByName(call: Invocation): boolean {
+  const syntax = syntaxOf(call);
+  if (syntax === undefined) return false;
+  return sortWords({ args: argsOf(call, syntax), syntax }, true).names.length > 0;
 }
 
 /** A script with a `pretest` or a variable has further words, so its pass does not fit these. */
@@ -129,7 +139,10 @@ interface SortedWords {
 }
 
 /** @param takesValue whether an unknown option is read as one that takes the next word */
-function sortWords({ args, syntax }: RunnerCall, takesValue: boolean): SortedWords {
+function sortWords(
+  { args, syntax }: Pick<RunnerCall, 'args' | 'syntax'>,
+  takesValue: boolean,
+): SortedWords {
   const sorted: SortedWords = { others: [], paths: [], names: [] };
   let isValue = false;
   for (let at = 0; at < args.length; at++) {

@@ -8,7 +8,6 @@ import type { StopSignal } from '../../protocol/jobs/jobs.ts';
 import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
-import type { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import type { TrustReason } from '../rules/tries/try-texts.ts';
 import type { OriginStreams } from './origin-streams.ts';
 import type { MissingEngines } from './missing-engines.ts';
@@ -16,6 +15,7 @@ import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
+import type { TestOutput } from './test-output.ts';
 import type { PathInOutput } from './tree-path-notice.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
@@ -66,13 +66,15 @@ export type JobStage =
    */
   { readonly at: 'accepted' } | ExaminingStage | ScheduledStage | ReturningStage;
 
-/** An attempt on a node that has never passed the command, see `job-tries.ts`. */
+/** An attempt on another node that a second try here may follow, see `job-tries.ts`. */
 interface FirstTry {
   holdsStdout: boolean;
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
-  /** Null unless a failure without signs of lack is to count. */
-  readonly trust: { readonly reason: TrustReason; readonly signsOfLack: SignsOfLack } | null;
+  /** Its node has passed this very line, so only its output can bring a second try. */
+  readonly isPassedLine: boolean;
+  /** For any other line: why a failure without signs of lack is to count; null if it is not. */
+  readonly trust: TrustReason | null;
 }
 
 /** A client has cancelled the job, or this node ends it of its own accord. */
@@ -129,6 +131,8 @@ export interface ActiveJob {
   treePathInOutput?: PathInOutput | null;
   /** One of these is found once ctest has run tests in the present attempt. */
   signsOfCtest?: readonly PathInOutput[];
+  /** What the present attempt has printed, if it is a check or a build. */
+  testOutput?: TestOutput | undefined;
   /** The notices that the job's result will have, whichever attempt ends it. */
   resultNotices: readonly string[];
   /** The latest notices for those who follow the unfinished job. They are not in its result. */
@@ -146,6 +150,8 @@ export interface ActiveJob {
   repeatRunsHere?: boolean;
   /** The names of the variables that this daemon has sent with the last attempt. */
   sentVariables?: readonly string[];
+  /** Those of the first try, once a second has followed it. */
+  variablesOfFirstTry?: readonly string[] | undefined;
   /** The disk of its node was nearly full when its first try began. */
   beganOnFullDisk?: boolean;
   /**

@@ -31,6 +31,7 @@ import { beginPortAdvice } from './port-advice.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
 import type { SentEnvironment, SentVariables } from './sent-environment.ts';
 import { signsOfCtestFor } from './left-states.ts';
+import { TestOutput } from './test-output.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
 interface PlacedAttempt extends AttemptKey {
@@ -128,13 +129,15 @@ const differenceNotices = ({ name, differs = [] }: AttemptPlace): string[] =>
 function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
   if (active.streams === null) return;
 
-  active.streams.onOutput = (bytes) => {
+  const isTerminal = active.spec.terminal !== null;
+  active.testOutput = active.prepared?.checks && new TestOutput({ isTerminal });
+  active.streams.onOutput = (bytes, name) => {
     sentEnvironment?.onOutput?.(bytes);
     active.portAdvice?.takenPorts.read(bytes);
     active.missingEngines?.read(bytes);
     active.treePathInOutput?.read(bytes);
     for (const sign of active.signsOfCtest ?? []) sign.read(bytes);
-    active.firstTry?.trust?.signsOfLack.read(Buffer.from(bytes).toString('latin1'));
+    active.testOutput?.push(bytes, name);
   };
 }
 

@@ -13,6 +13,7 @@ import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts'
 import {
   type EndedTry,
   ENDING_BYTES_MAX,
+  hasFailedByItself,
   isLostCheck,
   isSingleCheck,
   LOST,
@@ -25,7 +26,7 @@ import {
   trackedSpecOf,
   verdictOf,
 } from '../rules/tries/first-try.ts';
-import { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
+import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
 import {
   betweenTriesText,
   countedFailureText,
@@ -55,6 +56,13 @@ import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
+import {
+  doubtfulSkips,
+  judgeSkips,
+  learnFromOutput,
+  mayLackSomething,
+  outputOf,
+} from './test-verdicts.ts';
 
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;
@@ -99,7 +107,7 @@ const isHampered = ({ beganOnFullDisk, wasLinkPending }: ActiveJob): boolean =>
   beganOnFullDisk === true || wasLinkPending === true;
 
 /**
- * Notes that an attempt is a first try, if it is, and makes its stdout wait. Call this before its
+ * Notes that an attempt is a first try, if it is, and makes its stdout wait if it must. Call this before its
  * streams are opened.
  */
 export function beginFirstTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
@@ -109,21 +117,23 @@ export function beginFirstTry(shared: SharedState, active: ActiveJob, node: Node
   streams?.keepStdin();
   const tracked = trackedSpecOf(spec, prepared?.checks);
   active.beganOnFullDisk = isDiskNearlyFull(shared, node);
-  if (!isHampered(active) && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles)) return;
+  const isPassedLine =
+    !isHampered(active) && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
+  if (isPassedLine && outputOf(active) === null) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
     active.streams?.releaseStdout();
   };
   const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  // Despite any trust its stdout waits, since a sign of lack in its output still brings a second try.
-  const reason = reasonToTrust(shared, active, node);
-  const trust = reason && { reason, signsOfLack: new SignsOfLack() };
-  const firstTry = { holdsStdout: true, timer, trust };
+  const trust = isPassedLine ? null : reasonToTrust(shared, active, node);
+  const firstTry = { holdsStdout: !isPassedLine, timer, isPassedLine, trust };
   active.firstTry = firstTry;
 
   if (spec.terminal !== null) return;
-  streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
+  // A passed line seldom runs twice, so its stdout waits only if two reports would spoil each other.
+  if (!isPassedLine || prepared?.checks?.testRun?.namesReportFormat === true)
+    streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
   streams?.keepEndings(ENDING_BYTES_MAX);
 }
 
@@ -149,11 +159,14 @@ function reasonToTrust(
 
 /**
  * Why the failure of a first try counts; null if it does not, or if the try has not failed.
- * A job that has gone to the background has no streams, so the rest of its output was not searched.
+ * Output that was not searched may have had a sign of lack.
  */
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
-  const trust = active.streams === null ? null : active.firstTry?.trust;
-  return trust?.signsOfLack.isPlainFailure(outcomeOfTry(active, ended)) ? trust.reason : null;
+  const trust = active.firstTry?.trust ?? null;
+  const output = outputOf(active);
+  const outcome = outcomeOfTry(active, ended);
+  if (trust === null || output === null || output.isCut || hasPassed(outcome)) return null;
+  return isPlainFailure(outcome, output.signs) ? trust : null;
 }
 
 const keepsOwnBuild = ({ prepared }: ActiveJob, node: NodeId): boolean =>
@@ -200,6 +213,7 @@ export function firstTryForReaders(
   { state }: JobRecord,
 ): JobRecord['first_try'] {
   const { firstTry, stage, spec } = active;
+  if (firstTry?.isPassedLine === true && outputOf(active) === null) return undefined;
   if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
   if (stage.at === 'returning' || state === 'running') return undefined;
 
@@ -214,8 +228,17 @@ export function isDueForSecondTry(
   active: ActiveJob,
   { place, ended }: EndedResult,
 ): boolean {
-  const isOnTrial = active.firstTry !== null && whyFailureCounts(active, ended) === null;
-  return isOnTrial && needsSecondTry(factsOfTry(shared, active, { place, ended }));
+  const { firstTry } = active;
+  if (firstTry === null) return false;
+
+  const facts = factsOfTry(shared, active, { place, ended });
+  if (doubtfulSkips(shared, active, place.node, facts.outcome) !== null)
+    return needsSecondTry({ ...facts, isInDoubt: true });
+
+  const isOnTrial = firstTry.isPassedLine
+    ? mayLackSomething(shared, active, place.node, facts.outcome)
+    : whyFailureCounts(active, ended) === null;
+  return isOnTrial && needsSecondTry(facts);
 }
 
 /**
@@ -347,13 +370,18 @@ export async function takeBackFirstTry(
   const leftMs = leftMsAfter(active, ended);
   if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
 
+  const outcome = outcomeOfTry(active, ended);
   const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
+  const skipped = isFailedTry ? doubtfulSkips(shared, active, place.node, outcome) : null;
+  const mayLack = active.firstTry?.isPassedLine === true && hasFailedByItself(outcome);
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
     outcome: {
-      ...outcomeOfTry(active, ended),
+      ...outcome,
+      ...(skipped !== null && { doubt: 'skipped tests' satisfies DoubtKind, skipped }),
+      ...(isFailedTry && mayLack && { may_lack: true }),
       ...(mishap !== undefined && { mishap }),
       ...(doubt !== undefined && { doubt }),
       ...(isFailedTry && active.wasLinkPending === true && { dialog: true }),
@@ -374,7 +402,11 @@ function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
 export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
   const { job, streams, prepared } = active;
-  active.mayAwaitOwnModule = active.firstTry?.trust?.signsOfLack.areOnlyOfModules === true;
+  const wasTrusted = (active.firstTry?.trust ?? null) !== null;
+  active.mayAwaitOwnModule = wasTrusted && outputOf(active)?.signs.areOnlyOfModules === true;
+  active.variablesOfFirstTry = active.sentVariables;
+  learnFromOutput(shared, active, failed.node, failed.outcome);
+  active.testOutput = undefined;
   endFirstTry(active);
   streams?.dropAttempt();
 
@@ -442,6 +474,9 @@ export function learnFromTries(
   const { track } = shared;
   const { spec, prepared } = active;
 
+  if (result.kind === 'ended')
+    learnFromOutput(shared, active, result.place.node, outcomeOfTry(active, result.ended));
+
   const failed = failedTryOf(shared, active);
   if (failed === undefined) {
     if (result.kind !== 'ended') return [];
@@ -460,6 +495,7 @@ export function learnFromTries(
   }
 
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
+  if (failed.outcome.skipped !== undefined) return [judgeSkips(shared, active, failed, outcome)];
   if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 
   const verdict = verdictOf(failed.outcome, outcome);
@@ -476,6 +512,8 @@ export function learnFromTries(
       track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
       return [wrongFailureText(failed)];
     case 'fails here too':
+      // A test that is written before its code or its data prints such signs anywhere.
+      if (failed.outcome.may_lack === true) return [noVerdictText(failed)];
       if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
       if (active.mayAwaitOwnModule === true) return [noVerdictText(failed)];
       track.noteFailureHere(tracked);

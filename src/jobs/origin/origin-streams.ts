@@ -90,7 +90,7 @@ export class OriginStreams {
   readonly #stdin: StdinBuffer | null;
   #onOutputsClosed: (() => void) | null = null;
   #keepsEndings = false;
-  onOutput: (bytes: Uint8Array) => void = () => undefined;
+  onOutput: (bytes: Uint8Array, name: keyof OutputBytes) => void = () => undefined;
 
   constructor(
     client: ClientStreams,
@@ -240,7 +240,7 @@ export class OriginStreams {
 
   #relay(output: Output, bytes: Uint8Array): void {
     output.bytesOfAttempt += bytes.byteLength;
-    this.onOutput(bytes);
+    this.onOutput(bytes, output === this.#stdout ? 'stdout' : 'stderr');
     if (this.#keepsEndings) output.ending?.push(bytes);
 
     if (output.held !== null) return hold(output, output.held, bytes);

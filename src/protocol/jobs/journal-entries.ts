@@ -56,6 +56,10 @@ const mishapSchema = z.object({
   doubt: z.string().max(64).optional(),
   /** It failed while the link at the project's path waited for a dialog of macOS. */
   dialog: z.literal(true).optional(),
+  /** It has passed, but has skipped so many tests. */
+  skipped: z.number().optional(),
+  /** Its node had passed the command before, but now seems to lack something. */
+  may_lack: z.literal(true).optional(),
 });
 export type Mishap = z.infer<typeof mishapSchema>['mishap'];
 

@@ -3,6 +3,7 @@
 import type { Commands, Tasks, TestSyntax } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { PathRoles } from './path-roles.ts';
+import type { TestSummary } from './test-summary.ts';
 import type { ToolReads } from './tool-reads.ts';
 import type { VersionProbe } from './version-probe.ts';
 import type { Wrapper } from './wrapper.ts';
@@ -14,6 +15,8 @@ export interface Toolchain {
   readonly commands: Commands;
   /** Its commands that run another command, as `go run` does. Commas separate those of one key. */
   readonly wrappers?: Readonly<Record<string, Wrapper>>;
+  /** Without these, a pass counts although its node has skipped tests that run here. */
+  readonly testSummaries?: readonly TestSummary[];
   /** Null if its products run on every platform, as bundles and Java's classes do. */
   readonly machineCode: MachineCode | null;
   /**

@@ -35,6 +35,7 @@ import {
   CODE_WOULD_BE_LOST,
   whyFailingStays,
   whyLeftOut,
+  whyLeftOutForSkips,
   whyLeftOutUntilRoom,
 } from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
@@ -78,6 +79,11 @@ interface TrackStoreOptions extends Pick<
 
 type CommandInFolder = Pick<JobSpec, 'cwd' | 'command'> &
   Partial<Pick<TrackedSpec, 'env' | 'named_env' | 'tests'>>;
+
+interface Completeness {
+  /** If the output may not have told all, it only adds to what is known. */
+  readonly isComplete: boolean;
+}
 
 export class TrackStore {
   readonly #options: TrackStoreOptions;
@@ -155,6 +161,45 @@ export class TrackStore {
     return !this.#record.hasPassedWithAnyLockfiles(this.idOf(spec), node);
   }
 
+  /** How many tests the line is known to skip here, or else the smallest suite that holds it. */
+  skipsHere(spec: CommandInFolder, lockfiles = ''): number {
+    const countsOf = (keys: readonly string[]): number[] =>
+      keys.flatMap((key) => this.#record.skipsHere(key, lockfiles) ?? []);
+    const [own] = countsOf(this.#ownKeys(spec));
+    if (own !== undefined || this.#options.config.jobs.second_try === 'exact') return own ?? 0;
+
+    const ofWholes = countsOf(this.#partsKeys(spec, spec.tests?.wholes));
+    return ofWholes.length === 0 ? 0 : Math.min(...ofWholes);
+  }
+
+  noteSkipsHere(
+    spec: CommandInFolder,
+    lockfiles: string,
+    count: number,
+    { isComplete }: Completeness,
+  ): void {
+    if (!isComplete && count <= this.skipsHere(spec, lockfiles)) return;
+    const news = this.#ownKeys(spec).map((key) =>
+      this.#record.noteSkipsHere(key, lockfiles, count),
+    );
+    if (news.includes(true)) this.#writeThrottled();
+  }
+
+  /** The hashes of the signs of lack that the line's last pass on the node has printed. */
+  signsOfPass(spec: CommandInFolder, node: NodeId): readonly string[] {
+    return this.#record.signsOfPass(this.idOf(spec), node);
+  }
+
+  noteSignsOfPass(
+    spec: CommandInFolder,
+    node: NodeId,
+    hashes: readonly string[],
+    { isComplete }: Completeness,
+  ): void {
+    const all = isComplete ? hashes : [...hashes, ...this.signsOfPass(spec, node)];
+    if (this.#record.noteSignsOfPass(this.idOf(spec), node, all)) this.#writeThrottled();
+  }
+
   /**
    * Why automatic routing keeps the command here; null if neither a mark nor its failures do.
    * @param checks the checks of the line, by which its passes and failures are known
@@ -185,7 +230,8 @@ export class TrackStore {
     const refusals = nodes.filter(isNodeId).flatMap((node) => {
       const isUntilRoom = this.#record.isLeftOutUntilRoom(id, node);
       if (isUntilRoom && !withFullDisk.includes(node)) return [];
-      const reasons = [reasonOf('other', isUntilRoom ? whyLeftOutUntilRoom(id) : whyLeftOut(id))];
+      const why = this.#record.isLeftOutForSkips(id, node) ? whyLeftOutForSkips : whyLeftOut;
+      const reasons = [reasonOf('other', isUntilRoom ? whyLeftOutUntilRoom(id) : why(id))];
       return [[node, reasons] as const];
     });
     return new Map(refusals);
@@ -264,9 +310,14 @@ export class TrackStore {
    * The node also loses its trust for all parts of each line that the command is a part of.
    * @param lockfiles their hash at the time of the failure
    */
-  noteWrongFailure(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
+  noteWrongFailure(
+    spec: CommandInFolder,
+    node: NodeId,
+    lockfiles: string,
+    how: { readonly hasSkipped?: boolean } = {},
+  ): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
-    this.#record.noteWrongFailure(this.idOf(spec), node, circumstances);
+    this.#record.noteWrongFailure(this.idOf(spec), node, circumstances, how);
     for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
     this.#confirmingTries = undefined;
@@ -384,6 +435,11 @@ export class TrackStore {
 
   #ownPartsKeys(spec: CommandInFolder): PartsKey[] {
     return this.#partsKeys(spec, spec.tests && [spec.tests.own]);
+  }
+
+  /** The first is shared by all ways to print the same tests, if the runner's words are known. */
+  #ownKeys(spec: CommandInFolder): string[] {
+    return [...this.#ownPartsKeys(spec), this.idOf(spec)];
   }
 
   /** @returns the keys of the lines of which this one is a part */

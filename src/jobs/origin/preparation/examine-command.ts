@@ -15,6 +15,7 @@ import type { Evidence } from '../../../commands/rules/classes/evidence.ts';
 import { workingCommandsOf } from '../../../commands/rules/classes/invocation-class.ts';
 import { whyEvidenceIsLacking } from '../../../commands/rules/leaving-unasked.ts';
 import { type LineChecks, lineChecksOf } from '../../../commands/rules/line-checks.ts';
+import { testRunOf } from '../../../commands/rules/test-summaries.ts';
 import {
   isUserPlaced,
   type MustLeave,
@@ -292,7 +293,9 @@ async function checksOf(
   const tests = isItemOfMap
     ? undefined
     : await testSelectionOf(classified.invocations, caller, projectLists);
-  return { ...lineChecksOf(spec.command), tests };
+  const nested = caller.calls.map(({ invocation }) => invocation);
+  const testRun = testRunOf([...classified.invocations, ...nested]);
+  return { ...lineChecksOf(spec.command), tests, testRun };
 }
 
 /** Without `checks`, a job is judged by the exit code of its whole line. */

@@ -61,6 +61,9 @@ export function partsKeyOf(place: ProjectLocation, words: readonly string[]): Pa
 /** Stands for the name of a variable beside a pass. */
 export const variableHashOf = (name: string): string => fingerprint(`variable ${name}`);
 
+/** Stands for a line of output beside a pass. */
+export const signHashOf = (line: string): string => fingerprint(`sign ${line}`);
+
 const OUTPUT_FILTER = / ?(?:2>&1|\|&? ?(?:tail|head|grep|tee)\b).*?(?= ?(?:&&|\|\||;|$))/g;
 /** After these words comes the name of some tests, or of a package. */
 const SELECTS = /^(?:-[kpt]|-run|--(?:filter|grep|package|tests|testNamePattern))$/;

@@ -1,9 +1,10 @@
-// A node that has passed a line is trusted with its parts. But a new test may need a program, a
+// A node that has passed a line is trusted with it and its parts. But a new test may need a program, a
 // package or a server that no earlier one did, and the output then mostly says so.
 import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+import { signHashOf } from '../history/command-key.ts';
 
-/** So much of a chunk's last line is searched again with the next chunk, since a message may lie across both. */
-const OVERLAP_CHARS = 64;
+/** With more lines that have a sign, the others are not looked at. */
+const LINES_MAX = 4096;
 /** A shell ends with these codes if it can't start a program. */
 const NOT_STARTED_CODES: readonly number[] = [126, 127];
 /** Python and Rust report a missing program as they do a missing file, so that counts, too. */
@@ -45,33 +46,55 @@ const SIGNS_OF_MODULES = [
 const SUMMARY_OF_MISSING_MODULE = / - ModuleN/;
 const NAMED_MODULE = /No module named '[\w.]+'/;
 
-export class SignsOfLack {
-  #lastOutput = '';
-  #hasOtherSign = false;
-  #hasSignOfModule = false;
-  #hasSummaryOfModule = false;
-  #hasNamedModule = false;
+/**
+ * What differs between two runs that print the same message: temporary folders, times and other
+ * numbers. A port of four digits stays, since it is mostly that of a known server.
+ */
+const CHANGING =
+  /\/(?:tmp|var\/folders)\/[^\s'"]{0,256}\/|(?<![a-z\d])(?!(?<=:)\d{4}\b)\d+(?: ?m?s\b)?/g;
 
-  /** @param chunk the next piece of the attempt's output */
-  read(chunk: string): void {
-    if (this.#hasOtherSign) return;
-    const text = this.#lastOutput + chunk;
-    this.#lastOutput = text.slice(text.lastIndexOf('\n') + 1).slice(-OVERLAP_CHARS);
-    this.#hasOtherSign = OTHER_SIGNS.some((sign) => sign.test(text));
-    this.#hasSignOfModule ||= SIGNS_OF_MODULES.some((sign) => sign.test(text));
-    this.#hasSummaryOfModule ||= SUMMARY_OF_MISSING_MODULE.test(text);
-    this.#hasNamedModule ||= NAMED_MODULE.test(text);
-  }
+export interface SignsOfLack {
+  /** A hash for each different line that has a sign. */
+  readonly hashes: readonly string[];
+  readonly areOnlyOfModules: boolean;
+}
 
-  get areOnlyOfModules(): boolean {
-    const mayHideModule = this.#hasSummaryOfModule && !this.#hasNamedModule;
-    return !this.#hasOtherSign && (this.#hasSignOfModule || mayHideModule);
-  }
+/** @param output without escape sequences */
+export function signsOfLackIn(output: string): SignsOfLack {
+  const mayHideModule = !NAMED_MODULE.test(output);
+  const ofModules = [...SIGNS_OF_MODULES, ...(mayHideModule ? [SUMMARY_OF_MISSING_MODULE] : [])];
+  const moduleLines = ofModules.flatMap((sign) => linesWith(sign, output));
+  const otherLines = OTHER_SIGNS.flatMap((sign) => linesWith(sign, output));
 
-  /** Whether the tests have run and failed, and nothing suggests that their node is the cause. */
-  isPlainFailure(outcome: Outcome): boolean {
-    const mayHaveSigns = this.#hasOtherSign || this.areOnlyOfModules;
-    if (outcome.kind !== 'exited' || mayHaveSigns) return false;
-    return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
+  const hashes = [...new Set([...moduleLines, ...otherLines])].map((line) =>
+    signHashOf(line.replaceAll(CHANGING, '').replaceAll(/\W/g, '')),
+  );
+  const areOnlyOfModules = otherLines.length === 0 && moduleLines.length > 0;
+  return { hashes: [...new Set(hashes)], areOnlyOfModules };
+}
+
+function linesWith(sign: RegExp, output: string): string[] {
+  const search = new RegExp(sign, `${sign.flags}g`);
+  const lines: string[] = [];
+  while (lines.length < LINES_MAX) {
+    const at = search.exec(output)?.index;
+    if (at === undefined) break;
+    const end = output.indexOf('\n', at);
+    search.lastIndex = end < 0 ? output.length : end;
+    lines.push(output.slice(output.lastIndexOf('\n', at) + 1, search.lastIndex));
   }
+  return lines;
+}
+
+/**
+ * Whether the tests have run and failed, and nothing suggests that their node is the cause.
+ * @param harmless the hashes of the signs that a pass has printed, too
+ */
+export function isPlainFailure(
+  outcome: Outcome,
+  { hashes }: SignsOfLack,
+  harmless: readonly string[] = [],
+): boolean {
+  if (outcome.kind !== 'exited' || hashes.some((hash) => !harmless.includes(hash))) return false;
+  return outcome.code !== 0 && !NOT_STARTED_CODES.includes(outcome.code);
 }

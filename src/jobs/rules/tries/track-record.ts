@@ -1,6 +1,6 @@
 // What experience has shown of commands: where each has passed, which nodes have failed it wrongly,
-// whether it fails here, and whether it is marked to stay here. A command is known by a key, which
-// may also stand for a unit of a suite, or for all parts of a line.
+// whether it fails here, how many tests it skips here, and whether it is marked to stay here. A command
+// is known by a key, which may also stand for a unit of a suite, or for all parts of a line.
 import { z } from 'zod';
 import { append, RecentMap } from '../../../util/index.ts';
 
@@ -10,6 +10,9 @@ export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
 const DOUBTS_MAX = 1024;
 const MARKS_MAX = 1024;
+const SKIP_COUNTS_MAX = 2048;
+const PASSES_WITH_SIGNS_MAX = 128;
+const SIGNS_PER_PASS_MAX = 128;
 const PASSES_PER_KEY_MAX = 32;
 /** Work trees may have different lockfiles, so a node's passes are kept for several. */
 const PASSES_PER_NODE_MAX = 4;
@@ -41,6 +44,8 @@ const leftOutSchema = circumstancesSchema.extend({
   node: z.string(),
   /** The node's disk was nearly full, so it is left out only while that lasts. */
   until_room: z.boolean().optional(),
+  /** The node has not failed, but has skipped tests that run here. */
+  has_skipped: z.boolean().optional(),
 });
 type LeftOut = z.infer<typeof leftOutSchema>;
 
@@ -54,6 +59,8 @@ export const trackSnapshotSchema = z.object({
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
   /** Each is a key and a node. */
   doubts: z.array(z.string()).optional(),
+  skips: z.array(z.tuple([z.string(), z.number()])).optional(),
+  signs: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
 });
 export type TrackSnapshot = z.infer<typeof trackSnapshotSchema>;
 
@@ -75,6 +82,10 @@ export class TrackRecord {
   readonly #doubts = new RecentMap<string, true>(DOUBTS_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
+  /** By key and lockfiles, how many tests the command skips here. */
+  readonly #skips = new RecentMap<string, number>(SKIP_COUNTS_MAX);
+  /** By key and node, the hashes of the signs of lack that the last pass there has printed. */
+  readonly #signs = new RecentMap<string, readonly string[]>(PASSES_WITH_SIGNS_MAX);
   #leftOut: readonly LeftOut[];
 
   constructor({
@@ -84,6 +95,8 @@ export class TrackRecord {
     marks = [],
     sent = [],
     doubts = [],
+    skips = [],
+    signs = [],
   }: TrackSnapshot = NO_TRACK) {
     const sentTo = new Map(sent.flatMap(([hashes, passes]) => passes.map((one) => [one, hashes])));
     for (const [key, ids] of passed) {
@@ -93,6 +106,8 @@ export class TrackRecord {
     for (const key of failing) this.#failing.set(key, true);
     for (const doubt of doubts) this.#doubts.set(doubt, true);
     for (const [key, why] of marks) this.#marks.set(key, why);
+    for (const [key, count] of skips) this.#skips.set(key, count);
+    for (const [key, hashes] of signs) this.#signs.set(key, hashes);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
 
@@ -123,6 +138,30 @@ export class TrackRecord {
     return this.#failing.has(key);
   }
 
+  skipsHere(key: string, lockfiles: string): number | undefined {
+    return this.#skips.get(passOf(key, lockfiles));
+  }
+
+  /** @returns whether that was news */
+  noteSkipsHere(key: string, lockfiles: string, count: number): boolean {
+    const isNews = this.skipsHere(key, lockfiles) !== count;
+    this.#skips.set(passOf(key, lockfiles), count);
+    return isNews;
+  }
+
+  signsOfPass(key: string, node: string): readonly string[] {
+    return this.#signs.get(`${key} ${node}`) ?? [];
+  }
+
+  /** @returns whether that was news */
+  noteSignsOfPass(key: string, node: string, hashes: readonly string[]): boolean {
+    const kept = [...new Set(hashes)].slice(0, SIGNS_PER_PASS_MAX);
+    const isNews = kept.join() !== this.signsOfPass(key, node).join();
+    if (kept.length === 0) this.#signs.delete(`${key} ${node}`);
+    else this.#signs.set(`${key} ${node}`, kept);
+    return isNews;
+  }
+
   markOf(key: string): string | undefined {
     return this.#marks.get(key);
   }
@@ -140,6 +179,10 @@ export class TrackRecord {
     return this.#leftOut
       .filter((entry) => entry.key === key && areUnchanged(entry, circumstancesOf(entry.node)))
       .map(({ node }) => node);
+  }
+
+  isLeftOutForSkips(key: string, node: string): boolean {
+    return this.#leftOut.some((one) => one.key === key && one.node === node && one.has_skipped);
   }
 
   isLeftOutUntilRoom(key: string, node: string): boolean {
@@ -176,10 +219,15 @@ export class TrackRecord {
     return this.#failing.delete(key);
   }
 
-  /** The command has failed on the node, and then passed here. All trust in that node ends. */
-  noteWrongFailure(key: string, node: string, { tools, lockfiles }: Circumstances): void {
+  /** The node has failed the command, or has skipped tests, and this machine has not. All trust in that node ends. */
+  noteWrongFailure(
+    key: string,
+    node: string,
+    { tools, lockfiles }: Circumstances,
+    { hasSkipped = false } = {},
+  ): void {
     this.voidPass(key, node, lockfiles);
-    this.#leaveOut({ key, node, tools, lockfiles });
+    this.#leaveOut({ key, node, tools, lockfiles, ...(hasSkipped && { has_skipped: true }) });
   }
 
   /** The disk may have been the cause of a wrong failure, so the node keeps its pass. */
@@ -230,6 +278,10 @@ export class TrackRecord {
       marks: [...this.#marks],
       sent: [...passesBySent],
       ...(this.#doubts.size > 0 && { doubts: [...this.#doubts.keys()] }),
+      ...(this.#skips.size > 0 && { skips: [...this.#skips] }),
+      ...(this.#signs.size > 0 && {
+        signs: [...this.#signs].map(([key, hashes]) => [key, [...hashes]]),
+      }),
     };
   }
 

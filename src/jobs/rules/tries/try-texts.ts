@@ -27,6 +27,7 @@ export function whySecondTryStays(failed: FailedTry): string {
   if (failed.outcome.dialog === true)
     return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
   if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
+  if (failed.outcome.may_lack === true) return `${failureText(failed)}, which may lack something`;
   return `${failureText(failed)}, where this exact command has never passed`;
 }
 
@@ -48,6 +49,12 @@ export const wrongFailureText = (failed: FailedTry): string =>
 
 export const failsHereTooText = (failed: FailedTry): string =>
   `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes${keptText(failed)}`;
+
+export const fewerSkipHereText = (failed: FailedTry): string =>
+  `it skipped more tests on ${failed.name} than here, so only the local rerun counts. ${leftOutText(failed.name)}${keptText(failed)}`;
+
+export const skipsHereTooText = (failed: FailedTry): string =>
+  `it skipped tests on ${failed.name}, so it ran again locally. No fewer skip here, so that count is accepted until the project's lockfiles change${keptText(failed)}`;
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
@@ -106,6 +113,10 @@ export const whyRepeatStays = (name: string): string =>
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
   `has failed this command, which then passed here, and is skipped ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+
+/** Follows the name of a node. */
+export const whyLeftOutForSkips = (id: string): string =>
+  `has skipped tests of this command that run here, and is left out ${UNTIL_CHANGE} ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
 export const whyLeftOutUntilRoom = (id: string): string =>

@@ -1,10 +1,12 @@
 import { expect, it } from 'vitest';
-import { SignsOfLack } from '../../../../../src/jobs/rules/tries/signs-of-lack.ts';
+import {
+  isPlainFailure,
+  signsOfLackIn,
+} from '../../../../../src/jobs/rules/tries/signs-of-lack.ts';
 
-function isPlainFailure(chunks: readonly string[]): boolean {
-  const signs = new SignsOfLack();
-  for (const chunk of chunks) signs.read(chunk);
-  return signs.isPlainFailure({ kind: 'exited', code: 1 });
+function failureCounts(output: string, outputOfPass = ''): boolean {
+  const harmless = signsOfLackIn(outputOfPass).hashes;
+  return isPlainFailure({ kind: 'exited', code: 1 }, signsOfLackIn(output), harmless);
 }
 
 const SIGNS = [
@@ -75,45 +77,60 @@ const NO_SIGNS = [
 ];
 
 it.each(SIGNS)('a failure does not count if $of prints: $line', ({ line }) => {
-  expect(isPlainFailure([`${line}\n`])).toBe(false);
+  expect(failureCounts(`${line}\n`)).toBe(false);
 });
 
-it('a sign is seen wherever the output is cut into chunks', () => {
-  const missed = SIGNS.filter(({ line }) => isPlainFailure(`${line}\n`.split('')));
-  expect(missed).toEqual([]);
-});
-
-it.each(NO_SIGNS)('a failure counts, however its output is cut, if it prints: %s', (line) => {
-  expect(isPlainFailure(`${line}\n`.split(''))).toBe(true);
+it.each(NO_SIGNS)('a failure counts if it prints: %s', (line) => {
+  expect(failureCounts(`${line}\n`)).toBe(true);
 });
 
 it.each(['a.py:5: UserWarning:', 'WARNING  root:a.py:6', 'DEBUG:shop:'])(
   'a missing module behind %j is no sign',
   (start) => {
-    expect(isPlainFailure([`${start} slow: No module named 'ujson'\n`])).toBe(true);
+    expect(failureCounts(`${start} slow: No module named 'ujson'\n`)).toBe(true);
   },
 );
 
 it('a warning of a missing library is no sign', () => {
   const warning = "io.py:13: UserWarning: 'libjpeg.so.8: cannot open shared object file'\n";
-  expect(isPlainFailure([warning])).toBe(true);
+  expect(failureCounts(warning)).toBe(true);
 });
 
 it.each([
   "E       fixture 'client' not found",
   "ImportError: cannot import name 'total' from 'shop' (/p/.tox/lib/site-packages/shop/__init__.py)",
 ])('a test may be waiting for code of its own project if it prints: %s', (line) => {
-  const signs = new SignsOfLack();
-  signs.read(`${line}\n`);
-  expect(signs.areOnlyOfModules).toBe(true);
+  expect(signsOfLackIn(`${line}\n`).areOnlyOfModules).toBe(true);
 });
 
 const CUT_SUMMARY = 'FAILED tests/test_signer.py::test_signs_with_salt - ModuleNotFoundErr...\n';
 
 it("a failure does not count if only pytest's shortened summary tells of a missing module", () => {
-  expect(isPlainFailure([CUT_SUMMARY])).toBe(false);
+  expect(failureCounts(CUT_SUMMARY)).toBe(false);
 });
 
 it('such a summary is no sign if the output names the module, and that is one of a package', () => {
-  expect(isPlainFailure(["E   No module named 'shop.cart'\n", CUT_SUMMARY])).toBe(true);
+  expect(failureCounts(`E   No module named 'shop.cart'\n${CUT_SUMMARY}`)).toBe(true);
+});
+
+it.each([
+  {
+    pass: '14:47:10 connect ECONNREFUSED 127.0.0.1:40123',
+    now: '9:02:11 connect ECONNREFUSED 127.0.0.1:51004',
+  },
+  {
+    pass: "ENOENT: open '/tmp/run-Xa3k/cache.json'",
+    now: "ENOENT: open '/tmp/run-pQ9z/cache.json'",
+  },
+  { pass: '  ✓ survives ENOENT', now: '  ✓ survives ENOENT (3 ms)' },
+])('a sign that a pass has printed too does not count: $now', ({ pass, now }) => {
+  expect(failureCounts(`${now}\n`, `${pass}\n`)).toBe(true);
+});
+
+it.each([
+  { pass: "ENOENT: open '/home/ada/cache.json'", now: "ENOENT: open '/home/ada/data.csv'" },
+  { pass: "ENOENT: open '/tmp/a/data1.csv'", now: "ENOENT: open '/tmp/a/data2.csv'" },
+  { pass: 'connect ECONNREFUSED 127.0.0.1:6379', now: 'connect ECONNREFUSED 127.0.0.1:5432' },
+])('a sign counts although a pass has printed one of its kind: $now', ({ pass, now }) => {
+  expect(failureCounts(`${pass}\n${now}\n`, `${pass}\n`)).toBe(false);
 });

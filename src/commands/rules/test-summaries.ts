@@ -1,0 +1,64 @@
+// Reads from the summaries of test runners how many tests a run has skipped, and from a line's words
+// what its summary is good for.
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { fromToolchains } from '../../toolchains/tables/collect.ts';
+import { phrasesIn, sumOf, wordsIn } from '../../util/index.ts';
+import type { Invocation } from './shell/command-walk.ts';
+import { picksTestsByName } from './test-selection.ts';
+
+const SUMMARIES = fromToolchains(({ testSummaries }) => testSummaries).map((summary) => ({
+  ...summary,
+  calls: phrasesIn(summary.of).map(wordsIn),
+  counts: new RegExp(summary.counts, 'gm'),
+}));
+
+/** Matches `-json`, `--junitxml=a.xml` and `--reporter tap`, but not `--config a.json`. */
+const REPORT_FORMAT =
+  / -(?:[\w-]*[-= ])?(?:json|junit|tap|teamcity|trx|xml|xunit)[\w-]*(?![\w./-])/i;
+
+export interface TestRun {
+  /** Some runners count all tests that were not picked as skipped, so such a count tells nothing. */
+  readonly picksByName: boolean;
+  /** A program may read its stdout, and would take two reports for one. */
+  readonly namesReportFormat: boolean;
+}
+
+/** Undefined if no call is that of a test runner. */
+export function testRunOf(invocations: readonly Invocation[]): TestRun | undefined {
+  const runners = invocations.flatMap((call) => {
+    const tool = canonicalName(call.name);
+    const words = call.args.map(({ text }) => text);
+    const summary = SUMMARIES.find(({ calls }) =>
+      calls.some(
+        ([name, ...needed]) => name === tool && needed.every((one) => words.includes(one)),
+      ),
+    );
+    return summary === undefined ? [] : { call, words, namesTests: summary.namesTests };
+  });
+  if (runners.length === 0) return undefined;
+
+  return {
+    picksByName: runners.every(
+      ({ call, words, namesTests }) =>
+        picksTestsByName(call) || words.some((word) => namesTests?.test(word)),
+    ),
+    namesReportFormat: runners.some(({ words }) => REPORT_FORMAT.test(` ${words.join(' ')}`)),
+  };
+}
+
+/**
+ * @param output without escape sequences
+ * @returns null if it has no summary
+ */
+export function skippedTestsIn(output: string, { isTerminal = false } = {}): number | null {
+  const bySummary = SUMMARIES.flatMap(({ counts, isRedrawn }) => {
+    const numbers = Array.from(output.matchAll(counts), ([, ...groups]) => sumOf(groups, countIn));
+    return isRedrawn && isTerminal ? numbers.slice(-1) : numbers;
+  });
+  return bySummary.length === 0 ? null : sumOf(bySummary, (count) => count);
+}
+
+function countIn(group: string | undefined): number {
+  if (group === undefined) return 0;
+  return /^\d{1,9}$/.test(group) ? Number(group) : 1;
+}

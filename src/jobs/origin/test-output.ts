@@ -1,0 +1,52 @@
+// Reads the output of a check or build for what its exit code does not tell: skipped tests, and signs
+// that its node lacks something. It only keeps bytes while they flow, and searches them at the end.
+import { skippedTestsIn } from '../../commands/rules/test-summaries.ts';
+import { HeadAndTail, MIB } from '../../util/index.ts';
+import { type SignsOfLack, signsOfLackIn } from '../rules/tries/signs-of-lack.ts';
+import type { OutputBytes } from './origin-streams.ts';
+
+/** So much of the start and of the end of each output is searched. */
+const KEPT_BYTES_MAX = 4 * MIB;
+// oxlint-disable-next-line no-control-regex -- An escape sequence begins with a control character.
+const ESCAPE_SEQUENCE = /\u001B(?:\[[\d;?]*[a-z]|\(B)/gi;
+
+export class TestOutput {
+  readonly #isTerminal: boolean;
+  readonly #kept = {
+    stdout: new HeadAndTail(KEPT_BYTES_MAX, KEPT_BYTES_MAX),
+    stderr: new HeadAndTail(KEPT_BYTES_MAX, KEPT_BYTES_MAX),
+  };
+  #text: string | undefined;
+  #skipped: number | null | undefined;
+  #signs: SignsOfLack | undefined;
+
+  constructor({ isTerminal }: { readonly isTerminal: boolean }) {
+    this.#isTerminal = isTerminal;
+  }
+
+  push(bytes: Uint8Array, name: keyof OutputBytes): void {
+    this.#kept[name].push(bytes);
+  }
+
+  get isCut(): boolean {
+    return Object.values(this.#kept).some(({ droppedBytes }) => droppedBytes > 0);
+  }
+
+  /** Null without a summary. Like `signs`, ask for it only when the attempt has ended. */
+  get skipped(): number | null {
+    if (this.#skipped === undefined)
+      this.#skipped = skippedTestsIn(this.#plainText, { isTerminal: this.#isTerminal });
+    return this.#skipped;
+  }
+
+  get signs(): SignsOfLack {
+    return (this.#signs ??= signsOfLackIn(this.#plainText));
+  }
+
+  get #plainText(): string {
+    return (this.#text ??= Object.values(this.#kept)
+      .flatMap((output) => Object.values(output.kept()))
+      .map((bytes) => new TextDecoder().decode(bytes).replaceAll(ESCAPE_SEQUENCE, ''))
+      .join('\n'));
+  }
+}

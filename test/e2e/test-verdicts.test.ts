@@ -1,0 +1,174 @@
+/**
+ * What the output of tests adds to their exit code. `desk` is busy, so whatever may leave runs on
+ * `tower` first. A stand-in for each runner prints what the test asks for on that node.
+ */
+import { execFileSync } from 'node:child_process';
+import { chmodSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import type { RunObject } from '../../src/protocol/control-reports.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+const RUNNER = `#!/bin/sh
+case "$MESHWORK_HOME" in *tower) node=tower ;; *) node=desk ;; esac
+echo "on $node"
+. "./$node.sh"
+`;
+const skips = (count: number): string => `echo "3 passed, ${count} skipped in 0.01s"`;
+const GREEN = 'echo "3 passed in 0.01s"';
+const RED = 'echo "1 failed, 2 passed in 0.01s"; exit 1';
+const missing = (file: string): string => `echo "No such file or directory: '${file}'"`;
+const LACKS = `${missing('/home/ada/data.csv')}; ${RED}`;
+
+const ONCE = { executed_on: 'tower', attempts: 1 };
+const TWICE = { executed_on: 'desk', attempts: 2 };
+const ONLY_HERE = { executed_on: 'desk', attempts: 1 };
+
+let mesh: TestMesh;
+let desk: TestNode;
+let projects = 0;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], {
+    env: { desk: PATIENT },
+    facts: { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } },
+  });
+  desk = mesh.node('desk');
+});
+
+afterAll(() => mesh.stop());
+
+function project(onTower: string, onDesk = onTower) {
+  const cwd = mesh.folder(`projects/${++projects}`);
+  const options = { cwd, env: { PATH: barePath } };
+  const prints = (there: string, here = there): void =>
+    writeTree(cwd, { 'tower.sh': there, 'desk.sh': here });
+
+  writeTree(cwd, { Makefile: 'test:\n\t@bin/pytest\nlint:\n\t@sh tower.sh\n' });
+  for (const runner of ['bin/pytest', 'bin/jest']) {
+    writeTree(cwd, { [runner]: RUNNER });
+    chmodSync(join(cwd, runner), 0o755);
+  }
+  prints(onTower, onDesk);
+  execFileSync('git', ['init', '-q'], { cwd });
+
+  return {
+    cwd,
+    options,
+    prints,
+    run: async (line = 'bin/pytest', ...flags: string[]): Promise<RunObject> => {
+      const { stdout } = await desk.run(['run', '--json', ...flags, '--', line], options);
+      return JSON.parse(stdout.toString()) as RunObject;
+    },
+    stdoutOf: async (line: string): Promise<string> =>
+      (await desk.run(['run', '--', line], options)).stdout.toString(),
+  };
+}
+
+describe('skipped tests', () => {
+  it('a red test that skips itself on its node fails an agent, and that node is left out', async () => {
+    const { cwd, run } = project(skips(1), RED);
+    const agent = await McpSession.start(desk.home, cwd);
+    const { document } = await agent.call('cluster_bash', { command: 'bin/pytest', cwd });
+    await agent.close();
+
+    expect(document).toMatchObject({
+      ...TWICE,
+      return_code: 1,
+      notices: [expect.stringContaining('it skipped more tests on tower than here')],
+    });
+    expect(await run()).toMatchObject(ONLY_HERE);
+  });
+
+  it('tests that skip here too cost one second try, until a lockfile changes', async () => {
+    const { cwd, run } = project(skips(2));
+    expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
+    expect(await run('bin/pytest -q 2>&1 | tail -1')).toMatchObject(ONCE);
+    expect(await run('bin/pytest tests/test_a.py')).toMatchObject(ONCE);
+
+    writeFileSync(join(cwd, 'Cargo.lock'), '');
+    expect(await run()).toMatchObject(TWICE);
+  });
+
+  it('a pass whose skips are confirmed earns its node trust', async () => {
+    const { prints, run } = project(skips(2));
+    await run();
+    prints(RED);
+    expect(await run()).toMatchObject(ONCE);
+  });
+
+  it('a run here teaches the count, and one more skip on a trusted node gets a second try', async () => {
+    const { prints, run } = project(skips(2));
+    await run('make test', '--local');
+    expect(await run('make test')).toMatchObject(ONCE);
+
+    prints(skips(3), skips(2));
+    expect(await run('make test')).toMatchObject(TWICE);
+  });
+
+  it('a line that picks tests by name runs once, and teaches nothing', async () => {
+    const { run } = project('echo "Tests:       9 skipped, 1 passed, 10 total"');
+    expect(await run('bin/jest -t adds')).toMatchObject(ONCE);
+    await run('bin/jest -t adds', '--local');
+    expect(await run('bin/jest')).toMatchObject(TWICE);
+  });
+
+  it('a pass on a named node counts whatever it skips', async () => {
+    const { run } = project(skips(1), RED);
+    expect(await run('bin/pytest', '--on', 'tower')).toMatchObject({ ...ONCE, return_code: 0 });
+  });
+
+  it('a summary is found behind more output than is kept', async () => {
+    const { run } = project(`yes | head -c 9000000; ${skips(1)}`, GREEN);
+    expect(await run()).toMatchObject(TWICE);
+  });
+});
+
+describe('a line that its node has passed', () => {
+  async function passed(line = 'bin/pytest', output = GREEN) {
+    const made = project(output);
+    await made.run(line);
+    return made;
+  }
+
+  it('a test that lacks a file only there ends green', async () => {
+    const { prints, run } = await passed();
+    prints(LACKS, GREEN);
+    expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
+  });
+
+  it('a failure here does not keep the line here', async () => {
+    const { prints, run } = await passed();
+    prints(LACKS);
+    expect(await run()).toMatchObject({ ...TWICE, return_code: 1 });
+    prints(RED);
+    expect(await run()).toMatchObject(ONCE);
+  });
+
+  it('only a sign that its last pass has not printed brings a second try', async () => {
+    const warning = missing('/home/ada/cache');
+    const { prints, run } = await passed('bin/pytest', `${warning}; ${GREEN}`);
+    prints(`${warning}; ${RED}`);
+    expect(await run()).toMatchObject(ONCE);
+    prints(`${warning}; ${LACKS}`);
+    expect(await run()).toMatchObject(TWICE);
+  });
+
+  it('a check that runs no tests fails once, whatever it prints', async () => {
+    const { prints, run } = await passed('make lint', 'true');
+    prints(`${missing('a.h')}; exit 1`);
+    expect(await run('make lint')).toMatchObject(ONCE);
+  });
+
+  it.each([
+    { line: 'bin/jest', stdout: 'on tower\non desk\n' },
+    { line: 'bin/jest --json', stdout: 'on desk\n' },
+  ])('the stdout of `$line` is $stdout', async ({ line, stdout }) => {
+    const { prints, stdoutOf } = await passed(line);
+    prints(`{ ${LACKS}; } >&2`, 'true');
+    expect(await stdoutOf(line)).toBe(stdout);
+  });
+});
