@@ -82,7 +82,7 @@ export interface PastTry {
 export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): Outcome =>
   outcomeOfChecks(ended, prepared?.checks, (streams?.unread.length ?? 0) > 0);
 
-/** Whether an attempt of the job would be a first try on a node that has never passed it. */
+/** Whether an attempt of the job on another node could be a first try. */
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
   if (!shared.track.isRuleOn || prepared === null) return false;

@@ -1,20 +1,19 @@
 // Decides whether a job that has ended on another node runs here again, and what the two runs show.
 //
 // A failure elsewhere counts only if that node has passed the command before, or a line of which it
-// is a part, and if the output of its tests has no new sign of lack (`signs-of-lack.ts`). Otherwise, the origin answers a failure by running the job
-// here, and only that result counts. It does the same for a failure on a disk that is nearly full,
-// for a build on any node that passes, but whose products don't become the ones here, and for
-// a command that left unasked, and whose changes are held. With `jobs.second_try = "if_lacking"`,
-// every check is treated like a part.
-//
-// A pass that has skipped more tests than this machine is known to skip is in doubt, too.
+// is a part, and if its tests print no new sign of lack (`signs-of-lack.ts`). Otherwise the origin
+// runs the job here, and only that result counts. It does the same for a pass that has skipped more
+// tests than this machine is known to skip, for a failure on a disk that is nearly full, for a build
+// on any node that passes, but whose products don't become the ones here, and for a command that
+// left unasked, and whose changes are held. With `jobs.second_try = "if_lacking"`, every check is
+// treated like a part.
 //
 // T1 Only a check or a build whose node meshwork has chosen gets a second try.
 // T2 It gets one only after its checks have failed by themselves, or have not told how they ended,
-//    or have skipped tests, or have lost their products, or have exited with changes held; and only if its input and
-//    enough of its time limit are left. A check in the foreground that left unasked also gets one
-//    if it was lost, and so does a single check whose node has stayed silent (`isSingleCheck`).
-//    Its first attempt may then still run, but none of its changes are wanted.
+//    or have skipped tests, or have lost their products, or have exited with changes held; and only
+//    if its input and enough of its time limit are left. A check in the foreground that left unasked
+//    also gets one if it was lost, and so does a single check whose node has stayed silent
+//    (`isSingleCheck`). Its first attempt may then still run, but none of its changes are wanted.
 // T3 The second try runs here and nowhere else, so there is no third.
 import { type LineChecks, SIGPIPE_CODE } from '../../../commands/rules/line-checks.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
