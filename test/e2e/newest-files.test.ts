@@ -3,7 +3,7 @@
  * leave their products here. A small budget for ignored files saves sending hundreds of megabytes.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
@@ -45,6 +45,7 @@ function project(origin = 'desk') {
   return {
     has: (path: string) => existsSync(join(cwd, path)),
     write: (files: Readonly<Record<string, string>>) => writeTree(cwd, files),
+    remove: (path: string) => rmSync(join(cwd, path)),
     run: async (line: string, ...flags: string[]) => {
       const words = ['run', '--json', ...flags, '--', line];
       const { stdout } = await mesh.node(origin).run(words, { cwd });
@@ -118,15 +119,15 @@ it('a check gets no second try here, where the left-out products of a script are
 });
 
 describe('a file that was sent, is left out now, and has changed here', () => {
-  async function leftOut(origin?: string) {
-    const p = project(origin);
+  async function leftOut() {
+    const p = project();
     await p.run('make check', ...ON_TOWER);
     p.write({ '.meshworkignore': 'data\n' });
     return p;
   }
 
-  async function changedOnBothSides(origin?: string) {
-    const p = await leftOut(origin);
+  async function changedOnBothSides() {
+    const p = await leftOut();
     await p.run('echo theirs > data/set', ...ON_TOWER);
     p.write({ 'data/set': 'ours' });
     return p;
@@ -158,16 +159,25 @@ describe('a file that was sent, is left out now, and has changed here', () => {
     expect((await kept()).afterRemoval.executed_on).toBe('tower');
   });
 
-  it('sends the command of a machine without slots to another node', async () => {
-    const p = await changedOnBothSides('tablet');
-    expect((await p.run('make check')).executed_on).toBe('desk');
+  const withoutSlots = sharedRun(async () => {
+    const p = project('tablet');
+    await p.run('true', ...ON_TOWER);
+    p.write({ '.meshworkignore': 'data\n' });
+    p.remove('data/set');
+    const withOtherNode = await p.run('make check');
+
+    p.write({ 'data/set': 'old', '.meshworkignore': '' });
+    for (const node of ['tower', 'desk']) await p.run('true', '--on', node);
+    p.write({ '.meshworkignore': 'data\n' });
+    p.remove('data/set');
+    return { withOtherNode, withNone: await p.run('make check') };
   });
 
-  it('lets a command run on the only node that is left', async () => {
-    const p = await changedOnBothSides('tablet');
-    await p.run('mkdir -p data; echo theirs > data/set', '--on', 'desk', '--include', 'data/set');
-    await p.run('echo other > data/set', '--on', 'desk');
-    p.write({ 'data/set': 'newest' });
-    expect((await p.run('make check')).return_code).toBe(0);
+  it('sends the command of a machine without slots to another node', async () => {
+    expect((await withoutSlots()).withOtherNode.executed_on).toBe('desk');
+  });
+
+  it('lets that command run anyway if no other node is left', async () => {
+    expect((await withoutSlots()).withNone.stdout).toBe('old');
   });
 });

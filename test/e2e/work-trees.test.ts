@@ -64,10 +64,10 @@ class Desk {
     this.shell(`mv ${root} ${root}.old; git worktree prune; rm -rf ${root}.old`);
   }
 
-  /** A job that named its node would have no budget. */
+  /** A job that named its node, or no outputs, would bring its large products home. */
   async #submit(cwd: string, line: string) {
     const requires = { ...NOT_REQUIRED, capabilities: ['label:is=tower'] };
-    const spec = lineSpec(line, { cwd, requires, sync: SHIPPED });
+    const spec = lineSpec(line, { cwd, requires, sync: { ...SHIPPED, outputs: ['source'] } });
     return (await handOver(this.here, spec)).ended;
   }
 
