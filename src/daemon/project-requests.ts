@@ -8,7 +8,7 @@ import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
 import { cliCommand, type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
-import { answerSecrets } from './secret-requests.ts';
+import { answerSecrets, type SecretRequestsOptions } from './secret-requests.ts';
 import { ShelfRequests, type ShelfRequestsOptions } from './shelf-requests.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
 import { checkWorkspaces } from './workspace-check.ts';
@@ -18,6 +18,7 @@ export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
   readonly files: ProjectFiles &
     Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies' | 'leftovers'>;
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
+  readonly environments: SecretRequestsOptions['environments'];
   readonly triesByHand: TriesByHand;
   readonly track: Pick<TrackStore, 'circumstances' | 'unmark'>;
   readonly attempts: AttemptJournal;

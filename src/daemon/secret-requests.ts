@@ -1,12 +1,13 @@
 // Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
 import { resolve } from 'node:path';
-import { bytesOfText, escapeControls, MeshError, textOfBytes } from '../util/index.ts';
+import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
 import {
   describesMachine,
   isAgentCredential,
   looksSecret,
 } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
+import type { EnvironmentFilter } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
@@ -21,7 +22,8 @@ import {
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';
 
-interface SecretRequestsOptions {
+export interface SecretRequestsOptions {
+  readonly environments: Pick<EnvironmentFilter, 'undecidedIn'>;
   readonly files: ProjectFiles;
   readonly projects: LocalProjects;
 }
@@ -74,11 +76,15 @@ export async function answerSecrets(
   if (decision === 'send' && stillSkipping.length > 0)
     notices.push(stillSkippedNotice(stillSkipping));
   const ofSkippedFiles = await variablesOfSkippedFiles(secrets, cwd, environment ?? {});
+  const inUse = await options.environments.undecidedIn(project.root, cwd, environment ?? {});
+  const ofVariables = secrets.variablesOf(project.root);
+  const stillWithheld = inUse.filter((name) => ofVariables[name] === 'send');
+  if (stillWithheld.length > 0) notices.push(stillWithheldNotice(stillWithheld));
   return {
     root: project.root,
     notices,
     files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
-    variables: listVariables(secrets.variablesOf(project.root), environment ?? {}, ofSkippedFiles),
+    variables: listVariables(ofVariables, environment ?? {}, ofSkippedFiles, inUse),
   };
 }
 
@@ -163,6 +169,9 @@ const stillSentNotice = (workTrees: readonly string[]): string =>
 const stillSkippedNotice = (workTrees: readonly string[]): string =>
   `an earlier \`skip\` still holds in ${escapeControls(workTrees.join(', '))} and in new work trees, until each work tree has a \`send\` of its own`;
 
+const stillWithheldNotice = (names: readonly string[]): string =>
+  `not sent all the same, for a path outside the project or for want of room: ${namesOf(names)}. Tests and builds stay here until \`secrets skip\``;
+
 function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'] {
   const all = new Map<string, SecretDecision | null>(scan.undecided.map((path) => [path, null]));
   for (const path of scan.skipped) all.set(path, 'skip');
@@ -174,18 +183,24 @@ function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/** Lists the variables with a decision, and the submitter's that look secret or are of a skipped file. */
+/**
+ * Lists the variables with a decision, and the submitter's that look secret or are of a skipped file.
+ * @param inUse those for which commands stay here. They are listed too, except an agent's key
+ */
 function listVariables(
   decided: Readonly<Record<string, SecretDecision>>,
   environment: ClientEnvironment,
   ofSkippedFiles: readonly string[],
+  inUse: readonly string[],
 ): NonNullable<SecretsReport['variables']> {
   const isSecret = (name: string): boolean =>
     ENV_NAME.test(name) &&
     (looksSecret(name, environment[name] ?? '') || ofSkippedFiles.includes(name)) &&
-    !describesMachine(name) &&
-    !isAgentCredential(name, environment);
-  const names = new Set([...Object.keys(decided), ...Object.keys(environment).filter(isSecret)]);
+    !describesMachine(name);
+  const undecided = [...Object.keys(environment).filter(isSecret), ...inUse].filter(
+    (name) => !isAgentCredential(name, environment),
+  );
+  const names = new Set([...Object.keys(decided), ...undecided]);
   return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
 }
 

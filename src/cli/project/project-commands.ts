@@ -234,7 +234,9 @@ export function secretsView({ root, files, variables, notices }: SecretsReport):
       `decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``,
     );
   if (variables.some(({ decision }) => decision === null))
-    advice.push(`variables like these are not sent before \`${cliCommand('secrets send NAME…')}\``);
+    advice.push(
+      `tests and builds that may use such a variable stay here until \`${cliCommand('secrets skip NAME…')}\`, or \`secrets send\` for a secret`,
+    );
 
   const noticeLines = notices.map((notice) => `! ${escapeControls(notice)}`);
   return [title, ...listed, ...advice, ...noticeLines].join('\n');

@@ -13,7 +13,7 @@ import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
 import { type WorkingCommand, workingCommandsOf } from './classes/invocation-class.ts';
 import { FILE_RUNNERS, fileRunBy } from './classes/named-work.ts';
-import { saysBuild, saysCheck } from './classes/names.ts';
+import { saysBuild, saysCheck, saysLint } from './classes/names.ts';
 import { TASK_TOOLS, UNREAD_VALUES } from './classes/task-tools.ts';
 import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
@@ -161,6 +161,17 @@ export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
   isToolchain(invocation) ||
   TYPESCRIPT_COMPILERS.has(invocation.name) ||
   (pattern !== null && isListedAmong('linters', pattern));
+
+/** Whether all the work of a line is done by tasks and scripts with names such as `lint`. */
+export function isNamedAsLinter(line: Line, lists: ClassLists): boolean {
+  const work = workingCommandsOf(line, lists).filter((one) => one.class !== 'light');
+  return work.every(({ invocation }) => {
+    const { name, args, scripts } = invocation;
+    const called = scriptCallOf(canonicalName(name), args)?.name ?? fileRunBy(invocation) ?? [];
+    const names = [scripts, tasksOf(invocation) ?? called].flat();
+    return names.length > 0 && names.every(saysLint);
+  });
+}
 
 /** Null for the call of a package script whose commands decide. */
 function purposeOf(command: WorkingCommand): Purpose | null {

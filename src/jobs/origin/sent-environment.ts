@@ -1,5 +1,6 @@
 // Decides which of the submitter's variables go to another node, and tells the user of the others.
 import { readdirSync } from 'node:fs';
+import { relative } from 'node:path';
 import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
 import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
 import {
@@ -11,10 +12,10 @@ import {
 import {
   stayForSkipped,
   stayForVariables,
+  type UndecidedVariable,
   undecidedVariables,
 } from '../../commands/rules/environment/undecided-variables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
-import { isForBundles } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
@@ -24,6 +25,7 @@ import {
   type SecretDecisions,
   variablesOfSkippedFiles,
 } from '../../sync/index.ts';
+import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import {
@@ -59,6 +61,14 @@ interface SubmittedJob {
   /** What the submitter's shell calls the job's directory. */
   readonly shownCwd?: string | null;
   readonly prepared?: { readonly isCheckOrBuild?: boolean } | null;
+}
+
+/** What ties a job to this machine for want of a variable. */
+export interface VariableNeeds {
+  /** The kinds of undecided variables for which it stays. */
+  readonly kinds: readonly UndecidedVariable['kind'][];
+  /** False lets it go without the variables of skipped files. */
+  readonly canRunHere: boolean;
 }
 
 interface SharedSearch {
@@ -140,10 +150,8 @@ export class EnvironmentFilter {
     if (decisions instanceof MeshError) return onlyNamedVariables(spec, decisions);
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
-    const filtered = this.#filter(spec, [root, shownRoot ?? root], {
-      variables: environment,
-      named: spec.env,
-      decisions,
+    const filtered = filterEnv({
+      ...this.#submitterOf(spec, environment, [root, shownRoot ?? root], decisions),
       loginThere: this.#logins.get(node) ?? [],
       isOtherPlatform: !this.#options.hasThisPlatform(node),
     });
@@ -164,52 +172,50 @@ export class EnvironmentFilter {
    * Why meshwork chooses no other node for a job: it may use a variable that would be missing there,
    * and about which the user has not decided. Null if there is none.
    * @param roots the folders that are sent, the job's own first
-   * @param onlyChecks it stays only for variables of bundles, since a failure gets a second try
-   * @param canRunHere false lets it go without the variables of skipped files
    */
   async whyStay(
     submitted: SubmittedJob,
     roots: readonly string[],
-    onlyChecks = false,
-    canRunHere = true,
+    { kinds, canRunHere }: VariableNeeds,
   ): Promise<ReasonToStay | null> {
     const ofSkipped = canRunHere ? this.#forAnyNode(submitted, roots[0])?.ofSkippedFiles : [];
     if (ofSkipped?.length) return stayForSkipped(ofSkipped);
 
-    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, onlyChecks);
-    return stayForVariables(names, submitted.environment ?? {}, wasSearched);
+    const submitter = await this.#submitterIn(roots, submitted.spec, submitted.environment ?? {});
+    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, submitter, kinds);
+    return stayForVariables(names, submitter, wasSearched);
   }
 
   /** The undecided variables that a job may use: all of them if its sources can't be searched. */
   async #undecidedInUse(
-    { job, spec, environment }: SubmittedJob,
+    { job, spec }: SubmittedJob,
     roots: readonly string[],
-    onlyChecks = false,
+    submitter: Submitter,
+    kinds: VariableNeeds['kinds'],
   ): Promise<{ readonly names: readonly string[]; readonly wasSearched: boolean }> {
-    const [root = spec.cwd] = roots;
-    const decided = this.#decisionsOf(root);
-    const decisions = decided instanceof MeshError ? {} : decided;
-    const submitter = { variables: environment ?? {}, named: spec.env, decisions };
-    const undecided = undecidedVariables(submitter, (name) => {
-      const sent = this.#filter(spec, [root], {
-        ...submitter,
-        loginThere: [],
-        isOtherPlatform: false,
-      });
-      return name in sent.everywhere || name in sent.inProject || name in sent.ifFound;
-    });
-    if (undecided.length === 0 || onlyChecks)
-      return { names: undecided.filter(isForBundles), wasSearched: true };
+    const all = undecidedVariables(submitter);
+    const undecided = all.filter(({ kind }) => kinds.includes(kind));
+    if (undecided.every(({ kind }) => kind === 'bundle'))
+      return { names: undecided.map(nameOf), wasSearched: true };
 
-    // An edit may add a name at any time, so only the items of a batch share this search.
-    const subject = ['undecided', spec.batch ?? job, root, ...undecided];
-    const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, undecided));
-    if (found === null) return { names: undecided, wasSearched: false };
+    // An edit may add a name at any time, so only the items of a batch share this search. It is for
+    // all kinds, since a search for other names would have to read all sources again.
+    const searched = all.map(nameOf);
+    const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...searched];
+    const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, searched));
+    if (found === null) return { names: undecided.map(nameOf), wasSearched: false };
 
-    const mentions = mentionsIn(spec.command, undecided);
+    const mentions = mentionsIn(spec.command, searched);
     mentions.read(Buffer.from(found));
-    const names = undecided.filter((name) => isForBundles(name) || mentions.has(name));
-    return { names, wasSearched: true };
+    const inUse = undecided.filter(({ name, kind }) => kind === 'bundle' || mentions.has(name));
+    return { names: inUse.map(nameOf), wasSearched: true };
+  }
+
+  /** The variables for which a project's tests and builds stay here, whatever their words are. */
+  async undecidedIn(root: string, cwd: string, environment: ClientEnvironment): Promise<string[]> {
+    const all = undecidedVariables(await this.#submitterIn([root], { cwd, env: {} }, environment));
+    const unnamed = all.length === 0 ? [] : await this.unnamedIn([root], all.map(nameOf));
+    return all.filter(({ name, kind }) => kind === 'bundle' || !unnamed.includes(name)).map(nameOf);
   }
 
   /** Those of the variables that no source names: none if the sources can't be searched. */
@@ -252,7 +258,11 @@ export class EnvironmentFilter {
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
         if (filtered.secrets.length > 0) {
-          const inUse = await this.#undecidedInUse(submitted, [root]);
+          const submitter = await this.#submitterIn([root], spec, submitted.environment ?? {});
+          const inUse = await this.#undecidedInUse(submitted, [root], submitter, [
+            'bundle',
+            'secret',
+          ]);
           mentions.read(Buffer.from(`\n${inUse.names.join('\n')}`));
         }
 
@@ -281,12 +291,9 @@ export class EnvironmentFilter {
   #forAnyNode({ spec, environment }: SubmittedJob, root = spec.cwd): PassedOn | null {
     const decisions = this.#decisionsOf(root);
     if (environment === null || decisions instanceof MeshError) return null;
-    return this.#filter(spec, [root], {
-      variables: environment,
-      named: spec.env,
-      decisions,
+    return filterEnv({
+      ...this.#submitterOf(spec, environment, [root], decisions),
       loginThere: Object.keys(this.#options.login.env),
-      isOtherPlatform: false,
     });
   }
 
@@ -334,16 +341,44 @@ export class EnvironmentFilter {
     return found;
   }
 
-  #filter(
-    { cwd }: JobSpec,
+  /** Describes a submitter before its job's node is chosen, and its project is scanned. */
+  async #submitterIn(
+    roots: readonly string[],
+    spec: Pick<JobSpec, 'cwd' | 'env'>,
+    variables: ClientEnvironment,
+  ): Promise<Submitter> {
+    const [root = spec.cwd] = roots;
+    // A shell that has come here by a link gives that path to a value such as `$PWD/data`.
+    const { PWD: shownCwd = spec.cwd } = variables;
+    const isShown = shownCwd !== spec.cwd && (await realPathOf(shownCwd)) === spec.cwd;
+    const shownRoot = isShown ? rootAbove(shownCwd, relative(root, spec.cwd)) : null;
+
+    // While the decisions can't be read, the scan fails, which is a reason to stay of its own.
+    const decided = this.#decisionsOf(root);
+    const decisions = decided instanceof MeshError ? {} : decided;
+    return this.#submitterOf(spec, variables, [root, shownRoot ?? root], decisions);
+  }
+
+  /** As for a node of this platform whose login sets nothing. */
+  #submitterOf(
+    { cwd, env: named }: Pick<JobSpec, 'cwd' | 'env'>,
+    variables: ClientEnvironment,
     projectPaths: readonly string[],
-    request: Omit<Submitter, 'login' | 'ofPam' | 'roots' | 'topNames'>,
-  ): PassedOn {
-    const roots = [...new Set(projectPaths)].filter((path) => path !== '/' && path !== '');
-    const topNames = new Set(readdirSync('/'));
+    decisions: Submitter['decisions'],
+  ): Submitter {
     const { env: login, ofPam } = this.#options.login;
-    const ofSkippedFiles = this.#ofSkippedFiles.get(request.variables)?.get(cwd);
-    return filterEnv({ ...request, roots, login, ofPam, topNames, ofSkippedFiles });
+    return {
+      variables,
+      named,
+      decisions,
+      login,
+      ofPam,
+      roots: [...new Set(projectPaths)].filter((path) => path !== '/' && path !== ''),
+      topNames: new Set(readdirSync('/')),
+      ofSkippedFiles: this.#ofSkippedFiles.get(variables)?.get(cwd),
+      loginThere: [],
+      isOtherPlatform: false,
+    };
   }
 
   /** Which secrets the user lets travel with this project, or why that can't be read. */
@@ -356,6 +391,8 @@ export class EnvironmentFilter {
     }
   }
 }
+
+const nameOf = ({ name }: UndecidedVariable): string => name;
 
 function mentionsIn(command: JobSpec['command'], names: readonly string[]): VariableMentions {
   const mentions = new VariableMentions(names);

@@ -1,7 +1,7 @@
 // Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
 // only those withheld variables count that the command, its output or its project mention.
 import { dirname } from 'node:path';
-import { MIB, RecentMap } from '../../util/index.ts';
+import { MIB, RecentMap, wordsIn } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { outputOf, type Program, runProgram } from '../../platform/run-program.ts';
 
@@ -69,11 +69,10 @@ function hasWord(text: Buffer, word: string): boolean {
 
 /** No build reads prose, or the settings of CI services, editors and coding agents. */
 const SKIPPED_FOR_VARIABLES = [
-  '*.md',
-  '*.rst',
-  '.git*',
-  '.mcp.json',
-  ...['.git*', '.circleci', '.devcontainer', '.vscode', '.claude'].map((folder) => `${folder}/**`),
+  ...wordsIn('*.md *.rst *.adoc .git* .mcp.json .travis.yml Jenkinsfile .goreleaser.*'),
+  ...wordsIn('.git* .circleci .buildkite .devcontainer .vscode .idea .claude .codex .cursor').map(
+    (folder) => `${folder}/**`,
+  ),
 ].map((files) => `:(exclude,glob)**/${files}`);
 const WHOLE_PROJECT = ['.'];
 

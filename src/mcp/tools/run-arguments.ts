@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import { ARCH_ALIASES, DURATION_MS_MAX, MS_PER_SECOND, OS_ALIASES } from '../../util/index.ts';
 import { GLOB_CHARS_MAX, OUTPUT_GLOBS_MAX, PRIORITY_MAX } from '../../protocol/limits.ts';
-import { CAPABILITIES_MAX, PATH_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
+import { CAPABILITIES_MAX, ENV_NAMES_MAX, PATH_CHARS_MAX } from '../../protocol/jobs/job-spec.ts';
 import type { Client } from '../callers/clients.ts';
 import type { DaemonSettings } from '../daemon-connection.ts';
 
@@ -11,7 +11,6 @@ import type { DaemonSettings } from '../daemon-connection.ts';
  */
 export const COMMANDS_MAX = 2000;
 const CAPABILITY_CHARS_MAX = 200;
-const VARIABLES_MAX = 256;
 const TIMEOUT_S_MAX = Math.floor(DURATION_MS_MAX / MS_PER_SECOND);
 
 /** One of the aliases, in any case: agents write "macOS" and "Linux". */
@@ -35,7 +34,7 @@ const placementShape = {
     .union(
       [
         z.record(z.string(), z.string()),
-        z.array(z.string()).max(VARIABLES_MAX).describe('NAME or NAME=VALUE'),
+        z.array(z.string()).max(ENV_NAMES_MAX).describe('NAME or NAME=VALUE'),
       ],
       {
         error: 'give {"NAME": "value"} or a list of NAME and NAME=VALUE',

@@ -17,7 +17,7 @@ export const COMMAND_CHARS_MAX = 120_000;
  * system.
  */
 export const ARGV_MAX = 65_536;
-export const ENV_NAMES_MAX = 256;
+export const ENV_NAMES_MAX = 4096;
 export const ENV_VALUE_CHARS_MAX = 65_536;
 export const PATH_CHARS_MAX = 4096;
 export const CAPABILITIES_MAX = 32;

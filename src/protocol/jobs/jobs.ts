@@ -9,6 +9,7 @@ import {
   commandSchema,
   contextField,
   cwdEvidenceSchema,
+  ENV_NAMES_MAX,
   groupField,
   locksField,
   NESTING_MAX,
@@ -180,8 +181,6 @@ export const attemptResultSchema = runResultSchema.extend({
   changed_dependencies: z.string().max(REASON_CHARS_MAX).optional(),
 });
 
-/** How many variable names `job.reserve` may carry. The executor does not check further ones. */
-export const VARIABLES_MAX = 256;
 export const VARIABLE_CHARS_MAX = 255;
 export const LOGIN_NAMES_MAX = 1024;
 
@@ -223,7 +222,7 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
      */
     tools: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
     /** Names of variables that the submitter sets. An executor that does not accept one refuses. */
-    variables: z.array(z.string().min(1).max(VARIABLE_CHARS_MAX)).max(VARIABLES_MAX).optional(),
+    variables: z.array(z.string().min(1).max(VARIABLE_CHARS_MAX)).max(ENV_NAMES_MAX).optional(),
     /**
      * An executor whose own settings differ refuses, or reports that in `differs` if the user chose
      * it by name.

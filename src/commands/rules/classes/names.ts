@@ -127,3 +127,10 @@ export function classOfFileName(file: string): CommandClass {
   if (saysMore(stem) || mayStartServer(stem)) return 'other';
   return stem === 'ci' || hasVerbs(stem) ? 'heavy' : 'other';
 }
+
+const LINTS = wordSet('lint typecheck typing clippy vet fmt format');
+/** Of the name of a check: whether it says that sources are only read, unlike `lint-and-test`. */
+export function saysLint(name: string): boolean {
+  const checks = wordsOf(name).filter((word) => CHECKS.has(word) && word !== 'check');
+  return checks.length > 0 && checks.every((word) => LINTS.has(word));
+}

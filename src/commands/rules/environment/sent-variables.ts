@@ -89,6 +89,9 @@ export interface PassedOn {
 const SENT_AS = ['everywhere', 'inProject', 'ifFound'] as const;
 type SentAs = (typeof SENT_AS)[number];
 
+export const isSentIn = (passed: PassedOn, name: string): boolean =>
+  SENT_AS.some((sentAs) => Object.hasOwn(passed[sentAs], name));
+
 /** The field of `PassedOn` that names a variable which is not sent. */
 type WithheldAs =
   | 'secrets'

@@ -1,38 +1,69 @@
-// A build that lacks a variable may end with 0 all the same. So a command that may use a withheld
-// secret stays here until the user has decided, as for a file such as `.env`.
+// Without a variable, a test may skip itself and a build may use a default, and both end with 0. So a
+// command that may use a withheld one stays here until the user has decided, as for a file such as
+// `.env`.
 import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-requests.ts';
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
-import { cliCommand, quoteWord, type Variables } from '../../../util/index.ts';
+import { cliCommand, holdsPath, quoteWord, type Variables } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
 import { ASK_YOUR_USER } from '../secret-files.ts';
-import type { Submitter } from './sent-variables.ts';
+import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {
   describesMachine,
   isAgentCredential,
   isForBundles,
+  isOfTool,
   looksSecret,
+  mayBeUserSet,
 } from './variable-tables.ts';
 
-const NAMES_SHOWN_MAX = 5;
+const NAMES_SHOWN_MAX = 10;
 
-/**
- * The withheld variables that keep a command here if it may use them. Most of those with a path
- * outside the project are not among them: they name tools, of which a node has its own.
- */
-export function undecidedVariables(
-  { variables, named, decisions }: Pick<Submitter, 'variables' | 'named' | 'decisions'>,
-  isSent: (name: string) => boolean,
-): string[] {
-  const isUndecided = ([name, value]: [string, string]): boolean => {
-    if (Object.hasOwn(named, name) || decisions[name] === 'skip') return false;
-    if (isForBundles(name)) return !isSent(name);
-    return decisions[name] !== 'send' && looksSecret(name, value) && !describesMachine(name);
+/** A variable that another node would lack, although the user has not accepted that. */
+export interface UndecidedVariable {
+  readonly name: string;
+  /**
+   * One for a `bundle` counts even if nothing names it. A `setting` is withheld for its value, such
+   * as a path outside the project, or for want of room.
+   */
+  readonly kind: 'bundle' | 'secret' | 'setting';
+}
+
+/** The withheld variables that keep a command here if it may use them. */
+export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
+  const { variables, decisions } = submitter;
+  const passed = filterEnv(submitter);
+  const settings = new Set(withheldSettings(passed, variables));
+
+  const kindOf = (name: string): UndecidedVariable['kind'] | null => {
+    // `meshwork secrets` takes no other names.
+    if (isSentIn(passed, name) || decisions[name] === 'skip' || !ENV_NAME.test(name)) return null;
+    if (isForBundles(name)) return 'bundle';
+
+    const isSecret = looksSecret(name, variables[name] ?? '') && !describesMachine(name);
+    if (isSecret && decisions[name] !== 'send') return 'secret';
+    return settings.has(name) ? 'setting' : null;
   };
-  const names = Object.entries(variables)
-    .filter(isUndecided)
-    .map(([name]) => name);
-  // `meshwork secrets` takes no other names.
-  return names.filter((name) => ENV_NAME.test(name)).toSorted();
+  return Object.keys(variables)
+    .toSorted()
+    .flatMap((name) => {
+      const kind = kindOf(name);
+      return kind === null ? [] : { name, kind };
+    });
+}
+
+/** Leaves out those of tools and environments, of which a node has its own. */
+function withheldSettings(passed: PassedOn, variables: Variables): string[] {
+  const withPaths = passed.outside
+    .filter(({ name, path }) => !isOfTool(name) && !isInstallation(path, variables))
+    .map(({ name }) => name);
+  return [...withPaths, ...passed.tooMuch, ...passed.ofMachine.filter(mayBeUserSet)];
+}
+
+/** Whether a path lies in the active environment, or is a folder whose programs are in the PATH. */
+function isInstallation(path: string, variables: Variables): boolean {
+  const { CONDA_PREFIX, VIRTUAL_ENV, PATH = '', HOME } = variables;
+  if ([CONDA_PREFIX, VIRTUAL_ENV].some((folder) => folder && holdsPath(folder, path))) return true;
+  return path !== HOME && PATH.split(':').includes(`${path}/bin`);
 }
 
 /**
@@ -40,30 +71,40 @@ export function undecidedVariables(
  * @param wasSearched false if the names count only because the search of the sources has failed
  */
 export function stayForVariables(
-  names: readonly string[],
-  variables: Variables,
+  allNames: readonly string[],
+  submitter: Submitter,
   wasSearched: boolean,
 ): ReasonToStay | null {
+  const names = allNames.slice(0, NAMES_SHOWN_MAX);
   if (names.length === 0) return null;
 
-  // No agent is told to send its own key, and `secrets send` sends no path outside the project.
-  const secrets = names.filter(
-    (name) => looksSecret(name, variables[name] ?? '') && !isAgentCredential(name, variables),
-  );
-  const decision = secrets.length > 0 ? 'send' : 'skip';
-  const words = (secrets.length > 0 ? secrets : names).slice(0, NAMES_SHOWN_MAX).map(wordFor);
-
-  const [what, pronoun] =
-    words.length === 1
-      ? ['a variable that is not sent', 'it']
-      : ['variables that are not sent', 'them'];
+  const what = names.length === 1 ? 'a variable that is not sent' : 'variables that are not sent';
   const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
-  const command = cliCommand(`secrets ${decision} ${words.join(' ')}`);
-  const effect =
-    decision === 'send'
-      ? `sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`
-      : 'lets it run elsewhere without';
-  return { kind: 'secret variable', text: `${cause} (\`${command}\` ${effect}). ${ASK_YOUR_USER}` };
+  const choice = choiceFor(names, sendableAmong(names, submitter));
+  return { kind: 'secret variable', text: `${cause} (${choice}). ${ASK_YOUR_USER}` };
+}
+
+/** No agent is told to send its own key, and `secrets send` sends no path outside the project. */
+function sendableAmong(names: readonly string[], submitter: Submitter): string[] {
+  const sending = Object.fromEntries(names.map((name) => [name, 'send'] as const));
+  const passed = filterEnv({ ...submitter, decisions: { ...submitter.decisions, ...sending } });
+  return names.filter(
+    (name) => isSentIn(passed, name) && !isAgentCredential(name, submitter.variables),
+  );
+}
+
+/** Begins with a command that decides about all the names. */
+function choiceFor(names: readonly string[], sendable: readonly string[]): string {
+  const words = names.map(wordFor).join(' ');
+  if (sendable.length === names.length) {
+    const pronoun = names.length === 1 ? 'it' : 'them';
+    const command = cliCommand(`secrets send ${words}`);
+    return `\`${command}\` sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`;
+  }
+
+  const skipping = `\`${cliCommand(`secrets skip ${words}`)}\` lets it run elsewhere without`;
+  if (sendable.length === 0) return skipping;
+  return `${skipping}, and \`secrets send\` can send ${sendable.join(', ')}`;
 }
 
 /** One command for all these variables of skipped files, or for as many as it takes. */

@@ -47,6 +47,19 @@ const INSTALLED_HERE = [
   '*_VISIBLE_DEVICES DOCKER_HOST DOCKER_CONTEXT CONTAINER_HOST BUILDKIT_HOST',
 ].join(' ');
 
+/**
+ * Where tools, shells and desktops find their programs, caches, certificates and settings. Scripts
+ * name many of these, and do without them on a node, whose tools have their own.
+ */
+const TOOL_SETTINGS = [
+  'PYTHON* PIP_* PIPX_* PIPENV_* POETRY_* PDM_* UV_* PIXI_* PYDEVD_* *DEBUGPY* JUPYTER_* WORKON_HOME HF_HOME',
+  'NODE_OPTIONS NODE_PATH NPM_CONFIG_* npm_* YARN_* COREPACK_* DENO_DIR *_BROWSERS_PATH CHROME_BIN CHROME_PATH',
+  'CARGO CARGO_* RUST_* GOCACHE GOMODCACHE DOTNET_* NUGET_* CMAKE_* *CCACHE_* VCPKG_* CONAN_* CUDA_*',
+  'JAVA_* JDK_* GRADLE_* MAVEN_* M2_* CLASSPATH ANDROID_* GEM_* BUNDLE_PATH PERL*',
+  'SSL_CERT_* *_CA_BUNDLE *_CA_CERTS KUBECONFIG DOCKER_CONFIG AWS_CONFIG_FILE CLOUDSDK_* GIT_*',
+  'ENV BASH_ENV FPATH CDPATH INPUTRC LOCPATH FZF_* GTK_* GDK_* QT_*',
+].join(' ');
+
 /** These name an entry in the settings of this machine's docker or podman. */
 const ENGINE_NAMES = 'DOCKER_CONTEXT CONTAINER_CONNECTION BUILDX_BUILDER';
 const ENGINE_ADDRESSES = 'DOCKER_HOST CONTAINER_HOST BUILDKIT_HOST';
@@ -153,6 +166,13 @@ const namesBuildHelper = matcherOf(BUILD_HELPERS);
 /** A login is written for its own machine, so less of it fits another platform. */
 export const loginFitsOnePlatform = (name: string, value: string): boolean =>
   fitsOnePlatform(name, value) || namesBuildHelper(name);
+
+const isToolSetting = matcherOf(TOOL_SETTINGS);
+/** Whether a variable is known to belong to a tool, and not to the project that names it. */
+export const isOfTool = (name: string): boolean =>
+  [isToolSetting, namesToolFolder, isOfInstallation, isOfToolchain, namesBuildHelper].some((fits) =>
+    fits(name),
+  );
 
 export const isNamedLikeSecret = inAnyCase(SECRET);
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */

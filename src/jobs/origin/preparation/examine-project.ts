@@ -18,7 +18,7 @@ import {
 } from '../../../commands/index.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
-import { mayMakeBundle, onlyChecks } from '../../../commands/rules/purpose.ts';
+import { mayMakeBundle } from '../../../commands/rules/purpose.ts';
 import {
   firstReason,
   type FoundReasons,
@@ -31,6 +31,7 @@ import {
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
+import { variableNeedsOf } from './variable-needs.ts';
 
 export interface ExaminedProject {
   /** The folders that would be sent; null if there are none. */
@@ -84,10 +85,8 @@ export async function examineProject(
     roots = found;
     reasonOfCommand = await whyCommandStays(command, roots);
     // The search for variables runs beside the scan.
-    const getsSecondTry = onlyChecks(classified) && mustLeave === undefined;
-    const canRunHere = mustLeave === undefined && !cannotRunHere && !hasNoSlots;
     if (reasonOfCommand === null)
-      ofVariables = environments.whyStay(command, roots, getsSecondTry, canRunHere);
+      ofVariables = environments.whyStay(command, roots, variableNeedsOf(command));
     return reasonOfCommand === null || isPlacedByUser;
   };
   const scan = isTooShortToSend

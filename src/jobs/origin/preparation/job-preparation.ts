@@ -30,7 +30,7 @@ import {
   type JobSpec,
   spreadsToHomes,
 } from '../../../protocol/jobs/job-spec.ts';
-import { VARIABLE_CHARS_MAX, VARIABLES_MAX } from '../../../protocol/jobs/jobs.ts';
+import { VARIABLE_CHARS_MAX } from '../../../protocol/jobs/jobs.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
@@ -375,7 +375,7 @@ async function sentContextOf(
 
   return {
     ...(settings.length > 0 && { settings }),
-    ...(namedVariables.length > 0 && { variables: namedVariables.slice(0, VARIABLES_MAX) }),
+    ...(namedVariables.length > 0 && { variables: namedVariables }),
     ...(jobContext !== undefined && { context: jobContext }),
   };
 }

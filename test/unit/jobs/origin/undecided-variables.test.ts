@@ -1,8 +1,11 @@
-import { rmSync } from 'node:fs';
+import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { SecretDecision } from '../../../../src/commands/rules/secret-files.ts';
-import { EnvironmentFilter } from '../../../../src/jobs/origin/sent-environment.ts';
+import {
+  EnvironmentFilter,
+  type VariableNeeds,
+} from '../../../../src/jobs/origin/sent-environment.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
@@ -19,16 +22,47 @@ interface Setting {
   readonly decisions?: Readonly<Record<string, SecretDecision>>;
   readonly spec?: Partial<JobSpec>;
   readonly line?: string;
-  readonly onlyChecks?: boolean;
+  readonly kinds?: VariableNeeds['kinds'];
 }
 
 const folder = temporaryFolders();
 const KEY = { MAPS_KEY: 'hush' };
 const USES_KEY = 'show(process.env.MAPS_KEY);';
 const SEND_KEY = '`meshwork secrets send MAPS_KEY`';
+const DATA = { DATA_DIR: '/var/somebody/data' };
+const SKIP_DATA = '(`meshwork secrets skip DATA_DIR` lets it run elsewhere without)';
+const manyVariables = (count: number): Texts =>
+  Object.fromEntries(Array.from({ length: count }, (_, at) => [`A_${at}`, 'x']));
+
+/** What a shell has after conda, nvm, direnv, VS Code and Claude Code have set it up. */
+const FULL_SHELL = {
+  HOME: '/var/ada',
+  PATH: '/var/ada/.fly/bin:/var/ada/conda/envs/shop/bin:/usr/bin',
+  TMPDIR: '/var/folders/T',
+  XDG_CACHE_HOME: '/var/ada/.cache',
+  SSH_AUTH_SOCK: '/var/ada/agent',
+  EDITOR: '/var/ada/bin/code -w',
+  ENV: '/var/ada/.shrc',
+  CONDA_PREFIX: '/var/ada/conda/envs/shop',
+  GDAL_DATA: '/var/ada/conda/envs/shop/share/gdal',
+  CC: '/var/ada/conda/bin/cc',
+  VIRTUAL_ENV: '/var/ada/venvs/shop',
+  PYTHONPATH: '/var/ada/lib',
+  PYTHONSTARTUP: '/var/ada/.vscode/pythonrc.py',
+  NODE_OPTIONS: '--require /var/ada/.vscode/bootloader.js',
+  NODE_EXTRA_CA_CERTS: '/var/ada/company.pem',
+  NVM_DIR: '/var/ada/.nvm',
+  DIRENV_FILE: '/var/ada/.envrc',
+  FLYCTL_INSTALL: '/var/ada/.fly',
+  ANDROID_HOME: '/var/ada/Android',
+  KUBECONFIG: '/var/ada/.kube/config',
+  GIT_ASKPASS: '/var/ada/.vscode/askpass.sh',
+  CLAUDE_CODE_OAUTH_TOKEN: 'hush',
+};
 
 /** A repository in which these files are committed. */
 function projectWith(setting: Setting) {
+  const { kinds = ['bundle', 'secret', 'setting'] } = setting;
   const { files, environment = KEY, login, decisions = {}, spec, line = 'make' } = setting;
   const root = folder();
   const git = (...args: string[]): string => gitRunner(gitEnvironment(root))(root, ...args);
@@ -59,8 +93,11 @@ function projectWith(setting: Setting) {
     git,
     commit,
     write: (more: Texts): void => writeTree(root, more),
-    whyStay: async (sent = root) =>
-      (await filter.whyStay(nextJob(), [sent], setting.onlyChecks))?.text ?? null,
+    whyStay: async (sent = root, more: Texts = {}) => {
+      const job = { ...nextJob(), environment: { ...environment, ...more } };
+      return (await filter.whyStay(job, [sent], { kinds, canRunHere: true }))?.text ?? null;
+    },
+    listed: () => filter.undecidedIn(root, root, environment),
     noticesOnNamedNode: async () => {
       const sent = filter.forNode('there' as NodeId, nextJob());
       await sent?.searchProject?.(false);
@@ -77,9 +114,9 @@ describe('what keeps a command here', () => {
     { what: 'a secret that a source names', files, remedy: SEND_KEY },
     { what: 'a secret that its words name', line: 'make KEY=$MAPS_KEY', remedy: SEND_KEY },
     {
-      what: 'a secret for a bundle, even if it only checks',
+      what: 'a secret for a bundle, even if it only lints',
       environment: { VITE_MAPS_KEY: 'hush' },
-      onlyChecks: true,
+      kinds: ['bundle'],
       remedy: '`meshwork secrets send VITE_MAPS_KEY`',
     },
     { what: 'a secret that the login sets, too', files, login: KEY, remedy: SEND_KEY },
@@ -106,6 +143,37 @@ describe('what keeps a command here', () => {
       remedy: '(`meshwork secrets skip GEMINI_API_KEY` lets it run elsewhere without)',
     },
     {
+      what: 'a path outside the project',
+      line: 'make $DATA_DIR',
+      environment: DATA,
+      remedy: SKIP_DATA,
+    },
+    {
+      what: 'such a path, which `secrets send` does not send',
+      files: { 'src/main.js': 'process.env.DATA_DIR' },
+      environment: DATA,
+      decisions: { DATA_DIR: 'send' },
+      remedy: SKIP_DATA,
+    },
+    {
+      what: 'a secret that is such a path, and is not told to send it',
+      files,
+      environment: { MAPS_KEY: '/var/somebody/key.pem' },
+      remedy: '(`meshwork secrets skip MAPS_KEY` lets it run elsewhere without)',
+    },
+    {
+      what: 'a secret and a path, about which one command decides',
+      line: 'make $DATA_DIR $MAPS_KEY',
+      environment: { ...KEY, ...DATA },
+      remedy: '`meshwork secrets skip DATA_DIR MAPS_KEY`',
+    },
+    {
+      what: 'the 4,097th variable',
+      line: 'make $LAST',
+      environment: { ...manyVariables(4096), LAST: 'x' },
+      remedy: '`meshwork secrets skip LAST`',
+    },
+    {
       what: 'any secret if its sources cannot be searched',
       login: { PATH: '/no-such-folder' },
       remedy: `failed (${SEND_KEY}`,
@@ -116,7 +184,7 @@ describe('what keeps a command here', () => {
 
   it.each<Setting & { what: string }>([
     { what: 'a secret that nothing names', files: { 'src/main.js': 'OTHER_MAPS_KEY' } },
-    { what: 'a secret that a source names, if it only checks', files, onlyChecks: true },
+    { what: 'a secret that a source names, if it only lints', files, kinds: ['bundle'] },
     { what: 'a secret that may be sent', files, decisions: { MAPS_KEY: 'send' } },
     { what: 'a secret that is to be left out', files, decisions: { MAPS_KEY: 'skip' } },
     { what: 'a secret that `--env` sends', files, spec: { env: KEY } },
@@ -125,6 +193,28 @@ describe('what keeps a command here', () => {
       what: 'a secret that only prose and workflows name',
       files: { 'README.md': USES_KEY, '.github/workflows/ci.yml': USES_KEY },
     },
+    { what: 'a path that nothing names', environment: DATA },
+    {
+      what: 'a path that is to be left out',
+      line: 'make $DATA_DIR',
+      environment: DATA,
+      decisions: { DATA_DIR: 'skip' },
+    },
+    {
+      what: 'the 257th variable',
+      line: 'make $LAST',
+      environment: { ...manyVariables(256), LAST: 'x' },
+    },
+    {
+      what: 'a list of paths that loses only an entry',
+      line: 'make $PLUGIN_PATH',
+      environment: { PLUGIN_PATH: '/usr/lib/shop:/var/somebody/plugins' },
+    },
+    {
+      what: 'the variables of its session, tools and environments, which a source names',
+      files: { 'setup.sh': Object.keys(FULL_SHELL).join('\n') },
+      environment: FULL_SHELL,
+    },
     {
       what: "a tool's folder that a source names",
       files: { gradlew: '$JAVA_HOME/bin/java' },
@@ -132,6 +222,26 @@ describe('what keeps a command here', () => {
     },
   ])('a command may leave with $what', async (setting) => {
     expect(await projectWith(setting).whyStay()).toBeNull();
+  });
+
+  it('a command may leave with a path in the project, which its shell has entered by a link', async () => {
+    const { root, whyStay } = projectWith({ line: 'make $DATA_DIR' });
+    const link = join(folder(), 'link');
+    symlinkSync(root, link);
+    expect(await whyStay(root, { PWD: link, DATA_DIR: join(link, 'data') })).toBeNull();
+  });
+
+  it('a command stays here for a variable of the session that was set to a place in the project', async () => {
+    const { root, whyStay } = projectWith({ line: 'make $XDG_CONFIG_HOME' });
+    expect(await whyStay(root, { XDG_CONFIG_HOME: join(root, 'config') })).toContain(
+      '`meshwork secrets send XDG_CONFIG_HOME`',
+    );
+  });
+
+  it('of the paths outside the project, only those that a source names are listed', async () => {
+    const environment = { ...DATA, NOTES: '/var/somebody/notes' };
+    const project = projectWith({ files: { 'src/main.js': 'process.env.DATA_DIR' }, environment });
+    expect(await project.listed()).toEqual(['DATA_DIR']);
   });
 
   it('the reason for which a command stays has both decisions about its variables', async () => {

@@ -208,7 +208,7 @@ describe('what goes to another node', () => {
   });
 
   const TOO_MANY = submitter(
-    Object.fromEntries(Array.from({ length: 300 }, (_, at) => [`V${at}`, 'x'])),
+    Object.fromEntries(Array.from({ length: ENV_NAMES_MAX }, (_, at) => [`V${at}`, 'x'])),
     { named: { A: '1' } },
   );
 

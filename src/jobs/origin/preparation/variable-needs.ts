@@ -1,0 +1,26 @@
+// Which withheld variables keep a command here, by what it is run for.
+import { programUseOf } from '../../../commands/index.ts';
+import { isNamedAsLinter, onlyChecks } from '../../../commands/rules/purpose.ts';
+import type { VariableNeeds } from '../sent-environment.ts';
+import type { ExaminedCommand } from './examine-command.ts';
+
+export function variableNeedsOf(command: ExaminedCommand): VariableNeeds {
+  const { mustLeave } = command.routing;
+  const { cannotRunHere = false, hasNoSlots = false } = command.caller;
+  const canRunHere = mustLeave === undefined && !cannotRunHere && !hasNoSlots;
+  return { kinds: kindsThatCount(command, canRunHere), canRunHere };
+}
+
+function kindsThatCount(command: ExaminedCommand, canRunHere: boolean): VariableNeeds['kinds'] {
+  const { classified, routing } = command;
+  // A path of this machine is of no use to an engine, or to a node that the user has chosen.
+  if (routing.mustLeave !== undefined || routing.isPlacedByUser) return ['bundle', 'secret'];
+
+  // A test that can't run here would not stay, but be refused.
+  const mayGoWithout = onlyChecks(classified) && (!canRunHere || onlyLints(command));
+  return mayGoWithout ? ['bundle'] : ['bundle', 'secret', 'setting'];
+}
+
+const onlyLints = ({ classified, caller, projectLists }: ExaminedCommand): boolean =>
+  programUseOf('check', caller.calls, projectLists) === undefined ||
+  isNamedAsLinter(classified, projectLists);
