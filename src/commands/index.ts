@@ -26,7 +26,7 @@ export {
 export {
   environmentHere,
   jobEnvironment,
-  loginNamesOf,
+  reportOfLogin,
   maySet,
   variablesWithPlaces,
 } from './environment/job-environment.ts';

@@ -23,7 +23,9 @@ export async function upkeepOf(services: CheckedNode): Promise<Upkeep> {
     missingGroupsOf(services, service),
     sleepRefusalOf(services),
   ]);
-  return { account, life, ...groups, sleep_refusal: sleepRefusal };
+  const { config, login, probe } = services;
+  const locales = config.exec.mode === 'off' ? [] : [...(login.locales ?? [])];
+  return { account, life, ...groups, sleep_refusal: sleepRefusal, os: probe.facts().os, locales };
 }
 
 async function lifeOf(

@@ -176,10 +176,10 @@ describe('what only this machine has', () => {
         ),
     },
     {
-      lack: 'a secret that is not sent',
+      lack: 'a secret that no source names',
       way: 'run',
       make: () => {
-        const made = project('if (!process.env.OWN_API_TOKEN) fail();');
+        const made = project("if (!process.env['OWN_API' + '_TOKEN']) fail();");
         return { ...made, options: { ...made.options, env: { ...env, OWN_API_TOKEN: 'hush' } } };
       },
     },

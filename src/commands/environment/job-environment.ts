@@ -8,7 +8,7 @@ import {
   withoutWrappers,
 } from '../../protocol/jobs/inherited-variables.ts';
 import type { AttemptSpec, ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
-import { LOGIN_NAMES_MAX, VARIABLE_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
+import { LOGIN_NAMES_MAX, type LoginReport, VARIABLE_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { JobId, Variables } from '../../util/index.ts';
 import { withoutLocale, withUsableLocales } from '../rules/environment/locales.ts';
@@ -79,11 +79,17 @@ export function environmentHere(
   return { ...env, PWD: submitter['PWD'] ?? place.cwd, ...meshworkVariables(place) };
 }
 
-/** Tells an origin which variables of its own login it need not send. Its locale it must send. */
-export const loginNamesOf = ({ env }: Pick<LoginEnvironment, 'env'>): string[] =>
-  Object.keys(withoutLocale(env))
-    .filter((name) => name.length <= VARIABLE_CHARS_MAX)
-    .slice(0, LOGIN_NAMES_MAX);
+/**
+ * Tells an origin which variables of its own login it need not send, and whether this node has its
+ * locale. That it must send in any case.
+ */
+export function reportOfLogin({
+  env,
+  locales = [],
+}: Pick<LoginEnvironment, 'env' | 'locales'>): LoginReport {
+  const names = Object.keys(withoutLocale(env)).filter((name) => name.length <= VARIABLE_CHARS_MAX);
+  return { login_names: names.slice(0, LOGIN_NAMES_MAX), locales: [...locales] };
+}
 
 /**
  * Of a job's `env_if_found`, the variables whose places exist here. A JAVA_HOME that leads nowhere

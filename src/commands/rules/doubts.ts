@@ -75,6 +75,16 @@ const KINDS_OF_DOUBTS = {
     whyAgain: (node) => `it skipped more tests on ${node} than it is known to skip here`,
   },
 
+  /** A build has changed a tracked file without its caller's locale, and may have sorted it otherwise. */
+  'other locale': {
+    ifChosen: 'second try',
+    ifNamed: 'notice',
+    acceptedBy: [],
+    liesThere: true,
+    whyAgain: (node) =>
+      `it changed a tracked file on ${node}, which lacks your locale (see \`meshwork doctor\`)`,
+  },
+
   /** The result is right, or as right as a run here would make it, or the user has chosen so. */
   'only informs': STANDS,
 } as const satisfies Record<string, Effects>;

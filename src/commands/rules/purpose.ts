@@ -168,7 +168,7 @@ export function isNamedAsLinter(line: Line, lists: ClassLists): boolean {
   return work.every(({ invocation }) => {
     const { name, args, scripts } = invocation;
     const called = scriptCallOf(canonicalName(name), args)?.name ?? fileRunBy(invocation) ?? [];
-    const names = [scripts, tasksOf(invocation) ?? called].flat();
+    const names = scripts.length > 0 ? scripts : [tasksOf(invocation) ?? called].flat();
     return names.length > 0 && names.every(saysLint);
   });
 }

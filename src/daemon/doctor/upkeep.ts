@@ -1,10 +1,19 @@
 // `doctor`'s checks of what each node needs when nobody attends to it: its service, its groups, and
-// the lock against sleep.
+// the lock against sleep. A peer also needs the caller's locale.
 import type { ApiClient } from '../../client/api-client.ts';
+import { missingLocales } from '../../commands/rules/environment/locales.ts';
 import { explainMissingGroups } from '../../jobs/rules/missing-groups.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
+import { inheritedVariables } from '../../protocol/jobs/inherited-variables.ts';
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
-import { cliCommand, hasCode, messageOf, type NodeId, quoteWord } from '../../util/index.ts';
+import {
+  cliCommand,
+  hasCode,
+  messageOf,
+  type NodeId,
+  quoteWord,
+  type Variables,
+} from '../../util/index.ts';
 import { advice, checkOf, fault, type Finding, pass } from './check.ts';
 import { takesQuestions } from './peers.ts';
 
@@ -12,6 +21,9 @@ const SERVICE = 'service';
 const SLEEP_ACTION = 'org.freedesktop.login1.inhibit-block-sleep';
 /** Each account adds its own rule to this file. */
 const RULES_FILE = '/etc/polkit-1/rules.d/60-meshwork.rules';
+
+/** As in `de_DE.UTF-8@euro`. */
+const LOCALE_NAME = /^([^.@]*)(?:\.([^@]*))?(@.*)?$/;
 
 /** Makes a command of meshwork for the node that is checked. */
 type Command = (words: string) => string;
@@ -35,7 +47,10 @@ function untoldFinding(error: unknown): Finding {
 }
 
 const peerFindings = (upkeep: Upkeep, name: string): Finding[] =>
-  upkeepFindings(upkeep, (words) => `meshwork ${words}`).map((finding) =>
+  [
+    ...upkeepFindings(upkeep, (words) => `meshwork ${words}`),
+    ...localeFindings(upkeep, inheritedVariables(process.env)),
+  ].map((finding) =>
     finding.remedy === null ? finding : { ...finding, remedy: `on ${name}: ${finding.remedy}` },
   );
 
@@ -53,6 +68,22 @@ export function upkeepFindings(upkeep: Upkeep, command: Command = cliCommand): F
     findings.push(flaw('sleep', found, allowLockCommand(upkeep.account)));
   }
   return findings;
+}
+
+/** Advises on each of the caller's locales that a peer lacks. Its daemon lists them when it starts. */
+export function localeFindings({ os, locales }: Upkeep, env: Variables): Finding[] {
+  return missingLocales(env, locales).map((locale) => {
+    const found = `lacks your locale ${locale}, so commands get another there, and a build that changes a tracked file runs again here`;
+    if (os !== 'linux') return advice('locale', `${found}. Use one that both machines have`, null);
+
+    const [, language = '', characterSet = 'ISO-8859-1', variant = ''] =
+      LOCALE_NAME.exec(locale) ?? [];
+    const source = quoteWord(language + variant);
+    const charmap = quoteWord(characterSet.replace(/^utf-?8$/i, 'UTF-8'));
+    const install = `sudo localedef -i ${source} -f ${charmap} ${quoteWord(locale)}`;
+    const needs = 'On Debian and Ubuntu, localedef needs the package `locales`';
+    return advice('locale', `${found}. ${needs}`, `${install} && meshwork restart`);
+  });
 }
 
 function serviceFinding({ life, account }: Upkeep, install: string): Finding {

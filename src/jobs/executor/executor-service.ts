@@ -1,7 +1,7 @@
 // Joins the pure `Executor` with the rest of the daemon: it feeds the machine with messages, passes
 // each effect to the part that carries it out, and answers questions about the jobs that run here.
 // An attempt begins in `attempt-starter.ts`, and ends in `running-attempts.ts`.
-import { loginNamesOf } from '../../commands/index.ts';
+import { reportOfLogin } from '../../commands/index.ts';
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import { waitUntil } from '../../platform/pause.ts';
@@ -339,7 +339,7 @@ export class ExecutorService {
     const link = this.#options.jobLinks.origin(to);
     if (message.t === 'job.ended') this.#streams.sendEnded(link, message);
     else if (message.t === 'job.reserved')
-      link?.send({ ...message, login_names: loginNamesOf(this.#options.login) });
+      link?.send({ ...message, ...reportOfLogin(this.#options.login) });
     else link?.send(message);
   }
 

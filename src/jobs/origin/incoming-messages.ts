@@ -20,7 +20,7 @@ export function receiveFromExecutor(
 
   switch (message.t) {
     case 'job.reserved':
-      shared.environments.noteLogin(from, message.login_names ?? []);
+      shared.environments.noteLogin(from, message);
       return tellScheduler(shared, from, message);
     case 'job.started':
       return onStarted(shared, from, message);

@@ -5,12 +5,14 @@ import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec
 import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
+import { cliCommand } from '../../util/index.ts';
 import { needsSecondTry, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { whyDoubtStays } from '../rules/tries/try-texts.ts';
 import type { ActiveJob } from './active-job.ts';
 import { recordOfActive } from './client-answers.ts';
 import type { EndedResult } from './groups.ts';
 import { factsOfTry, mayRunHereAgain } from './job-tries.ts';
+import type { SentEnvironment } from './sent-environment.ts';
 import type { SharedState } from './shared-state.ts';
 
 /** Completes the doubts of an attempt's rounds by what only its origin knows. */
@@ -27,6 +29,21 @@ export function withDoubtsOfJob(
     return mayHaveLostToItem ? { ...doubt, mayBeOthers: true } : doubt;
   });
   return { ...returned, doubts };
+}
+
+/** Adds the doubt about a build that has changed a tracked file under a replaced locale. */
+export function withDoubtOfLocale(
+  { prepared }: ActiveJob,
+  { place }: EndedResult,
+  sent: SentEnvironment | null,
+  returned: ReturnResult,
+): ReturnResult {
+  const [locale] = sent?.missingLocales ?? [];
+  const mayDiffer = prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
+  if (locale === undefined || !mayDiffer) return returned;
+
+  const text = `it changed a tracked file on ${place.name}, which lacks your locale ${locale}, and may have sorted it otherwise: \`${cliCommand('doctor')}\` says how to install that`;
+  return { ...returned, doubts: [...(returned.doubts ?? []), { kind: 'other locale', text }] };
 }
 
 /** A round can't tell what another item of the batch has written here from an edit. */

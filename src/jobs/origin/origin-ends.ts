@@ -24,7 +24,12 @@ import {
   outcomeForChanges,
   resultOfEarlierItem,
 } from './groups.ts';
-import { doubtForSecondTry, markIfChangesHeld, withDoubtsOfJob } from './job-doubts.ts';
+import {
+  doubtForSecondTry,
+  markIfChangesHeld,
+  withDoubtOfLocale,
+  withDoubtsOfJob,
+} from './job-doubts.ts';
 import {
   isDueForSecondTry,
   lostTryToRepeat,
@@ -233,7 +238,8 @@ export class OriginEnds {
       : returns.bringBack(end);
 
     void Promise.all([finalDrafts, returning, onContainers]).then(([final, ofRounds, notices]) => {
-      const returned = withDoubtsOfJob(this.#shared, active, ofRounds);
+      const withLocale = withDoubtOfLocale(active, result, sentEnvironment, ofRounds);
+      const returned = withDoubtsOfJob(this.#shared, active, withLocale);
       const onMark = markIfChangesHeld(this.#shared, active, result, returned);
       const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
       const doubt = doubtForSecondTry(this.#shared, active, result, returned);

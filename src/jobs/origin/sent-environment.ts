@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
-import { isLocaleVariable } from '../../commands/rules/environment/locales.ts';
+import { isLocaleVariable, missingLocales } from '../../commands/rules/environment/locales.ts';
 import {
   type PassedOn,
   type Submitter,
@@ -19,6 +19,7 @@ import { noticesOf, withheldNames } from '../../commands/rules/environment/varia
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
+import type { LoginReport } from '../../protocol/jobs/jobs.ts';
 import {
   type ProjectService,
   RepeatedNotices,
@@ -94,6 +95,8 @@ export interface SentEnvironment {
   readonly onOutput?: (bytes: Uint8Array) => void;
   /** Searches the project's sources for those names. */
   readonly searchProject?: (hasFailed: boolean) => Promise<void>;
+  /** The submitter's locales that the node replaces. */
+  readonly missingLocales?: readonly string[];
   /** The variables that name no path in the project, and so are the same on every node. */
   readonly withoutProjectPaths: Readonly<Record<string, string>>;
   /**
@@ -112,8 +115,8 @@ export class EnvironmentFilter {
   readonly #recurringNotices = new RepeatedNotices();
   readonly #searches = new RecentMap<string, SharedSearch>(SEARCHES_MAX);
   readonly #currentSources = new CurrentSources();
-  /** The variables that each node's login sets, as its last grant of a slot has named them. */
-  readonly #logins = new RecentMap<NodeId, Submitter['loginThere']>(LOGINS_KEPT_MAX);
+  /** What each node's login has, as its last grant of a slot has said. */
+  readonly #logins = new RecentMap<NodeId, LoginReport>(LOGINS_KEPT_MAX);
   /** What `readSkippedFiles` has found, by directory. It lasts as long as a job has that environment. */
   readonly #ofSkippedFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
 
@@ -121,8 +124,8 @@ export class EnvironmentFilter {
     this.#options = options;
   }
 
-  noteLogin(node: NodeId, names: Submitter['loginThere']): void {
-    this.#logins.set(node, names);
+  noteLogin(node: NodeId, { login_names, locales }: LoginReport): void {
+    this.#logins.set(node, { login_names, locales });
   }
 
   /** Call this before a job's variables are picked. */
@@ -150,9 +153,10 @@ export class EnvironmentFilter {
     if (decisions instanceof MeshError) return onlyNamedVariables(spec, decisions);
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
+    const { login_names: loginThere = [], locales = [] } = this.#logins.get(node) ?? {};
     const filtered = filterEnv({
       ...this.#submitterOf(spec, environment, [root, shownRoot ?? root], decisions),
-      loginThere: this.#logins.get(node) ?? [],
+      loginThere,
       isOtherPlatform: !this.#options.hasThisPlatform(node),
     });
 
@@ -160,6 +164,7 @@ export class EnvironmentFilter {
     return {
       ...this.#watchForWithheldNames(submitted, root, filtered),
       names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
+      missingLocales: missingLocales(filtered.everywhere, locales, namedLocales),
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
         ...variablesThere(filtered, rootAbove(cwd, folder)),

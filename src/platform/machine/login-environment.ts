@@ -3,6 +3,7 @@ import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
+import { LOCALE_CHARS_MAX, LOCALES_MAX } from '../../protocol/mesh/facts.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { nodeForChildren } from '../service/lasting-node.ts';
 import { system } from '../system/this-system.ts';
@@ -94,7 +95,8 @@ async function listLocales(path: string): Promise<string[]> {
     outputBytesMax: LOGIN_OUTPUT_BYTES_MAX,
     isUrgent: true,
   });
-  return listed?.match(/\S+/g) ?? [];
+  const names = listed?.match(/\S+/g) ?? [];
+  return names.filter((name) => name.length <= LOCALE_CHARS_MAX).slice(0, LOCALES_MAX);
 }
 
 /** If the shell gives no environment, the result has `env` itself, and a warning. */

@@ -3,7 +3,7 @@ import { z } from 'zod';
 import { GROUP_ITEMS_MAX } from './groups.ts';
 import { isJobId, isLeaseId } from '../../util/index.ts';
 import { mapFields, MEASURED_FIELDS } from './result-fields.ts';
-import { loadSchema } from '../mesh/facts.ts';
+import { loadSchema, localesSchema } from '../mesh/facts.ts';
 import {
   attemptSpecSchema,
   commandSchema,
@@ -291,6 +291,8 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
      * daemon adds them to what its rules answer.
      */
     login_names: z.array(z.string().max(VARIABLE_CHARS_MAX)).max(LOGIN_NAMES_MAX).optional(),
+    /** Its daemon adds these too. The command gets one of them in place of any other locale. */
+    locales: localesSchema.optional(),
     load: loadSchema,
   }),
   /**
@@ -377,3 +379,4 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
 export type JobMessage = z.infer<typeof jobMessageSchema>;
 export type JobMessageOf<T extends JobMessage['t']> = Extract<JobMessage, { t: T }>;
 export type JobEnded = JobMessageOf<'job.ended'>;
+export type LoginReport = Pick<JobMessageOf<'job.reserved'>, 'login_names' | 'locales'>;

@@ -1,5 +1,6 @@
 // What keeps a node working when nobody attends to its machine. A node finds it out when it is asked.
 import { z } from 'zod';
+import { localesSchema, OS_NAMES } from './facts.ts';
 
 export const UPKEEP_TEXT_CHARS_MAX = 500;
 export const MISSING_GROUPS_MAX = 16;
@@ -25,5 +26,8 @@ export const upkeepSchema = z.object({
   outdated_manager: z.int().nonnegative().nullable(),
   /** Why the lock against sleep is refused; null unless the machine may then fall asleep. */
   sleep_refusal: text.nullable(),
+  os: z.enum(OS_NAMES),
+  /** Empty if they are not known, or if the node runs no commands of others. */
+  locales: localesSchema,
 });
 export type Upkeep = z.infer<typeof upkeepSchema>;

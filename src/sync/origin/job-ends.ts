@@ -70,6 +70,7 @@ export interface ReturnResult {
   readonly doubts?: RoundOutcome['doubts'];
   /** What `judgeDoubts` needs to know of the job. Absent if it has no doubts to be judged. */
   readonly doubted?: Pick<DoubtedJob, 'isCheck' | 'isLive' | 'accepts'>;
+  readonly hasChangedTracked?: RoundOutcome['hasChangedTracked'];
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
@@ -449,6 +450,7 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   olderPrograms: job.olderPrograms,
   missing: null,
   doubts: job.doubts,
+  hasChangedTracked: job.hasChangedTracked,
   doubted: { isCheck: job.purpose === 'check', isLive: job.isLive, accepts: acceptancesOf(job) },
 });
 

@@ -223,6 +223,7 @@ interface News {
   readonly notices: readonly string[];
   readonly noticeFacts: readonly NoticeFact[];
   readonly doubts: readonly Doubt[];
+  readonly hasChangedTracked: boolean;
   readonly bundles: readonly string[];
 }
 
@@ -235,6 +236,7 @@ function newsOf(round: FinishedRound): News {
     notices: [...notices, ...pauseNotices],
     noticeFacts: [...noticeFacts, ...pauseFacts],
     doubts,
+    hasChangedTracked: round.outcome.hasChangedTracked === true,
     bundles: round.outcome.bundles ?? [],
   };
 }
@@ -253,7 +255,8 @@ function withNews(job: TreeJob, news: News): Partial<TreeJob> {
   const allBundles = new Set([...(job.bundles ?? []), ...news.bundles]);
   const bundles = [...allBundles].slice(0, CHANGES_SHOWN_MAX);
   const changes = joinedChanges(job.changes, news.changes);
-  return { changes, notices, noticeFacts, doubts, bundles };
+  const hasChangedTracked = job.hasChangedTracked === true || news.hasChangedTracked;
+  return { changes, hasChangedTracked, notices, noticeFacts, doubts, bundles };
 }
 
 function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {

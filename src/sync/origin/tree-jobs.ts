@@ -60,6 +60,7 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly notices: readonly string[];
   readonly noticeFacts?: readonly NoticeFact[];
   readonly doubts?: RoundOutcome['doubts'];
+  readonly hasChangedTracked?: RoundOutcome['hasChangedTracked'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
   readonly bundles?: RoundOutcome['bundles'];
 }

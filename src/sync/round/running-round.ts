@@ -93,5 +93,17 @@ export function outcomeOf(
   const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
   const doubts = [...report.doubts].map(([kind, text]) => ({ kind, text }));
   const lists = { notices: [...report.notices], doubts };
-  return { atMs, ...conclusion, ...lists, fault, changes, advice, noticeFacts, sent, running };
+  const { hasChangedTracked } = report;
+  return {
+    atMs,
+    ...conclusion,
+    ...lists,
+    fault,
+    changes,
+    hasChangedTracked,
+    advice,
+    noticeFacts,
+    sent,
+    running,
+  };
 }

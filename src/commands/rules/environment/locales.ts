@@ -8,6 +8,9 @@ const UTF8 = /(?:^|\.)utf-?8(?:@|$)/i;
 /** Fallbacks for a missing UTF-8 locale, the best first. macOS 13 has only the second. */
 const USUAL_UTF8 = ['C.UTF-8', 'en_US.UTF-8'];
 
+/** A terminal on macOS gives LC_CTYPE this value, which says nothing of a language. */
+const ONLY_CHARACTER_SET = 'UTF-8';
+
 export const isLocaleVariable = (name: string): boolean => LOCALE_VARIABLE.test(name);
 
 export const withoutLocale = (env: Variables): Variables =>
@@ -34,6 +37,23 @@ export function usableLocale(wanted: string, present: readonly string[]): string
   if (!UTF8.test(wanted)) return 'C';
   const respelled = wanted.replace(CHARACTER_SET, '.UTF-8');
   return [respelled, ...USUAL_UTF8].find(has) ?? present.find((locale) => UTF8.test(locale)) ?? 'C';
+}
+
+/**
+ * The locales of an environment that a machine replaces by more than another spelling.
+ * @param kept as for `withUsableLocales`
+ */
+export function missingLocales(
+  env: Variables,
+  present: readonly string[],
+  kept: readonly string[] = [],
+): string[] {
+  const inEffect = env['LC_ALL'] ? ['LC_ALL'] : Object.keys(env).filter(isLocaleVariable);
+  const wanted = inEffect.filter((name) => !kept.includes(name)).map((name) => env[name] ?? '');
+  const isMissing = (locale: string): boolean =>
+    locale !== ONLY_CHARACTER_SET &&
+    asGlibcLists(usableLocale(locale, present)) !== asGlibcLists(locale);
+  return [...new Set(wanted)].filter(isMissing);
 }
 
 /**

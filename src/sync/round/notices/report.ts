@@ -39,6 +39,8 @@ export class Report {
   /** Only the write logs of split suites are told of these. */
   rewrites = NO_REWRITES;
   leftThere: readonly LeftThere[] = [];
+  /** A file that git tracks is among those that were returned or deleted. */
+  hasChangedTracked = false;
   /** Why files there were not fetched, as a message. */
   whyNoRoom: string | null = null;
   sent = { files: 0, bytes: 0 };

@@ -59,6 +59,9 @@ export async function placeFiles(
   recordSecrets(round.store, round.syncState, afterRenames);
 
   const unplacedHere = await placeHere(round, afterRenames, decided);
+  const { report } = round;
+  const changedHere = [...report.returned, ...report.deleted];
+  report.hasChangedTracked ||= changedHere.some((path) => beforeRenames.scans.here.isTracked(path));
   round.shelfWriter.removeFromUndoSet(new Set(unplacedHere.keys()));
   const plan = planWithout(decided.plan, [...unplacedHere.keys()]);
   await relinkHere(round.store, beforeRenames.scans.here, placedOn('here', afterRenames, plan));

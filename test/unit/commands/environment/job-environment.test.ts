@@ -3,7 +3,7 @@ import type { JobId } from '../../../../src/util/ids.ts';
 import {
   environmentHere,
   jobEnvironment,
-  loginNamesOf,
+  reportOfLogin,
 } from '../../../../src/commands/environment/job-environment.ts';
 
 const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
@@ -35,7 +35,9 @@ describe('the environment of a job of another node', () => {
   });
 
   test("a node does not keep an origin from sending the LANGUAGE that replaces the node's", () => {
-    expect(loginNamesOf({ env: { LANGUAGE: 'de', EDITOR: 'vi' } })).toEqual(['EDITOR']);
+    expect(reportOfLogin({ env: { LANGUAGE: 'de', EDITOR: 'vi' } }).login_names).toEqual([
+      'EDITOR',
+    ]);
   });
 
   test('where a list of commands decides, `*` lets no variable pass that could change what they run', () => {

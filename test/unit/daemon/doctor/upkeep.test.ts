@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { upkeepFindings } from '../../../../src/daemon/doctor/upkeep.ts';
+import { localeFindings, upkeepFindings } from '../../../../src/daemon/doctor/upkeep.ts';
 import type { Upkeep } from '../../../../src/protocol/mesh/upkeep.ts';
 
 const WELL: Upkeep = {
@@ -8,6 +8,8 @@ const WELL: Upkeep = {
   missing_groups: [],
   outdated_manager: null,
   sleep_refusal: null,
+  os: 'linux',
+  locales: ['C', 'C.utf8', 'POSIX'],
 };
 
 const findingsOf = (upkeep: Partial<Upkeep>) =>
@@ -54,5 +56,14 @@ it('a node that was started by hand gets only advice on groups and sleep', () =>
   expect(findingsOf({ ...flawed, life: 'by_hand' }).slice(1)).toMatchObject([
     { name: 'groups', ok: true, remedy: expect.any(String) as string },
     { name: 'sleep', ok: true, remedy: expect.any(String) as string },
+  ]);
+});
+
+it('a locale that a peer lacks is named, with the command that installs it', () => {
+  expect(localeFindings(WELL, { LANG: 'de_DE.utf8' })).toMatchObject([
+    {
+      found: expect.stringContaining('de_DE.utf8'),
+      remedy: 'sudo localedef -i de_DE -f UTF-8 de_DE.utf8 && meshwork restart',
+    },
   ]);
 });
