@@ -20,8 +20,7 @@ import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
 import { secondAdminAdvice } from './require-admin.ts';
 import type { Mesh, MeshOptions } from './mesh.ts';
 import { expiryText } from './mesh-notices.ts';
-import { freeNameIn, sameNameNotices } from './same-names.ts';
-import { isSameName } from './rules/free-name.ts';
+import { sameNameNotices } from './same-names.ts';
 import { givenName } from '../settings/host-name.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import { Inviter, type Joined, joinMesh, readToken } from './pairing.ts';
@@ -39,8 +38,6 @@ const LINK_POLL_MS = 20;
  * without them.
  */
 const NAMES_MS_MAX = 1000;
-/** How long `join` waits to learn whether members that joined under its name are alive. */
-const NAMESAKES_MS_MAX = 3000;
 const FIRST_LINK_MS_MAX = 3000;
 
 /** The options of `Mesh` that change when this node joins or leaves a mesh. */
@@ -191,7 +188,8 @@ export class JoinAndLeave {
       await this.#waitForLink(token.inviter);
       if (temporaryAddresses.length > 0) this.mesh.links.forget(token.inviter, temporaryAddresses);
 
-      const freeName = mayNumber ? await this.#findFreeName() : name;
+      const grantedName = this.mesh.trust.members.get(this.id)?.name ?? name;
+      const freeName = mayNumber ? grantedName : name;
       const report = this.#joinReport(token.inviter, freeName, this.#whoMayRunHere());
       return freeName === name ? report : this.#keepNumberedName(freeName, report);
     });
@@ -201,18 +199,6 @@ export class JoinAndLeave {
   isNamedAfterHost(): boolean {
     const { config, home } = this.#options;
     return config.name === '' && givenName(home) === null;
-  }
-
-  /** The name in this node's grant. Inviters before protocol 13 number none, so it is done here. */
-  async #findFreeName(): Promise<string> {
-    const { mesh } = this;
-    const name = mesh.trust.members.get(this.id)?.name ?? this.#options.name;
-    const isUnheardNamesake = (id: NodeId): boolean =>
-      id !== this.id && mesh.member(id) === null && isSameName(mesh.nameOf(id), name);
-    const knowsNamesakes = (): boolean => ![...mesh.trust.members.keys()].some(isUnheardNamesake);
-
-    await waitUntil(knowsNamesakes, LINK_POLL_MS, NAMESAKES_MS_MAX);
-    return freeNameIn(mesh, this.id, name);
   }
 
   /** The name does not go into config.toml, since both machines may share that file. */
@@ -476,6 +462,8 @@ export class JoinAndLeave {
     const notices = [firstNotice];
     if (expiresWallMs !== null) notices.push(expiryText(expiresWallMs));
     notices.push(...sameNameNotices(namesakes));
+    const advice = mesh.protocols.adviceOn(inviter);
+    if (advice !== null) notices.push(`${mesh.nameOf(inviter)} ${advice.text}`);
     return { mesh_id: mesh.id, inviter: mesh.nameOf(inviter), inviter_id: inviter, roles, notices };
   }
 

@@ -128,9 +128,11 @@ describe.runIf(HAS_RELEASE)('a node of the last release', () => {
   }
 
   it('lets a node of this build join, which is told where to begin the upgrade', async () => {
-    const mesh = await startMesh(['old', 'fresh'], ['old']);
-    const { notices } = await mesh.node('fresh').status();
-    expect(notices.join()).toMatch(/install meshwork \S+ on old, and run `meshwork upgrade`/);
+    const builds = { old: buildAt(LAST_RELEASE).cli };
+    const mesh = await TestMesh.start(['old', 'fresh'], { builds, pair: false });
+    onTestFinished(() => mesh.stop());
+    const joined = await mesh.node('fresh').run(['join', await mesh.node('old').token()]);
+    expect(textOf(joined)).toMatch(/install meshwork \S+ on old, and run `meshwork upgrade` there/);
   });
 
   it('learns of a revocation', async () => {

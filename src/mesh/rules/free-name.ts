@@ -5,7 +5,7 @@ import type { Named } from './node-lookup.ts';
 const FIRST_NUMBER = 2;
 
 /** `--on` ignores case, so two names that differ only in case would be mixed up. */
-export const isSameName = (one: string, other: string): boolean =>
+const isSameName = (one: string, other: string): boolean =>
   one.toLowerCase() === other.toLowerCase();
 
 /**

@@ -45,8 +45,9 @@ export function upgradeAdvice(
 
   const command = at === reader && reader.isSelf ? cliCommand(words) : `meshwork ${words}`;
   const place = at === reader ? 'here' : `on ${at.name}`;
-  const action =
-    before === '' ? `run \`${command}\` ${place}` : `${before} ${place}, and run \`${command}\``;
+  const run = `run \`${command}\``;
+  const there = at === reader ? '' : ' there';
+  const action = before === '' ? `${run} ${place}` : `${before} ${place}, and ${run}${there}`;
   const found = isReaderOlder
     ? `has the newer ${releaseOf(other)}, so this node needs an upgrade`
     : `has the older ${releaseOf(other)}, and needs an upgrade`;
