@@ -1,5 +1,5 @@
 // What follows when meshwork knows that a job's result may be wrong. Scripts and `&&` read no
-// notices, so each notice has a kind, and the kind decides whether an exit code of 0 stands.
+// notices, so each notice of a round has a kind, which decides whether an exit code of 0 stands.
 // What is known before a node is chosen is no doubt, but a reason to stay or to avoid that node.
 
 /** The options by which a user accepts a doubt. With `--no-return`, no round raises one. */
