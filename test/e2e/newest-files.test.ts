@@ -3,13 +3,14 @@
  * leave their products here. A small budget for ignored files saves sending hundreds of megabytes.
  */
 import { execFileSync } from 'node:child_process';
-import { existsSync, rmSync } from 'node:fs';
+import { existsSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
 
 const fills = (path: string): string =>
   `mkdir -p ${join(path, '..')}; head -c 200000 /dev/zero > ${path}`;
@@ -116,6 +117,20 @@ it('a check gets no second try here, where the left-out products of a script are
   p.write({ '.meshworkignore': 'made\n', 'convert.sh': 'mkdir made; touch made/data' });
   await p.run('sh convert.sh');
   expect(await p.run('make lint')).toMatchObject({ executed_on: 'tower', return_code: 2 });
+});
+
+it('a check avoids a node that cannot get an edit, since the source is open there', async () => {
+  const p = project();
+  const begun = join(mesh.folder('signals'), 'begun');
+  const go = join(mesh.folder('signals'), 'go');
+  const waits = `touch ${begun}; until [ -e ${go} ]; do sleep 0.05; done`;
+  const writer = p.run(`exec 3>> data/set; ${waits}`, ...ON_TOWER);
+  await until('the file is open on tower', () => existsSync(begun));
+
+  p.write({ 'data/set': 'edited' });
+  const checked = await p.run('make check').finally(() => writeFileSync(go, ''));
+  await writer;
+  expect(checked).toMatchObject({ executed_on: 'desk', stdout: 'edited' });
 });
 
 describe('a file that was sent, is left out now, and has changed here', () => {

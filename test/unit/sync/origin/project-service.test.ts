@@ -306,7 +306,7 @@ test('the bytes to send to a node are those that it lacks', async () => {
 
 test('placement is told which node has the newest products', async () => {
   const terms = await rigWithProductsElsewhere().terms();
-  expect(terms?.productsAt).toEqual({ node: WARM, what: 'dist', paths: ['dist'] });
+  expect(terms?.productsAt).toMatchObject({ node: WARM, what: 'dist', areOfChecks: false });
 });
 
 test('the nodes that have a tree of a project are still known after a restart', async () => {
@@ -655,6 +655,14 @@ test('a product whose path is too long to be stored is all that the registry lac
   const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
   expect(again.nodesWithTree(rig.project)).toHaveLength(1);
   expect(again.productsAt(rig.project)?.paths).toEqual(['dist']);
+});
+
+test('the registry knows after a restart that only checks have left the products', () => {
+  const rig = new Rig();
+  const areOfChecks = true;
+  rig.registry.setProductsAt(rig.project, { node: WARM, what: 'out', paths: ['out'] }, areOfChecks);
+  const again = new ProjectRegistry(join(rig.home, 'projects.json'), silentLogger);
+  expect(again.areProductsOfChecks(rig.project)).toBe(true);
 });
 
 test('a job whose directory lies outside the named project is refused', async () => {
