@@ -1,7 +1,7 @@
 // Words what users read about first and second tries.
 import { effectsOfDoubt } from '../../../commands/rules/doubts.ts';
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
-import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import type { Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
@@ -22,7 +22,9 @@ const failureText = ({ name, outcome }: FailedTry): string =>
 /** Follows "Runs locally:". */
 export function whySecondTryStays(failed: FailedTry): string {
   const { doubt } = failed.outcome;
-  if (doubt !== undefined || hasPassed(failed.outcome)) return whyDoubtStays(doubt, failed.name);
+  // Earlier releases have stored no kind for a try that had passed.
+  const hasPassed = failed.outcome.kind === 'exited' && failed.outcome.code === 0;
+  if (doubt !== undefined || hasPassed) return whyDoubtStays(doubt, failed.name);
   if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
   if (failed.outcome.dialog === true)
     return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
