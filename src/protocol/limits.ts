@@ -17,3 +17,7 @@ export const LOCK_NAME_TEXT = 'a name of at most 64 letters, digits and _.:/@+-,
 
 /** A command in no list takes a slot once it keeps this machine busy for so many seconds. */
 export const LONG_WORK_S = 5;
+
+/** Limits for the locales that a node lists. */
+export const LOCALES_MAX = 2048;
+export const LOCALE_CHARS_MAX = 64;

@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
-import { LOCALE_CHARS_MAX, LOCALES_MAX } from '../../protocol/mesh/facts.ts';
+import { LOCALE_CHARS_MAX, LOCALES_MAX } from '../../protocol/limits.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
 import { nodeForChildren } from '../service/lasting-node.ts';
 import { system } from '../system/this-system.ts';

@@ -1,6 +1,7 @@
 // What a node says of itself in its signed member record. Load changes more often and is sent in
 // heartbeats.
 import { z } from 'zod';
+import { LOCALE_CHARS_MAX, LOCALES_MAX } from '../limits.ts';
 import { type Load, LOAD_FIELDS, LOAD_NAMES, LOAD_TEXT_CHARS_MAX } from './load-fields.ts';
 import { nodeNameSchema } from './trust.ts';
 
@@ -17,8 +18,6 @@ export const LABEL_KEY = /^[A-Za-z0-9][A-Za-z0-9._/-]{0,62}$/;
 const toolName = z.string().min(1).max(64);
 const version = z.string().max(64);
 
-export const LOCALES_MAX = 2048;
-export const LOCALE_CHARS_MAX = 64;
 /** What `locale -a` lists on a node. It is too long for its record, so other messages carry it. */
 export const localesSchema = z.array(z.string().max(LOCALE_CHARS_MAX)).max(LOCALES_MAX);
 
