@@ -7,8 +7,13 @@ describeDays([
   {
     tool: 'CMake',
     project: CMAKE,
-    leaving: CHECKS,
-    announced: { 'use of what the suite has built': /^build\/app here is older/ },
+    // Once the desk has a program, `make test` would leave that outdated.
+    leaving: {
+      'first suite': 'laptop',
+      'red suite': 'laptop',
+      'suite after the fix': 'laptop',
+      linter: 'laptop',
+    },
     // These stay, since they make or need the desk's own build.
     async playOwnSteps(day) {
       await day.run('use of what the suite has built', CMAKE.lines.use);

@@ -1,9 +1,12 @@
-import { writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { nextSecondBegins } from '../fixtures/apples-make.ts';
 import { lacks } from '../fixtures/needs.ts';
+import { folderOfRun } from '../fixtures/run-folder.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { writeScript } from '../fixtures/temporary-folder.ts';
 import { ranOn, type RunDocument, UnlikeMachines } from '../fixtures/unlike-machines.ts';
 
 const FILES = {
@@ -14,13 +17,20 @@ const FILES = {
 main.o: main.c
 \tcc -c $<
 test: app
-\ttest -x app
+\ttest -x app && sleep 1
 lint:
 \tcc -fsyntax-only main.c
 `,
   'test.sh': './app && exit $1\n',
   'app.test.js': `require('node:child_process').execSync('sleep 1; ./app');\n`,
 };
+
+/** The real one would download what it needs for these. */
+const DENO = `case "$1" in
+compile) cc -o "$3" main.c ;;
+bundle) sleep 1; mkdir -p dist; pwd -P > "$3" ;;
+*) echo deno 1.0.0 ;;
+esac`;
 
 const RED_CMAKE = {
   '.gitignore': 'build/\n',
@@ -39,6 +49,8 @@ add_test(NAME red COMMAND false)
 const onPrograms = ({ notices }: RunDocument): string[] =>
   notices.filter((notice) => /\b(?:app|main\.o)\b/.test(notice));
 
+const codeOfApp = (root: string): number | null => spawnSync(join(root, 'app')).status;
+
 async function edit(root: string, exitCode: number): Promise<void> {
   await nextSecondBegins();
   writeFileSync(join(root, 'main.c'), `int main(void) { return ${exitCode}; }\n`);
@@ -47,7 +59,13 @@ async function edit(root: string, exitCode: number): Promise<void> {
 describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build', () => {
   let machines: UnlikeMachines;
   beforeAll(async () => {
-    machines = await UnlikeMachines.start();
+    const bin = folderOfRun('deno-');
+    writeScript(join(bin, 'deno'), DENO);
+    machines = await UnlikeMachines.start(undefined, {
+      folders: [bin],
+      tools: ['deno'],
+      homeFiles: {},
+    });
     await machines.overload('desk');
   });
   afterAll(async () => machines.stop());
@@ -63,18 +81,50 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
   const buildsThere = sharedRun(async () => {
     const root = machines.project(FILES);
     const routedBuild = await machines.bash(root, 'make');
-    const beforeEdit = await machines.on('laptop', root, 'make');
-    await edit(root, 0);
-    const routedTest = await machines.bash(root, 'make test');
+    const beforeEdit = await machines.bash(root, 'make test');
+    await edit(root, 7);
+    const endsInCheck = await machines.on('laptop', root, 'make && make test');
     const idleTest = await machines.on('laptop', root, 'make test');
     const idleBuild = await machines.on('laptop', root, 'make');
     const withOs = await machines.bash(root, 'make -s test', { requires_os: 'darwin' });
-    const withoutCompiler = await machines.on('laptop', root, 'sh test.sh');
-    await machines.on('desk', root, 'make');
+    const withoutCompiler = await machines.on('laptop', root, 'test -f app');
+    const linter = await machines.bash(root, 'make lint');
+
+    const routedTest = await machines.bash(root, 'make test');
+    const codeHere = codeOfApp(root);
+    await edit(root, 8);
+    const nextTest = await machines.bash(root, 'make test 2>&1 | tail -5');
+    const namedBuild = await machines.on('laptop', root, 'make');
     const afterBuildHere = await machines.on('laptop', root, 'make test');
+
     const quiet = { withOs, withoutCompiler, afterBuildHere };
-    return { routedBuild, beforeEdit, routedTest, idleTest, idleBuild, ...quiet };
+    const routed = { routedBuild, beforeEdit, linter, routedTest, codeHere, nextTest };
+    return { ...routed, endsInCheck, idleTest, idleBuild, namedBuild, ...quiet };
   });
+
+  it('a task that leaves a program here outdated runs again here', async () => {
+    expect(await buildsThere()).toMatchObject({
+      routedTest: { executed_on: 'desk', return_code: 0, attempts: 2 },
+      codeHere: 7,
+    });
+  });
+
+  it('such a task does not run twice again', async () => {
+    expect((await buildsThere()).nextTest).toMatchObject({ executed_on: 'desk', attempts: 1 });
+  });
+
+  it.each(['beforeEdit', 'linter'] as const)(
+    'a task that outdates no program runs once, on the other Mac: %s',
+    async (step) => void ranOn('laptop', (await buildsThere())[step]),
+  );
+
+  it.each(['idleBuild', 'namedBuild'] as const)(
+    'a build on the named Mac fails over an older one here: %s',
+    async (step) => {
+      const { error } = (await buildsThere())[step];
+      expect(error?.message).toMatch(/app.* on laptop is not here/);
+    },
+  );
 
   it('the route of a compiled build does not advise any platform', async () => {
     const { routedBuild } = await buildsThere();
@@ -88,11 +138,11 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     ]);
   });
 
-  it.each(['routedTest', 'idleTest', 'idleBuild'] as const)(
-    'one line names the outdated program here after a command that compiles: %s',
+  it.each(['endsInCheck', 'idleTest'] as const)(
+    'one line names the outdated program here after a named check that compiles: %s',
     async (step) => {
       const run = (await buildsThere())[step];
-      ranOn('laptop', run);
+      expect(run).toMatchObject({ executed_on: 'laptop', success: true });
       expect(onPrograms(run)).toEqual([expect.stringMatching(/^app here .*outdated.*auto_route/)]);
     },
   );
@@ -195,5 +245,54 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
 
   it.each(['linter', 'afterBuildThere'] as const)('a check still leaves: %s', async (step) => {
     ranOn('laptop', (await routedTests())[step]);
+  });
+
+  /** No word of its line says that it compiles. */
+  const packing = (): string =>
+    machines.project({
+      ...FILES,
+      '.meshwork.toml': '[classes]\nheavy = ["node pack.js"]\n',
+      'pack.js': `require('node:child_process').execSync('sleep 1; cc -o app main.c');\n`,
+    });
+
+  it('a script whose program stays on the other Mac fails, and then avoids that Mac', async () => {
+    const root = packing();
+    const runs = [
+      await machines.bash(root, 'node pack.js'),
+      await machines.bash(root, 'node pack.js'),
+    ];
+    expect(runs).toMatchObject([
+      { executed_on: 'laptop', error: { message: expect.stringContaining('app on laptop') } },
+      { executed_on: 'desk', success: true },
+    ]);
+  });
+
+  it('a script on the named Mac fails only over an older program here', async () => {
+    const root = packing();
+    const first = await machines.on('laptop', root, 'node pack.js');
+    await machines.on('desk', root, 'make');
+    await edit(root, 1);
+    expect([first, await machines.on('laptop', root, 'node pack.js')]).toMatchObject([
+      { success: true },
+      { success: false, return_code: 0 },
+    ]);
+  });
+
+  it('`deno compile` runs again here', async () => {
+    const root = machines.project({ ...FILES, 'main.ts': '' });
+    const run = await machines.bash(root, 'deno compile -o app main.ts');
+    expect(run).toMatchObject({ executed_on: 'desk', return_code: 0, attempts: 2 });
+    expect(codeOfApp(root)).toBe(0);
+  });
+
+  it('a build whose bundle holds the path there runs again here, and then avoids that Mac', async () => {
+    const root = machines.project({ '.gitignore': 'dist/\n', 'main.ts': '' });
+    const line = 'deno bundle -o dist/main.js main.ts';
+    const first = await machines.bash(root, line);
+    expect(readFileSync(join(root, 'dist/main.js'), 'utf8')).toBe(`${realpathSync(root)}\n`);
+    expect([first, await machines.bash(root, line)]).toMatchObject([
+      { executed_on: 'desk', return_code: 0, attempts: 2 },
+      { route: expect.stringContaining('laptop did not give'), attempts: 1 },
+    ]);
   });
 });

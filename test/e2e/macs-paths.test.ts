@@ -37,12 +37,15 @@ describe('output', () => {
 });
 
 describe('bundles', () => {
-  it('a build is told once of a bundle that holds the path on the other Mac', async () => {
-    const root = machines.project(FILES);
-    const first = await machines.on('laptop', root, 'npm run build');
-    const second = await machines.on('laptop', root, 'npm run build');
-    expect(pathNotices(first)).toEqual([expect.stringMatching(/dist\/server\.js.*auto_route/)]);
-    expect(pathNotices(second)).toEqual([]);
+  it('a build on the named Mac fails if its bundle holds the path there', async () => {
+    const run = await machines.on('laptop', machines.project(FILES), 'npm run build');
+    expect(run.error?.message).toMatch(/dist\/server\.js.*auto_route/);
+  });
+
+  it('a line that ends in a check is only told of such a bundle', async () => {
+    const run = await machines.on('laptop', machines.project(FILES), 'npm run build && npm test');
+    expect(run).toMatchObject({ success: true });
+    expect(run.notices.join()).toContain('dist/server.js');
   });
 
   it.each([
@@ -50,8 +53,7 @@ describe('bundles', () => {
     { machine: 'builder', line: 'npm run build' },
   ] as const)('`$line` on $machine gets no notice of a bundle', async ({ machine, line }) => {
     const run = await machines.on(machine, machines.project(FILES), line);
-    ranOn(machine, run);
-    expect(pathNotices(run)).toEqual([]);
+    expect(run).toMatchObject({ executed_on: machine, success: true, notices: [] });
   });
 });
 

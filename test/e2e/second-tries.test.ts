@@ -238,7 +238,9 @@ describe('what is learned', () => {
     await mesh.linked();
     expect(await made.run()).toMatchObject({ notices: [], executed_on: 'desk', attempts: 1 });
     const why = (await made.explain()).rejected[0]?.reasons[0]?.text ?? '';
-    expect(why).toMatch(/^has failed this command, which then passed here, and is skipped until/);
+    expect(why).toMatch(
+      /^did not give this command the result that it has here, and is skipped until/,
+    );
     expect(readFileSync(join(desk.home, 'jobs/track-record.json'), 'utf8')).not.toContain(
       'make check',
     );

@@ -83,7 +83,7 @@ it('a node is left out once a command that it has failed has passed here on the 
   const leftOut =
     "it failed on tower and passed here on the same files, so tower does not get this command until its tools or the project's lockfiles change";
   expect(withoutEdit).toBe(`${FAILED_THEN_PASSED}meshwork: ${leftOut}\non desk\n`);
-  expect(route).toContain('tower has failed this command, which then passed here');
+  expect(route).toContain('tower did not give this command the result that it has here');
 });
 
 it('`unmark` lets a command go again to the node that was left out', async () => {

@@ -33,6 +33,12 @@ const LACKS_PRODUCTS = {
   whyAgain: (node: string) => `what it built on ${node} could not replace what is here`,
 } as const;
 
+const WORKS_ONLY_THERE = {
+  ...LACKS_PRODUCTS,
+  acceptedBy: ['--os', '--out', '--clean'],
+  liesThere: true,
+} as const;
+
 /** Of several doubts with one consequence, the first in this order is told. */
 const KINDS_OF_DOUBTS = {
   /** The node's version of a source has lost to the one here. */
@@ -64,7 +70,21 @@ const KINDS_OF_DOUBTS = {
     whyAgain: (node) => `what it built can't be copied back while the clock of ${node} is off`,
   },
   /** A build works only on the node that has made it. */
-  'unfit build': { ...LACKS_PRODUCTS, acceptedBy: ['--os', '--out', '--clean'] },
+  'unfit build': WORKS_ONLY_THERE,
+  /** A bundler has written the real path of the node's tree into a script. */
+  'path in bundle': {
+    ...WORKS_ONLY_THERE,
+    whyAgain: (node) => `what it built on ${node} holds the project's path on that node`,
+  },
+  /** A task such as `make test` has built a program there, and the one here is older. */
+  'outdated program': {
+    ifChosen: 'second try',
+    ifNamed: 'notice',
+    acceptedBy: WORKS_ONLY_THERE.acceptedBy,
+    bindsChecks: true,
+    liesThere: true,
+    whyAgain: (node) => `the programs that it built stay on ${node}, and those here are outdated`,
+  },
 
   /** A pass counts more skipped tests than this machine is known to skip. */
   'skipped tests': {

@@ -30,6 +30,12 @@ export type Purpose =
 /** A command that `tests` compiles nothing, and may start the programs that it finds. */
 export type ProgramUse = 'compiles' | 'tests';
 
+/**
+ * What a command does about programs. `by-products`: it links them only on its way, as `cargo test`
+ * and `go run` do. `for tests`: it builds them itself before it tests, also if it has nothing to do.
+ */
+export type ProgramMaking = 'by-products' | 'for tests' | 'unknown';
+
 /** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
   'nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim': 'compiler',
@@ -68,6 +74,13 @@ export function purposeOfAll(
     .flatMap((one) => (writesNothing?.(one.invocation) ? 'check' : (purposeOf(one) ?? [])));
   if (purposes.includes('build')) return 'build';
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
+}
+
+/** As `make && ctest` and `make all test` do. */
+export function endsInCheck(invocations: readonly Invocation[], lists: ClassLists): boolean {
+  const last = workingCommandsOf({ invocations }, lists).findLast((one) => one.class !== 'light');
+  if (last === undefined) return false;
+  return purposeOf(last) === 'check' || isCheckTask(tasksOf(last.invocation)?.at(-1) ?? '');
 }
 
 interface Line {

@@ -11,6 +11,7 @@ import {
   isLinter,
   isSubcommandTo,
   isToolchain,
+  type ProgramMaking,
   type ProgramUse,
   type Purpose,
 } from '../rules/purpose.ts';
@@ -84,6 +85,23 @@ export function programUseOf(
 
   const work = workAmong(calls, lists);
   return work.length > 0 && work.every(isLinter) ? undefined : 'tests';
+}
+
+/** Such a task may call a compiler, too, but is not expected to make the project's programs. */
+const TASK_OF_LINTER = /lint|fmt|format|tidy|vet|typecheck|analy[sz]e/i;
+
+export function programMakingOf(allCalls: readonly ToolCall[]): ProgramMaking {
+  const calls = reachedAmong(allCalls);
+  const isForPrograms = ({ invocation, program, operands }: ToolCall): boolean =>
+    !isToolchain(invocation) || isSubcommandTo('build', program, operands[0]);
+  if (!calls.some((call) => compiles(call) && isForPrograms(call)))
+    return calls.some(({ invocation }) => isToolchain(invocation)) ? 'by-products' : 'unknown';
+
+  const tasks = calls
+    .filter(({ caller }) => caller === undefined)
+    .flatMap(({ invocation }) => tasksOf(invocation) ?? invocation.scripts.slice(0, 1));
+  const onlyLints = tasks.length > 0 && tasks.every((task) => TASK_OF_LINTER.test(task));
+  return onlyLints ? 'unknown' : 'for tests';
 }
 
 /** The calls that do work of their own, and not only through the calls that were read from them. */

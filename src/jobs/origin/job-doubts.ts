@@ -1,6 +1,11 @@
 // Gathers the doubts about an attempt that has ended in a tree, and tells `judgeDoubts` whether a
 // second try could make up for them. The table is in `src/commands/rules/doubts.ts`.
-import { amongOtherJobs, type Doubt, judgeDoubts } from '../../commands/rules/doubts.ts';
+import {
+  amongOtherJobs,
+  type Doubt,
+  effectsOfDoubt,
+  judgeDoubts,
+} from '../../commands/rules/doubts.ts';
 import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
@@ -113,4 +118,22 @@ export function markIfChangesHeld(
   const why = whyDoubtStays('held change', place.name);
   track.mark(trackedSpecOf(spec, checks), why);
   return [`${why}, so it runs locally from now on: run it again to have that change made here`];
+}
+
+/** A line that ends with 125 for a cause on the node that meshwork chose would do so each time. */
+export function avoidIfCauseLiesThere(
+  { track, origin }: SharedState,
+  { spec, prepared }: ActiveJob,
+  { place, ended, automatic }: EndedResult,
+  { doubts = [], doubted }: ReturnResult,
+): void {
+  if (prepared === null || doubted === undefined || !automatic || !hasPassed(ended.outcome)) return;
+
+  const { doubt } = judgeDoubts(doubts, { ...doubted, isNodeChosen: true }) ?? {};
+  if (effectsOfDoubt(doubt?.kind).liesThere === true && origin.canRunHere(prepared.placement))
+    track.noteWrongFailure(
+      trackedSpecOf(spec, prepared.checks),
+      place.node,
+      prepared.lockfiles ?? '',
+    );
 }

@@ -25,6 +25,7 @@ import {
   resultOfEarlierItem,
 } from './groups.ts';
 import {
+  avoidIfCauseLiesThere,
   doubtForSecondTry,
   markIfChangesHeld,
   withDoubtOfLocale,
@@ -329,6 +330,7 @@ export class OriginEnds {
     if (hasFailedByItself(outcomeOfTry(active, result.ended)))
       await this.#noteCountedFailure(active, result.place, draft, returned);
     if (isDaemonEnding()) return;
+    avoidIfCauseLiesThere(this.#shared, active, result, returned);
 
     const items = drafts.items.map((item) => this.#withChanges(active, item, returned));
     closeItems(this.#shared, active, items, result.place);
@@ -410,17 +412,13 @@ export class OriginEnds {
     );
   }
 
-  /** Each failure that prints the tree's path is told, but not each build that bundles it. */
   #treePathNotices(active: ActiveJob, { ended, place }: EndedResult): string[] {
     const path = this.#shared.projects.returns.otherPathOf(ended);
     if (path === null) return [];
 
-    const notices = [treePathNotice(place.name, path)];
     const isPrinted = active.treePathInOutput?.isFound === true;
     const outcomes = [ended.outcome, outcomeOfTry(active, ended)];
-    if (isPrinted && outcomes.some(hasFailedByItself)) return notices;
-    if (path.bundles.length === 0) return [];
-    return this.#recurringNotices.takeDue(active.job, active.spec, path.here, notices, nowMs());
+    return isPrinted && outcomes.some(hasFailedByItself) ? [treePathNotice(place.name, path)] : [];
   }
 
   /** Results beyond the number of the group's commands are ignored. */

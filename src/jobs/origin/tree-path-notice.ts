@@ -1,9 +1,7 @@
-// On a node without views, tracebacks and bundles get the real path of the tree. It looks like a
+// On a node without views, tracebacks get the real path of the tree. It looks like a
 // path of this machine, but leads nowhere here.
 import type { OtherPath } from '../../sync/index.ts';
-import { escapeControls, namesOf } from '../../util/index.ts';
-
-const NAMED_BUNDLES_MAX = 3;
+import { escapeControls } from '../../util/index.ts';
 
 /** Finds a path in output that comes in chunks. */
 export class PathInOutput {
@@ -23,12 +21,5 @@ export class PathInOutput {
   }
 }
 
-export function treePathNotice(nodeName: string, { there, here, bundles }: OtherPath): string {
-  const meaning = `${there} on ${nodeName} stands for ${here} here`;
-  if (bundles.length === 0) return escapeControls(meaning);
-
-  const names = namesOf(bundles, bundles.length, NAMED_BUNDLES_MAX);
-  return escapeControls(
-    `${meaning}. The build wrote that node's path into ${names}, which may therefore fail here: --local builds with the path here`,
-  );
-}
+export const treePathNotice = (nodeName: string, { there, here }: OtherPath): string =>
+  escapeControls(`${there} on ${nodeName} stands for ${here} here`);

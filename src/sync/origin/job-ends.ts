@@ -80,8 +80,6 @@ export interface ReturnResult {
 export interface OtherPath {
   readonly there: string;
   readonly here: string;
-  /** The scripts that have come home with the tree's path in them. */
-  readonly bundles: readonly string[];
 }
 
 type MissingChanges = Required<Pick<ReturnResult, 'missing' | 'fate'>>;
@@ -117,7 +115,7 @@ export class JobEnds {
   otherPathOf(key: AttemptKey): OtherPath | null {
     const job = this.#jobs.get(key);
     if (job?.treePath === undefined) return null;
-    return { there: job.treePath, here: job.terms.scan.project.root, bundles: job.bundles ?? [] };
+    return { there: job.treePath, here: job.terms.scan.project.root };
   }
 
   /** Whether the attempt's changes would be mixed with those of another. */

@@ -37,6 +37,7 @@ import type { Budget } from '../rules/round/carried-products.ts';
 import type { JobPurpose } from '../rules/round/job-products.ts';
 import { type Receiver, type SendingPlan, sendingPlanOf } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRequest } from '../thread/executor-interface.ts';
+import type { LostPrograms } from '../thread/origin-interface.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import type { Demand } from './round-request.ts';
 import type { Scanned } from './scan-queue.ts';
@@ -63,6 +64,8 @@ export interface JobProject extends Scanned {
   readonly wantsBuildHere: boolean;
   /** The job is run for its build on a node that the user has named, without `--os` or `--out`. */
   readonly isNamedBuild: boolean;
+  readonly endsInCheck?: boolean | undefined;
+  readonly losesPrograms?: LostPrograms | undefined;
   readonly programUse?: ProgramUse | undefined;
   readonly needsBuildForCtest?: boolean | undefined;
   readonly goals: readonly string[];

@@ -4,7 +4,6 @@ import { amongOtherJobs, type Doubt, effectsOfDoubt } from '../../commands/rules
 import { type JobId, namesOf, RecentMap } from '../../util/index.ts';
 import {
   type Changes,
-  CHANGES_SHOWN_MAX,
   isUnchanged,
   joinedChanges,
   NONE_OMITTED,
@@ -147,10 +146,11 @@ export class RoundRecords {
     // What an earlier job has left pending may be held or lose only now.
     const followsOther = jobs.inTree(terms).some(({ stage }) => stage === 'partly returned');
     for (const job of round.jobs) {
-      const mayHaveMadeProducts = job.purpose === 'build' || round.jobs.length === 1;
+      const mayHaveMadeProducts =
+        job.purpose === 'build' || job.losesPrograms === 'outdated' || round.jobs.length === 1;
       const isAlone = round.jobs.length === 1 && !followsOther;
       const doubts = isAlone ? ofRound.doubts : amongOtherJobs(ofRound.doubts, mayHaveMadeProducts);
-      const news = { ...ofRound, doubts, bundles: mayHaveMadeProducts ? ofRound.bundles : [] };
+      const news = { ...ofRound, doubts };
       // A job that ended during the round needs another round.
       const isFinalRound =
         hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);
@@ -224,7 +224,6 @@ interface News {
   readonly noticeFacts: readonly NoticeFact[];
   readonly doubts: readonly Doubt[];
   readonly hasChangedTracked: boolean;
-  readonly bundles: readonly string[];
 }
 
 function newsOf(round: FinishedRound): News {
@@ -237,7 +236,6 @@ function newsOf(round: FinishedRound): News {
     noticeFacts: [...noticeFacts, ...pauseFacts],
     doubts,
     hasChangedTracked: round.outcome.hasChangedTracked === true,
-    bundles: round.outcome.bundles ?? [],
   };
 }
 
@@ -252,11 +250,9 @@ function withNews(job: TreeJob, news: News): Partial<TreeJob> {
       ({ kind, mayBeOthers }) => kind === old.kind && mayBeOthers === old.mayBeOthers,
     );
   const doubts = [...(job.doubts ?? []).filter((old) => !isOutdated(old)), ...news.doubts];
-  const allBundles = new Set([...(job.bundles ?? []), ...news.bundles]);
-  const bundles = [...allBundles].slice(0, CHANGES_SHOWN_MAX);
   const changes = joinedChanges(job.changes, news.changes);
   const hasChangedTracked = job.hasChangedTracked === true || news.hasChangedTracked;
-  return { changes, hasChangedTracked, notices, noticeFacts, doubts, bundles };
+  return { changes, hasChangedTracked, notices, noticeFacts, doubts };
 }
 
 function afterFinalRound(job: TreeJob, outcome: RoundOutcome, news: News): Partial<TreeJob> {

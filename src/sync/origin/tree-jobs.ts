@@ -62,7 +62,6 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly doubts?: RoundOutcome['doubts'];
   readonly hasChangedTracked?: RoundOutcome['hasChangedTracked'];
   readonly olderPrograms?: RoundOutcome['olderPrograms'];
-  readonly bundles?: RoundOutcome['bundles'];
 }
 
 /** A job in the spelling of its file. */

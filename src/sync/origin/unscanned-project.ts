@@ -5,15 +5,16 @@ import { bytesOfText, holdsPath, messageOf, nothingRun, type Variables } from '.
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
-import { isRunToBuild } from '../../commands/rules/purpose.ts';
+import { isRunToBuild, type ProgramMaking } from '../../commands/rules/purpose.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
-import type { JobSpec, SyncSpec } from '../../protocol/jobs/job-spec.ts';
+import { isItemOfBatch, type JobSpec, type SyncSpec } from '../../protocol/jobs/job-spec.ts';
 import { homesOf } from '../../protocol/mesh/hello.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import type { ProgramCall } from '../rules/prepare-steps.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
 import { managesPackages } from '../rules/sent-dependencies.ts';
 import type { Project } from '../thread/executor-interface.ts';
+import type { LostPrograms } from '../thread/origin-interface.ts';
 import { needsDependencyInstall } from './installs/install-plan.ts';
 import { goalsOf, type JobProject, jobPurposeOf } from './job-project.ts';
 import { settingsOf } from './joined-folders.ts';
@@ -33,6 +34,8 @@ export type CommandFacts = ClassifiedCommand &
     /** The submitter's environment. */
     readonly env?: Variables;
     readonly mayMakeBundle?: boolean;
+    readonly programMaking?: ProgramMaking;
+    readonly endsInCheck?: boolean;
   };
 
 export interface Submission {
@@ -62,7 +65,6 @@ export async function describeUnscanned(
   const live = isLive(spec, classified);
   const asksForPlace = isPlacedByUser || spec.requires.os === 'any';
   const wantsAllBack = sync.returns && !sync.clean && sync.outputs.length === 0;
-  const isLoneNamedJob = spec.target.kind === 'node' && spec.batch === undefined;
   const isForBuild = isRunToBuild(classified) && wantsAllBack;
   return {
     project,
@@ -73,7 +75,9 @@ export async function describeUnscanned(
     files: classified.files,
     purpose: jobPurposeOf(classified),
     wantsBuildHere: isForBuild && !asksForPlace,
-    isNamedBuild: isForBuild && isLoneNamedJob && spec.requires.os === null,
+    isNamedBuild: isForBuild && isLoneNamedJob(spec) && spec.requires.os === null,
+    endsInCheck: classified.endsInCheck,
+    losesPrograms: wantsAllBack && !live ? whichProgramsAreLost(submission) : undefined,
     // A container has programs of its own.
     programUse: classified.containers === null ? classified.programUse : undefined,
     needsBuildForCtest: classified.needsBuildForCtest,
@@ -95,6 +99,28 @@ export async function describeUnscanned(
     toolsOfOthers: classified.toolsOfOthers,
     toolVersions: new Map(),
   };
+}
+
+const isLoneNamedJob = (spec: JobSpec): boolean =>
+  spec.target.kind === 'node' && !isItemOfBatch(spec);
+
+/** As in `RoundJob.losesPrograms`. Words say little of what a script makes, so the round looks. */
+function whichProgramsAreLost({
+  spec,
+  classified,
+  isPlacedByUser,
+}: Submission): LostPrograms | undefined {
+  const { purpose, programMaking, containers } = classified;
+  const isWork =
+    classified.class !== 'bound' && classified.class !== 'light' && containers === null;
+  if (!isWork || (programMaking === 'by-products' && !isRunToBuild(classified))) return undefined;
+
+  if (isPlacedByUser)
+    return isLoneNamedJob(spec) && classified.endsInCheck !== true ? 'rebuilt' : undefined;
+  // The items of a batch mostly compile only to run what they have made.
+  if (isItemOfBatch(spec) && jobPurposeOf(classified) !== 'build') return undefined;
+  if (purpose !== 'check') return 'made';
+  return programMaking === 'for tests' ? 'outdated' : 'rebuilt';
 }
 
 /** The limit for ignored files. With `--clean` it is null, and none are synced. */

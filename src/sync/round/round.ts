@@ -10,7 +10,7 @@ import {
   type RoundRequest,
 } from '../thread/origin-interface.ts';
 import { noteIfIdle, wouldRepeat } from './idle-rounds.ts';
-import { bundlesWithTreePath } from './notices/bundled-paths.ts';
+import { reportBundledPaths } from './notices/bundled-paths.ts';
 import { namesOfPaths } from './notices/report.ts';
 import {
   beginRound,
@@ -56,7 +56,6 @@ export async function runRound(
 
   let conclusion = NOTHING_CONCLUDED;
   let fault: RoundFault | null = null;
-  let bundles: string[] = [];
   try {
     const { idleRound } = round.syncState;
     if (idleRound !== null && (await wouldRepeat(round, idleRound)))
@@ -67,7 +66,7 @@ export async function runRound(
     } finally {
       await endRound(round);
       conclusion = handOutRestoreNotice(round, conclusion);
-      bundles = bundlesWithTreePath(round);
+      reportBundledPaths(round);
     }
   } catch (error) {
     fault = faultOf(error, store);
@@ -76,7 +75,7 @@ export async function runRound(
   void round.tree.confirmedCount?.then(onCounted);
   const outcome = outcomeOf(round, conclusion, fault);
   noteIfIdle(round, outcome);
-  return { ...outcome, bundles, rewrites: round.report.rewrites };
+  return { ...outcome, rewrites: round.report.rewrites };
 }
 
 /** Runs the passes, and then removes old copies and secrets. Jobs also start while rounds pause. */

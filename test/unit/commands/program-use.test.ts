@@ -4,10 +4,12 @@ import { expect, test } from 'vitest';
 import {
   buildsGoByOs,
   callsOf,
+  programMakingOf,
   programUseOf,
   runsCtestWithoutBuilding,
 } from '../../../src/commands/index.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import { endsInCheck } from '../../../src/commands/rules/purpose.ts';
 import { readCommand } from '../../../src/jobs/origin/preparation/command-in-project.ts';
 import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { lineSpec } from '../../fixtures/plain-spec.ts';
@@ -44,6 +46,31 @@ test.each([
   const scripts = withScripts({ test: 'vitest run', lint: 'eslint . && tsc --noEmit' });
   const { purpose, calls } = await read(line, { Makefile, ...scripts });
   expect(programUseOf(purpose, calls, defaultClassLists)).toBe(use);
+});
+
+test.each([
+  { line: 'make test', recipe: 'cc -o app main.c', making: 'for tests' },
+  { line: 'make test', recipe: 'go build -o app && go test ./...', making: 'for tests' },
+  { line: 'make test', recipe: 'cargo test', making: 'by-products' },
+  { line: 'make test', recipe: 'go vet ./... && go test ./...', making: 'by-products' },
+  { line: 'swift test', making: 'by-products' },
+  { line: 'cargo run', making: 'by-products' },
+  { line: 'make lint', recipe: 'cc -fsyntax-only main.c', making: 'unknown' },
+  { line: 'deno compile main.ts', making: 'unknown' },
+])('the programs of $line with the recipe $recipe are $making', async (row) => {
+  const { calls } = await read(row.line, { Makefile: `test lint:\n\t${row.recipe ?? ''}\n` });
+  expect(programMakingOf(calls)).toBe(row.making);
+});
+
+test.each([
+  { line: 'cmake --build build && ctest --test-dir build | tail', ends: true },
+  { line: 'make all test', ends: true },
+  { line: 'npm run build && npm test', ends: true },
+  { line: 'make test && make', ends: false },
+  { line: 'make && ./app', ends: false },
+])('$line ends in a check: $ends', async ({ line, ends }) => {
+  const { invocations } = await read(line, withScripts({ build: 'vite build', test: 'jest' }));
+  expect(endsInCheck(invocations, defaultClassLists)).toBe(ends);
 });
 
 test.each([

@@ -6,6 +6,7 @@ import {
   coverageWithAbsolutePaths,
   findLocalServers,
   gitReasonToStay,
+  programMakingOf,
   programUseOf,
   runsCtestWithoutBuilding,
   type ServerNeeds,
@@ -18,7 +19,7 @@ import {
 } from '../../../commands/index.ts';
 import { isChange } from '../../../commands/rules/line-needs.ts';
 import type { WorkspaceTerms } from '../../../commands/rules/placement-request.ts';
-import { mayMakeBundle } from '../../../commands/rules/purpose.ts';
+import { endsInCheck, mayMakeBundle } from '../../../commands/rules/purpose.ts';
 import {
   firstReason,
   type FoundReasons,
@@ -69,6 +70,8 @@ export async function examineProject(
     coverage,
     mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, buildRs ?? ''),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
+    programMaking: programMakingOf(caller.calls),
+    endsInCheck: endsInCheck(classified.invocations, command.projectLists),
     needsBuildForCtest: runsCtestWithoutBuilding(caller.calls),
     toolsOfOthers: caller.toolsOfOthers,
     view: viewNeeds,

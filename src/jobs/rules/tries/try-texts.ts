@@ -114,7 +114,7 @@ export const whyRepeatStays = (name: string): string =>
 
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
-  `has failed this command, which then passed here, and is skipped ${UNTIL_CHANGE} ${unmarkHint(id)}`;
+  `did not give this command the result that it has here, and is skipped ${UNTIL_CHANGE} ${unmarkHint(id)}`;
 
 /** Follows the name of a node. */
 export const whyLeftOutForSkips = (id: string): string =>

@@ -41,10 +41,11 @@ export function planStart(
   const neededSteps = stepsOrRefusal.value;
   const installSteps = stepsBeforeCommand(scanned, neededSteps);
 
+  const isOtherPlatform = !hasThisPlatform(job.node);
   const terms = treeTermsOf(job, scanned, {
     grant,
     machine: factsOfNode(job.node),
-    isOtherPlatform: !hasThisPlatform(job.node),
+    isOtherPlatform,
     placeDifference: projects.placeDifference(scanned, job.node, grant.is_own_path),
     sending,
     steps: [...neededSteps, ...scanned.stepsOnDemand],
@@ -56,9 +57,13 @@ export function planStart(
   if (callsJjBesideGit(scanned)) notices.push(jjNotice(job.nodeName));
 
   const runsHere = projects.runsProgramsOf(job.node);
+  // A Mac is treated like a Linux with other paths. It is often named just to build and test there.
+  const isMacToBuildOn = !isOtherPlatform && !grant.is_own_path && scanned.endsInCheck !== true;
+  const doesBuildRunHere = runsHere ?? (isMacToBuildOn ? true : undefined);
   const fit = {
+    ...(isOtherPlatform && { isOtherPlatform }),
     ...(runsHere === false && { hasUnfitLibraries: true }),
-    ...(scanned.isNamedBuild && { doesBuildRunHere: runsHere }),
+    ...(scanned.isNamedBuild && { doesBuildRunHere }),
   };
   return ok({ terms: { ...terms, ...fit }, neededSteps, installSteps, notices });
 }

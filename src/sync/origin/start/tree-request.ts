@@ -174,6 +174,8 @@ export function treeJobOf(
     programUse: scanned.programUse,
     namesOs: spec.requires.os !== null,
     wantsBuildHere: scanned.wantsBuildHere,
+    // Whoever allows another platform expects no programs from it.
+    ...(terms.isOtherPlatform !== true && { losesPrograms: scanned.losesPrograms }),
     ...(scanned.isNamedBuild && { goals: scanned.goals }),
     outputs,
     asked: outputs.slice(settings.outputs.length),

@@ -1,6 +1,6 @@
 // A bundler may write the real path of a source into its product, as for `__dirname`. If that is the
 // path of a tree, the bundle finds nothing there when it runs here.
-import { bytesOfText, MIB, textOfBytes } from '../../../util/index.ts';
+import { bytesOfText, escapeControls, MIB } from '../../../util/index.ts';
 import { lstatOrNull, readBytes } from '../../files/byte-files.ts';
 import { isToolCache } from '../../rules/tool-caches.ts';
 import type { Round } from '../running-round.ts';
@@ -9,13 +9,19 @@ const READ_BYTES_MAX = 32 * MIB;
 const SCRIPT = /\.[cm]?js$/;
 const CACHE_OF_NEXT = /(?:^|\/)\.next\/cache\//;
 
-/** The scripts, as text, that a round has brought from a build, and that hold their tree's path. */
-export function bundlesWithTreePath({ request, report, store }: Round): string[] {
-  const treePath = request.jobs.find(({ purpose }) => purpose === 'build')?.treePath;
-  if (treePath === undefined) return [];
+/** Names the scripts that a round has brought from a build, and that hold their tree's path. */
+export function reportBundledPaths({ request, report, store }: Round): void {
+  const build = request.jobs.find(({ purpose }) => purpose === 'build');
+  if (build?.treePath === undefined) return;
 
   const written = new Set([...report.returned, ...report.rewrites.there]);
-  return scriptsHolding(treePath, store.project.root, [...written]);
+  const path = escapeControls(build.treePath);
+  report.notifyIfAny(
+    build.losesPrograms === undefined ? 'only informs' : 'path in bundle',
+    scriptsHolding(build.treePath, store.project.root, [...written]),
+    (names) =>
+      `it wrote ${path}, the project's path on ${request.nodeName}, into ${names}, which may therefore fail here: run it with --local`,
+  );
 }
 
 /** @param paths lie below the root, and are bytes */
@@ -33,7 +39,7 @@ export function scriptsHolding(text: string, root: string, paths: readonly strin
     const content = lstatOrNull(file)?.isFile() === true ? readBytes(file, leftBytes) : null;
     if (content === null) continue;
     leftBytes -= content.length;
-    if (content.includes(text)) found.push(textOfBytes(path));
+    if (content.includes(text)) found.push(path);
   }
   return found;
 }

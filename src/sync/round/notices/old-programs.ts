@@ -3,7 +3,13 @@
 import type { Entries } from '../../../protocol/sync/file-entry.ts';
 import { largestOf } from '../../../util/index.ts';
 import { isWritten } from '../../rules/round/left-there.ts';
-import { outdatedPrograms, programsOfBoth, programsThere } from '../../rules/round/named-builds.ts';
+import {
+  builtThere,
+  isToolFile,
+  outdatedPrograms,
+  programsOfBoth,
+  programsThere,
+} from '../../rules/round/named-builds.ts';
 import { filesOf, pathsWhere, timeOf } from '../../rules/round/path-states.ts';
 import type { OlderPrograms, RoundJob } from '../../thread/origin-interface.ts';
 import { machineCodeAmong } from '../contents/machine-code-there.ts';
@@ -13,6 +19,7 @@ import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { madeHereUs, timesOf } from '../steps/named-build.ts';
 import type { Outputs } from '../steps/out-files.ts';
+import { doubtProducts } from './missed-products.ts';
 import { namesOfPaths, pluralize } from './report.ts';
 import { BUILDS_NAMED_MAX } from './ways-home.ts';
 
@@ -39,6 +46,44 @@ export async function findOutdatedHere(
 
   const outdated = filesOf(states.here, outdatedPrograms(states, programs, times));
   return [...(await machineCodeAmong(round.store.endpoint, outdated))];
+}
+
+/** @param outdatedHere as `findOutdatedHere` gives them */
+export async function doubtLostPrograms(
+  round: Round,
+  situation: Situation,
+  outputs: Outputs,
+  outdatedHere: readonly string[],
+): Promise<void> {
+  const { states, jobs } = situation;
+  if (states.unportable.size === 0) return;
+
+  for (const job of jobs.filter(hasResult)) {
+    const { losesPrograms, purpose } = job;
+    if (losesPrograms === undefined) continue;
+
+    const kind = purpose === 'check' ? 'outdated program' : 'unfit build';
+    if (losesPrograms === 'outdated') doubtProducts(round, kind, outdatedHere);
+    else if (jobs.every((other) => !isRival(other, job))) {
+      const { start } = timesOf(round, situation, job);
+      const candidates = losesPrograms === 'made' ? builtThere(states) : outdatedHere;
+      const written = filesOf(states.there, candidates).filter(
+        ({ path, entry }) =>
+          isWritten(path, entry, start) &&
+          !isToolFile(states.there, path) &&
+          !outputs.isTaken(path),
+      );
+      if (!round.report.doubts.has(kind))
+        doubtProducts(round, kind, [...(await machineCodeAmong(round.tree, written))]);
+    }
+  }
+}
+
+/** Whether another job may have written a program, without being bound to bring it here. */
+function isRival(other: RoundJob, job: RoundJob): boolean {
+  if (other === job || other.isLive) return false;
+  if (other.purpose === 'check') return other.programUse === 'compiles';
+  return other.losesPrograms !== job.losesPrograms;
 }
 
 /** Placement can't ask a node for its programs, so their times are kept from round to round. */

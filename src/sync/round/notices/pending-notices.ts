@@ -10,7 +10,7 @@ import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
 import { noteUnfitBuilds } from './missed-products.ts';
-import { findOutdatedHere } from './old-programs.ts';
+import { doubtLostPrograms, findOutdatedHere } from './old-programs.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
@@ -36,13 +36,15 @@ export async function reportAndNoteLeft(
   reportOpenHere(round, situation, decided);
   const { left, unsearchedForWrites } = await findLeft(round, situation, decided, outputs);
   const isNews = noteUnreadable(round.syncState, situation.scans);
+  const outdatedHere = await findOutdatedHere(round, situation, outputs);
   reportLeftFiles(
     round,
     situation.scans,
     left.filter(({ path }) => isNews(path)),
-    await findOutdatedHere(round, situation, outputs),
+    outdatedHere,
   );
   noteUnfitBuilds(round, situation, left);
+  await doubtLostPrograms(round, situation, outputs, outdatedHere);
   keepExcludedPending(round.syncState, left);
 
   reportOpenThere(round, decided, left);

@@ -1,4 +1,4 @@
-// A user may name a Linux node with which no build folder is shared. After a build has passed there,
+// A user may name a node with which no build folder is shared. After a build has passed there,
 // one rule decides each file of such folders: it is due here if the command wrote it, or if it was
 // made later than the one here. What a build tool keeps for itself stays, unless this machine has
 // never configured the folder and so has nothing of its own to lose.

@@ -19,7 +19,7 @@ it.each([
   const root = newFolder();
   writeTree(root, { [path]: `read('${TREE}/page.html')`, 'plain.js': 'read()' });
   const found = scriptsHolding(TREE, root, [bytesOfText(path), 'plain.js', 'gone.js']);
-  expect(found).toEqual(isNamed ? [path] : []);
+  expect(found).toEqual(isNamed ? [bytesOfText(path)] : []);
 });
 
 it('the search of bundles reads 32 MiB at most, and packages last', () => {
