@@ -12,13 +12,13 @@ export function variableNeedsOf(command: ExaminedCommand): VariableNeeds {
 }
 
 function kindsThatCount(command: ExaminedCommand, canRunHere: boolean): VariableNeeds['kinds'] {
-  const { classified, routing } = command;
+  const { spec, classified, routing } = command;
   // A path of this machine is of no use to an engine, or to a node that the user has chosen.
   if (routing.mustLeave !== undefined || routing.isPlacedByUser) return ['bundle', 'secret'];
 
   // A test that can't run here would not stay, but be refused.
-  const mayGoWithout = onlyChecks(classified) && (!canRunHere || onlyLints(command));
-  return mayGoWithout ? ['bundle'] : ['bundle', 'secret', 'setting'];
+  const mayGoWithout = !canRunHere || spec.of_split === true || onlyLints(command);
+  return mayGoWithout && onlyChecks(classified) ? ['bundle'] : ['bundle', 'secret', 'setting'];
 }
 
 const onlyLints = ({ classified, caller, projectLists }: ExaminedCommand): boolean =>
