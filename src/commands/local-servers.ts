@@ -1,6 +1,7 @@
 // Finds the servers on localhost that a command may need, such as a database. The command may run
 // elsewhere only if their ports can be "led back": tunnelled from the executor's localhost to this
-// machine. Nothing leads back to a server behind a Unix socket.
+// machine. Nothing leads back to a server behind a Unix socket. A database's port that does not lead
+// back must be silent on a node that meshwork chooses.
 import { relative, resolve } from 'node:path';
 import { programsThat } from '../toolchains/tables/collect.ts';
 import { SmallFileReader } from '../platform/files/small-file-reader.ts';
@@ -18,6 +19,7 @@ import {
   type Variables,
   wordsIn,
 } from '../util/index.ts';
+import { databaseUseOf, portsOfClients } from './database-clients.ts';
 import {
   hostOfTests,
   mayLoadRails,
@@ -28,7 +30,10 @@ import {
   usesApplication,
 } from './rails-databases.ts';
 import type { ClassLists } from './rules/classes/class-lists.ts';
+import type { Classification } from './rules/classify.ts';
 import {
+  databasesAddressedIn,
+  isDatabasePort,
   localPortOn,
   localPortsInFile,
   localPortsInWords,
@@ -56,6 +61,8 @@ interface Addresses {
   /** The files with placeholders. Their ports depend on the job, and so are not among `ports`. */
   readonly templates: readonly SettingsText[];
   readonly databases: readonly RailsDatabase[];
+  /** The usual ports of the databases of which the other files have an address. */
+  readonly addressed: readonly number[];
 }
 
 /** Caches what a list of files names. The jobs of a batch share that list. */
@@ -65,6 +72,8 @@ const FILE_BYTES_MAX = 64 * KIB;
 const NAMED_FILES_MAX = 16;
 const FILE_EXTENSION = /\.\w+$/;
 const OPTION_PREFIX = /^-[\w-]+=/;
+/** Their addresses are for containers or for a deployment, and not for tests. */
+const NOT_FOR_TESTS = /compose|prod|staging|deploy|k8s|helm/i;
 const JAVA_RESOURCE = /(?:^|\/)src\/\w+\/resources\//;
 const JAVA_PROGRAMS = new Set([
   ...programsThat(({ needs }) => needs === 'java'),
@@ -80,7 +89,7 @@ interface OutgoingJob {
   readonly calls: readonly ToolCall[];
   readonly cannotRunHere?: boolean;
   readonly hasNoSlots?: boolean;
-  readonly classified: { readonly servesOrWatches: boolean };
+  readonly classified: Pick<Classification, 'servesOrWatches' | 'purpose' | 'containers'>;
   readonly projectLists: ClassLists;
   /**
    * Null if no files are sent. `settings` are the project's settings files, as the scan found them.
@@ -175,6 +184,9 @@ async function readAddresses(
     sockets: files.flatMap(({ name, text }) => socketsInFile(name, text)),
     templates,
     databases: databases.flat(),
+    addressed: plain.flatMap(({ name, text }) =>
+      NOT_FOR_TESTS.test(name) ? [] : databasesAddressedIn(text),
+    ),
   };
 }
 
@@ -210,6 +222,10 @@ function mayRead({ calls, sent, projectLists }: OutgoingJob, file: string): bool
 const mayStartServer = ({ calls, classified, projectLists }: OutgoingJob): boolean =>
   classified.servesOrWatches ||
   workAmong(reachedAmong(calls), projectLists).some((work) => work.class !== 'heavy');
+
+/** A guess must not break a command that has no other place to run. */
+const mayGuess = (outgoing: OutgoingJob): boolean =>
+  !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
 
 /** Adds the variables that the line sets. */
 const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Variables => ({
@@ -264,8 +280,7 @@ function portsThatVary(
   const templates = inFiles.flatMap((addresses) => addresses.templates);
   if (templates.length === 0 && databases.length === 0) return [];
 
-  // A guess must not break a command that has no other place to run.
-  const guesses = !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
+  const guesses = mayGuess(outgoing);
   const fills = guesses && !onlyLints(outgoing);
   const keepsDefaults = differInVariables(outgoing.calls);
   const ofTemplates = templates.flatMap((file) => {
@@ -341,6 +356,49 @@ async function inheritedPorts(outgoing: OutgoingJob, access: ServerAccess): Prom
   return named.filter((_, at) => isUsed[at]);
 }
 
+/** The usual ports of the clients on which tests depend, unless their server has another address. */
+async function portsOfDependencies(
+  outgoing: OutgoingJob,
+  tests: readonly ToolCall[],
+  inFiles: readonly Addresses[],
+  access: ServerAccess,
+): Promise<NamedPort[]> {
+  const { sent, calls } = outgoing;
+  if (sent === null || !mayGuess(outgoing)) return [];
+  const ofClients = await portsOfClients(tests, sent.root, new SmallFileReader());
+  if (ofClients.length === 0) return [];
+
+  // Without a variable that is not sent, the client would fall back on the usual port.
+  const variables = withVariablesOf(calls, access.sentToAnyNode(outgoing));
+  const texts = [
+    ...Object.entries(variables).map(([name, value]) => `${name}=${value}`),
+    ...calls.flatMap(({ words }) => words),
+    ...inFiles
+      .flatMap(({ templates }) => templates)
+      .filter(({ name }) => !NOT_FOR_TESTS.test(name))
+      .map(({ text }) => fillPlaceholders(text, variables)),
+  ];
+  const addressed = [
+    ...texts.flatMap(databasesAddressedIn),
+    ...inFiles.flatMap((one) => one.addressed),
+  ];
+  return ofClients.filter(({ port }) => !addressed.includes(port));
+}
+
+/**
+ * Naming a node accepts its servers, and those of containers are the command's own. A check that
+ * can't run here is not refused for them.
+ */
+function acceptsServersOfNode({
+  isNamed,
+  classified,
+  hasNoSlots,
+  cannotRunHere,
+}: OutgoingJob): boolean {
+  const mustLeave = hasNoSlots === true || cannotRunHere === true;
+  return isNamed || classified.containers !== null || (mustLeave && classified.purpose === 'check');
+}
+
 /**
  * Finds the servers on localhost that a command's variables, words or files name, and picks the
  * ports to tunnel.
@@ -356,9 +414,12 @@ export async function findLocalServers(
 
   const inherited = await inheritedPorts(outgoing, access);
   const ofCommand = portsOfCommand(outgoing, inFiles);
+  const use = databaseUseOf(outgoing.calls, outgoing.classified.purpose, outgoing.projectLists);
+  const ofDependencies = await portsOfDependencies(outgoing, use.tests, inFiles, access);
   const portsWith = (variables: Variables): NamedPort[] => [
     ...ofCommand,
     ...portsThatVary(outgoing, inFiles, databases, variables),
+    ...ofDependencies,
   ];
   const named = [...inherited, ...portsWith(outgoing.variables)];
 
@@ -366,8 +427,13 @@ export async function findLocalServers(
   const listening = await access.serversAmong(numbers, outgoing);
   const needed = named.filter(({ port }) => listening.has(port));
   const silentPorts = named.filter(({ port }) => !listening.has(port));
-  if (needed.length === 0)
-    return { workspace: terms, reasonToStay: ofSocket, ports: undefined, silentPorts };
+  const avoided =
+    use.mayUseDatabase && !acceptsServersOfNode(outgoing) ? silentPorts.filter(isDatabasePort) : [];
+  const silent = [...new Set(avoided.map(({ port }) => port))].slice(0, PORTS_MAX);
+  if (needed.length === 0) {
+    const ports = portTermsOf({ back: [], required: false, optional: [], silent });
+    return { workspace: terms, reasonToStay: ofSocket, ports, silentPorts };
+  }
 
   const writtenOut = [...inherited, ...ofCommand, ...portsBeforeFilling(inFiles)];
   const isGuess = (port: number): boolean => !writtenOut.some((one) => one.port === port);
@@ -385,9 +451,24 @@ export async function findLocalServers(
   return {
     reasonToStay: leftOut ? stayForListener(leftOut, knownThere, outgoing) : ofSocket,
     silentPorts,
-    ports:
-      back.length === 0 ? undefined : { back, required, ...(optional.length > 0 && { optional }) },
+    ports: portTermsOf({ back, required, optional, silent }),
     workspace: terms,
+  };
+}
+
+/** Leaves out what is empty. */
+function portTermsOf({
+  back,
+  required,
+  optional = [],
+  silent = [],
+}: NonNullable<JobContext['ports']>): JobContext['ports'] {
+  if (back.length === 0 && silent.length === 0) return undefined;
+  return {
+    back,
+    required,
+    ...(optional.length > 0 && { optional }),
+    ...(silent.length > 0 && { silent }),
   };
 }
 

@@ -21,7 +21,7 @@ export const bun: Toolchain = {
     bound: of(
       'bun',
       `install, i, ci, add, a, remove, rm, update, upgrade, link, unlink, publish, init, create, pm
-      patch`,
+      patch, pm cache rm, *.html`,
     ),
     live: of('bun', '--watch, --hot'),
   },

@@ -1,7 +1,7 @@
 // Rust, with Cargo and rustup.
 import { of } from './forms/commands.ts';
 import { LIKE_GCC, LIKE_GO } from './forms/path-roles.ts';
-import { quotedValueOf } from './forms/setting-values.ts';
+import { quotedValueOf, valuesIn } from './forms/setting-values.ts';
 import {
   ANY_TEXT,
   eachVariable,
@@ -73,6 +73,10 @@ const CARGO_COMPILERS = eachVariable('CC CXX', {
   onlyWithFiles: { 'Cargo.lock': /^name = "cc"$/m, 'build.rs': ANY_TEXT },
 });
 
+/** As in `redis = "1"`, `redis.workspace = true` and `[dependencies.redis]`. A list is a feature. */
+const CRATE = /^(?:\[[\w-]*dependencies\.)?([\w-]+)(?:[\].]|[ \t]*=[ \t]*["{])/gm;
+const DRIVER_FEATURES = /^(?:sqlx|diesel)\b[^[}]*\[([^[\]]*)/gm;
+
 export const cargo: Toolchain = {
   programs: {
     cargo: {
@@ -117,14 +121,15 @@ export const cargo: Toolchain = {
         `-V, metadata, tree, search, version, locate-project, pkgid, help, info, read-manifest
         --list`,
       ),
-      ...of('rustup', 'show, which, doc'),
+      ...of('rustup', 'show, which, doc --path'),
       'rustc -V',
     ],
     bound: [
       ...of(
         'cargo',
         `flash, embed, espflash, espmonitor, dfu, install, fetch, uninstall, binstall, publish
-        yank, owner, login, logout, release, install-update`,
+        yank, owner, login, logout, release, install-update, clean gc, cache, component publish
+        component serve, tarpaulin --coveralls`,
       ),
       'rustup',
     ],
@@ -166,6 +171,17 @@ export const cargo: Toolchain = {
       leftOut: '/target/',
     },
   ],
+  serverClients: {
+    manifests: /^Cargo\.toml$/,
+    dependenciesIn: (text) => valuesIn([CRATE, DRIVER_FEATURES], text),
+    members: [TOML_MEMBERS],
+    names: {
+      postgres: 'postgres tokio-postgres deadpool-postgres',
+      mysql: 'mysql mysql_async',
+      redis: 'redis deadpool-redis fred',
+      mongo: 'mongodb',
+    },
+  },
   reads: [
     {
       readBy: 'cargo',

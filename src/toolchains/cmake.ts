@@ -28,7 +28,11 @@ export const cmake: Toolchain = {
       paths: CMAKE_PATHS,
       tasks: { are: 'cmake', listedAmong: 'builds', isBuildTool: true, makesMachineCode: true },
     },
-    ctest: {},
+    ctest: {
+      // A whole dashboard ends with an upload.
+      isBoundBy:
+        /(?:^| )(?:(?:-D|--dashboard) ?(?:Experimental|Nightly|Continuous)(?:Submit|MemoryCheck)?|(?:-T|--test-action) ?[Ss]ubmit)\b/,
+    },
     ninja: {
       aliases: 'ninja-build',
       version: DASHED,
@@ -36,6 +40,7 @@ export const cmake: Toolchain = {
       valuedOptions: '-C -f -j -k -l -d -t -w',
       paths: LIKE_MAKE,
       installsOutside: true,
+      isBoundBy: /(?:^| )-t ?browse\b/,
       tasks: {
         are: 'all operands',
         listedAmong: 'builds',
@@ -48,7 +53,7 @@ export const cmake: Toolchain = {
     builds: ['ctest', 'cpack', 'ccmake'],
     checks: ['ctest', 'ninja test'],
     light: [],
-    bound: ['cmake --install'],
+    bound: ['cmake --install', 'cmake-gui'],
     live: [],
     other: ['cmake -P'],
   },

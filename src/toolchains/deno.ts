@@ -14,7 +14,10 @@ export const deno: Toolchain = {
     builds: of('deno', 'test, lint, check, compile, bench, fmt, bundle, coverage, doc'),
     checks: [],
     light: [],
-    bound: of('deno', 'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter'),
+    bound: of(
+      'deno',
+      'install, i, ci, add, remove, uninstall, publish, deploy, upgrade, jupyter, clean, lsp',
+    ),
     live: of('deno', '--watch, run --watch, serve, task dev'),
   },
   testSummaries: [

@@ -1,6 +1,7 @@
 // .NET.
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import { EDITORCONFIG, nearest } from './forms/tool-reads.ts';
 import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
 
@@ -16,7 +17,7 @@ export const dotnet: Toolchain = {
     bound: of(
       'dotnet',
       `restore, ef, publish -p:PublishProfile, nuget push, nuget delete, tool, workload, dev-certs
-      user-secrets`,
+      user-secrets, nuget locals --clear, nuget locals -c, build-server`,
     ),
     live: ['dotnet watch'],
   },
@@ -34,6 +35,16 @@ export const dotnet: Toolchain = {
     buildState: 'project.assets.json',
   },
   dependencies: [],
+  serverClients: {
+    manifests: /\.[cf]sproj$/,
+    dependenciesIn: (text) => valuesIn([/<PackageReference\s+Include="([^"]+)/g], text),
+    names: {
+      postgres: 'npgsql npgsql.entityframeworkcore.postgresql',
+      mysql: 'mysql.data mysqlconnector',
+      redis: 'stackexchange.redis',
+      mongo: 'mongodb.driver',
+    },
+  },
   reads: [
     {
       readBy: 'dotnet',

@@ -1,5 +1,6 @@
 // Elixir, with Mix.
 import { of } from './forms/commands.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 
 export const elixir: Toolchain = {
@@ -11,7 +12,7 @@ export const elixir: Toolchain = {
     bound: of(
       'mix',
       `deps.get, deps.update, deps.clean, local.hex, local.rebar, archive.install, escript.install
-      hex.publish`,
+      hex.publish, hex.docs, archive.uninstall, docs --open`,
     ),
     live: [...of('mix', 'phx.server, test.watch'), 'iex'],
   },
@@ -39,6 +40,16 @@ export const elixir: Toolchain = {
       isProduct: true,
     },
   ],
+  serverClients: {
+    manifests: /^mix\.exs$/,
+    dependenciesIn: (text) => valuesIn([/\{:(\w+),/g], text),
+    names: {
+      postgres: 'postgrex',
+      mysql: 'myxql',
+      redis: 'redix',
+      mongo: 'mongodb_driver',
+    },
+  },
   reads: [],
   logins: { variablePrefixes: 'hex' },
 };

@@ -2,6 +2,7 @@
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import { LIKE_GO } from './forms/path-roles.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import { eachVariable, endings, nearest } from './forms/tool-reads.ts';
 import { type Toolchain, USUAL_SUBCOMMANDS } from './forms/toolchain.ts';
 import { assignments, type UserSettings } from './forms/user-settings.ts';
@@ -39,6 +40,9 @@ const VENDOR = {
   installedListFile: 'modules.txt',
 } as const;
 
+/** A module's path without its host and its major version, unless it is marked `// indirect`. */
+const DIRECT_MODULE = /\.[a-z]+\/(\S+?)(?:\/v\d+)? v\d(?!.*\/\/ indirect)/g;
+
 export const go: Toolchain = {
   programs: {
     go: {
@@ -49,6 +53,8 @@ export const go: Toolchain = {
       changesFolderBy: 'option',
       paths: LIKE_GO,
       installsOutside: true,
+      // Without `-o`, the report on coverage opens in a browser.
+      isBoundBy: /\btool (?:trace\b|pprof .*-(?:http|web)|cover (?!.*-o[ =]).*-html)/,
       tests: {
         subcommand: 'test',
         // `-count=1` is the way to have a result printed that does not come from Go's cache.
@@ -66,7 +72,14 @@ export const go: Toolchain = {
     linters: ['gofmt', 'golangci-lint'],
     light: of('go', 'version, env, list, doc, help'),
     // `go generate` rewrites sources with whichever generators a machine has.
-    bound: of('go', 'generate, install, mod download, mod vendor, work vendor, env -w, telemetry'),
+    bound: [
+      ...of(
+        'go',
+        `generate, install, mod download, mod vendor, work vendor, env -w, telemetry, bug, doc -http
+        clean -cache, clean -testcache, clean -modcache, clean -fuzzcache, clean -i`,
+      ),
+      'golangci-lint cache',
+    ],
     live: [],
   },
   wrappers: {
@@ -91,6 +104,16 @@ export const go: Toolchain = {
       run: 'GOWORK=off go mod vendor',
     },
   ],
+  serverClients: {
+    manifests: /^go\.mod$/,
+    dependenciesIn: (text) => valuesIn([DIRECT_MODULE], text),
+    names: {
+      postgres: 'lib/pq jackc/pgx go-pg/pg',
+      mysql: 'go-sql-driver/mysql',
+      redis: 'redis/go-redis go-redis/redis gomodule/redigo redis/rueidis',
+      mongo: 'mongo-driver',
+    },
+  },
   reads: [
     {
       readBy: 'go golangci-lint',

@@ -1,10 +1,11 @@
 // Gradle.
 import { wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
-import { plainValueOf } from './forms/setting-values.ts';
+import { plainValueOf, valuesIn } from './forms/setting-values.ts';
 import { type Manifest, nearest } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { assignments, OF_A_LOGIN, type UserSettings } from './forms/user-settings.ts';
+import { JAVA_CLIENTS } from './java.ts';
 
 /** Bound tasks that Gradle also takes in a short form, such as `iD` for installDebug. */
 const ABBREVIATED_TASKS =
@@ -71,7 +72,7 @@ export const gradle: Toolchain = {
       `release, releaseSonatype*, closeAndRelease*, closeSonatype*, connected*, jib*, docker*
       bootBuildImage, composeUp, composeDown, flyway*, liquibase*, run, runIde, runServer
       runClient, bootTestRun, appRun, appStart, jettyRun, tomcatRun, quarkusRun, jsBrowserRun
-      wasmJsBrowserRun, --stop`,
+      wasmJsBrowserRun, --stop, --foreground, --scan, sonar, sonarqube, coveralls*`,
     ),
     live: of(
       'gradle',
@@ -88,6 +89,12 @@ export const gradle: Toolchain = {
   ],
   machineCode: null,
   dependencies: [],
+  serverClients: {
+    manifests: /^(?:build|settings)\.gradle(?:\.kts)?$/,
+    dependenciesIn: (text) => valuesIn([/["'][\w.-]+:([\w-]+)/g], text),
+    members: [/(?:\binclude[ (]*|, *)["']:?([\w-]+)["']/g],
+    names: JAVA_CLIENTS,
+  },
   reads: [
     {
       readBy: 'gradle',

@@ -2,6 +2,14 @@
 import { READS } from './forms/path-roles.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 
+/** The artifacts that Maven and Gradle fetch as clients of databases. */
+export const JAVA_CLIENTS = {
+  postgres: 'postgresql',
+  mysql: 'mysql-connector-j mysql-connector-java mariadb-java-client',
+  redis: 'jedis lettuce-core redisson spring-boot-starter-data-redis',
+  mongo: 'mongodb-driver-sync spring-boot-starter-data-mongodb',
+};
+
 export const java: Toolchain = {
   programs: {
     java: {
@@ -22,7 +30,7 @@ export const java: Toolchain = {
     builds: ['javac', 'javadoc'],
     checks: [],
     light: ['java -version'],
-    bound: [],
+    bound: ['jwebserver', 'jconsole'],
     live: [],
   },
   machineCode: null,

@@ -4,6 +4,7 @@ import { valuesIn } from './forms/setting-values.ts';
 import { nearest } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { OF_A_LOGIN, pairs, type UserSettings, withoutComments } from './forms/user-settings.ts';
+import { JAVA_CLIENTS } from './java.ts';
 
 /** `org.apache.maven.plugins:maven-deploy-plugin:3.1:deploy-file@here` is `deploy:deploy-file`. */
 function mavenGoal(goal: string): string {
@@ -26,6 +27,7 @@ const MAVEN_SETTINGS: UserSettings = {
   counts: (key) => key !== 'interactiveMode' && !OF_A_LOGIN.test(key),
 };
 
+const MODULE = /<module>\s*([^<\s]+)/g;
 const MAVEN_OUTPUT = /<(?:directory|outputDirectory|testOutputDirectory)>\s*([^<]+)/g;
 /** Folders named in this element lie within an archive or an image. */
 const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
@@ -59,7 +61,8 @@ export const maven: Toolchain = {
       dependency:go-offline, dependency:get, dependency:purge-local-repository, spring-boot:start
       spring-boot:stop, spring-boot:build-image*, jetty:*, tomcat*, quarkus:run, quarkus:test
       liberty:*, wildfly:*, payara-micro:*, cargo:*, mn:run, jib:*, docker:*, k8s:*, oc:*
-      appengine:*, azure-*, heroku:*, flyway:*, liquibase:*`,
+      appengine:*, azure-*, heroku:*, flyway:*, liquibase:*, sonar:*, coveralls:*, site:deploy
+      site:run, javafx:run`,
     ),
     live: of('mvn', 'spring-boot:run, quarkus:dev'),
     other: ['mvn exec:*'],
@@ -74,6 +77,12 @@ export const maven: Toolchain = {
   ],
   machineCode: null,
   dependencies: [],
+  serverClients: {
+    manifests: /^pom\.xml$/,
+    dependenciesIn: (text) => valuesIn([/<artifactId>([^<]+)/g], withoutComments(text)),
+    members: [MODULE],
+    names: JAVA_CLIENTS,
+  },
   reads: [
     {
       readBy: 'mvn',
@@ -94,7 +103,7 @@ export const maven: Toolchain = {
         {
           files: 'pom.xml',
           finds: (text) => valuesIn([MAVEN_OUTPUT], text.replaceAll(MAVEN_ARCHIVE, '')),
-          leadsTo: [/<module>\s*([^<\s]+)/g],
+          leadsTo: [MODULE],
         },
       ],
     },

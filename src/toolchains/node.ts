@@ -1,6 +1,7 @@
 // Node.js, with npm, Yarn and pnpm, and the test runners vitest and jest.
 import { of } from './forms/commands.ts';
 import { LIKE_GO, LIKE_PYTHON, type PathRoles } from './forms/path-roles.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import { ANY_TEXT, named, nearest, sshAfter } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { allBut, assignments, blocks, inConfig, type UserSettings } from './forms/user-settings.ts';
@@ -40,6 +41,9 @@ const YARN_2 = {
 };
 /** These files of Yarn hold paths to packages, mostly outside the project. */
 export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json'];
+
+const WORKSPACES = /"workspaces"\s*:\s*\[([^[\]]*)\]/g;
+const YAML_ITEM = /^[ \t]*-[ \t]*["']?([^\s"']+)/gm;
 
 const TEST_PATHS: PathRoles = { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] };
 
@@ -112,7 +116,7 @@ export const node: Toolchain = {
         'npm',
         `-v, ls, list, ll, la, view, info, show, v, outdated, search, whoami, ping, root, prefix
         bin, help, why, explain, config get, config list, config ls, get, pkg get, query, fund
-        docs, run $, help-search, diff`,
+        run $, help-search, diff`,
       ),
       ...of(
         'yarn',
@@ -131,7 +135,8 @@ export const node: Toolchain = {
         `i, in, ins*, isn*, add, ci, clean-install*, ic, it, cit, sit, un*, remove, approve-scripts
         rm, r, up*, udpate, link, ln, dedupe, ddp, prune, rebuild, rb, init, create, innit, publ*
         deprecate, dist-tag, login, logout, adduser, owner, token, version, config set, access
-        org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set`,
+        org, team, profile, hook, star, unstar, shrinkwrap, cache, pkg set, audit fix, set
+        docs, home, repo, bugs, edit`,
       ),
       ...of(
         'yarn',
@@ -147,6 +152,8 @@ export const node: Toolchain = {
         import, rebuild, rb, prune, dedupe, fetch, deploy, env, store, setup, login, init, create
         patch, config set`,
       ),
+      ...of('vitest', '--api, --standalone'),
+      'jest --notify',
       'corepack',
     ],
     live: [
@@ -252,6 +259,18 @@ export const node: Toolchain = {
       leftOut: 'bower_components/',
     },
   ],
+  serverClients: {
+    manifests: /^(?:package\.json|pnpm-workspace\.yaml)$/,
+    dependenciesIn: (text) =>
+      valuesIn([/"(?:dependencies|devDependencies)"\s*:\s*\{([^{}]*)/g], text),
+    members: [WORKSPACES, YAML_ITEM],
+    names: {
+      postgres: 'pg pg-promise postgres slonik',
+      mysql: 'mysql mysql2 mariadb',
+      redis: 'redis @redis/client ioredis iovalkey bull bullmq',
+      mongo: 'mongodb mongoose',
+    },
+  },
   reads: [
     { readBy: 'pnpm', settings: [{ ...NPM_SETTINGS, places: inConfig('pnpm/rc', 'Preferences') }] },
     {
@@ -266,14 +285,11 @@ export const node: Toolchain = {
       above: [nearest('package.json')],
       manifests: {
         'pnpm-workspace.yaml': {
-          paths: [/^[ \t]*-[ \t]*["']?([^\s"']+)/gm],
+          paths: [YAML_ITEM],
           leadsTo: 'package.json',
         },
         'package.json': {
-          paths: [
-            /"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g,
-            /"workspaces"\s*:\s*\[([^[\]]*)\]/g,
-          ],
+          paths: [/"(?:(?:file|link|portal):|(?=\.\.\/))([^"\n]+)"/g, WORKSPACES],
           ssh: sshAfter(/"\w*[dD]ependencies"\s*:\s*\{[^{}]*:\s*"/),
         },
       },

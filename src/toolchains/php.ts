@@ -1,6 +1,7 @@
 // PHP, with Composer.
 import { of } from './forms/commands.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';
 
@@ -19,7 +20,8 @@ export const php: Toolchain = {
       ...of(
         'composer',
         `install, i, update, u, upgrade, require, r, remove, rm, uninstall, reinstall, global
-        create-project, self-update, dump-autoload, dumpautoload`,
+        create-project, self-update, dump-autoload, dumpautoload, clear-cache, clearcache, cc, browse
+        home`,
       ),
     ],
     live: of('php', '-S, artisan serve'),
@@ -51,6 +53,16 @@ export const php: Toolchain = {
       installs: ['install', 'i'],
     },
   ],
+  serverClients: {
+    manifests: /^composer\.json$/,
+    dependenciesIn: (text) => valuesIn([/"require(?:-dev)?"\s*:\s*\{([^{}]*)/g], text),
+    names: {
+      postgres: 'ext-pgsql ext-pdo_pgsql',
+      mysql: 'ext-mysqli ext-pdo_mysql',
+      redis: 'ext-redis predis/predis',
+      mongo: 'ext-mongodb mongodb/mongodb',
+    },
+  },
   reads: [],
   logins: { variablePrefixes: 'composer', files: 'auth.json' },
 };

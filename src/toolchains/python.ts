@@ -3,6 +3,7 @@ import { phrasesIn, quoteWord, wordsIn } from '../util/index.ts';
 import { of } from './forms/commands.ts';
 import type { VariableChanges } from './forms/dependency-recipe.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import {
   ANY_TEXT,
   eachVariable,
@@ -52,6 +53,10 @@ const pipVariables = (path: string | null): VariableChanges => ({
 const PIP_LISTS_TO_INSTALL =
   /^(?:requirements|(?:(?:dev|test|tests)[-_])requirements|requirements[-_](?:dev|test|tests))\.txt$/;
 const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?\.(?:txt|in)$/;
+/** As in `redis>=5`, `"redis[hiredis]"` and `redis = "*"`. */
+const REQUIREMENT = /(?:^[ \t]*|["'])([a-z][\w-]*)(?=[ \t]*(?:[=<>~!;@(["']|$))/gim;
+/** Comments, keywords, and what pip-compile has listed only for another package. */
+const NO_REQUIREMENTS = /^\w.*\n +# via [\w.-]+$|#.*|\bkeywords[ \t]*=[ \t]*\[[^[\]]*/gm;
 
 export const python: Toolchain = {
   programs: {
@@ -117,10 +122,13 @@ export const python: Toolchain = {
         manage.py loaddata, manage.py collectstatic`,
       ),
       ...of('pip', 'install, uninstall'),
-      ...of('pipenv', 'install, sync, uninstall, update, upgrade, clean, shell'),
-      ...of('pdm', 'install, sync, add, remove, update, publish, venv, use, self, config'),
+      ...of(
+        'pipenv',
+        'install, sync, uninstall, update, upgrade, clean, shell, open, --clear, --rm',
+      ),
+      ...of('pdm', 'install, sync, add, remove, update, publish, venv, use, self, config, cache'),
       ...of('hatch', 'publish, env, shell, python, self'),
-      ...phrasesIn('pip, pipx, venv, virtualenv, ensurepip'),
+      ...phrasesIn('pip, pipx, venv, virtualenv, ensurepip, pytest --pastebin'),
     ],
     live: [
       ...of('pytest', '-f, --looponfail'),
@@ -189,6 +197,18 @@ export const python: Toolchain = {
       installVariables: pipVariables,
     },
   ],
+  serverClients: {
+    manifests:
+      /^(?:pyproject\.toml|Pipfile|setup\.(?:py|cfg)|[\w.-]*requirements[\w.-]*\.(?:txt|in))$/,
+    dependenciesIn: (text) => valuesIn([REQUIREMENT], text.replaceAll(NO_REQUIREMENTS, '')),
+    members: [TOML_MEMBERS],
+    names: {
+      postgres: 'psycopg psycopg2 psycopg2-binary asyncpg pg8000',
+      mysql: 'mysqlclient pymysql mysql-connector-python aiomysql asyncmy mariadb',
+      redis: 'redis aioredis valkey django-redis',
+      mongo: 'pymongo motor mongoengine',
+    },
+  },
   reads: [
     {
       readBy: 'pip pip-compile pip-sync pipx pipenv tox nox',

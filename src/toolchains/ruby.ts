@@ -1,6 +1,7 @@
 // Ruby, with RubyGems and Bundler.
 import { of } from './forms/commands.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
+import { valuesIn } from './forms/setting-values.ts';
 import { nearest, sshAfter } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';
@@ -31,6 +32,8 @@ export const ruby: Toolchain = {
         'bundle',
         'install, i, update, add, remove, config, clean, pristine, binstubs, cache, package, $',
       ),
+      ...of('rubocop', '--server, --start-server, --restart-server, --stop-server'),
+      'bundle open',
       'gem',
       'gem push',
     ],
@@ -65,6 +68,16 @@ export const ruby: Toolchain = {
       installs: ['', 'install'],
     },
   ],
+  serverClients: {
+    manifests: /^Gemfile$/,
+    dependenciesIn: (text) => valuesIn([/^[ \t]*gem[ (]+["']([\w-]+)/gm], text),
+    names: {
+      postgres: 'pg',
+      mysql: 'mysql2 trilogy',
+      redis: 'redis redis-client sidekiq',
+      mongo: 'mongo mongoid',
+    },
+  },
   reads: [
     {
       readBy: 'bundle',

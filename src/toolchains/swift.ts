@@ -14,7 +14,7 @@ export const swift: Toolchain = {
     builds: [...of('swift', 'build, test'), 'swiftc'],
     checks: [],
     light: ['swift --version'],
-    bound: ['swift package-registry publish', 'pod'],
+    bound: ['swift package-registry publish', 'swift package purge-cache', 'pod'],
     live: [],
   },
   testSummaries: [

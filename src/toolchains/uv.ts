@@ -35,7 +35,7 @@ export const uv: Toolchain = {
     builds: of('uv', 'build, lock'),
     checks: [],
     light: of('uv', 'pip list, pip show, pip freeze, tree, version'),
-    bound: of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache'),
+    bound: of('uv', 'sync, add, remove, pip, venv, tool, publish, python, self, cache, clean'),
     live: [],
     other: ['uv tool run'],
   },

@@ -10,7 +10,7 @@ export const zig: Toolchain = {
     checks: [],
     light: [],
     bound: [],
-    live: [],
+    live: of('zig', 'std, build --webui, build --fuzz, build --time-report'),
   },
   testSummaries: [
     {

@@ -5,6 +5,7 @@
 import { getPriority } from 'node:os';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { ownLimits } from '../../platform/system/limits.ts';
+import { system } from '../../platform/system/this-system.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
 import type { Command, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { Config } from '../../settings/config-schema.ts';
@@ -143,8 +144,11 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   // one refuses.
   ports: {
     capture: ({ ports }) => ports,
-    async check({ back, required, optional }, { openBackPorts }) {
+    async check({ back, required, optional, silent }, { openBackPorts }) {
       if (openBackPorts === undefined) return {};
+      const ownServer = await ownServerAt(silent);
+      if (ownServer !== null) return { refusals: [ownServer] };
+
       const failed = await openBackPorts(back);
       const missed = withoutPorts(failed, optional);
       if (required && missed.length > 0) return { refusals: [notLedBack(missed)] };
@@ -154,8 +158,12 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
       const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
       return { notices: [...notices, ...missedServerNotices(failed)], tunnelPhrase };
     },
-    async apply({ back, required, optional }, { openBackPorts }) {
-      const missed = withoutPorts((await openBackPorts?.(back)) ?? [], optional);
+    async apply({ back, required, optional, silent }, { openBackPorts }) {
+      if (openBackPorts === undefined) return {};
+      const ownServer = await ownServerAt(silent);
+      if (ownServer !== null) throw new Error(`it ${ownServer}`);
+
+      const missed = withoutPorts(await openBackPorts(back), optional);
       if (required && missed.length > 0) throw new Error(`it ${notLedBack(missed)}`);
       return {};
     },
@@ -212,6 +220,13 @@ const withoutPorts = (
 
 const notLedBack = (ports: readonly UnopenedPort[]): string =>
   `can't lead its ${onLocalhost(ports.map(numberOf))} back to this machine, since that is taken or not allowed there`;
+
+/** Null if nothing listens on any of these ports. */
+async function ownServerAt(ports: readonly number[] = []): Promise<string | null> {
+  const taken = ports.length === 0 ? [] : [...(await system.listeningPorts(ports))];
+  if (taken.length === 0) return null;
+  return `has a server of its own at ${onLocalhost(taken)}, whose data the command might change (name the node to use that server)`;
+}
 
 /** A command that reaches the wrong database does not fail, so the notice says what answers. */
 function missedServerNotices(failed: readonly UnopenedPort[]): string[] {

@@ -189,12 +189,13 @@ const contextSchema = z
     identity: identitySchema,
     /**
      * Ports of localhost that are to lead back to the origin. If `required`, a node that can't open
-     * one refuses, unless that one is `optional`.
+     * one refuses, unless that one is `optional`. So does a node on which one of `silent` listens.
      */
     ports: z.object({
       back: z.array(portSchema).max(PORTS_MAX),
       required: z.boolean(),
       optional: z.array(portSchema).max(PORTS_MAX).optional(),
+      silent: z.array(portSchema).max(PORTS_MAX).optional(),
     }),
     /** A node gives the command equal ones. If `required`, a node that lacks one refuses. */
     environments: z.object({

@@ -3,6 +3,7 @@
 import type { Commands, Tasks, TestSyntax } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { PathRoles } from './path-roles.ts';
+import type { ServerClients } from './server-clients.ts';
 import type { TestSummary } from './test-summary.ts';
 import type { ToolReads } from './tool-reads.ts';
 import type { VersionProbe } from './version-probe.ts';
@@ -29,6 +30,7 @@ export interface Toolchain {
    * path outside of it, and avoids a node whose settings in the home differ.
    */
   readonly reads: readonly ToolReads[];
+  readonly serverClients?: ServerClients;
   readonly caches?: Caches;
   readonly variables?: VariableNames;
   readonly logins?: Logins;
@@ -70,6 +72,8 @@ export interface Program {
   readonly tasks?: Tasks;
   /** With this, a run of some tests is trusted on a node that has passed all of them. */
   readonly tests?: TestSyntax;
+  /** Its words with which it stays here, if no pattern of `bound` can say them. Blanks join them. */
+  readonly isBoundBy?: RegExp;
   /** With `--browser`, it needs a browser, and stays here. */
   readonly hasBrowserOption?: true;
   /**

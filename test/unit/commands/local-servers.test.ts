@@ -53,6 +53,7 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     back: ports?.back ?? [],
     required: ports?.required,
     optional: ports?.optional,
+    silent: ports?.silent,
     stays: reasonToStay?.text,
     silentPorts,
   };
@@ -277,4 +278,136 @@ describe('a machine without slots', () => {
     const servers = await serversOf(spring, { ...desk, line: 'mvn test', env });
     expect(servers).toMatchObject({ back: [6379, 5432], required: true, optional: [5432] });
   });
+});
+
+describe('a port on which nothing listens here', () => {
+  const REDIS = { REDIS_URL: 'redis://localhost' };
+  const FILES = {
+    'package.json': JSON.stringify({
+      scripts: { test: 'node suite.js', build: 'node pack.js && vite build', lint: 'eslint .' },
+    }),
+    Makefile: 'all:\n\t./generate\n\tcc -o app app.c\nreport:\n\tpython3 report.py\n',
+  };
+  const silentFor = async (desk: Desk) =>
+    (await serversOf(FILES, { line: 'pytest', env: REDIS, listening: [], isNamed: false, ...desk }))
+      .silent;
+
+  test.each<[Variables, number[] | undefined]>([
+    [REDIS, [6379]],
+    [{ CACHE: 'redis://localhost:6380/1' }, [6380]],
+    [{ PGHOST: 'localhost', PGPORT: '5433' }, [5433]],
+    [{ STORE: '127.0.0.1:27017', URL: 'mysql+pymysql://app@localhost/app' }, [27_017, 3306]],
+    [{ API: 'http://localhost:3000' }, undefined],
+    [{ REDIS_URL: 'redis://cache.example.org' }, undefined],
+  ])("must be silent on the node if it is a database's: %j", async (env, silent) => {
+    expect(await silentFor({ env })).toEqual(silent);
+  });
+
+  test.each([
+    'npm test',
+    'cargo test',
+    'mvn package',
+    'python3 report.py',
+    'make report',
+    'npm run build && npm test',
+  ])('must be silent on the node for `%s`', async (line) =>
+    expect(await silentFor({ line })).toEqual([6379]),
+  );
+
+  test.each([
+    'ruff check',
+    'npm run lint',
+    'npm run build',
+    'make',
+    'cargo clippy',
+    'go build && tar cf a.tar app',
+    'tsc',
+    'mvn compile',
+  ])('may listen on the node for the linter or build `%s`', async (line) =>
+    expect(await silentFor({ line })).toBeUndefined(),
+  );
+
+  test.each<Desk>([{ isNamed: true }, { hasNoSlots: true }, { cannotRunHere: true }])(
+    'may listen on the node of a check with %j',
+    async (desk) => expect(await silentFor(desk)).toBeUndefined(),
+  );
+});
+
+describe("a dependency on a database's client", () => {
+  const PYTHON = { 'requirements.txt': 'flask\nredis>=5\n' };
+  const withClient = (name: string): string => JSON.stringify({ dependencies: { [name]: '1' } });
+  const MONOREPO = {
+    'package.json': '{"workspaces": ["packages/*"]}',
+    'packages/api/package.json': withClient('pg'),
+    'packages/web/package.json': withClient('react'),
+  };
+  const CRATES = {
+    'Cargo.toml': '[workspace]\nmembers = ["api", "cli"]',
+    'api/Cargo.toml': '[dependencies]\nsqlx = { version = "1", features = ["mysql"] }',
+    'cli/Cargo.toml': '[features]\nredis = []',
+  };
+
+  test.each<[string, Record<string, string>, number[] | undefined]>([
+    ['pytest', PYTHON, [6379]],
+    [
+      'pytest',
+      { 'pyproject.toml': 'dependencies = ["psycopg[binary]", "PyMongo"]' },
+      [5432, 27_017],
+    ],
+    [
+      'pytest',
+      { 'pyproject.toml': 'keywords = ["redis"]\ndependencies = ["fakeredis"]' },
+      undefined,
+    ],
+    ['pytest', { 'requirements.txt': 'redis==5.0\n    # via celery\n' }, undefined],
+    ['make test', { ...PYTHON, Makefile: 'test:\n\tpython3 run.py\n' }, [6379]],
+    ['ruff check', PYTHON, undefined],
+    ['jest', PYTHON, undefined],
+    ['jest', { 'package.json': withClient('ioredis') }, [6379]],
+    ['jest', { 'package.json': '{"scripts": {"redis": "redis-server"}}' }, undefined],
+    ['vite build', { 'package.json': withClient('ioredis') }, undefined],
+    ['cd packages/api && jest', MONOREPO, [5432]],
+    ['cd packages/web && jest', MONOREPO, undefined],
+    ['vitest run', MONOREPO, [5432]],
+    ['vitest run packages/web', MONOREPO, undefined],
+    ['cargo test', CRATES, [3306]],
+    ['cargo test -p cli', CRATES, undefined],
+    ['go test ./...', { 'go.mod': 'require github.com/redis/go-redis/v9 v9.5.1' }, [6379]],
+    ['go test ./...', { 'go.mod': 'require github.com/lib/pq v1.1.0 // indirect' }, undefined],
+    ['bundle exec rspec', { Gemfile: 'gem "pg"\n# gem "redis"' }, [5432]],
+    ['mvn test', { 'pom.xml': '<artifactId>jedis</artifactId>' }, [6379]],
+    ['gradle test', { 'build.gradle': "implementation 'redis.clients:jedis:5.0'" }, [6379]],
+    ['dotnet test', { 'a.csproj': '<PackageReference Include="Npgsql" />' }, [5432]],
+    ['mix test', { 'mix.exs': '[{:redix, "~> 1.1"}]' }, [6379]],
+    ['phpunit', { 'composer.json': '{"require": {"predis/predis": "2"}}' }, [6379]],
+  ])('names the usual port for `%s` with %j', async (line, files, silent) => {
+    expect(await serversOf(files, { line, listening: [], isNamed: false })).toMatchObject({
+      silent,
+      stays: undefined,
+    });
+  });
+
+  test.each<Desk & { files?: Record<string, string>; back: number[] }>([
+    { back: [6379] },
+    { isNamed: true, back: [6379] },
+    { env: { REDIS_URL: 'redis://localhost:6380' }, back: [6380] },
+    { env: { REDIS_HOST: 'localhost', REDIS_PORT: '6380' }, back: [6380] },
+    { env: { REDIS_URL: 'rediss://cache.example.org' }, back: [] },
+    { line: 'REDIS_HOST=cache pytest', back: [] },
+    { files: { 'settings.toml': 'url = "redis://cache"' }, back: [] },
+    { env: { TEST_REDIS_HOST: 'localhost' }, back: [6379] },
+    { env: { DATABASE_URL: 'postgres://db/app' }, back: [6379] },
+    { env: { REDIS_URL: 'redis://me:word@cache' }, sent: {}, back: [6379] },
+    { files: { 'compose.yml': 'REDIS_URL: redis://redis' }, back: [6379] },
+    { files: { 'settings.toml': '# url = "redis://cache"' }, back: [6379] },
+  ])(
+    'leads that port back unless its server has another address: %j',
+    async ({ files, back, ...desk }) => {
+      const servers = await serversOf(
+        { ...PYTHON, ...files },
+        { line: 'pytest', listening: [6379, 6380], isNamed: false, ...desk },
+      );
+      expect(servers).toMatchObject({ back, silent: undefined, stays: undefined });
+    },
+  );
 });

@@ -8,6 +8,7 @@ import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { literal } from '../shell/word-paths.ts';
+import { boundWordsOf } from './bound-words.ts';
 import { asksForHelpOrVersion, CLASS_MEANINGS, type ClassWithReason } from './class-by-operands.ts';
 import {
   builtInPatterns,
@@ -80,11 +81,14 @@ function classWithoutProject(
     classOfHelpOrVersion(invocation) ??
     classByBuiltInLists(invocation, isAttended);
   const mayLeave = found?.class === 'heavy' || found?.class === 'other';
-  if (!mayLeave || !hasWatchOption(invocation)) return found;
-  return {
-    class: 'bound',
-    reason: `\`${invocation.name} --watch\` keeps watching this machine's files`,
-  };
+  if (!mayLeave) return found;
+
+  const { name } = invocation;
+  if (hasWatchOption(invocation))
+    return { class: 'bound', reason: `\`${name} --watch\` keeps watching this machine's files` };
+  const words = boundWordsOf(invocation, found.class === 'heavy');
+  if (words === null) return found;
+  return { class: 'bound', reason: `\`${name} ${words}\` ${CLASS_MEANINGS.bound}` };
 }
 
 /** A file of the project, such as `scripts/test`, is not the system's light program of its name. */

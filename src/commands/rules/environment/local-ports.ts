@@ -1,5 +1,6 @@
 // Finds the ports of localhost that a command's variables, arguments or files refer to.
 import type { ClientEnvironment } from '../../../protocol/jobs/job-spec.ts';
+import type { DatabaseServer } from '../../../toolchains/forms/server-clients.ts';
 import { describesMachine } from './variable-tables.ts';
 
 /**
@@ -15,6 +16,8 @@ export interface NamedPort {
    * reached.
    */
   readonly isUsual: boolean;
+  /** It is no database's usual port, but a scheme or a variable's name says that it is one's. */
+  readonly isOfDatabase?: true;
 }
 
 const FOUND_MAX = 64;
@@ -37,15 +40,48 @@ const WITH_SCHEME = new RegExp(
 const OTHER_LOOPBACK = /\b127\.(?!0\.0\.1\b)\d+\.\d+\.\d/;
 const ONLY_HOST = new RegExp(String.raw`^(?:${LOCALHOST}|::1)$`, 'i');
 
+/** The names are those with which schemes of URLs and names of variables begin. */
+const DATABASES: Readonly<Record<DatabaseServer, { names: string; port: number }>> = {
+  postgres: { names: 'pg|postgres', port: 5432 },
+  mysql: { names: 'mysql|mariadb', port: 3306 },
+  redis: { names: 'redis|valkey', port: 6379 },
+  mongo: { names: 'mongo', port: 27_017 },
+};
+export const DATABASE_SERVERS = Object.keys(DATABASES) as DatabaseServer[];
+export const usualPortOf = (server: DatabaseServer): number => DATABASES[server].port;
+const USUAL_DATABASE_PORTS = new Set(DATABASE_SERVERS.map(usualPortOf));
+
+export const isDatabasePort = ({ port, isOfDatabase }: NamedPort): boolean =>
+  isOfDatabase === true || USUAL_DATABASE_PORTS.has(port);
+
+const ANY_DATABASE = DATABASE_SERVERS.map((server) => DATABASES[server].names).join('|');
+const DATABASE_VARIABLE = new RegExp(`(?<![a-z])(?:${ANY_DATABASE}|db_|database_)`, 'i');
+
+/** Follows a scheme's start. A placeholder is no host. */
+const REST_OF_URL = String.raw`[\w+]{0,24}:\/\/(?:[^\s/@]{0,256}@)?(?![^\s/@]{0,256}@)[\w[/]`;
+const DATABASE_URL = new RegExp(`(?<![a-z])(?:${ANY_DATABASE})${REST_OF_URL}`, 'i');
+
+/** Finds a URL, and settings such as `REDIS_HOST=cache` and `PGPORT=5433` that replace a default. */
+const ADDRESSES = Object.values(DATABASES).map(({ names, port }) => {
+  const value = String.raw`(?:=|: )["']?(?!(?:${LOCALHOST}|${port})["']?$)[\w./:-]+["']?$`;
+  const setting = String.raw`[a-z]{0,2}[_.]?(?:host|port|addr)${value}`;
+  return { port, address: new RegExp(`(?<![a-z])(?:${names})(?:${REST_OF_URL}|${setting})`, 'im') };
+});
+
+/** The usual ports of the databases of which a text has an address, on whichever host. */
+export const databasesAddressedIn = (text: string): number[] =>
+  ADDRESSES.filter(({ address }) => address.test(text))
+    .filter(({ address }) => settingLinesOf(text).some((line) => address.test(line)))
+    .map(({ port }) => port);
+
 /**
  * Default ports of services, by URL scheme or by the beginning of a variable's name such as
  * `PGHOST`.
  */
 const DEFAULT_PORTS: readonly (readonly [RegExp, number])[] = [
-  [/^(?:pg|postgres)/i, 5432],
-  [/^(?:mysql|mariadb)/i, 3306],
-  [/^(?:redis|valkey)/i, 6379],
-  [/^mongo/i, 27_017],
+  ...Object.values(DATABASES).map(
+    ({ names, port }) => [new RegExp(`^(?:${names})`, 'i'), port] as const,
+  ),
   [/^amqp/i, 5672],
   [/^nats/i, 4222],
   [/^mqtt/i, 1883],
@@ -134,7 +170,7 @@ export function localPortsInFile(file: string, text: string): NamedPort[] {
     // The neighbours come last, so that their port wins over one that is set further away.
     const neighbours = [settings[at - 1], settings[at + 1]].filter((one) => one !== undefined);
     const around = Object.fromEntries([...settings, ...neighbours]);
-    return namedBy(file, value, portOfHost(name, around));
+    return namedBy(name, value, portOfHost(name, around));
   });
   return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
 }
@@ -145,7 +181,13 @@ export const localPortOn = (by: string, host: string, port: number): NamedPort[]
 
 function namedBy(by: string, text: string, ports: readonly number[]): NamedPort[] {
   const isUsual = ports.length === 0 || !OTHER_LOOPBACK.test(text);
-  return [...new Set(ports)].map((port) => ({ by, port, isUsual }));
+  const saysDatabase = (): boolean => DATABASE_VARIABLE.test(by) || DATABASE_URL.test(text);
+  return [...new Set(ports)].map((port) => ({
+    by,
+    port,
+    isUsual,
+    ...(!USUAL_DATABASE_PORTS.has(port) && saysDatabase() && { isOfDatabase: true }),
+  }));
 }
 
 const defaultPort = (name: string): number[] =>

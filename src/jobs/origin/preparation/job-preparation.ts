@@ -52,7 +52,7 @@ import {
 } from './examine-command.ts';
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
-import { locksOf } from './job-locks.ts';
+import { locksOf, whyLockStays } from './job-locks.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 
@@ -110,10 +110,17 @@ export async function prepareJob(
   const ofEarlierRuns = command.routing.isFreeToChoose
     ? context.track.whyHere(spec, trackedSpecOf(spec, command.checks))
     : null;
-  const reasonsToStay = [...project.reasonsToStay, ofEarlierRuns, environments.reasonToStay];
+  const { locks, settingsFault } = await locksOf(command);
+  const ofLocks = whyLockStays(locks, command, project);
+  const reasonsToStay = [
+    ...project.reasonsToStay,
+    ofLocks,
+    ofEarlierRuns,
+    environments.reasonToStay,
+  ];
 
   const asNew = { command, project, environments, reasonsToStay };
-  const { placement: placementAsNew, settingsFault } = await requestForPlacement(asNew, context);
+  const placementAsNew = await requestForPlacement(asNew, locks, context);
   const asRepeat = await whyRepeatStays(command, placementAsNew, context);
   const findings = { ...asNew, reasonsToStay: [...reasonsToStay, asRepeat] };
   const placement = { ...placementAsNew, ...(asRepeat !== null && { reasonToStay: asRepeat }) };
@@ -183,8 +190,9 @@ async function whyRepeatStays(
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
 async function requestForPlacement(
   { command, project, reasonsToStay }: Findings,
+  locks: readonly string[],
   context: PreparationContext,
-): Promise<{ readonly placement: PlacementRequest; readonly settingsFault: string | null }> {
+): Promise<PlacementRequest> {
   const { job, spec, routing } = command;
   const reasonToStay = firstReason(reasonsToStay);
 
@@ -193,13 +201,12 @@ async function requestForPlacement(
 
   const memoryPeakBytes =
     spec.requires.memory_bytes === null ? context.history.memoryOf(spec.cwd, spec.command) : null;
-  const { locks, settingsFault } = await locksOf(command);
   const folderAdvice = folderAdviceOf(command, project);
   const canRunHere = routing.isFreeToChoose && !command.caller.toolsOfOthers?.length;
   const workspace =
     project.syncTerms && termsWithStates(project.syncTerms, command.states, { spec, canRunHere });
 
-  const placement: PlacementRequest = {
+  return {
     ...placementByWords(spec, command.classified),
     ...toolNeeds,
     mustLeave: mustLeaveOf(command, project, context),
@@ -212,7 +219,6 @@ async function requestForPlacement(
     ...(spreadsToHomes(spec) && { spreadsToHomes: true }),
     ...(reasonToStay !== null && { reasonToStay }),
   };
-  return { placement, settingsFault };
 }
 
 /** Null if the folder is sent or not needed, or if the command would stay here in a project, too. */
