@@ -4,7 +4,15 @@ import type { JobSpec } from './job-spec.ts';
 
 /** What meshwork notes of a job by itself, whatever its options are. */
 type OfCaller = 'command' | 'cwd' | 'umask' | 'context' | 'submitter' | 'from_mcp' | 'typed';
-type OfPurpose = 'batch' | 'sole' | 'of_map' | 'avoid' | 'serves' | 'forward' | 'keeps_leftovers';
+type OfPurpose =
+  | 'batch'
+  | 'sole'
+  | 'of_map'
+  | 'of_split'
+  | 'avoid'
+  | 'serves'
+  | 'forward'
+  | 'keeps_leftovers';
 
 /** An answer for each option of a job. A new option needs one, too, or a place in `Ignored`. */
 export type ByOption<Answer, Ignored extends keyof JobSpec> = Readonly<
