@@ -13,6 +13,7 @@ describeDays([
       'red suite': 'laptop',
       'suite after the fix': 'laptop',
       linter: 'laptop',
+      'suite after the upgrade': 'twice',
     },
     // These stay, since they make or need the desk's own build.
     async playOwnSteps(day) {
