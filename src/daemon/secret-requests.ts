@@ -1,24 +1,13 @@
 // Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
 import { resolve } from 'node:path';
 import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
-import {
-  describesMachine,
-  isAgentCredential,
-  looksSecret,
-} from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secret-files.ts';
 import type { EnvironmentFilter } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/jobs/job-spec.ts';
-import {
-  type Project,
-  type ProjectFiles,
-  settingsOf,
-  variableKey,
-  variablesOfSkippedFiles,
-} from '../sync/index.ts';
+import { type Project, type ProjectFiles, settingsOf, variableKey } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';
 
@@ -75,16 +64,20 @@ export async function answerSecrets(
   if (decision === 'skip' && stillSending.length > 0) notices.push(stillSentNotice(stillSending));
   if (decision === 'send' && stillSkipping.length > 0)
     notices.push(stillSkippedNotice(stillSkipping));
-  const ofSkippedFiles = await variablesOfSkippedFiles(secrets, cwd, environment ?? {});
-  const inUse = await options.environments.undecidedIn(project.root, cwd, environment ?? {});
+  const undecided = await options.environments.undecidedIn(
+    project.root,
+    { cwd, env: {} },
+    environment ?? {},
+  );
+  const withheld = undecided.map(({ name }) => name);
   const ofVariables = secrets.variablesOf(project.root);
-  const stillWithheld = inUse.filter((name) => ofVariables[name] === 'send');
+  const stillWithheld = withheld.filter((name) => ofVariables[name] === 'send');
   if (stillWithheld.length > 0) notices.push(stillWithheldNotice(stillWithheld));
   return {
     root: project.root,
     notices,
     files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
-    variables: listVariables(ofVariables, environment ?? {}, ofSkippedFiles, inUse),
+    variables: listVariables(ofVariables, withheld),
   };
 }
 
@@ -183,23 +176,10 @@ function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'
     .toSorted((a, b) => (a.path < b.path ? -1 : 1));
 }
 
-/**
- * Lists the variables with a decision, and the submitter's that look secret or are of a skipped file.
- * @param inUse those for which commands stay here. They are listed too, except an agent's key
- */
 function listVariables(
   decided: Readonly<Record<string, SecretDecision>>,
-  environment: ClientEnvironment,
-  ofSkippedFiles: readonly string[],
-  inUse: readonly string[],
+  undecided: readonly string[],
 ): NonNullable<SecretsReport['variables']> {
-  const isSecret = (name: string): boolean =>
-    ENV_NAME.test(name) &&
-    (looksSecret(name, environment[name] ?? '') || ofSkippedFiles.includes(name)) &&
-    !describesMachine(name);
-  const undecided = [...Object.keys(environment).filter(isSecret), ...inUse].filter(
-    (name) => !isAgentCredential(name, environment),
-  );
   const names = new Set([...Object.keys(decided), ...undecided]);
   return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
 }

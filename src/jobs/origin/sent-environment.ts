@@ -15,6 +15,7 @@ import {
   type UndecidedVariable,
   undecidedVariables,
 } from '../../commands/rules/environment/undecided-variables.ts';
+import { isAgentCredential } from '../../commands/rules/environment/variable-tables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
@@ -64,13 +65,8 @@ interface SubmittedJob {
   readonly prepared?: { readonly isCheckOrBuild?: boolean } | null;
 }
 
-/** What ties a job to this machine for want of a variable. */
-export interface VariableNeeds {
-  /** The kinds of undecided variables for which it stays. */
-  readonly kinds: readonly UndecidedVariable['kind'][];
-  /** False lets it go without the variables of skipped files. */
-  readonly canRunHere: boolean;
-}
+/** The kinds of undecided variables for which a job stays on this machine. */
+export type VariableNeeds = readonly UndecidedVariable['kind'][];
 
 interface SharedSearch {
   untilMs: number;
@@ -132,7 +128,9 @@ export class EnvironmentFilter {
   async readSkippedFiles({ spec: { cwd }, environment }: SubmittedJob): Promise<void> {
     // While the decisions can't be read, no variables are sent.
     if (environment === null || this.#decisionsOf(cwd) instanceof MeshError) return;
-    const names = await variablesOfSkippedFiles(this.#options.secrets, cwd, environment);
+    const folder = await realPathOf(cwd);
+    const projects = this.#options.secrets.skippingAround(folder);
+    const names = await variablesOfSkippedFiles(projects, folder, environment);
     const byDirectory = this.#ofSkippedFiles.get(environment) ?? new Map();
     this.#ofSkippedFiles.set(environment, byDirectory.set(cwd, names));
   }
@@ -181,14 +179,13 @@ export class EnvironmentFilter {
   async whyStay(
     submitted: SubmittedJob,
     roots: readonly string[],
-    { kinds, canRunHere }: VariableNeeds,
+    kinds: VariableNeeds,
   ): Promise<ReasonToStay | null> {
-    const ofSkipped = canRunHere ? this.#forAnyNode(submitted, roots[0])?.ofSkippedFiles : [];
-    if (ofSkipped?.length) return stayForSkipped(ofSkipped);
-
     const submitter = await this.#submitterIn(roots, submitted.spec, submitted.environment ?? {});
-    const { names, wasSearched } = await this.#undecidedInUse(submitted, roots, submitter, kinds);
-    return stayForVariables(names, submitter, wasSearched);
+    const { inUse, wasSearched } = await this.#undecidedInUse(submitted, roots, submitter, kinds);
+    const ofSkipped = inUse.filter(({ kind }) => kind === 'skipped file');
+    if (ofSkipped.length > 0) return stayForSkipped(ofSkipped.map(nameOf));
+    return stayForVariables(inUse.map(nameOf), submitter, wasSearched);
   }
 
   /** The undecided variables that a job may use: all of them if its sources can't be searched. */
@@ -196,31 +193,57 @@ export class EnvironmentFilter {
     { job, spec }: SubmittedJob,
     roots: readonly string[],
     submitter: Submitter,
-    kinds: VariableNeeds['kinds'],
-  ): Promise<{ readonly names: readonly string[]; readonly wasSearched: boolean }> {
+    kinds: VariableNeeds,
+  ): Promise<{ readonly inUse: readonly UndecidedVariable[]; readonly wasSearched: boolean }> {
     const all = undecidedVariables(submitter);
     const undecided = all.filter(({ kind }) => kinds.includes(kind));
-    if (undecided.every(({ kind }) => kind === 'bundle'))
-      return { names: undecided.map(nameOf), wasSearched: true };
+    if (undecided.every(({ isReadUnasked }) => isReadUnasked))
+      return { inUse: undecided, wasSearched: true };
 
     // An edit may add a name at any time, so only the items of a batch share this search. It is for
     // all kinds, since a search for other names would have to read all sources again.
     const searched = all.map(nameOf);
     const subject = ['undecided', spec.batch ?? job, roots[0] ?? '', ...searched];
     const found = await this.#sharedSearch(subject, () => this.#namesIn(roots, searched));
-    if (found === null) return { names: undecided.map(nameOf), wasSearched: false };
+    if (found === null) return { inUse: undecided, wasSearched: false };
 
     const mentions = mentionsIn(spec.command, searched);
     mentions.read(Buffer.from(found));
-    const inUse = undecided.filter(({ name, kind }) => kind === 'bundle' || mentions.has(name));
-    return { names: inUse.map(nameOf), wasSearched: true };
+    const inUse = undecided.filter(
+      ({ name, isReadUnasked }) => isReadUnasked || mentions.has(name),
+    );
+    return { inUse, wasSearched: true };
   }
 
-  /** The variables for which a project's tests and builds stay here, whatever their words are. */
-  async undecidedIn(root: string, cwd: string, environment: ClientEnvironment): Promise<string[]> {
-    const all = undecidedVariables(await this.#submitterIn([root], { cwd, env: {} }, environment));
-    const unnamed = all.length === 0 ? [] : await this.unnamedIn([root], all.map(nameOf));
-    return all.filter(({ name, kind }) => kind === 'bundle' || !unnamed.includes(name)).map(nameOf);
+  /**
+   * What the user is asked to decide in a project: all secrets except an agent's key, and the
+   * settings that a source names.
+   * @param spec its `env` has the variables of `--env`, which need no decision
+   * @param toSkip files below the root that count as skipped, besides those that are
+   * @throws MeshError `bad_config`
+   */
+  async undecidedIn(
+    root: string,
+    spec: Pick<JobSpec, 'cwd' | 'env'>,
+    environment: ClientEnvironment,
+    toSkip: readonly string[] = [],
+  ): Promise<UndecidedVariable[]> {
+    const folder = await realPathOf(spec.cwd);
+    const decisions = Object.fromEntries(toSkip.map((path) => [path, 'skip'] as const));
+    const projects = [
+      ...this.#options.secrets.skippingAround(folder),
+      { root, otherWorkTrees: [], decisions },
+    ];
+    const all = undecidedVariables({
+      ...(await this.#submitterIn([root], spec, environment)),
+      ofSkippedFiles: await variablesOfSkippedFiles(projects, folder, environment),
+    });
+
+    const hasSettings = all.some(({ kind }) => kind === 'setting');
+    const unnamed = hasSettings ? await this.unnamedIn([root], all.map(nameOf)) : [];
+    return all
+      .filter(({ name, kind }) => kind !== 'setting' || !unnamed.includes(name))
+      .filter(({ name }) => !isAgentCredential(name, environment));
   }
 
   /** Those of the variables that no source names: none if the sources can't be searched. */
@@ -257,18 +280,18 @@ export class EnvironmentFilter {
         if (hasFailed) return [...notices, ...onFailure];
 
         const due = this.#recurringNotices.takeDue(job, spec, root, notices, nowMs());
-        const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : null;
-        return notices.filter((notice) => [...due, repeated, aboutSkipped].includes(notice));
+        const repeated = submitted.prepared?.isCheckOrBuild === true ? aboutSecrets : [];
+        return notices.filter((notice) => [...due, ...repeated, aboutSkipped].includes(notice));
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
         if (filtered.secrets.length > 0) {
           const submitter = await this.#submitterIn([root], spec, submitted.environment ?? {});
-          const inUse = await this.#undecidedInUse(submitted, [root], submitter, [
+          const { inUse } = await this.#undecidedInUse(submitted, [root], submitter, [
             'bundle',
             'secret',
           ]);
-          mentions.read(Buffer.from(`\n${inUse.names.join('\n')}`));
+          mentions.read(Buffer.from(`\n${inUse.map(nameOf).join('\n')}`));
         }
 
         const names = withheldNames(filtered, hasFailed).filter((name) => !mentions.has(name));
@@ -288,18 +311,14 @@ export class EnvironmentFilter {
    * The variables that any node of this platform would get, except those whose values have a path in
    * the project.
    */
-  sentToAnyNode(submitted: SubmittedJob): ClientEnvironment {
-    const root = this.#options.projects.placeOf(submitted.job)?.root;
-    return this.#forAnyNode(submitted, root)?.everywhere ?? submitted.spec.env;
-  }
-
-  #forAnyNode({ spec, environment }: SubmittedJob, root = spec.cwd): PassedOn | null {
+  sentToAnyNode({ job, spec, environment }: SubmittedJob): ClientEnvironment {
+    const root = this.#options.projects.placeOf(job)?.root ?? spec.cwd;
     const decisions = this.#decisionsOf(root);
-    if (environment === null || decisions instanceof MeshError) return null;
+    if (environment === null || decisions instanceof MeshError) return spec.env;
     return filterEnv({
       ...this.#submitterOf(spec, environment, [root], decisions),
       loginThere: Object.keys(this.#options.login.env),
-    });
+    }).everywhere;
   }
 
   /** False only if a recent search has shown that no source of the project has this text. */

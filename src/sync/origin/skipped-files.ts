@@ -1,7 +1,7 @@
 // A build that lacks a skipped `.env` mostly ends with 0 all the same, and its products are wrong. So
 // it stays here if the file is sure to matter, and otherwise its result names the file. And what a
 // skipped file holds must not travel as variables instead.
-import { join, relative } from 'node:path';
+import { join, relative, resolve } from 'node:path';
 import {
   bytesOfText,
   holdsPath,
@@ -11,7 +11,8 @@ import {
   textOfBytes,
   type Variables,
 } from '../../util/index.ts';
-import { DOTENV_LINE, variablesGivenBy } from '../../commands/rules/environment/dotenv.ts';
+import { DOTENV_LINE, variablesSetBy } from '../../commands/rules/environment/dotenv.ts';
+import { isOpenLocalUrl, mayBeSecret } from '../../commands/rules/environment/secret-values.ts';
 import { isReadByBundlers } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import { classifySecret, DecidedSecrets } from '../../commands/rules/secret-files.ts';
@@ -20,19 +21,13 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { JobProject } from './job-project.ts';
 import { fromOwnFolder } from './joined-folders.ts';
-import {
-  type SecretDecisions,
-  secretsCommand,
-  type SkippingProject,
-  skips,
-} from './secret-decisions.ts';
+import { secretsCommand, type SkippingProject, skips } from './secret-decisions.ts';
 
 const FILES_MAX = 64;
 const NAMES_SHOWN_MAX = 4;
-/** A shorter value is a switch, a port or a plain word. */
-const SECRET_CHARS_MIN = 8;
 /** A larger file is no list of variables, and would slow each command. */
 const DOTENV_BYTES_MAX = 256 * KIB;
+const BEGINS_AS_PATH = /^\.?\//;
 
 /** The skipped files, if the job is a build. */
 export function skippedFromBuild({ purpose, survey }: JobProject): string[] {
@@ -69,29 +64,48 @@ export async function whyBundleStays(
 }
 
 /**
- * The variables to which a skipped file gives their very value, as after direnv's `dotenv`. Those
- * for bundles are public, and one such as `RAILS_ENV` only chooses a mode.
- * @param cwd need not be in a project that is sent, so no scan tells which files are skipped
- * @throws MeshError `bad_config`
+ * The variables that are secrets because a skipped file sets them. The file may compute a value, or
+ * have a newer one than the shell, so values are not compared.
+ * @param projects those around `cwd`. They need not be sent, so no scan tells which files are skipped
+ * @param cwd without links
  */
 export async function variablesOfSkippedFiles(
-  secrets: Pick<SecretDecisions, 'skippingAround'>,
+  projects: readonly SkippingProject[],
   cwd: string,
   env: Variables,
 ): Promise<string[]> {
   const reader = new SmallFileReader();
-  const folder = await realPathOf(cwd);
-  const files = await Promise.all(
-    secrets.skippingAround(folder).map((project) => skippedFilesOf(project, folder, reader)),
-  );
-  const texts = await Promise.all(files.flat().map((path) => reader.text(path, DOTENV_BYTES_MAX)));
-  const mayBeSecret = (name: string): boolean =>
-    (env[name] ?? '').length >= SECRET_CHARS_MIN &&
-    !name.endsWith('_ENV') &&
-    !isReadByBundlers(name);
-  return [...new Set(texts.flatMap((text) => variablesGivenBy(text ?? '', env)))].filter(
-    mayBeSecret,
-  );
+  const secrets = new Set<string>();
+  for (const project of projects) {
+    const files = await skippedFilesOf(project, cwd, reader);
+    const texts = await Promise.all(files.map((path) => reader.text(path, DOTENV_BYTES_MAX)));
+    const set = new Set(texts.flatMap((text) => variablesSetBy(text ?? '')));
+
+    for (const [name, value] of Object.entries(env)) {
+      if (!set.has(name) || !mayBeSecret(name, value) || isOpenLocalUrl(value)) continue;
+      if (!(await isPathIn(project.root, value, reader))) secrets.add(name);
+    }
+  }
+  return [...secrets];
+}
+
+/**
+ * Whether a value is a path in the project, or a list of paths with such a one. Any text could be a
+ * relative path, or follow a path, so it counts only if the project has a file of that name.
+ */
+async function isPathIn(root: string, value: string, reader: SmallFileReader): Promise<boolean> {
+  let hasPathInProject = false;
+  for (const entry of value.split(':').filter((one) => one !== '')) {
+    const written = resolve(root, entry);
+    // The shell may have come to the project by a link.
+    const path = holdsPath(root, written) ? written : await realPathOf(written);
+    if (!holdsPath(root, path)) continue;
+
+    const isOnlyPath = BEGINS_AS_PATH.test(entry) && !/\s/.test(relative(root, path));
+    if (!isOnlyPath && !(await reader.exists(path))) return false;
+    hasPathInProject = true;
+  }
+  return hasPathInProject;
 }
 
 /**

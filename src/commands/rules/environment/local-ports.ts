@@ -40,6 +40,9 @@ const WITH_SCHEME = new RegExp(
 const OTHER_LOOPBACK = /\b127\.(?!0\.0\.1\b)\d+\.\d+\.\d/;
 const ONLY_HOST = new RegExp(String.raw`^(?:${LOCALHOST}|::1)$`, 'i');
 
+export const isLocalhost = (host: string): boolean =>
+  ONLY_HOST.test(host) || host.endsWith('.localhost');
+
 /** The names are those with which schemes of URLs and names of variables begin. */
 const DATABASES: Readonly<Record<DatabaseServer, { names: string; port: number }>> = {
   postgres: { names: 'pg|postgres', port: 5432 },

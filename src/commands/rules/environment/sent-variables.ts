@@ -21,6 +21,7 @@ import {
   systemPathsIn,
   translatePaths,
 } from './named-paths.ts';
+import { hasUrlWithPassword, mayBeSecret } from './secret-values.ts';
 import { withoutServers } from './server-tools.ts';
 import {
   describesLoginMachine,
@@ -48,7 +49,7 @@ export interface Submitter extends PathContext {
   /** The job's `env`, such as from `--env`: sent whatever the names and values are. */
   readonly named: Variables;
   readonly decisions: Readonly<Record<string, SecretDecision>>;
-  /** The variables that have their values from a file which the user has skipped. */
+  /** The variables that are secrets because a skipped file sets them. */
   readonly ofSkippedFiles?: readonly string[] | undefined;
   /** The executor has another operating system or architecture. */
   readonly isOtherPlatform: boolean;
@@ -72,8 +73,10 @@ export interface PassedOn {
   readonly outside: readonly { readonly name: string; readonly path: string }[];
   /** Not sent, because they are named like secrets and nobody has decided about them. */
   readonly secrets: readonly string[];
-  /** Not sent, because a skipped file has their values and nobody has decided about them. */
+  /** Not sent, because a skipped file sets them and nobody has decided about them. */
   readonly ofSkippedFiles: readonly string[];
+  /** Not sent, because they hold a URL with a password and nobody has decided about them. */
+  readonly withPasswords: readonly string[];
   /** Not sent, because a message has no room for them, or their names are unusable. */
   readonly tooMuch: readonly string[];
   /**
@@ -96,6 +99,7 @@ export const isSentIn = (passed: PassedOn, name: string): boolean =>
 type WithheldAs =
   | 'secrets'
   | 'ofSkippedFiles'
+  | 'withPasswords'
   | 'tooMuch'
   | 'ofMachine'
   | 'ofPlatform'
@@ -146,6 +150,7 @@ export function filterEnv(given: Submitter): PassedOn {
     outside: verdicts.flatMap(({ name, outside: path }) => (path === null ? [] : { name, path })),
     secrets: withheldAs('secrets'),
     ofSkippedFiles: withheldAs('ofSkippedFiles'),
+    withPasswords: withheldAs('withPasswords'),
     tooMuch: withheldAs('tooMuch'),
     ofPlatform: withheldAs('ofPlatform'),
     ofMachine: withheldAs('ofMachine'),
@@ -196,11 +201,13 @@ function verdictOn(variable: Variable, submitter: Submitter): Verdict {
   const verdict: Verdict =
     fate === null ? verdictByPaths(variable, submitter) : { name, value, fate, outside: null };
 
-  // A variable that stays for another reason, such as its name or a path, keeps that reason. One of
-  // the login has its value without the file.
-  const needsDecision = isSent(verdict) && decision === undefined && !variable.isOfLogin;
-  if (!needsDecision || !submitter.ofSkippedFiles?.includes(name)) return verdict;
-  return { name, value, fate: 'ofSkippedFiles', outside: null };
+  // A variable that stays for another reason, such as its name or a path, keeps that reason.
+  if (!isSent(verdict) || decision !== undefined) return verdict;
+  if (submitter.ofSkippedFiles?.includes(name))
+    return { name, value, fate: 'ofSkippedFiles', outside: null };
+  if (mayBeSecret(name, value) && hasUrlWithPassword(value))
+    return { name, value, fate: 'withPasswords', outside: null };
+  return verdict;
 }
 
 /** Null if nothing but the paths in its value could keep the variable here. */

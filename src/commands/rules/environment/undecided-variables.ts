@@ -6,6 +6,7 @@ import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { cliCommand, holdsPath, quoteWord, type Variables } from '../../../util/index.ts';
 import type { ReasonToStay } from '../reasons-to-stay.ts';
 import { ASK_YOUR_USER } from '../secret-files.ts';
+import { hasUrlWithPassword } from './secret-values.ts';
 import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {
   describesMachine,
@@ -22,32 +23,52 @@ const NAMES_SHOWN_MAX = 10;
 export interface UndecidedVariable {
   readonly name: string;
   /**
-   * One for a `bundle` counts even if nothing names it. A `setting` is withheld for its value, such
-   * as a path outside the project, or for want of room.
+   * This decides which commands stay for it. A `setting` is withheld for its value, such as a path
+   * outside the project, or for want of room. One of a `skipped file` is not named like a secret.
    */
-  readonly kind: 'bundle' | 'secret' | 'setting';
+  readonly kind: 'bundle' | 'secret' | 'skipped file' | 'setting';
+  /** Why it is withheld. A `place` is a path outside the project, or one of this machine. */
+  readonly why: 'skipped file' | 'password in url' | 'name' | 'size' | 'place';
+  /**
+   * It counts even if nothing names it. Bundlers, tools such as pip, and the libraries of databases
+   * read variables unasked.
+   */
+  readonly isReadUnasked: boolean;
 }
 
 /** The withheld variables that keep a command here if it may use them. */
 export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
-  const { variables, decisions } = submitter;
-  const passed = filterEnv(submitter);
+  const { variables, decisions, ofSkippedFiles = [] } = submitter;
+  // A proxy of /etc/environment needs no decision either, since most nodes have their own.
+  const passed = filterEnv({ ...submitter, ofPam: [] });
   const settings = new Set(withheldSettings(passed, variables));
 
   const kindOf = (name: string): UndecidedVariable['kind'] | null => {
     // `meshwork secrets` takes no other names.
     if (isSentIn(passed, name) || decisions[name] === 'skip' || !ENV_NAME.test(name)) return null;
     if (isForBundles(name)) return 'bundle';
+    if (passed.ofSkippedFiles.includes(name)) return 'skipped file';
+    if (passed.withPasswords.includes(name)) return 'secret';
 
     const isSecret = looksSecret(name, variables[name] ?? '') && !describesMachine(name);
     if (isSecret && decisions[name] !== 'send') return 'secret';
     return settings.has(name) ? 'setting' : null;
   };
+  const whyOf = (name: string, kind: UndecidedVariable['kind']): UndecidedVariable['why'] => {
+    if (passed.tooMuch.includes(name)) return 'size';
+    if (kind === 'setting') return 'place';
+    if (ofSkippedFiles.includes(name)) return 'skipped file';
+    if (passed.withPasswords.includes(name)) return 'password in url';
+    return looksSecret(name, variables[name] ?? '') ? 'name' : 'place';
+  };
   return Object.keys(variables)
     .toSorted()
     .flatMap((name) => {
       const kind = kindOf(name);
-      return kind === null ? [] : { name, kind };
+      if (kind === null) return [];
+      const isReadUnasked =
+        kind === 'secret' ? hasUrlWithPassword(variables[name] ?? '') : kind !== 'setting';
+      return { name, kind, why: whyOf(name, kind), isReadUnasked };
     });
 }
 
@@ -119,7 +140,7 @@ export function choiceForSkipped(names: readonly string[]): string {
  * turn to another database.
  */
 export function stayForSkipped(names: readonly string[]): ReasonToStay {
-  const text = `variables have their values from a skipped file (${choiceForSkipped(names)}). ${ASK_YOUR_USER}`;
+  const text = `a skipped file sets variables of its shell (${choiceForSkipped(names)}). ${ASK_YOUR_USER}`;
   return { kind: 'secret variable', text };
 }
 

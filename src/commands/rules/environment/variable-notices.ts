@@ -25,9 +25,9 @@ export function withheldNames(passed: PassedOn, hasFailed: boolean): string[] {
 interface VariableNotices {
   /** These go with every result. */
   readonly notices: readonly string[];
-  /** The one of them that asks for a decision about secrets, if any. */
-  readonly aboutSecrets: string | null;
-  /** The one of them on the values of skipped files, if any. */
+  /** Those of them that ask for a decision about secrets. */
+  readonly aboutSecrets: readonly string[];
+  /** The one of them on the variables of skipped files, if any. */
   readonly aboutSkipped: string | null;
   /** These are shown only if the command fails. */
   readonly onFailure: readonly string[];
@@ -52,19 +52,25 @@ export function noticesOf(
   const ofPlatform = passed.ofPlatform.filter(isMentioned);
 
   const withPaths = [...shortened, ...outside].map(({ name }) => name);
-  const option = optionThatSends([...withPaths, ...secrets, ...ofPlatform]);
+  const option = optionThatSends([
+    ...withPaths,
+    ...secrets,
+    ...passed.withPasswords,
+    ...ofPlatform,
+  ]);
   const remedyByOption = `; ${option} sends one all the same`;
 
   // A test may skip itself without its key, so a pass is no proof that the command did not need it.
-  const aboutSecrets = notSent(
-    'they are named like secrets',
-    secrets,
-    remedyForSecrets(secrets, option) ?? remedyByOption,
-  );
+  const secretsNotSent = (why: string, names: readonly string[]): string | null =>
+    notSent(why, names, remedyForSecrets(names, option) ?? remedyByOption);
+  const aboutSecrets = [
+    secretsNotSent('they are named like secrets', secrets),
+    secretsNotSent('they hold a URL with a password', passed.withPasswords),
+  ].filter((notice) => notice !== null);
   const aboutSkipped =
     passed.ofSkippedFiles.length === 0
       ? null
-      : `variables not sent, since a skipped file has their values: ${choiceForSkipped(passed.ofSkippedFiles)}`;
+      : `variables not sent, since a skipped file sets them: ${choiceForSkipped(passed.ofSkippedFiles)}`;
   const notices = [
     notSent('they name places outside the project', outside.map(withPath), remedyByOption),
     noticeOf(
@@ -75,7 +81,7 @@ export function noticesOf(
     noticeOf('sent only if the node has the places that they name', ifFound, remedyByOption),
     notSent('they are too long or too many', tooMuch, ''),
     notSent('each node has its own', ofMachine.filter(mayBeUserSet), remedyByOption),
-    aboutSecrets,
+    ...aboutSecrets,
     aboutSkipped,
   ];
   const onFailure = [

@@ -8,10 +8,11 @@ export function variableNeedsOf(command: ExaminedCommand): VariableNeeds {
   const { mustLeave } = command.routing;
   const { cannotRunHere = false, hasNoSlots = false } = command.caller;
   const canRunHere = mustLeave === undefined && !cannotRunHere && !hasNoSlots;
-  return { kinds: kindsThatCount(command, canRunHere), canRunHere };
+  const kinds = kindsThatCount(command, canRunHere);
+  return canRunHere ? [...kinds, 'skipped file'] : kinds;
 }
 
-function kindsThatCount(command: ExaminedCommand, canRunHere: boolean): VariableNeeds['kinds'] {
+function kindsThatCount(command: ExaminedCommand, canRunHere: boolean): VariableNeeds {
   const { spec, classified, routing } = command;
   // A path of this machine is of no use to an engine, or to a node that the user has chosen.
   if (routing.mustLeave !== undefined || routing.isPlacedByUser) return ['bundle', 'secret'];

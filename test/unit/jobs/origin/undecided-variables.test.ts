@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -22,7 +23,10 @@ interface Setting {
   readonly decisions?: Readonly<Record<string, SecretDecision>>;
   readonly spec?: Partial<JobSpec>;
   readonly line?: string;
-  readonly kinds?: VariableNeeds['kinds'];
+  /** What a skipped `.envrc` holds. */
+  readonly skipped?: string;
+  readonly ofPam?: readonly string[];
+  readonly kinds?: VariableNeeds;
 }
 
 const folder = temporaryFolders();
@@ -62,7 +66,7 @@ const FULL_SHELL = {
 
 /** A repository in which these files are committed. */
 function projectWith(setting: Setting) {
-  const { kinds = ['bundle', 'secret', 'setting'] } = setting;
+  const { kinds = ['bundle', 'secret', 'setting', 'skipped file'] } = setting;
   const { files, environment = KEY, login, decisions = {}, spec, line = 'make' } = setting;
   const root = folder();
   const git = (...args: string[]): string => gitRunner(gitEnvironment(root))(root, ...args);
@@ -73,13 +77,19 @@ function projectWith(setting: Setting) {
   writeTree(root, { 'src/main.js': '', ...files });
   git('init', '-q');
   commit();
+  writeTree(root, { '.git/info/exclude': '.envrc\n.dev.vars', '.envrc': setting.skipped ?? '' });
+  const skipping = { root, otherWorkTrees: [], decisions: { '.envrc': 'skip' } } as const;
 
   const node = fakeNode({ self: () => 'here', hasThisPlatform: () => true });
   const filter = new EnvironmentFilter({
     ...node,
-    login: { ...node.login, env: { PATH: process.env['PATH'] ?? '', ...login } },
+    login: {
+      ...node.login,
+      ofPam: setting.ofPam ?? [],
+      env: { PATH: process.env['PATH'] ?? '', ...login },
+    },
     projects: { placeOf: () => null },
-    secrets: { variablesOf: () => decisions, skippingAround: () => [] },
+    secrets: { variablesOf: () => decisions, skippingAround: () => [skipping] },
   });
   let jobs = 0;
   const nextJob = () => ({
@@ -95,9 +105,11 @@ function projectWith(setting: Setting) {
     write: (more: Texts): void => writeTree(root, more),
     whyStay: async (sent = root, more: Texts = {}) => {
       const job = { ...nextJob(), environment: { ...environment, ...more } };
-      return (await filter.whyStay(job, [sent], { kinds, canRunHere: true }))?.text ?? null;
+      await filter.readSkippedFiles(job);
+      return (await filter.whyStay(job, [sent], kinds))?.text ?? null;
     },
-    listed: () => filter.undecidedIn(root, root, environment),
+    listed: (toSkip: readonly string[] = []) =>
+      filter.undecidedIn(root, { cwd: root, env: {} }, environment, toSkip),
     noticesOnNamedNode: async () => {
       const sent = filter.forNode('there' as NodeId, nextJob());
       await sent?.searchProject?.(false);
@@ -241,7 +253,7 @@ describe('what keeps a command here', () => {
   it('of the paths outside the project, only those that a source names are listed', async () => {
     const environment = { ...DATA, NOTES: '/var/somebody/notes' };
     const project = projectWith({ files: { 'src/main.js': 'process.env.DATA_DIR' }, environment });
-    expect(await project.listed()).toEqual(['DATA_DIR']);
+    expect(await project.listed()).toMatchObject([{ name: 'DATA_DIR', why: 'place' }]);
   });
 
   it('the reason for which a command stays has both decisions about its variables', async () => {
@@ -249,6 +261,100 @@ describe('what keeps a command here', () => {
     expect(await projectWith({ environment }).whyStay()).toMatch(
       /`meshwork secrets send VITE_A_TOKEN VITE_B_TOKEN` sends them, `secrets skip`/,
     );
+  });
+});
+
+const DRAWN = randomBytes(12).toString('hex');
+
+describe('a variable that a skipped file sets', () => {
+  const skipped = 'export SHOP=$(pass show shop)';
+  const whyStayWith = (value: string): Promise<string | null> => {
+    const { root, whyStay } = projectWith({ skipped });
+    return whyStay(root, { SHOP: value.replaceAll('ROOT', root).replace('DRAWN', DRAWN) });
+  };
+
+  it.each([
+    'DRAWN',
+    'DRAWN/'.padEnd(5000, 'x'),
+    'https://errors.example.org/7',
+    'postgres://app:DRAWN@localhost/app',
+    'ROOT/deploy.sh --as DRAWN',
+    'ROOT/src:DRAWN',
+  ])(
+    'keeps a command here with the value number %#, although no source names it',
+    async (value) => {
+      expect(await whyStayWith(value)).toContain('`meshwork secrets skip SHOP`');
+    },
+  );
+
+  it.each([
+    'ROOT/src',
+    'ROOT/not/yet/made',
+    'ROOT/src:',
+    'ROOT/src:/usr/lib/shop:/var/somebody/lib',
+    './build/out',
+    'src/main.js',
+    'http://localhost:3000/api',
+    '/var/somebody/not-sent-anyway',
+    'shorter',
+  ])('needs no decision with the value %s', async (value) => {
+    expect(await whyStayWith(value)).toBeNull();
+  });
+
+  it('needs no decision as a path in the project, which the shell has entered by a link', async () => {
+    const { root, whyStay } = projectWith({ skipped });
+    const link = join(folder(), 'link');
+    symlinkSync(root, link);
+    expect(await whyStay(root, { PWD: link, SHOP: join(link, 'src') })).toBeNull();
+  });
+
+  it('is not listed if it is not sent anyway', async () => {
+    const login = { https_proxy: 'http://proxy.example.org:3128' };
+    const environment = { ...login, SSH_AUTH_SOCK: '/run/agent.sock', ...DATA };
+    const all = Object.keys(environment).map((name) => `export ${name}=x`);
+    expect(await projectWith({ login, environment, skipped: all.join('\n') }).listed()).toEqual([]);
+  });
+
+  it('is listed before its file is skipped, if the caller asks what would follow', async () => {
+    const project = projectWith({ environment: { SHOP: DRAWN } });
+    project.write({ '.dev.vars': 'SHOP=older-value' });
+    expect(await project.listed()).toEqual([]);
+    expect(await project.listed(['.dev.vars'])).toMatchObject([
+      { name: 'SHOP', why: 'skipped file' },
+    ]);
+  });
+});
+
+describe('a URL with a password', () => {
+  const url = `https://me:${DRAWN}@packages.example.org/simple`;
+  const environment = { PIP_INDEX_URL: url };
+  const proxy = { environment: { https_proxy: url }, login: { https_proxy: url } };
+  const SEND_URL = '`meshwork secrets send PIP_INDEX_URL`';
+
+  it('keeps a command here, although no source names it', async () => {
+    expect(await projectWith({ environment }).whyStay()).toContain(SEND_URL);
+  });
+
+  it('is listed with that cause', async () => {
+    expect(await projectWith({ environment }).listed()).toMatchObject([
+      { name: 'PIP_INDEX_URL', why: 'password in url' },
+    ]);
+  });
+
+  it('is named to a command on a named node', async () => {
+    expect(await projectWith({ environment }).noticesOnNamedNode()).toEqual([
+      expect.stringContaining(SEND_URL),
+    ]);
+  });
+
+  it.each<Setting & { what: string }>([
+    { what: 'that may be sent', environment, decisions: { PIP_INDEX_URL: 'send' } },
+    { what: 'that `--env` sends', environment, spec: { env: environment } },
+    { what: 'for a bundle', environment: { VITE_API: url } },
+    { what: "that is a login's proxy", ...proxy },
+    { what: 'that is the proxy of /etc/environment', ...proxy, ofPam: ['https_proxy'] },
+  ])('needs no decision as one $what', async (setting) => {
+    expect(await projectWith(setting).whyStay()).toBeNull();
   });
 });
 

@@ -54,9 +54,9 @@ describe('what goes to another node', () => {
     expect(sent(variables)).toEqual(variables);
   });
 
-  test('a variable of the login here is sent, although a skipped file has the same line', () => {
+  test('a variable of the login here is not sent if a skipped file sets it, too', () => {
     const region = { REGION: 'eu-central-1' };
-    expect(sent(region, { login: region, ofSkippedFiles: ['REGION'] })).toEqual(region);
+    expect(sent(region, { login: region, ofSkippedFiles: ['REGION'] })).toEqual({});
   });
 
   test('a variable that is named like a secret is treated as one, although a skipped file has it', () => {
