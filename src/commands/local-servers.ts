@@ -51,7 +51,6 @@ import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms } from './rules/placement-request.ts';
 import { buildsJavaWithoutTests } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
-import { classifySecret } from './rules/secret-files.ts';
 import { mayRunLanguage, programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
@@ -80,6 +79,13 @@ const JAVA_PROGRAMS = new Set([
   ...wordsIn('java sbt ant bazel'),
 ]);
 
+/** What the scan has found. All paths are absolute. */
+interface SentFiles {
+  readonly root: string;
+  readonly settings: readonly string[];
+  readonly withheldSecrets: readonly string[];
+}
+
 interface OutgoingJob {
   readonly job: JobId;
   readonly spec: JobSpec;
@@ -91,10 +97,8 @@ interface OutgoingJob {
   readonly hasNoSlots?: boolean;
   readonly classified: Pick<Classification, 'servesOrWatches' | 'purpose' | 'containers'>;
   readonly projectLists: ClassLists;
-  /**
-   * Null if no files are sent. `settings` are the project's settings files, as the scan found them.
-   */
-  readonly sent: { readonly root: string; readonly settings: readonly string[] } | null;
+  /** Null if no files are sent. */
+  readonly sent: SentFiles | null;
   /**
    * The constraints that the project's files put on the choice of a node; null if no files are
    * sent.
@@ -146,19 +150,18 @@ async function addressesInFiles({ calls, sent }: OutgoingJob): Promise<Addresses
 
   const ofSettings = addressCache.get(settings) ?? (await readAddresses(settings, root, reader));
   addressCache.set(settings, ofSettings);
-  return [ofSettings, await readAddresses(filesNamedBy(calls, root), root, reader)];
+  return [ofSettings, await readAddresses(filesNamedBy(calls, sent), root, reader)];
 }
 
 /** The files of the project that words such as `a.yml` and `--config=a.yml` may name. */
-function filesNamedBy(calls: readonly ToolCall[], root: string): string[] {
+function filesNamedBy(calls: readonly ToolCall[], { root, withheldSecrets }: SentFiles): string[] {
   const paths = calls.flatMap(({ invocation, folder }) =>
     invocation.argv
       .filter(({ text }) => FILE_EXTENSION.test(text))
       .map(({ text }) => resolve(folder, text.replace(OPTION_PREFIX, ''))),
   );
-  // A secret file that is sent is already listed among the settings files.
   return [...new Set(paths)]
-    .filter((path) => holdsPath(root, path) && classifySecret(path, true) === 'plain')
+    .filter((path) => holdsPath(root, path) && !withheldSecrets.includes(path))
     .slice(0, NAMED_FILES_MAX);
 }
 

@@ -8,6 +8,7 @@ import type { ExecutorFiles, ProjectFiles } from '../sync/index.ts';
 import { cliCommand, type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
+import { findKeptFiles } from './kept-files.ts';
 import { answerSecrets, type SecretRequestsOptions } from './secret-requests.ts';
 import { ShelfRequests, type ShelfRequestsOptions } from './shelf-requests.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
@@ -36,6 +37,7 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     workspaces_check: (params) => checkWorkspaces(options, params),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
+    kept_files: (params) => findKeptFiles(options, params),
     run_in_place: (params) => noteRunInPlace(options.triesByHand, params),
     circumstances: ({ spec }) => options.track.circumstances(spec),
     unmark: ({ id }) => {

@@ -465,6 +465,7 @@ export interface ApiResults {
       Record<string, { readonly tools: Record<string, string>; readonly lockfiles: string }>
     > | null;
   };
+  readonly kept_files: { readonly paths: readonly string[] };
   /** The root is null outside of a project, and no log is open then. */
   readonly writes_open: { readonly root: string | null };
   readonly writes_part_ended: Readonly<Record<string, never>>;

@@ -22,6 +22,7 @@ import { upgradeEndSchema, upgradeStepSchema } from './mesh/upgrade.ts';
 export const PEERS_MAX = 64;
 export const SHELF_PATHS_MAX = 10_000;
 export const ESTIMATES_MAX = 20_000;
+const COMPILED_FILES_MAX = 20_000;
 /**
  * The shortest term of a membership. Receivers tolerate a day of clock skew, so less would mean
  * little.
@@ -100,6 +101,14 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('unmark', { id: z.string().max(64) }),
   /** Asks for the tools of other nodes and a hash of the lockfiles of the job's project. */
   request('circumstances', { spec: jobSpecSchema }),
+  /** Asks for a spread build which of the files of one compilation may not be sent. */
+  request('kept_files', {
+    build: z.string().max(64),
+    cwd: absolutePath,
+    sync: syncSpecSchema.nullable(),
+    source: absolutePath,
+    paths: z.array(absolutePath).max(COMPILED_FILES_MAX),
+  }),
   /**
    * Begins a log of who changes which file of the project, for the parts of a split suite. The
    * client chooses its id.

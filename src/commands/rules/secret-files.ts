@@ -1,8 +1,9 @@
-// Recognises untracked files that look like secrets; tracked ones are in every clone. Paths are
-// bytes (TreePath).
+// Recognises untracked files that look like secrets; tracked ones are in every clone. The scan's
+// `SecretFinder` applies these rules. Paths are bytes (TreePath).
 import { anyOfNames, namesFromToolchains } from '../../toolchains/tables/collect.ts';
-import { nameOf } from '../../protocol/sync/tree-path.ts';
+import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
 import { bytesOfText, isUtf8, wordSet, wordsIn } from '../../util/index.ts';
+import { secretIn, type SecretKind } from './secret-contents.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
 /** ssh-keygen(1)'s names; the public half ends in .pub. */
@@ -22,7 +23,6 @@ const SECRETS_OF_TOOLS = [
 const SECRET_IN_TOOL_FOLDER = new RegExp(`(?:^|/)(?:${anyOfNames(SECRETS_OF_TOOLS)})$`, 'i');
 /** Keys and certificates share this ending, so the content decides. */
 const MAYBE_KEY = /\.pem$/;
-const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]*PRIVATE KEY/;
 /**
  * Folders of test data, where keys are made up. A key that git ignores counts as a secret even
  * here.
@@ -39,13 +39,29 @@ const MAYBE_SECRET = new Set([
   '.bowerrc',
 ]);
 const TOKEN =
-  /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s*["']?\s*[:=]\s*["']?\S|:\/\/[^\s/@]+:[^\s/@]+@/i;
+  /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s{0,40}["']?\s{0,40}[:=]\s{0,40}["']?\S|:\/\/[^\s/@:]+:[^\s/@]+@/i;
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */
-const FROM_ENVIRONMENT = /[:=]\s*["']?\$\{?[A-Za-z_]\w*[^}\s]*\}?["']?\s*$/gm;
+const FROM_ENVIRONMENT = /[:=]\s{0,40}["']?\$\{?[A-Za-z_][^}\s]{0,128}\}?["']?\s{0,40}$/gm;
+
+const LOG = /\.(?:log(?:\.[\d.-]+)?|out|tap|trx)$/;
+const TEST_REPORT =
+  /^(?:junit|report|test-).*\.xml$|(?:report|test[-_]results?|coverage)\.(?:xml|json|html)$/;
+/** Builds write keys of their own into these, and copies of the sources. */
+const HIDDEN_BUILD_FOLDERS =
+  wordSet(`.next .open-next .nuxt .output .svelte-kit .astro .angular .docusaurus .vite .parcel-cache
+  .nyc_output .build .dart_tool .stack-work .zig-cache .cxx .deps .libs`);
+
+const AGENT_FOLDER =
+  /(?:^|\/)\.(?:claude|codex|gemini|cursor|windsurf|continue|opencode|kiro|roo|amazonq|vscode|idea|zed)\/(?!worktrees\/)/;
+const AGENT_FILE =
+  /^(?:\.mcp\.json|\.claude\.json|opencode\.jsonc?|\.aider\..+|(?:claude|agents|gemini)\.(?:local|override)\.md|\.dir-locals(?:-2)?\.el)$|\.(?:code|sublime)-workspace$/;
+/** What Emacs, vim, nano, Kate and the editors of JetBrains put around the name of a file. */
+const EDITORS_MARKS =
+  /^\.#|^#(?=.+#$)|(?<=^#.+)#$|(?:\.~\d+~|\.un~|~|\.sw[m-px]|\.save(?:\.\d+)?|\.kate-swp|___jb_[a-z]+___)$/g;
 
 type Secrecy =
   | 'secret'
-  /** The name does not tell, so the file has to be read: see `holdsSecret`. */
+  /** The name does not tell, so the file has to be read: see `secretInFile`. */
   | 'content'
   | 'plain';
 
@@ -76,14 +92,46 @@ export const mayHoldLogin = (path: string): boolean =>
   /\/(?:[._]netrc|\.pypirc|\.git-credentials)$/.test(path);
 
 /**
- * A `.pem` file counts as a key unless all that it holds is something else, such as
- * `BEGIN CERTIFICATE` (RFC 7468).
+ * Whether an ignored file is searched for secrets, if its name is plain.
+ * @param ignoredFolder the topmost ignored folder above it; null if there is none
  */
-export function holdsSecret(path: string, text: string): boolean {
-  if (PRIVATE_KEY.test(text)) return true;
-  if (MAYBE_KEY.test(path.toLowerCase()))
-    return text.trim() !== '' && !text.includes('-----BEGIN ');
-  return TOKEN.test(text.replaceAll(FROM_ENVIRONMENT, ''));
+export function isSearched(path: string, ignoredFolder: string | null): boolean {
+  if (ignoredFolder !== null) {
+    const folderName = nameOf(ignoredFolder);
+    const mayHoldSettings = folderName.startsWith('.') && !HIDDEN_BUILD_FOLDERS.has(folderName);
+    if (!mayHoldSettings || folderOf(path) !== ignoredFolder) return false;
+  }
+  const name = nameOf(path).toLowerCase();
+  return !LOG.test(name) && !TEST_REPORT.test(name);
+}
+
+/** No command needs such a file, so nobody is asked about a secret in it. */
+export const isOfAgentOrEditor = (path: string): boolean =>
+  AGENT_FOLDER.test(path) || AGENT_FILE.test(nameOf(path).toLowerCase());
+
+/** The files of which this may be an editor's copy, such as `.env` for `.env~`; mostly none. */
+export function originalsOf(path: string): string[] {
+  const name = nameOf(path).replaceAll(EDITORS_MARKS, '');
+  if (name === nameOf(path)) return [];
+  // vim hides its copy by a dot, unless the name has one already.
+  const names = new Set([name, name.replace(/^\./, '')]);
+  return [...names].filter((one) => one !== '').map((one) => childPath(folderOf(path), one));
+}
+
+/**
+ * Why a file with this text is a secret; null if it is none. A `.pem` file counts as a key unless
+ * all that it holds is something else, such as `BEGIN CERTIFICATE` (RFC 7468). In the settings of a
+ * package manager, any token or password counts.
+ */
+export function secretInFile(path: string, text: string): SecretKind | null {
+  const name = nameOf(path).toLowerCase();
+  const isUnlabelledKey =
+    MAYBE_KEY.test(name) && text.trim() !== '' && !text.includes('-----BEGIN ');
+  if (isUnlabelledKey) return 'private key';
+
+  const found = secretIn(text);
+  if (found !== null || !MAYBE_SECRET.has(name)) return found;
+  return TOKEN.test(text.replaceAll(FROM_ENVIRONMENT, '')) ? 'named value' : null;
 }
 
 export type SecretDecision = 'send' | 'skip';

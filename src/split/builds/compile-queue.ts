@@ -9,7 +9,8 @@
 // fault, the file compiles here, so each message is that of the user's own compiler and terminal.
 // And no object is placed while its node owes a proof, so a node that fails one leaves nothing in
 // the build, or in a cache behind it.
-import { readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { randomUUID } from 'node:crypto';
+import { readFileSync, realpathSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { basename } from 'node:path';
 import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
 import type { ApiClient, JobSpec, NodeReport } from '../../client/types.ts';
@@ -62,6 +63,7 @@ interface QueueOptions {
 }
 
 export class CompileQueue {
+  readonly #id = randomUUID();
   readonly #options: QueueOptions;
   readonly #pool: SlotPool;
   readonly #sources = new SourceFiles();
@@ -243,8 +245,25 @@ export class CompileQueue {
   async #listHeaders(file: CaughtProgram, sending: Sending): Promise<void> {
     const { compilation, compiler } = sending;
     const parcel = await makeParcel(file, compilation, compiler, this.#sources);
-    if (parcel.ok) this.#files.set(file, { name: 'ready', sending, parcel: parcel.value });
-    else this.#keepHere(file, parcel.error);
+    if (!parcel.ok) return this.#keepHere(file, parcel.error);
+
+    const [kept] = await this.#keptFilesOf(parcel.value);
+    if (kept === undefined) this.#files.set(file, { name: 'ready', sending, parcel: parcel.value });
+    else this.#keepHere(file, { kind: 'kept file', subject: basename(kept) });
+  }
+
+  async #keptFilesOf({ compilation, entries }: Parcel): Promise<readonly string[]> {
+    const { api, run } = this.#options;
+    const kept = await api.call('kept_files', {
+      build: this.#id,
+      cwd: run.cwd,
+      sync: run.sync,
+      source: realpathSync(pathFrom(compilation.cwd, compilation.source)),
+      paths: entries
+        .filter(({ kind }) => kind === 'file' || kind === 'link')
+        .map(({ path }) => path),
+    });
+    return kept.paths;
   }
 
   async #send(

@@ -20,6 +20,7 @@ const TEXTS = {
   'absolute include': (name) => `an absolute path of a header in ${name}`,
   'computed header': (name) => `a __has_include without a plain name in ${name}`,
   'odd path': (path) => `the path ${path}`,
+  'kept file': (name) => `${name}, which is a secret that is not sent, or is left out`,
   'too large': () => 'sources that are too large',
   messages: () => 'warnings or errors',
   'failure there': (message) => `an error on another node only (${message})`,

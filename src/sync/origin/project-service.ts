@@ -401,6 +401,7 @@ export class ProjectService {
     readonly folder: string;
     /** The absolute paths of sent files that may hold addresses of servers. */
     readonly settings: readonly string[];
+    readonly withheldSecrets: readonly string[];
     readonly lockfileHash: string;
   } | null {
     const scanned = this.#jobs.get(job);
@@ -408,8 +409,14 @@ export class ProjectService {
     const { project, survey } = scanned;
     const [ownRoot = project.root] = rootsOf(project);
     const cwd = join(project.root, textOfBytes(scanned.folder));
-    const { settings, lockfileHash } = survey;
-    return { root: ownRoot, folder: relative(ownRoot, cwd), settings, lockfileHash };
+    const { settings, withheldSecrets, lockfileHash } = survey;
+    return {
+      root: ownRoot,
+      folder: relative(ownRoot, cwd),
+      settings,
+      withheldSecrets,
+      lockfileHash,
+    };
   }
 
   /**

@@ -30,6 +30,8 @@ export interface ExchangeContext {
    * reason.
    */
   readonly withheld: () => ReadonlyMap<string, string>;
+  /** Whether some content would make an untracked file at this path of the project a secret. */
+  readonly mayBeSecret: (path: string) => boolean;
 }
 
 /** What the two scans say of a repository. An endpoint that lacks it has no fingerprint. */

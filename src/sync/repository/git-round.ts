@@ -30,7 +30,7 @@ const REPEAT_MS = 60 * 60_000;
 
 interface GitRoundOptions extends Pick<
   ExchangeContext,
-  'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld'
+  'nodeName' | 'mode' | 'notify' | 'shelve' | 'withheld' | 'mayBeSecret'
 > {
   readonly here: GitEndpoint;
   readonly there: GitCall;

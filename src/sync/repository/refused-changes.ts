@@ -1,6 +1,5 @@
 // Some changes in git are the user's alone to make: hooks, most settings, and whatever would make
 // more files travel. This file keeps a node's from taking effect here, and tells the user.
-import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { childPath, foldedPath, isWithin, shownPath } from '../../protocol/sync/tree-path.ts';
 import { lstatOrNull } from '../files/byte-files.ts';
 import { noteNodeEntries } from '../git/node-entries.ts';
@@ -81,7 +80,7 @@ export function withoutRefused(
  * file travel.
  */
 export function noteNewIndexEntries(
-  { folder, repositories, nodeName, notify, withheld }: ExchangeContext,
+  { folder, repositories, nodeName, notify, withheld, mayBeSecret }: ExchangeContext,
   { agreed, here, there }: GitStates,
 ): void {
   const added = deltaOf(agreed, there)
@@ -94,8 +93,7 @@ export function noteNewIndexEntries(
   const withheldFiles = added
     .filter((path) => isWithin(foldedPath(childPath(folder, path)), withheldRoots))
     .filter((path) => lstatOrNull(`${workTree}/${path}`) !== null);
-  const isIgnored = true;
-  const secrets = added.filter((path) => classifySecret(path, isIgnored) !== 'plain');
+  const secrets = added.filter((path) => mayBeSecret(childPath(folder, path)));
   noteNodeEntries(gitDirs, [...withheldFiles, ...secrets]);
 
   if (withheldFiles.length === 0) return;

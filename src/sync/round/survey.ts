@@ -108,6 +108,9 @@ async function surveyOfScan(
     sharedGit: sharedGitOf(project),
     home: homeOf(project.root),
     workTrees: workTreesIn(scan),
+    withheldSecrets: pathsWhere(scan.excluded, (why) => why === 'secret').map((path) =>
+      posix.join(project.root, textOfBytes(path)),
+    ),
     builds: [...summary.builds].map(textOfBytes),
     isBuildTreeInBuildFolder:
       buildTree !== null && isInBuild(scan, summary, bytesOfText(buildTree)),

@@ -88,4 +88,10 @@ export interface ScanHere extends Scan {
   isDependencyFolder(ignoredRoot: string): boolean;
   /** Whether git's index here has this file. */
   isTracked(path: string): boolean;
+  /** Whether some content would make an untracked file at this path a secret. */
+  mayBeSecret(path: string): boolean;
+  /** Whether the file at `from` would count as a secret at `to`, whatever the user has decided. */
+  isSecretIfMoved(from: string, to: string): boolean;
+  /** Whether a file, which may be newer than the scan, is a withheld secret or is left out by the user. */
+  keepsHere(path: string): boolean;
 }

@@ -21,6 +21,7 @@ import {
 } from './scanner.ts';
 import { AS_FILE, isTracked, NO_GIT, type Repository, type Scope } from './scope.ts';
 import { SecretFilter } from './secret-filter.ts';
+import { candidateAt, type IsOutputOfJob, mayBeSecret, SecretFinder } from './secret-finder.ts';
 import { factsOfEntries, summaryOf } from './summaries.ts';
 import type { ScanRules } from './walk.ts';
 
@@ -36,16 +37,18 @@ export interface RulesThere extends TreeScanOptions {
  * @param options `env` is the environment for git
  */
 export function scannerHere(
-  options: ScannerOptions & { readonly env: Variables },
+  options: ScannerOptions & { readonly env: Variables; readonly isOutputOfJob: IsOutputOfJob },
 ): Scanner<ScanRequest, ScanHere> {
   const root = bytesOfText(options.root);
   const readers = new Map<string, RepositoryReader>();
+  const finder = new SecretFinder(root, options.isOutputOfJob);
   const cachedFactsOfEntries = memoizeLast(factsOfEntries);
   const cachedSummaryOf = memoizeLast(summaryOf);
   const scanRulesOf = (request: ScanRequest): ScanRules =>
-    scanRulesHere(root, request, readers, options.env);
+    scanRulesHere(root, request, readers, options.env, finder);
 
-  const finishScan: FinishScan<ScanHere> = (scan, classifier, { scopes, remarks }, scopeIn) => {
+  const finishScan: FinishScan<ScanHere> = (scan, rules, { scopes, remarks }, scopeIn) => {
+    const { classifier } = rules;
     dropUnusedReaders(readers, scopes);
 
     const refusal = refusalOfMissingFolder(root, scan, classifier) ?? refusalOfIgnoreFiles(scopes);
@@ -59,6 +62,7 @@ export function scannerHere(
       treeRules,
       secrets,
       ...pathQueries(scan, classifier, scopeIn),
+      ...secretQueries(rules, finder, scopeIn),
     });
   };
   return new Scanner(options, scanRulesOf, finishScan);
@@ -122,11 +126,37 @@ function pathQueries(
   };
 }
 
+function secretQueries(
+  { classifier, secretFilter }: ScanRules,
+  finder: SecretFinder,
+  scopeIn: ScopeIn,
+): Pick<ScanHere, 'mayBeSecret' | 'isSecretIfMoved' | 'keepsHere'> {
+  const candidateOf = (path: string) => {
+    const scope = scopeIn(folderOf(path));
+    return candidateAt(scope, path, classifier.file(scope, path));
+  };
+  return {
+    mayBeSecret: (path) => mayBeSecret(candidateOf(path)),
+    // An ignore file may move along, so a name has to count whether git ignores it or not.
+    isSecretIfMoved: (from, to) =>
+      finder.whySecret({ ...candidateOf(to), isIgnored: false }, from) !== null,
+    keepsHere: (path) => {
+      const scope = scopeIn(folderOf(path));
+      const treatment = classifier.file(scope, path);
+      const { excluded } = secretFilter?.check(scope, path, treatment, null) ?? treatment;
+      // In a repository, dependencies are excluded only if a rule leaves them out.
+      if (excluded === 'dependency') return scope.repository !== null;
+      return excluded === 'secret' || excluded === 'ignore_file' || excluded === 'option';
+    },
+  };
+}
+
 function scanRulesHere(
   root: string,
   request: ScanRequest,
   readers: Map<string, RepositoryReader>,
   env: Variables,
+  finder: SecretFinder,
 ): ScanRules {
   const { filesMax, bytesMax } = request;
   const decided = new DecidedSecrets(request.secrets);
@@ -152,7 +182,7 @@ function scanRulesHere(
     );
   };
 
-  const secretFilter = new SecretFilter(root, request, decided, classifier);
+  const secretFilter = new SecretFilter(root, request, decided, classifier, finder);
   return {
     side: 'here',
     classifier,

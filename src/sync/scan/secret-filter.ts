@@ -7,23 +7,23 @@ import { isDependencyFolder, identifyingLockfiles } from '../rules/dependency-re
 import { isPortableTarget } from '../rules/own-path.ts';
 import {
   type DecidedSecrets,
-  holdsSecret,
   classifySecret,
+  isOfAgentOrEditor,
   mayHoldLogin,
+  originalsOf,
   type SecretDecision,
 } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf, storeEntryOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
-import { statOrNull, readByteText } from '../files/byte-files.ts';
+import { readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { type PathClassifier, patternsOf } from './path-classifier.ts';
 import { AS_FILE, isTracked, type Scope } from './scope.ts';
+import { candidateAt, type SecretFinder } from './secret-finder.ts';
 import { excludedAs, type Listing, type Treatment } from './treatment.ts';
 
-/** A file that might be a secret and is larger than this counts as one without being read. */
-const SECRET_BYTES_MAX = 1024 * 1024;
 /**
  * Links to Python: a virtual environment's, which goes only to nodes with that Python, and those
  * node-gyp leaves.
@@ -35,6 +35,7 @@ const LEADS_TO_CODE = /\/site-packages\/(?:[^/]+\.pth|[^/]+\.dist-info\/direct_u
 const LINES_WITH_PATH = /^[/.](?:.*\S)?/gm;
 /** Lets `classifySecret` take a key among test data for a secret, as it does in ignored files. */
 const AS_IF_IGNORED = true;
+const SENT_SECRET: Listing = { excluded: null, ignoredRoot: null, remark: 'sent secret' };
 
 /** Which untracked secrets the user lets travel, by decisions and by `--include`. Paths are bytes. */
 export class SecretConsent {
@@ -62,6 +63,7 @@ export class SecretFilter {
   readonly #decided: DecidedSecrets;
   readonly #root: string;
   readonly #classifier: PathClassifier;
+  readonly #finder: SecretFinder;
   readonly #consent: SecretConsent;
   readonly #shippedIgnored: Patterns | null;
   /** The absolute paths of the project's folders, each with a slash at its end. */
@@ -72,7 +74,9 @@ export class SecretFilter {
     { typedInclude = [], ship, project }: ScanRequest,
     decided: DecidedSecrets,
     classifier: PathClassifier,
+    finder: SecretFinder,
   ) {
+    this.#finder = finder;
     this.#root = root;
     this.#classifier = classifier;
     this.#projectFolders = (project.parts ?? [{ folder: '' }]).map(({ folder }) =>
@@ -145,32 +149,46 @@ export class SecretFilter {
 
     const isSkipped =
       ownDecision === 'skip' ||
-      (this.#decided.ofFolders(path) === 'skip' && this.#isSecret(path, AS_IF_IGNORED));
+      (this.#decided.ofFolders(path) === 'skip' &&
+        this.#finder.whySecret({ path, isIgnored: AS_IF_IGNORED, isSearched: false }) !== null);
     return isSkipped ? excludedAs('secret', 'tracked secret') : treatment;
   }
 
   #checkUntracked(scope: Scope, path: string, treatment: Treatment): Listing {
-    const ownDecision = this.#decided.ofName(path);
     const decision = this.#consent.decisionAbout(path);
     // A file about which the user has decided by name counts as a secret, whatever it holds.
-    if (ownDecision === null) {
-      if (decision !== 'skip' && belongsToPackage(scope, path)) return treatment;
-      const isIgnored = treatment.gitIgnoredRoot !== null;
-      if (!this.#isSecret(path, isIgnored)) return treatment;
-    }
+    if (this.#decided.ofName(path) !== null) return this.#asDecided(path, treatment);
+    if (decision !== 'skip' && belongsToPackage(scope, path)) return treatment;
 
-    if (this.#consent.sends(path))
-      return { excluded: null, ignoredRoot: null, remark: 'sent secret' };
+    if (this.#isEditorsCopyOfSecret(scope, path))
+      return decision === null && this.#consent.sends(path) ? SENT_SECRET : excludedAs('secret');
 
-    if (decision === null && this.#isCopyOfTracked(scope, path)) return treatment;
+    const why = this.#finder.whySecret(candidateAt(scope, path, treatment));
+    if (why === null) return treatment;
+    if (decision !== null || this.#consent.sends(path)) return this.#asDecided(path, treatment);
+    if (this.#isCopyOfTracked(scope, path)) return treatment;
+    if (isOfAgentOrEditor(path)) return excludedAs('secret');
 
     const isInIgnoredFolder = this.#isInIgnoredFolder(path, treatment);
-    if (decision === 'skip')
-      return excludedAs('secret', isInIgnoredFolder ? undefined : 'skipped secret');
-    return excludedAs(
-      'secret',
-      isInIgnoredFolder ? 'secret in ignored folder' : 'undecided secret',
-    );
+    return excludedAs('secret', { whySecret: why, isInIgnoredFolder });
+  }
+
+  #asDecided(path: string, treatment: Treatment): Listing {
+    if (this.#consent.sends(path)) return SENT_SECRET;
+    const isMissed = !this.#isInIgnoredFolder(path, treatment);
+    return excludedAs('secret', isMissed ? 'skipped secret' : undefined);
+  }
+
+  /** The copy is judged under each name as well, since it may hold what has not been saved yet. */
+  #isEditorsCopyOfSecret(scope: Scope, path: string): boolean {
+    const originals = originalsOf(path);
+    if (originals.length === 0) return false;
+
+    return [path, ...originals].some((name) => {
+      if (this.#decided.ofName(name) !== null) return true;
+      const file = candidateAt(scope, name, this.#classifier.file(scope, name));
+      return (this.#finder.whySecret(file) ?? this.#finder.whySecret(file, path)) !== null;
+    });
   }
 
   /**
@@ -192,17 +210,6 @@ export class SecretFilter {
     for (let at = folderOf(path); at !== ''; at = folderOf(at))
       if (isDependencyFolder(at) || identifyingLockfiles(at).length > 0) return true;
     return false;
-  }
-
-  #isSecret(path: string, isIgnored: boolean): boolean {
-    const secrecy = classifySecret(path, isIgnored);
-    if (secrecy !== 'content') return secrecy === 'secret';
-
-    const stat = statOrNull(`${this.#root}/${path}`);
-    if (stat?.isFile() !== true) return false;
-    return (
-      stat.size > SECRET_BYTES_MAX || holdsSecret(path, readByteText(`${this.#root}/${path}`) ?? '')
-    );
   }
 }
 

@@ -178,7 +178,7 @@ export function summaryOf(
   if (areRulesIncomplete)
     notices.push('there are too many ignore rules: some ignored files may come back');
   for (const [, remark] of sortedRemarks) {
-    if (typeof remark !== 'string') notices.push(remark.notice);
+    if (typeof remark !== 'string' && 'notice' in remark) notices.push(remark.notice);
   }
 
   const facts = {
@@ -211,18 +211,23 @@ const pathsWith = (remarks: RemarkList, kinds: readonly Remark[]): string[] =>
   remarks.filter(([, remark]) => kinds.includes(remark)).map(([path]) => path);
 
 function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' | 'recurring'> {
-  const shown = (...kinds: readonly Remark[]): string[] =>
-    pathsWith(remarks, kinds).map((path) => escapeControls(textOfBytes(path)));
+  const shown = (path: string): string => escapeControls(textOfBytes(path));
   const leadingOut = remarks.filter(
-    ([, remark]) => typeof remark !== 'string' && remark.leadsOutOfProject,
+    ([, remark]) => typeof remark !== 'string' && 'leadsOutOfProject' in remark,
   );
+  const secrets = remarks.flatMap(([path, remark]) =>
+    typeof remark !== 'string' && 'whySecret' in remark ? { path, ...remark } : [],
+  );
+  const undecided = secrets.filter((one) => !one.isInIgnoredFolder).map(({ path }) => path);
+  const inside = secrets.filter((one) => one.isInIgnoredFolder).map(({ path }) => path);
   const dependencies = pathsWith(remarks, ['dependency']);
   const linksToStore = pathsWith(remarks, ['link to store']);
   return {
-    withheld: shown('skipped secret', 'undecided secret'),
-    undecided: shown('undecided secret'),
-    withheldInside: pathsWith(remarks, ['secret in ignored folder']).slice(0, WITHHELD_INSIDE_MAX),
-    tracked: shown('tracked secret'),
+    withheld: [...pathsWith(remarks, ['skipped secret']), ...undecided].toSorted().map(shown),
+    undecided: undecided.map(shown),
+    withheldInside: inside.slice(0, WITHHELD_INSIDE_MAX),
+    whySecret: Object.fromEntries(secrets.map(({ path, whySecret }) => [shown(path), whySecret])),
+    tracked: pathsWith(remarks, ['tracked secret']).map(shown),
     outward: leadingOut.slice(0, OUTWARD_MAX).map(([path]) => shownPath(path)),
     dependencies: dependencies.map(textOfBytes),
     linkedToStore: dependencies.filter((folder) =>

@@ -1,7 +1,14 @@
 // How a scan treats a path: as a source (`src/a.c`), as a product (`build/a.o`), or as excluded
 // with a reason (a cache, or a match of `.meshworkignore`).
+import type { SecretKind } from '../../commands/rules/secret-contents.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { Scope } from './scope.ts';
+
+export interface UndecidedSecret {
+  readonly whySecret: SecretKind;
+  /** It is withheld, and nobody is asked about it. */
+  readonly isInIgnoredFolder: boolean;
+}
 
 /** Why the user may have to be told of a path. */
 export type Remark =
@@ -10,9 +17,7 @@ export type Remark =
   | 'sent secret'
   /** An untracked secret that the user has decided to leave out. */
   | 'skipped secret'
-  | 'undecided secret'
-  /** It is withheld, and nobody is asked about it. */
-  | 'secret in ignored folder'
+  | UndecidedSecret
   /** The user has decided about it, but git's copy travels anyway. */
   | 'tracked secret'
   /** It leads from dependencies into the global store of their package manager. */

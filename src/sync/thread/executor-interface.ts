@@ -1,4 +1,5 @@
 // The requests and answers of the executor's file operations (`ExecutorFiles`).
+import type { SecretKind } from '../../commands/rules/secret-contents.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import type { InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';
@@ -66,6 +67,8 @@ export interface ProjectFacts {
    * bytes.
    */
   readonly withheldInside: readonly string[];
+  /** Why each of `undecided` and `withheldInside` counts, by its path as `undecided` spells it. */
+  readonly whySecret: Readonly<Record<string, SecretKind>>;
   /**
    * Tracked files with a `send` or `skip` decision, for messages. Git's copy of them travels with
    * the repository.

@@ -3,7 +3,6 @@
 import { realpathSync } from 'node:fs';
 import { join, relative } from 'node:path';
 import { holdsPath, textOfBytes } from '../../util/index.ts';
-import { classifySecret } from '../../commands/rules/secret-files.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import { ProjectFolders } from './project-folders.ts';
@@ -13,9 +12,7 @@ import { TreeRegistry } from './tree-registry.ts';
 const NOTE = 'secrets';
 const SECRETS_MAX = 1024;
 
-export function noteSentSecrets(tree: Tree, paths: readonly string[]): void {
-  const asIfIgnored = true;
-  const secrets = paths.filter((path) => classifySecret(path, asIfIgnored) !== 'plain');
+export function noteSentSecrets(tree: Tree, secrets: readonly string[]): void {
   if (secrets.length === 0) return;
 
   const all = [...new Set([...notedBytePaths(tree), ...secrets])];

@@ -38,7 +38,11 @@ async function serversOf(files: Record<string, string>, desk: Desk) {
     calls: await callsOf(classified.invocations, root, reader),
     classified,
     projectLists: defaultClassLists,
-    sent: { root, settings: Object.keys(files).map((name) => join(root, name)) },
+    sent: {
+      root,
+      settings: Object.keys(files).map((name) => join(root, name)),
+      withheldSecrets: [],
+    },
     terms: isNamed ? null : ({} as WorkspaceTerms),
     isNamed,
     cannotRunHere,

@@ -1,6 +1,6 @@
 // Decides which renames of folders may be repeated on the other endpoint. A rename also moves what
 // rounds leave out, so it could expose a secret, or get around the rules that hold changes.
-import { classifySecret, DecidedSecrets } from '../../../commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../../commands/rules/secret-files.ts';
 import {
   type Entry,
   type ExclusionReason,
@@ -217,14 +217,9 @@ export function staysExcluded(
   if (why === 'work_tree') return false;
   if (why !== 'secret') return true;
 
-  // Whether git ignores a file can decide its kind, so the worst case is assumed for each name.
-  const oldKindIfIgnored = classifySecret(from, true);
-  const newKindIfNotIgnored = classifySecret(to, false);
   const choices = new DecidedSecrets(secrets);
   const isSentByChoice = (choices.ofName(to) ?? choices.ofFolders(to)) === 'send';
-  return (
-    newKindIfNotIgnored !== 'plain' && newKindIfNotIgnored === oldKindIfIgnored && !isSentByChoice
-  );
+  return !isSentByChoice && here.isSecretIfMoved(from, to);
 }
 
 /** Keeps the renames that can't bring a file into use here without the user's consent. */

@@ -1,6 +1,7 @@
 // For some changed files there, the content decides whether they are held. A job could edit
 // `.meshworkignore` so that the next round sends a secret, or write a dot file that a tool here
 // runs. So these files are fetched and read before the plan is made.
+import { classifySecret } from '../../../commands/rules/secret-files.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-rules.ts';
 import { bytesOfText, KIB, normalisedText } from '../../../util/index.ts';
@@ -19,6 +20,9 @@ import {
 } from '../../rules/round/path-states.ts';
 import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-files.ts';
 import { IGNORE_FILE } from '../../scan/folder-contents.ts';
+import type { ScanHere } from '../../scan/scan-types.ts';
+import { AS_FILE, AS_FOLDER } from '../../scan/scope.ts';
+import { ANY_NAME } from '../../scan/secret-finder.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
 import { type Situation, withheldIn } from '../situation.ts';
@@ -121,7 +125,7 @@ function readRuleChange(store: ProjectStore, path: string, textThere: string): R
 
 function exposureBy(
   store: ProjectStore,
-  { states }: Situation,
+  { states, scans }: Situation,
   change: RuleChange,
   withheld: readonly string[],
 ): Exposure {
@@ -142,6 +146,7 @@ function exposureBy(
     !states.here.has(path);
   if (beginsProject && withheldInside.length > 0) return 'exposes';
   if (letsAnyTravel(change, withheldInside, bytesOfText(store.project.root))) return 'exposes';
+  if (name === '.gitignore' && endsSearch(change, withheldInside, scans.here)) return 'exposes';
 
   const folderStays = folder === '' || states.there.has(folder);
   if (name === IGNORE_FILE && folderStays && !onlyIgnoresMore(before, after)) return 'may expose';
@@ -154,11 +159,10 @@ function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: st
   const strictnessGainAt = ignoreChange(ownFolder, change.before, change.after);
   const isIgnoredLess = (path: string, isFolder: boolean): boolean =>
     strictnessGainAt(path, isFolder) < 0;
-  const asFolder = true;
   // A dependency folder that becomes ignored is sent whole, even files in it whose names look like
   // secrets.
   const becomesDependencies = (folder: string): boolean =>
-    strictnessGainAt(folder, asFolder) > 0 &&
+    strictnessGainAt(folder, AS_FOLDER) > 0 &&
     (isDependencyFolder(folder) || identifyingLockfiles(folder).length > 0);
 
   return withheld.some((path) => {
@@ -167,9 +171,23 @@ function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: st
 
     const foldersBetween = foldersAbove(path).filter((folder) => folder.length > ownFolder.length);
     return foldersBetween.some(
-      (folder) => isIgnoredLess(folder, asFolder) || becomesDependencies(folder),
+      (folder) => isIgnoredLess(folder, AS_FOLDER) || becomesDependencies(folder),
     );
   });
+}
+
+/** Ignored folders are not searched, so a secret with a plain name would be sent from a new one. */
+function endsSearch(change: RuleChange, withheld: readonly string[], here: ScanHere): boolean {
+  const strictnessGainAt = ignoreChange(folderOf(change.path), change.before, change.after);
+  const becomesIgnored = (folder: string): boolean =>
+    strictnessGainAt(folder, AS_FOLDER) > 0 ||
+    strictnessGainAt(childPath(folder, ANY_NAME), AS_FILE) > 0;
+  return withheld
+    .filter(
+      (path) => here.excluded.get(path) === 'secret' && classifySecret(path, true) === 'plain',
+    )
+    .flatMap(foldersAbove)
+    .some((folder) => folder.length > folderOf(change.path).length && becomesIgnored(folder));
 }
 
 /**

@@ -15,7 +15,7 @@ import {
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
 import type { Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
-import type { Situation } from '../situation.ts';
+import { newProvenance, type Situation } from '../situation.ts';
 import type { PathIntent } from '../state/intention-log.ts';
 import { intendedCall, type Purpose } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
@@ -49,8 +49,7 @@ export async function placeHere(
     whyExpendable: whyExpendableInRound(store, round.syncState, decided),
     purpose: {
       tree: [request.node, request.tree],
-      recordsOncePlaced: (placing) =>
-        toStoreOncePlaced(round, placing, states.there.get(placing.path)),
+      recordsOncePlaced: (placing) => toStoreOncePlaced(round, situation, placing),
     },
   });
 }
@@ -72,9 +71,10 @@ export function withRealMode(
 /** What becomes agreed at a placed path, and whether its file then counts as sent by a node. */
 function toStoreOncePlaced(
   { request, store, syncState, atMs }: Round,
+  { states, scans }: Situation,
   { path, seen, entry, content }: Placing,
-  entryThere: MaybeEntry,
 ): Pick<PathIntent, 'agreed' | 'provenance'> {
+  const entryThere = states.there.get(path);
   const changesOnlyTime = isEquivalent(seen, entry);
   const isCopied = content !== undefined && entryThere?.kind === 'file';
   const asPlaced = isCopied ? asCopy(entryThere) : entryThere;
@@ -87,10 +87,8 @@ function toStoreOncePlaced(
   const hash = fileOf(entry)?.hash ?? null;
   if (hash === null || includesLocalEdit) return { agreed, provenance: null };
 
-  return {
-    agreed,
-    provenance: request.isSecondCopy ? { hash, atMs, isSecondCopy: true } : { hash, atMs },
-  };
+  const noted = newProvenance(scans.here, path, hash, atMs);
+  return { agreed, provenance: request.isSecondCopy ? { ...noted, isSecondCopy: true } : noted };
 }
 
 interface WriteOptions {

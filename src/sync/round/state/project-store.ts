@@ -54,7 +54,12 @@ export class ProjectStore {
     this.env = env;
     writeProjectFile(folder, project);
 
-    this.scanner = scannerHere({ root, hashFile: join(folder, 'look'), env });
+    this.scanner = scannerHere({
+      root,
+      hashFile: join(folder, 'look'),
+      env,
+      isOutputOfJob: (path, hash) => this.#isOutputOfJob(path, hash),
+    });
     this.endpoint = new FolderEndpoint({
       side: 'here',
       owner: null,
@@ -118,6 +123,16 @@ export class ProjectStore {
       for (const entry of agreed.all.values())
         if (entry.kind === 'file') hashes.add(entry.hash ?? '');
     return hashes;
+  }
+
+  /** A scan may meet a file that a round has placed and not yet noted, so intentions count, too. */
+  #isOutputOfJob(path: string, hash: string): boolean {
+    const intended = [...this.intentions.all.values()].flatMap(({ intents }) =>
+      intents.filter((intent) => intent.path === path).map(({ provenance }) => provenance),
+    );
+    return [this.provenance.get(path), ...intended].some(
+      (noted) => noted?.hash === hash && noted.replacesSecret !== true,
+    );
   }
 
   *#storedSyncStates(): Generator<readonly [name: string, SyncState]> {

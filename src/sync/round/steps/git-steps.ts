@@ -34,6 +34,7 @@ export function openGit(
     bytesMax: request.bytesMax,
     notify: report.notify,
     withheld: () => withheldIn(scans.here, syncState.agreed.all),
+    mayBeSecret: (path) => scans.here.mayBeSecret(path),
     shelve: (change, why) => {
       const reason = why === 'held' ? whyHeld : why;
       return shelfWriter.addGit(reason ?? 'came home', change);

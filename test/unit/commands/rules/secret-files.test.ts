@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { holdsSecret, classifySecret } from '../../../../src/commands/rules/secret-files.ts';
+import { classifySecret, secretInFile } from '../../../../src/commands/rules/secret-files.ts';
 
 const secrecyOfUnignored = (path: string) => classifySecret(path, false);
 
@@ -73,7 +73,7 @@ test.each([
   { text: 'registry=https://r.example/\nsave-exact=true', isSecret: false },
   { text: 'always-auth=true', isSecret: false },
 ])('whether an .npmrc with $text is a secret is $isSecret', ({ text, isSecret }) => {
-  expect(holdsSecret('.npmrc', text)).toBe(isSecret);
+  expect(secretInFile('.npmrc', text) !== null).toBe(isSecret);
 });
 
 test.each([
@@ -84,7 +84,7 @@ test.each([
   { path: 'a.pem', text: '-----BEGIN RSA PRIVATE KEY-----\nMII', isSecret: true },
   { path: 'a.pem', text: '-----BEGIN PRIVATE KEY-----\nMII', isSecret: true },
 ])('whether $path with $text is a secret is $isSecret', ({ path, text, isSecret }) => {
-  expect(holdsSecret(path, text)).toBe(isSecret);
+  expect(secretInFile(path, text) !== null).toBe(isSecret);
 });
 
 test.each([

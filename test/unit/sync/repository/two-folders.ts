@@ -113,6 +113,7 @@ export class TwoFolders {
     this.calls.length = 0;
     const round = await GitRound.open({
       withheld: () => new Map(),
+      mayBeSecret: () => false,
       here,
       there: this.wrap(call),
       fingerprints: {

@@ -64,7 +64,12 @@ export class Bench {
   }
 
   newScanner(root = this.root, env = this.env): Scanner<ScanRequest, ScanHere> {
-    return scannerHere({ root, hashFile: join(this.home, 'memory'), env });
+    return scannerHere({
+      root,
+      hashFile: join(this.home, 'memory'),
+      env,
+      isOutputOfJob: () => false,
+    });
   }
 
   request(asked: Asked = {}, root = this.root): ScanRequest {
