@@ -15,7 +15,12 @@ import { DOTENV_LINE, variablesSetBy } from '../../commands/rules/environment/do
 import { isOpenLocalUrl, mayBeSecret } from '../../commands/rules/environment/secret-values.ts';
 import { isReadByBundlers } from '../../commands/rules/environment/variable-tables.ts';
 import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
-import { classifySecret, DecidedSecrets } from '../../commands/rules/secret-files.ts';
+import {
+  classifySecret,
+  DecidedSecrets,
+  isSearched,
+  secretInFile,
+} from '../../commands/rules/secret-files.ts';
 import { realPathOf, SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import type { Project } from '../thread/executor-interface.ts';
@@ -27,6 +32,8 @@ const FILES_MAX = 64;
 const NAMES_SHOWN_MAX = 4;
 /** A larger file is no list of variables, and would slow each command. */
 const DOTENV_BYTES_MAX = 256 * KIB;
+/** The scan searches no larger file for secrets either. */
+const SEARCHED_BYTES_MAX = 64 * KIB;
 const BEGINS_AS_PATH = /^\.?\//;
 
 /** The skipped files, if the job is a build. */
@@ -129,9 +136,28 @@ async function skippedFilesOf(
   );
 
   const decided = new DecidedSecrets(decisions);
-  return [...named, ...listed.flat().filter((path) => classifySecret(path, true) === 'secret')]
-    .filter((path) => skips(decided, bytesOfText(path)))
-    .flatMap((path) => [root, ...otherWorkTrees].map((top) => join(top, path)));
+  const isSkipped = (path: string): boolean => skips(decided, bytesOfText(path));
+  const inFolders = [...new Set(listed.flat())].filter((path) => !named.includes(path));
+  const secrets = await secretsAmong(root, inFolders.filter(isSkipped), reader);
+  return [...named.filter(isSkipped), ...secrets].flatMap((path) =>
+    [root, ...otherWorkTrees].map((top) => join(top, path)),
+  );
+}
+
+/** A folder may have any number of files, so only the first ones are judged by what they hold. */
+async function secretsAmong(
+  root: string,
+  paths: readonly string[],
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const hasSecretName = (path: string): boolean => classifySecret(path, true) === 'secret';
+  const others = paths.filter((path) => !hasSecretName(path) && isSearched(path, null));
+  const searched = others.toSorted().slice(0, FILES_MAX);
+  const texts = await Promise.all(
+    searched.map((path) => reader.text(join(root, path), SEARCHED_BYTES_MAX)),
+  );
+  const holding = searched.filter((path, at) => secretInFile(path, texts[at] ?? '') !== null);
+  return [...paths.filter(hasSecretName), ...holding];
 }
 
 export function builtWithoutNotice(project: Project, skipped: readonly string[]): string {

@@ -323,6 +323,15 @@ describe('a variable that a skipped file sets', () => {
       { name: 'SHOP', why: 'skipped file' },
     ]);
   });
+
+  it('counts in a skipped folder only if its file is a secret, by its name or by what it holds', async () => {
+    const project = projectWith({ environment: { SHOP: DRAWN, REGION: 'eu-central-1' } });
+    project.write({
+      'config/.dev.vars': `SHOP=older-value\nSHOP_TOKEN=1a2${DRAWN}`,
+      'config/shop.yml': 'REGION: eu-west-1',
+    });
+    expect(await project.listed(['config/'])).toMatchObject([{ name: 'SHOP' }]);
+  });
 });
 
 describe('a URL with a password', () => {

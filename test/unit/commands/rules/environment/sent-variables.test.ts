@@ -1,3 +1,4 @@
+import { randomUUID } from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { translatePaths } from '../../../../../src/commands/rules/environment/named-paths.ts';
 import { noticesOf } from '../../../../../src/commands/rules/environment/variable-notices.ts';
@@ -57,6 +58,14 @@ describe('what goes to another node', () => {
   test('a variable of the login here is not sent if a skipped file sets it, too', () => {
     const region = { REGION: 'eu-central-1' };
     expect(sent(region, { login: region, ofSkippedFiles: ['REGION'] })).toEqual({});
+  });
+
+  test('of the URLs with a password, only those of localhost and of well-known logins are sent', () => {
+    const open = {
+      LOCAL_URL: `postgres://app:${randomUUID()}@localhost/app`,
+      TEST_URL: 'postgres://postgres:postgres@db/app',
+    };
+    expect(sent({ ...open, DATABASE_URL: `postgres://app:${randomUUID()}@db/app` })).toEqual(open);
   });
 
   test('a variable that is named like a secret is treated as one, although a skipped file has it', () => {
