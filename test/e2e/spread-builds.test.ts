@@ -284,6 +284,22 @@ describe.runIf(hasTools)('a spread build', { timeout: BUILD_MS_MAX }, () => {
     expect(new Set(modes)).toEqual(new Set([0o600]));
   });
 
+  it('a spread build compiles here what needs a header that is left out, and spreads the rest', async () => {
+    // The first unit holds the only slot here, so the other two are offered to the other node.
+    const untilSlotIsTaken = `until [ -e ${mesh.path}/../marks/compiled-here ]; do sleep 0.1; done`;
+    const project = mesh.project({
+      ...filesWith(),
+      '.meshworkignore': 'private.h\n',
+      'private.h': 'typedef int hidden;\n',
+      'unit2.c': '#include "private.h"\nhidden unit2;\n',
+      Makefile: `${MAKEFILE}out/unit2.o out/unit3.o: | taken\ntaken:\n\t@${untilSlotIsTaken}\n`,
+    });
+    expect(await project.spread('make -j3')).toMatchObject({
+      ...ON_BOTH,
+      notices: [expect.stringMatching(/^1 file had to compile here, because of private\.h, /)],
+    });
+  });
+
   it('a spread build compiles here what runs under a limit that the command has set', async () => {
     const run = await mesh.project(filesWith()).split('ulimit -t 500 && make -j2');
     expect(run).toMatchObject(onlyHere(/had to compile here, because of `ulimit -t`$/));

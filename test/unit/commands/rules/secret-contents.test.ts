@@ -1,0 +1,81 @@
+import { expect, test } from 'vitest';
+import { secretIn } from '../../../../src/commands/rules/secret-contents.ts';
+import { originalsOf, secretInFile } from '../../../../src/commands/rules/secret-files.ts';
+import { KIB } from '../../../../src/util/index.ts';
+import { randomKey } from '../../../fixtures/random-key.ts';
+
+const drawn = (text: string): string => text.replace('RANDOM', randomKey());
+
+test.each([
+  'API_TOKEN=RANDOM',
+  'export DB_PASSWORD="RANDOM"',
+  "SECRET_KEY = 'django-insecure-RANDOM'",
+  '{"apiKey":"RANDOM"}',
+  '  client-secret: RANDOM',
+  "$config['password'] = 'RANDOM';",
+  "'password' => 'RANDOM',",
+  "define('AUTH_KEY', 'RANDOM');",
+  '#define WIFI_PASSWORD   "RANDOM"',
+  'const apiKey = `RANDOM`',
+  'token := "RANDOM"',
+  '<password>RANDOM</password>',
+  '<add key="ApiKey" value="RANDOM"/>',
+  '"Authorization": "Bearer RANDOM"',
+  '"args": ["--api-key", "RANDOM"]',
+  'url = "https://example.org/?user=me&token=RANDOM"',
+])('%s has a secret value under a name', (text) => {
+  expect(secretIn(drawn(text))).toBe('named value');
+});
+
+test.each([
+  'postgres://app:RANDOM@db/app',
+  'redis://:RANDOM@example.org',
+  'https://RANDOM@example.org',
+])('%s has a password in a URL', (text) => {
+  expect(secretIn(drawn(text))).toBe('url password');
+});
+
+test('a private key is found inside another format', () => {
+  const header = ['-----BEGIN', 'OPENSSH', 'PRIVATE', 'KEY-----'].join(' ');
+  expect(secretIn(JSON.stringify({ pem: `${header}\n${randomKey()}` }))).toBe('private key');
+});
+
+test.each([
+  'password = "correct-horse-battery-staple"',
+  'PASSWORD=changeme123',
+  'token: ${{ secrets.A1_B2 }}',
+  'api_key = os.getenv("A1_B2_C3")',
+  'token_file_path = "/var/run/secrets/token"',
+  'secret_expires = 2027-01-01',
+  '"key": "RANDOM"',
+  'commit = "RANDOM"',
+  'postgres://postgres:postgres@db/app',
+  'ssh://ec2-user1@example.org',
+])('%s has no secret', (text) => {
+  expect(secretIn(drawn(text))).toBeNull();
+});
+
+// A pattern that backtracks without a bound would take minutes.
+test.each(['a', 'a=', 'a_key=word', '://', ':', ' ', '=$a', 'A', '-', '"', '-----BEGIN '])(
+  'a long text of %j is searched in time',
+  (piece) => {
+    const text = `x://token${piece.repeat((128 * KIB) / piece.length)}`;
+    expect(() => secretInFile('.npmrc', text)).not.toThrow();
+  },
+);
+
+test.each([
+  { copy: 'web/.env~', original: 'web/.env' },
+  { copy: '#.env#', original: '.env' },
+  { copy: '.#.env', original: '.env' },
+  { copy: '.env.~2~', original: '.env' },
+  { copy: '.env.swp', original: '.env' },
+  { copy: '.credentials.json.swo', original: 'credentials.json' },
+  { copy: '.id_rsa.un~', original: 'id_rsa' },
+])("$copy is an editor's copy of $original", ({ copy, original }) => {
+  expect(originalsOf(copy)).toContain(original);
+});
+
+test.each(['.env.local', 'movie.swf', '#notes', 'C#'])("%s is no editor's copy", (path) => {
+  expect(originalsOf(path)).toEqual([]);
+});
