@@ -43,6 +43,7 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'submit',
   'attach',
   'explain',
+  'awaited_secrets',
   'classify',
   'secrets',
 ]);

@@ -10,7 +10,7 @@ import { daemonRestarting } from '../client/connection.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { StatusReport } from '../protocol/control-reports.ts';
 import type { ApiHandlers } from './control/server.ts';
-import { classOf, newJobId, recordWorkWithoutJob } from '../jobs/index.ts';
+import { classOf, newJobId, type PreparedJob, recordWorkWithoutJob } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
 import { doctorReportOf } from './doctor-report.ts';
@@ -204,6 +204,10 @@ export class LocalNode {
     return {
       explain: ({ spec }, _signal, environment, parent) =>
         this.#explainPlacement(this.#withCwdHere(parent, spec), environment),
+      awaited_secrets: ({ spec }, _signal, environment, parent) =>
+        this.#withPrepared(this.#withCwdHere(parent, spec), environment, async (prepared) => ({
+          awaited: this.#services.explain.awaitedSecrets(prepared),
+        })),
       split_offer: ({ spec, took_ms: tookMs }, _signal, environment, parent) =>
         this.#offerSplit(this.#withCwdHere(parent, spec), tookMs, environment),
       classify: ({ spec }, _signal, environment) => {
@@ -307,14 +311,24 @@ export class LocalNode {
     return place === null ? spec : { ...spec, cwd: place.toTree(spec.cwd) };
   }
 
-  async #explainPlacement(spec: JobSpec, environment: ClientEnvironment | null) {
-    const job = newJobId();
+  #explainPlacement(spec: JobSpec, environment: ClientEnvironment | null) {
     const { projects, explain } = this.#services;
+    return this.#withPrepared(spec, environment, async (prepared) =>
+      projects.service.withPreparation(prepared.job, await explain.explain(prepared)),
+    );
+  }
+
+  /** Prepares a job that is not submitted. */
+  async #withPrepared<T>(
+    spec: JobSpec,
+    environment: ClientEnvironment | null,
+    use: (prepared: PreparedJob) => Promise<T>,
+  ): Promise<T> {
+    const job = newJobId();
     try {
-      const prepared = await this.#services.prepare(job, spec, environment);
-      return projects.service.withPreparation(job, await explain.explain(prepared));
+      return await use(await this.#services.prepare(job, spec, environment));
     } finally {
-      await projects.service.forget(job);
+      await this.#services.projects.service.forget(job);
     }
   }
 

@@ -402,6 +402,19 @@ export interface SecretsReport {
   }[];
 }
 
+/** The undecided secrets for which a job is refused. */
+export interface AwaitedSecrets {
+  /** The error message of that job. */
+  readonly refusal: string;
+  /** Names them, and says why each counts. */
+  readonly cause: string;
+  /** The folder to which the names are relative. */
+  readonly root: string;
+  /** The names about which each answer decides. */
+  readonly send: readonly string[];
+  readonly skip: readonly string[];
+}
+
 export interface ApplyReport {
   readonly job: string;
   readonly changes: Changes;
@@ -436,6 +449,7 @@ export interface ApiResults {
   readonly environment: { readonly taken: true };
   readonly submit: RunObject;
   readonly explain: ExplainReport;
+  readonly awaited_secrets: { readonly awaited: AwaitedSecrets | null };
   readonly split_offer: SplitOffer;
   readonly classify: {
     readonly class: ExplainReport['class'];

@@ -73,6 +73,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('environment', { variables: clientEnvironmentSchema }),
   request('submit', submitParamsSchema.shape),
   request('explain', { spec: jobSpecSchema }),
+  /** Asks whether a job would be refused for undecided secrets. No other node is asked. */
+  request('awaited_secrets', { spec: jobSpecSchema }),
   /**
    * Asks whether automatic routing keeps a command here without a slot. Looks at no project and no
    * other node.

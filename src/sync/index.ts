@@ -25,6 +25,7 @@ export { JobStarts } from './origin/start/job-starts.ts';
 export type { SentFiles } from './origin/start/start-types.ts';
 export { LiveRounds } from './origin/live-rounds.ts';
 export { settingsOf } from './origin/joined-folders.ts';
+export { undecidedFilesOf } from './origin/placement-terms.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
 export { ProjectService } from './origin/project-service.ts';
 export {

@@ -297,12 +297,12 @@ describe('secrets', () => {
     const { explained, routed } = (await undecidedSentAndSkipped()).undecided;
     expect(explained).toContain('.env');
     expect(routed.notices).toEqual([
-      expect.stringMatching(/^ran here: \.env is not tracked.*secrets send \.env/),
+      expect.stringMatching(/^ran here: nobody has decided about \.env .*secrets send \.env/),
     ]);
     expect(routed.notices[0]).toContain('secrets skip .env');
   });
 
-  it('a named node says that it did not get a secret that nobody decided about', async () => {
+  it('a light command on a named node says that it did not get a secret that nobody decided about', async () => {
     const { named } = (await undecidedSentAndSkipped()).undecided;
     expect(named.notices).toEqual([
       expect.stringMatching(/^\.env was not sent: .*secrets skip \.env/),

@@ -51,13 +51,14 @@ describe.skipIf(lacks('direnv'))('with a skipped .env that direnv loads', () => 
     const meshwork = await shopIn('undecided');
     expect(await meshwork('run', '--auto', '--', 'node --test')).toMatchObject({
       executed_on: 'desk',
-      notices: [expect.stringContaining(SKIP_BOTH)],
+      notices: [expect.stringContaining('secrets send SHOP_DSN SHOP_SALT --home')],
     });
   });
 
-  it("a named node does not get the file's values, and a notice says so", async () => {
+  it("a light command on a named node does not get the file's values, and a notice says so", async () => {
     const meshwork = await shopIn('named');
-    expect(await meshwork('run', '--on', 'tower', '--', 'node shop.test.js')).toMatchObject({
+    const line = "printenv | grep -E '^(SHOP|VITE)_' | cut -d= -f1 | sort | paste -sd, -";
+    expect(await meshwork('run', '--on', 'tower', '--', line)).toMatchObject({
       stdout: `${LEFT_ALONE}\n`,
       notices: expect.arrayContaining([expect.stringContaining(SKIP_BOTH)]),
     });
@@ -83,6 +84,7 @@ describe.skipIf(lacks('direnv'))('with a skipped .env that direnv loads', () => 
 
   it('--env sends a variable of the file', async () => {
     const meshwork = await shopIn('option');
+    await meshwork('secrets', 'skip', 'SHOP_SALT');
     const words = ['run', '--on', 'tower', '--env', 'SHOP_DSN', '--', 'node shop.test.js'];
     expect(await meshwork(...words)).toMatchObject({ stdout: `SHOP_DSN,${LEFT_ALONE}\n` });
   });

@@ -196,9 +196,7 @@ describe('what only this machine has', () => {
 
     const undecided = await throughShim();
     expect(undecided.stdout.toString()).toBe('on desk\nhush\n');
-    expect(undecided.stderr.toString()).toContain(
-      'ran here: it may use a variable that is not sent',
-    );
+    expect(undecided.stderr.toString()).toContain('ran here: nobody has decided about MAPS_KEY');
 
     await desk.must(['secrets', 'send', 'MAPS_KEY'], options);
     expect((await throughShim()).stdout.toString()).toBe('on tower\nhush\n');

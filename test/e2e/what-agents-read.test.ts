@@ -137,7 +137,7 @@ const withUndecidedFile = sharedRun(async () => {
   const skip = `'${process.execPath}' '${CLI}' secrets skip .env`;
   return {
     cluster_bash: await call('cluster_bash', { command: 'make check' }),
-    offload_to: await call('offload_to', { node_id: 'tower', command: 'make check' }),
+    offload_to: await call('offload_to', { node_id: 'tower', command: 'ls' }),
     decidedByModel: await call('cluster_bash', { command: skip }),
   };
 });

@@ -33,6 +33,7 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 import { clash } from '../bad-arguments.ts';
 import { jobSpecOf } from '../job-spec.ts';
+import { requireDecisions } from '../project/deciding.ts';
 import { readSharedInput, refuseDroppedInput } from './shared-input.ts';
 
 const ALL = 'all';
@@ -73,6 +74,9 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const newInput = spec.stdin ? await readSharedInput() : undefined;
 
   const { notices, exitCode, runs } = await withApi(connect, async (api) => {
+    const peer = nodes.findLast(({ id }) => id !== status.local_node);
+    if (peer !== undefined) await requireDecisions(api, () => specOn(peer, spec), json);
+
     const nodesWithoutCwd =
       options.cwd === undefined ? await nodesMissingCwd(api, spec, nodes) : [];
     const allNotices = [...leftOut, ...missingCwdNotices(nodesWithoutCwd, spec.cwd)];

@@ -17,6 +17,7 @@ import type { BatchApi } from '../../client/batch/batch-job.ts';
 import { referencedFds, openFilesRefusal } from '../run/open-files.ts';
 import { wholeNumber, badArgument } from '../bad-arguments.ts';
 import { jobCommandOf, jobSpecOf } from '../job-spec.ts';
+import { requireDecisions } from '../project/deciding.ts';
 import { MapBatch, type MapPlan, PARALLEL_MAX } from './map-batch.ts';
 
 export interface MapOptions extends JobOptions {
@@ -48,16 +49,26 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
   const template = checkedCommand(command, listedArgs ?? []);
 
   const api = await connectAloud(context)();
+  const specOf: MapPlan['specOf'] = (filled) => ({
+    ...sharedSpec,
+    command: jobCommandOf(filled, options),
+  });
+  const checkSecrets = (arg: string): Promise<void> =>
+    requireDecisions(api, () => specOf(template.wordsFor({ arg, seq: 1, slot: 1 })), context.json);
+  const separator = options.null === true ? '\0' : '\n';
+
   let joblog: Joblog | null = null;
   let totals = EMPTY_TOTALS;
   try {
+    if (listedArgs?.[0] !== undefined) await checkSecrets(listedArgs[0]);
     if (options.joblog !== undefined)
       joblog = new Joblog(options.joblog, options.resumeFailed === true);
 
     const exitCode = await runUntilSignal(api, {
       command: template,
-      specOf: (filled) => ({ ...sharedSpec, command: jobCommandOf(filled, options) }),
-      arguments: listedArgs ?? argumentsIn(process.stdin, options.null === true ? '\0' : '\n'),
+      specOf,
+      arguments:
+        listedArgs ?? withFirstChecked(argumentsIn(process.stdin, separator), checkSecrets),
       width,
       groups: true,
       halt,
@@ -76,6 +87,18 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
     api.close();
     // An open stdin would keep this process alive.
     if (listedArgs === null) process.stdin.destroy();
+  }
+}
+
+async function* withFirstChecked(
+  args: AsyncIterable<string>,
+  check: (arg: string) => Promise<void>,
+): AsyncGenerator<string, void, undefined> {
+  let isFirst = true;
+  for await (const arg of args) {
+    if (isFirst) await check(arg);
+    isFirst = false;
+    yield arg;
   }
 }
 

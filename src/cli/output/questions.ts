@@ -16,7 +16,7 @@ export function canAsk(json: boolean): boolean {
 }
 
 /** @returns null if the prompt was aborted */
-async function answerTo(prompt: string, signal?: AbortSignal): Promise<string | null> {
+export async function answerTo(prompt: string, signal?: AbortSignal): Promise<string | null> {
   const { createInterface } = await import('node:readline/promises');
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   try {

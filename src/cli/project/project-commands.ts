@@ -8,18 +8,18 @@ import {
   cliCommand,
   sumOf,
 } from '../../util/index.ts';
+import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { colourWanted, printAnswer, printReport, terminalColumns } from '../output/print.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
+import { decideAll, NAMES_MAX } from './deciding.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
 const EXIT_KEPT = 1;
-
-const NAMES_MAX = 64;
 
 export function addProjectCommands(program: CliCommand): void {
   addWorkspacesCommand(program);
@@ -87,15 +87,41 @@ function addSecretsCommand(program: CliCommand): void {
     .runs((context) => secretsCommand(context, 'ask', []));
 
   for (const { name, decision, help } of DECIDING_COMMANDS) {
-    secrets
-      .subcommand(name, help)
-      .argument(
-        '<name...>',
-        'names of files or folders, relative to the current one, or of variables',
-      )
-      .example(`meshwork secrets ${name} .env`)
-      .runs((context, names: string[]) => secretsCommand(context, decision, names));
+    const command = secrets.subcommand(name, help);
+    const names = 'names of files or folders, relative to the current one, or of variables';
+    if (decision === 'ask') {
+      command
+        .argument('<name...>', names)
+        .example(`meshwork secrets ${name} .env`)
+        .runs((context, typed: string[]) => secretsCommand(context, decision, typed));
+    } else {
+      command
+        .argument('[name...]', names)
+        .option('--all', 'all that `secrets` lists as not decided, and the variables that follow')
+        .example(`meshwork secrets ${name} .env`, `meshwork secrets ${name} --all`)
+        .runs((context, typed: string[], { all }: { all?: true }) =>
+          decideCommand(context, decision, typed, all === true),
+        );
+    }
   }
+}
+
+/** `secrets send` and `secrets skip`, which take either names or `--all`. */
+async function decideCommand(
+  context: CliContext,
+  decision: SecretDecision,
+  names: string[],
+  isForAll: boolean,
+): Promise<void> {
+  const hasNames = names.length > 0;
+  if (hasNames === isForAll) {
+    const text = `\`secrets ${decision}\` takes either names or --all; nothing was changed`;
+    throw new MeshError('bad_argument', text);
+  }
+  if (hasNames) return secretsCommand(context, decision, names);
+
+  const report = await withApi(context.connect, (api) => decideAll(api, currentFolder(), decision));
+  printReport(context, report, secretsView);
 }
 
 export async function workspacesCommand(context: CliContext): Promise<void> {
@@ -229,14 +255,12 @@ export function secretsView({ root, files, variables, notices }: SecretsReport):
   const title = `${escapeControls(root)}:${listed.length === 0 ? ' no untracked secrets' : ''}`;
 
   const advice: string[] = [];
-  if (files.some(({ decision }) => decision === null))
+  if ([...files, ...variables].some(({ decision }) => decision === null))
     advice.push(
-      `decide with \`${cliCommand('secrets send FILE…')}\` or \`${cliCommand('secrets skip FILE…')}\``,
+      `decide with \`${cliCommand('secrets send NAME…')}\` or \`${cliCommand('secrets skip NAME…')}\`, or for all with --all`,
     );
   if (variables.some(({ decision }) => decision === null))
-    advice.push(
-      `tests and builds that may use such a variable stay here until \`${cliCommand('secrets skip NAME…')}\`, or \`secrets send\` for a secret`,
-    );
+    advice.push('tests and builds that may use such a variable stay here until then');
 
   const noticeLines = notices.map((notice) => `! ${escapeControls(notice)}`);
   return [title, ...listed, ...advice, ...noticeLines].join('\n');

@@ -21,12 +21,13 @@ import {
   reportToPeople,
 } from './run-report.ts';
 import { traceOf } from './trace-view.ts';
-import { controlJob, isUserTyped, type JobTerminal, withTerminal } from './terminal.ts';
+import { controlJob, isUserTyped, JobTerminal, withTerminal } from './terminal.ts';
 import { allLocks } from '../../client/job-spec.ts';
 import { planJob, type PlannedJob, resultOf } from './planned-job.ts';
 import { type JobInput, RelayedJob } from './relayed-job.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 import { jobSpecOf } from '../job-spec.ts';
+import { askAfterRefusal } from '../project/deciding.ts';
 
 /**
  * Runs a job with this process's streams, and reports its end.
@@ -75,6 +76,10 @@ async function followOrFallBack(
   job.release();
 
   const hasTerminal = job.input.terminal !== null;
+  if (result.reason === 'refused' && (await askAfterRefusal(api, asked, call.json))) {
+    job.giveWayToChild();
+    return runJob(call, hasTerminal ? JobTerminal.open(options) : null);
+  }
   if (hasTerminal && result.state !== 'finished') return reportDetached(result.job_id);
   if (hasTerminal && result.error?.code === 'spawn_failed')
     return runAgainWithPipes(call, result.error.message);

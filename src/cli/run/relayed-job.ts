@@ -70,7 +70,7 @@ export class RelayedJob {
     this.#waitLine.clear();
   }
 
-  /** Leaves terminal, screen and signals to a child that runs the command instead. */
+  /** Leaves terminal, screen and signals to a child or a new job that runs the command instead. */
   giveWayToChild(): void {
     this.release();
     this.#isReplaced = true;

@@ -2,7 +2,7 @@
 // foreground, or directly as a child of this process.
 import { isatty } from 'node:tty';
 import { cliCommand, isJobId } from '../../util/index.ts';
-import type { RunObject } from '../../client/types.ts';
+import type { ApiClient, RunObject } from '../../client/types.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { shownFolder } from '../../platform/files/current-folder.ts';
 import { mayRunInPlace, runWithoutJob, whyInPlace } from './auto-command.ts';
@@ -21,6 +21,7 @@ import { runJob, runJobForJson } from './foreground-job.ts';
 import { optionAgainstSplit, planSplitRun } from './planned-job.ts';
 import { clash, badArgument } from '../bad-arguments.ts';
 import { jobSpecOf } from '../job-spec.ts';
+import { askAfterRefusal } from '../project/deciding.ts';
 
 /**
  * `run`: passes on output and exit code. Ctrl-C goes to the command's terminal; without one it ends
@@ -112,10 +113,13 @@ async function runInBackground(call: JobCall): Promise<number> {
   const plain = jobSpecOf(words, options);
   const asked = options.tty === true ? withTerminal(plain) : plain;
 
-  const result = await withApi(connect, async (api) => {
+  const submit = async (api: ApiClient): Promise<RunObject> => {
     const spec = options.split === true ? (await planSplitRun(api, asked, call, [])).spec : asked;
-    return api.submit(spec).result;
-  });
+    const answer = await api.submit(spec).result;
+    const hasDecided = answer.reason === 'refused' && (await askAfterRefusal(api, asked, json));
+    return hasDecided ? submit(api) : answer;
+  };
+  const result = await withApi(connect, submit);
 
   if (json) printJson(shownRun(result));
   else printSubmission(result);

@@ -1,8 +1,12 @@
 // Every reason why a command stays here although its class would let it leave (`whenClassLeaves`).
 // Finders only report reasons, and `firstReason` picks the one that counts.
 // docs/reference/placement.md has the same list for users.
+import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';
-import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
+import { bounded } from '../../util/index.ts';
+
+/** An objection is sent to no other node, so it may be as long as a notice. */
+const OBJECTION_CHARS_MAX = 1000;
 
 interface Effects {
   /** What JSON and MCP results call it. */
@@ -37,6 +41,7 @@ export const KINDS_OF_REASONS = {
   'no way to install': { code: 'needs_prepare', bindsNamed: true },
   'failed scan': { code: 'sync', bindsNamed: true },
   'git hook': { code: 'files', bindsNamed: true },
+  'awaited decision': { code: 'secrets', bindsNamed: true },
 
   // These need no scan of the project, and spare it.
   'outside change': { code: 'files', warning: changesThere, hint: ONLY_PROJECT_RETURNS },
@@ -69,6 +74,8 @@ export interface ReasonToStay {
   readonly text: string;
   /** What the user can do to end this reason, as `doctor` shows it. Absent if no one step does. */
   readonly step?: string;
+  /** Present if a decision on secrets ends this reason. */
+  readonly question?: Omit<AwaitedSecrets, 'refusal'>;
 }
 
 /** What finders have reported; null where one has found nothing. */
@@ -87,8 +94,10 @@ export function withHint(reason: ReasonToStay): string {
   return hint === undefined ? reason.text : `${reason.text}. ${hint}`;
 }
 
-export const asObjection = (reason: ReasonToStay): Reason =>
-  reasonOf(effectsOf(reason).code, reason.text);
+export const asObjection = (reason: ReasonToStay): Reason => ({
+  code: effectsOf(reason).code,
+  text: bounded(reason.text, OBJECTION_CHARS_MAX),
+});
 
 /** What lies in the command itself leaves the user nothing to decide, so `route` is enough. */
 export const getsNotice = (reason: ReasonToStay): boolean =>

@@ -20,7 +20,7 @@ import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
 import { stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
-import type { ExplainReport } from '../../protocol/control-reports.ts';
+import type { AwaitedSecrets, ExplainReport } from '../../protocol/control-reports.ts';
 import type { JobMessage, Reason } from '../../protocol/jobs/jobs.ts';
 import { clusterNotices, type PreparedJob } from '../../jobs/index.ts';
 import { speedFields } from '../node-views.ts';
@@ -32,6 +32,8 @@ const ANSWER_MS_MAX = 2000;
 const PENDING_MAX = 1024;
 /** How often to decide again while links to more nodes are expected. */
 const RECHECK_MS = 100;
+/** The reasons against a node that end with a decision on secrets, or when the node is back. */
+const MAY_END: readonly Reason['code'][] = ['secrets', 'state', 'unreachable', 'draining'];
 
 type Refusals = ReadonlyMap<NodeId, readonly Reason[]>;
 type Candidate = ExplainReport['candidates'][number];
@@ -87,30 +89,42 @@ export class ExplainService {
     }
   }
 
+  /** Null unless the job is refused, and a decision on secrets would let some node take it. */
+  awaitedSecrets(submission: Submission): AwaitedSecrets | null {
+    const question = submission.placement.reasonToStay?.question;
+    if (question === undefined) return null;
+
+    const placement = this.#decide(submission, new Map());
+    if (placement.kind !== 'impossible') return null;
+    const wouldHelp = placement.rejected.some(({ reasons }) => {
+      const codes = reasons.map(({ code }) => code);
+      return codes.includes('secrets') && codes.every((code) => MAY_END.includes(code));
+    });
+    return wouldHelp ? { ...question, refusal: placement.message } : null;
+  }
+
+  #decide(submission: Submission, refusals: Refusals): Placement {
+    const { rules, random, historyOf } = this.#basis;
+    const nodes = this.#origin.candidates();
+    const history = historyOf(submission, nodes);
+    const unseen = this.#origin.unseen();
+    return place(submission.placement, { rules, random, history, nodes, unseen, refusals });
+  }
+
   /**
    * Places the job by the answers to dry runs. Null if links that are still expected may change
    * that.
    */
   async #place(submission: Submission): Promise<Placement | null> {
-    const request = submission.placement;
-    const { rules, random, historyOf } = this.#basis;
-    const basis = { rules, random, history: historyOf(submission, this.#origin.candidates()) };
-    const decide = (refusals: Refusals): Placement =>
-      place(request, {
-        ...basis,
-        nodes: this.#origin.candidates(),
-        unseen: this.#origin.unseen(),
-        refusals,
-      });
     const isFinal = (placement: Placement): boolean =>
       placement.kind === 'candidates' || !this.#origin.mayChangeWithLinks(placement, nowMs());
 
-    const beforeAsking = decide(new Map(submission.leftOut));
+    const beforeAsking = this.#decide(submission, new Map(submission.leftOut));
     if (!isFinal(beforeAsking)) return null;
 
     const refusals = await this.#askNodes(submission, beforeAsking);
     if (refusals.size === 0) return beforeAsking;
-    const afterAsking = decide(refusals);
+    const afterAsking = this.#decide(submission, refusals);
     if (!isFinal(afterAsking)) return null;
 
     const inHome = afterAsking.kind === 'impossible' && requestInHome({ submission, refusals });

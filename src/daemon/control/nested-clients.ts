@@ -25,6 +25,7 @@ const QUERY_METHODS = [
   'upkeep',
   'environment',
   'explain',
+  'awaited_secrets',
   'classify',
   'split_offer',
   'circumstances',

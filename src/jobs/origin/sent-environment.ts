@@ -10,15 +10,15 @@ import {
   variablesThere,
 } from '../../commands/rules/environment/sent-variables.ts';
 import {
-  stayForSkipped,
-  stayForVariables,
+  asSecrets,
   type UndecidedVariable,
   undecidedVariables,
+  wordFor,
 } from '../../commands/rules/environment/undecided-variables.ts';
 import { isAgentCredential } from '../../commands/rules/environment/variable-tables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
-import type { ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import type { UndecidedSecret } from '../../commands/rules/undecided-secrets.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { LoginReport } from '../../protocol/jobs/jobs.ts';
 import {
@@ -172,20 +172,50 @@ export class EnvironmentFilter {
   }
 
   /**
-   * Why meshwork chooses no other node for a job: it may use a variable that would be missing there,
-   * and about which the user has not decided. Null if there is none.
+   * The variables that a job may use, that would be missing on another node, and about which the
+   * user has not decided.
    * @param roots the folders that are sent, the job's own first
    */
-  async whyStay(
+  async inUse(
     submitted: SubmittedJob,
     roots: readonly string[],
     kinds: VariableNeeds,
-  ): Promise<ReasonToStay | null> {
+  ): Promise<UndecidedSecret[]> {
     const submitter = await this.#submitterIn(roots, submitted.spec, submitted.environment ?? {});
     const { inUse, wasSearched } = await this.#undecidedInUse(submitted, roots, submitter, kinds);
-    const ofSkipped = inUse.filter(({ kind }) => kind === 'skipped file');
-    if (ofSkipped.length > 0) return stayForSkipped(ofSkipped.map(nameOf));
-    return stayForVariables(inUse.map(nameOf), submitter, wasSearched);
+    const secrets = asSecrets(inUse, submitter);
+    if (wasSearched) return secrets;
+    return secrets.map((one) => ({ ...one, why: `${one.why}; the search of the sources failed` }));
+  }
+
+  /** The undecided variables that a skipped file sets, whether or not the job names them. */
+  async ofSkippedFiles(
+    { spec, environment }: SubmittedJob,
+    roots: readonly string[],
+  ): Promise<UndecidedSecret[]> {
+    const submitter = await this.#submitterIn(roots, spec, environment ?? {});
+    if (!submitter.ofSkippedFiles?.length) return [];
+    const ofSkipped = undecidedVariables(submitter).filter(
+      ({ name, why }) => why === 'skipped file' && !isAgentCredential(name, submitter.variables),
+    );
+    return asSecrets(ofSkipped, submitter);
+  }
+
+  /** The variables that would need a decision once these files below the root are skipped. */
+  async setByFiles(
+    { spec, environment }: SubmittedJob,
+    root: string,
+    files: readonly string[],
+  ): Promise<UndecidedSecret[]> {
+    if (files.length === 0 || environment === null) return [];
+    const undecided = await this.undecidedIn(root, spec, environment, files);
+    return undecided
+      .filter(({ why }) => why === 'skipped file')
+      .map(({ name }) => ({
+        name: wordFor(name),
+        why: 'set by such a file',
+        choice: 'with its file',
+      }));
   }
 
   /** The undecided variables that a job may use: all of them if its sources can't be searched. */

@@ -13,8 +13,8 @@ import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-request.ts';
 import type { Purpose } from '../../commands/rules/purpose.ts';
 import { firstReason, type ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
-import { ASK_YOUR_USER } from '../../commands/rules/secret-files.ts';
 import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
+import { type UndecidedSecret, WHY_SECRET } from '../../commands/rules/undecided-secrets.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import { mentionsPath } from '../rules/own-path.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';
@@ -24,7 +24,6 @@ import type { SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import type { ProductsAt } from './project-registry.ts';
-import { choiceText, secretsCommand } from './secret-decisions.ts';
 import { whyUnsynced } from './unsynced-paths.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -55,7 +54,7 @@ type Transfer = SendCosts['withBuilds'];
 
 export const whyProjectStays = (facts: PlacementFacts): ReasonToStay | null =>
   firstReason([
-    whySecretsOrLinksKeepHere(facts.scanned),
+    whyLinksKeepHere(facts.scanned),
     facts.reasonOfBundle,
     whyUnsynced(facts.scanned),
     whyTooLargeForAll(facts),
@@ -213,13 +212,7 @@ function whyTooLargeForAll(facts: PlacementFacts): ReasonToStay | null {
   return { kind: 'large ignored files', text: whyTooLarge(facts, withBuilds) ?? '' };
 }
 
-function whySecretsOrLinksKeepHere({ survey, project }: JobProject): ReasonToStay | null {
-  const { undecided: secrets, outward, dependencies } = survey;
-  if (secrets.length > 0) {
-    const files = secrets.map((path) => fromOwnFolder(project, path));
-    const step = `in the project, run \`${secretsCommand('send', files)}\` or \`${secretsCommand('skip', files)}\``;
-    return { kind: 'secret file', text: undecidedText(files), step };
-  }
+function whyLinksKeepHere({ survey: { outward, dependencies } }: JobProject): ReasonToStay | null {
   return outward.length > 0
     ? { kind: 'unsent path', text: outwardText(outward, dependencies) }
     : null;
@@ -271,8 +264,9 @@ function outwardText(links: readonly string[], dependencies: Survey['dependencie
   return `${shown} ${verb} out of the project, and what is behind ${pronoun} would be missing there (${remedy})`;
 }
 
-function undecidedText(files: readonly string[]): string {
-  const shown = files.slice(0, NAMES_SHOWN_MAX);
-  const verb = files.length === 1 ? 'is' : 'are';
-  return `${namesOf(shown, files.length)} ${verb} not tracked and may be secret (${choiceText(shown)}). ${ASK_YOUR_USER}`;
-}
+export const undecidedFilesOf = ({ survey, project }: JobProject): UndecidedSecret[] =>
+  survey.undecided.map((path) => ({
+    name: fromOwnFolder(project, path),
+    why: WHY_SECRET[survey.whySecret[path] ?? 'name'],
+    choice: 'either',
+  }));

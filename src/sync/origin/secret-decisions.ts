@@ -1,8 +1,9 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { cliCommand, MeshError, messageOf, quoteWord } from '../../util/index.ts';
+import { MeshError, messageOf } from '../../util/index.ts';
 import { DecidedSecrets, type SecretDecision } from '../../commands/rules/secret-files.ts';
+import { secretsCommand } from '../../commands/rules/undecided-secrets.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
@@ -317,16 +318,6 @@ function withoutSending(decisions: Decisions, others: readonly DecidedSecrets[])
     ([key, decision]) => decision === 'skip' || !others.some((other) => skips(other, key)),
   );
   return Object.fromEntries(kept);
-}
-
-/**
- * The command line that sends these secrets, or leaves them out for good, for the user to copy.
- * @param names relative to the root
- */
-export function secretsCommand(decision: SecretDecision, names: readonly string[]): string {
-  // A name may begin with a dash, which would look like an option.
-  const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
-  return cliCommand(`secrets ${decision} ${words.join(' ')}`);
 }
 
 /** Both commands for undecided files, with what each of them means. */

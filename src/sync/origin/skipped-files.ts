@@ -21,12 +21,13 @@ import {
   isSearched,
   secretInFile,
 } from '../../commands/rules/secret-files.ts';
+import { secretsCommand } from '../../commands/rules/undecided-secrets.ts';
 import { realPathOf, SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import type { JobProject } from './job-project.ts';
 import { fromOwnFolder } from './joined-folders.ts';
-import { secretsCommand, type SkippingProject, skips } from './secret-decisions.ts';
+import { type SkippingProject, skips } from './secret-decisions.ts';
 
 const FILES_MAX = 64;
 const NAMES_SHOWN_MAX = 4;

@@ -3,9 +3,8 @@
 // `.env`.
 import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-requests.ts';
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
-import { cliCommand, holdsPath, quoteWord, type Variables } from '../../../util/index.ts';
-import type { ReasonToStay } from '../reasons-to-stay.ts';
-import { ASK_YOUR_USER } from '../secret-files.ts';
+import { holdsPath, type Variables } from '../../../util/index.ts';
+import { secretsCommand, type UndecidedSecret, WHY_SECRET } from '../undecided-secrets.ts';
 import { hasUrlWithPassword } from './secret-values.ts';
 import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {
@@ -16,8 +15,6 @@ import {
   looksSecret,
   mayBeUserSet,
 } from './variable-tables.ts';
-
-const NAMES_SHOWN_MAX = 10;
 
 /** A variable that another node would lack, although the user has not accepted that. */
 export interface UndecidedVariable {
@@ -87,22 +84,26 @@ function isInstallation(path: string, variables: Variables): boolean {
   return path !== HOME && PATH.split(':').includes(`${path}/bin`);
 }
 
-/**
- * Null if there are no names. Of many, the further ones are named after the decision.
- * @param wasSearched false if the names count only because the search of the sources has failed
- */
-export function stayForVariables(
-  allNames: readonly string[],
-  submitter: Submitter,
-  wasSearched: boolean,
-): ReasonToStay | null {
-  const names = allNames.slice(0, NAMES_SHOWN_MAX);
-  if (names.length === 0) return null;
+const WHY_IT_COUNTS: Readonly<Record<UndecidedVariable['why'], string>> = {
+  name: WHY_SECRET.name,
+  'password in url': WHY_SECRET['url password'],
+  'skipped file': 'set by a skipped file',
+  place: 'with a path of this machine',
+  size: 'too long or too many',
+};
 
-  const what = names.length === 1 ? 'a variable that is not sent' : 'variables that are not sent';
-  const cause = wasSearched ? `it may use ${what}` : 'the search for variables failed';
-  const choice = choiceFor(names, sendableAmong(names, submitter));
-  return { kind: 'secret variable', text: `${cause} (${choice}). ${ASK_YOUR_USER}` };
+export function asSecrets(
+  variables: readonly UndecidedVariable[],
+  submitter: Submitter,
+): UndecidedSecret[] {
+  if (variables.length === 0) return [];
+  const names = variables.map(({ name }) => name);
+  const sendable = sendableAmong(names, submitter);
+  return variables.map(({ name, why }) => ({
+    name: wordFor(name),
+    why: WHY_IT_COUNTS[why],
+    choice: sendable.includes(name) ? 'either' : 'skip only',
+  }));
 }
 
 /** No agent is told to send its own key, and `secrets send` sends no path outside the project. */
@@ -114,36 +115,12 @@ function sendableAmong(names: readonly string[], submitter: Submitter): string[]
   );
 }
 
-/** Begins with a command that decides about all the names. */
-function choiceFor(names: readonly string[], sendable: readonly string[]): string {
-  const words = names.map(wordFor).join(' ');
-  if (sendable.length === names.length) {
-    const pronoun = names.length === 1 ? 'it' : 'them';
-    const command = cliCommand(`secrets send ${words}`);
-    return `\`${command}\` sends ${pronoun}, \`secrets skip\` leaves ${pronoun} out`;
-  }
-
-  const skipping = `\`${cliCommand(`secrets skip ${words}`)}\` lets it run elsewhere without`;
-  if (sendable.length === 0) return skipping;
-  return `${skipping}, and \`secrets send\` can send ${sendable.join(', ')}`;
-}
-
 /** One command for all these variables of skipped files, or for as many as it takes. */
 export function choiceForSkipped(names: readonly string[]): string {
   const words = names.slice(0, REQUEST_NAMES_MAX).map(wordFor);
-  const command = cliCommand(`secrets skip ${words.join(' ')}`);
+  const command = secretsCommand('skip', words);
   return `\`${command}\` lets commands run elsewhere without them, \`secrets send\` sends them`;
 }
 
-/**
- * Even a check stays, whatever its sources name: a library may read such a variable, and without it
- * turn to another database.
- */
-export function stayForSkipped(names: readonly string[]): ReasonToStay {
-  const text = `a skipped file sets variables of its shell (${choiceForSkipped(names)}). ${ASK_YOUR_USER}`;
-  return { kind: 'secret variable', text };
-}
-
 /** `meshwork secrets` takes a name with small letters for a file, unless it begins with `$`. */
-const wordFor = (name: string): string =>
-  name === name.toUpperCase() ? name : quoteWord(`$${name}`);
+export const wordFor = (name: string): string => (name === name.toUpperCase() ? name : `$${name}`);

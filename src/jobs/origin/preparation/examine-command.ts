@@ -84,7 +84,14 @@ export interface PreparationContext
   readonly servers: ServerAccess;
   readonly environments: Pick<
     EnvironmentFilter,
-    'readSkippedFiles' | 'mayStart' | 'whyStay' | 'forNode' | 'sentToAnyNode' | 'unnamedIn'
+    | 'readSkippedFiles'
+    | 'mayStart'
+    | 'inUse'
+    | 'ofSkippedFiles'
+    | 'setByFiles'
+    | 'forNode'
+    | 'sentToAnyNode'
+    | 'unnamedIn'
   >;
 }
 

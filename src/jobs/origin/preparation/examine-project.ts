@@ -25,6 +25,7 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
+import type { UndecidedSecret } from '../../../commands/rules/undecided-secrets.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
 import {
@@ -32,6 +33,7 @@ import {
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
+import { whySecretsKeepHere } from './secret-needs.ts';
 import { variableNeedsOf } from './variable-needs.ts';
 
 export interface ExaminedProject {
@@ -83,13 +85,13 @@ export async function examineProject(
 
   let roots: readonly string[] | null = null;
   let reasonOfCommand: ReasonToStay | null = null;
-  let ofVariables: Promise<ReasonToStay | null> | null = null;
+  let variablesInUse: Promise<UndecidedSecret[]> | null = null;
   const needsScan = async (found: readonly string[]): Promise<boolean> => {
     roots = found;
     reasonOfCommand = await whyCommandStays(command, roots);
     // The search for variables runs beside the scan.
-    if (reasonOfCommand === null)
-      ofVariables = environments.whyStay(command, roots, variableNeedsOf(command));
+    if (reasonOfCommand === null && !isPlacedByUser)
+      variablesInUse = environments.inUse(command, roots, variableNeedsOf(command));
     return reasonOfCommand === null || isPlacedByUser;
   };
   const scan = isTooShortToSend
@@ -125,8 +127,7 @@ export async function examineProject(
     reasonsToStay: [
       reasonOfCommand,
       scan?.reasonToStay ?? null,
-      // On a node that the user has chosen, what the search finds is only a notice at the job's end.
-      isPlacedByUser ? null : await ofVariables,
+      roots && (await whySecretsKeepHere(command, roots, await variablesInUse, context)),
       scan !== null || mayGoToCheckout ? (servers?.reasonToStay ?? null) : null,
     ],
     servers,

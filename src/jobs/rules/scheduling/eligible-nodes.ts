@@ -163,9 +163,10 @@ function chooseCapable(
 
   const here = assessed.find((item) => item.node.isSelf);
   // A container command is not run here: "command not found" would hide why it can't go to the node
-  // with its tool.
+  // with its tool. Nor is any command that waits for a decision on secrets.
   const belongsToEngine = request.mustLeave === 'containers' && hasToLeave(request, assessed);
-  if (here === undefined || here.exclusions.length > 0 || belongsToEngine)
+  const mustNotRunHere = belongsToEngine || keptHereBy?.kind === 'awaited decision';
+  if (here === undefined || here.exclusions.length > 0 || mustNotRunHere)
     return choose([], { kind: 'capable', note });
 
   const lack = objectionText('this machine', here.missingTools);

@@ -238,7 +238,7 @@ describe('apply, workspaces and secrets', () => {
       '  not decided  .env',
       '  not sent     key.pem',
       String.raw`  sent         x\u001b[2J\u202e\u000ay`,
-      'decide with `meshwork secrets send FILE…` or `meshwork secrets skip FILE…`',
+      'decide with `meshwork secrets send NAME…` or `meshwork secrets skip NAME…`, or for all with --all',
     ]);
   });
 

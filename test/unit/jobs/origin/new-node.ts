@@ -41,7 +41,9 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
   environments: {
     readSkippedFiles: async () => undefined,
     mayStart: async () => true,
-    whyStay: async () => null,
+    inUse: async () => [],
+    ofSkippedFiles: async () => [],
+    setByFiles: async () => [],
     forNode: () => null,
     sentToAnyNode: () => ({}),
     unnamedIn: async () => [],

@@ -3,6 +3,7 @@ import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { SecretDecision } from '../../../../src/commands/rules/secret-files.ts';
+import { stayForSecrets } from '../../../../src/commands/rules/undecided-secrets.ts';
 import {
   EnvironmentFilter,
   type VariableNeeds,
@@ -34,7 +35,7 @@ const KEY = { MAPS_KEY: 'hush' };
 const USES_KEY = 'show(process.env.MAPS_KEY);';
 const SEND_KEY = '`meshwork secrets send MAPS_KEY`';
 const DATA = { DATA_DIR: '/var/somebody/data' };
-const SKIP_DATA = '(`meshwork secrets skip DATA_DIR` lets it run elsewhere without)';
+const SKIP_DATA = '. `meshwork secrets skip DATA_DIR` lets commands run elsewhere without it';
 const manyVariables = (count: number): Texts =>
   Object.fromEntries(Array.from({ length: count }, (_, at) => [`A_${at}`, 'x']));
 
@@ -106,7 +107,8 @@ function projectWith(setting: Setting) {
     whyStay: async (sent = root, more: Texts = {}) => {
       const job = { ...nextJob(), environment: { ...environment, ...more } };
       await filter.readSkippedFiles(job);
-      return (await filter.whyStay(job, [sent], kinds))?.text ?? null;
+      const inUse = await filter.inUse(job, [sent], kinds);
+      return inUse.length === 0 ? null : stayForSecrets('secret variable', sent, inUse).text;
     },
     listed: (toSkip: readonly string[] = []) =>
       filter.undecidedIn(root, { cwd: root, env: {} }, environment, toSkip),
@@ -152,7 +154,7 @@ describe('what keeps a command here', () => {
       what: "an agent's key that a source names, and is not told to send it",
       files: { 'vite.config.js': 'process.env.GEMINI_API_KEY' },
       environment: { GEMINI_API_KEY: 'hush' },
-      remedy: '(`meshwork secrets skip GEMINI_API_KEY` lets it run elsewhere without)',
+      remedy: '. `meshwork secrets skip GEMINI_API_KEY` lets commands run elsewhere without it',
     },
     {
       what: 'a path outside the project',
@@ -171,7 +173,7 @@ describe('what keeps a command here', () => {
       what: 'a secret that is such a path, and is not told to send it',
       files,
       environment: { MAPS_KEY: '/var/somebody/key.pem' },
-      remedy: '(`meshwork secrets skip MAPS_KEY` lets it run elsewhere without)',
+      remedy: '. `meshwork secrets skip MAPS_KEY` lets commands run elsewhere without it',
     },
     {
       what: 'a secret and a path, about which one command decides',
@@ -188,7 +190,7 @@ describe('what keeps a command here', () => {
     {
       what: 'any secret if its sources cannot be searched',
       login: { PATH: '/no-such-folder' },
-      remedy: `failed (${SEND_KEY}`,
+      remedy: `failed). ${SEND_KEY}`,
     },
   ])('a command stays here for $what', async ({ remedy, ...setting }) => {
     expect(await projectWith(setting).whyStay()).toContain(remedy);
@@ -259,7 +261,7 @@ describe('what keeps a command here', () => {
   it('the reason for which a command stays has both decisions about its variables', async () => {
     const environment = { VITE_A_TOKEN: 'hush', VITE_B_TOKEN: 'hush' };
     expect(await projectWith({ environment }).whyStay()).toMatch(
-      /`meshwork secrets send VITE_A_TOKEN VITE_B_TOKEN` sends them, `secrets skip`/,
+      /`meshwork secrets send VITE_A_TOKEN VITE_B_TOKEN` copies them .*, `meshwork secrets skip --all`/,
     );
   });
 });
@@ -365,6 +367,15 @@ describe('a URL with a password', () => {
   ])('needs no decision as one $what', async (setting) => {
     expect(await projectWith(setting).whyStay()).toBeNull();
   });
+});
+
+it('the advice on undecided secrets writes their names as a shell needs them', () => {
+  const files = ['sp dir/.env', '-x.key'].map(
+    (name) => ({ name, why: '', choice: 'either' }) as const,
+  );
+  expect(stayForSecrets('secret file', '/p', files).text).toContain(
+    "secrets send 'sp dir/.env' ./-x.key`",
+  );
 });
 
 describe('after an earlier search', () => {

@@ -496,17 +496,6 @@ function termsAfter(scan: Rig['scan']) {
   return rig.terms();
 }
 
-test('an undecided secret keeps a command here, with advice on how to decide', async () => {
-  const terms = await termsAfter(ok({ ...SURVEY, undecided: ['.env'] }));
-  expect(terms).toMatchObject({ reasonToStay: { kind: 'secret file' } });
-  expect(terms?.reasonToStay?.text).toContain('meshwork secrets send .env');
-});
-
-test('the advice on undecided secrets writes their names as a shell needs them', async () => {
-  const terms = await termsAfter(ok({ ...SURVEY, undecided: ['sp dir/.env', '-x.key'] }));
-  expect(terms?.reasonToStay?.text).toContain("secrets send 'sp dir/.env' ./-x.key`");
-});
-
 test.each([
   { text: 'A=1\r\nexport NEXT_PUBLIC_API = x\r\n', env: {}, stays: true },
   { text: '\uFEFFREACT_APP_API=x', env: {}, stays: true },

@@ -1,0 +1,118 @@
+// Decides about several secrets in one step: for `--all`, and by a question at the terminal if a job
+// has to leave.
+import { join } from 'node:path';
+import { MeshError, nothingRun } from '../../util/index.ts';
+import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import { nullIfRefused } from '../../client/run-reports.ts';
+import type { ApiClient, JobSpec, SecretsReport } from '../../client/types.ts';
+import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
+import { printError } from '../output/print.ts';
+import { answerTo, canAsk } from '../output/questions.ts';
+import { isUserTyped } from '../run/terminal.ts';
+
+/** How many names the daemon takes in one request. */
+export const NAMES_MAX = 64;
+
+type ApiCaller = Pick<ApiClient, 'call'>;
+
+/** The user is asked once, even if the answer leaves something undecided. */
+let hasAsked = false;
+
+/** Decides about all that `secrets` lists as undecided. A skipped file may add variables to that. */
+export async function decideAll(
+  api: ApiCaller,
+  cwd: string,
+  decision: SecretDecision,
+): Promise<SecretsReport> {
+  const list = () => api.call('secrets', { cwd, decision: 'ask', files: [] });
+
+  const { root, files } = await list();
+  const paths = files.filter(isUndecided).map(({ path }) => join(root, path));
+  const ofFiles = await decideEach(api, cwd, decision, paths);
+
+  const { variables } = await list();
+  const names = variables.filter(isUndecided).map(({ name }) => `$${name}`);
+  const ofVariables = await decideEach(api, cwd, decision, names);
+
+  const report = await list();
+  return { ...report, notices: [...new Set([...ofFiles, ...ofVariables, ...report.notices])] };
+}
+
+const isUndecided = ({ decision }: { readonly decision: SecretDecision | null }): boolean =>
+  decision === null;
+
+/** @returns the daemon's notices */
+async function decideEach(
+  api: ApiCaller,
+  cwd: string,
+  decision: SecretDecision,
+  names: readonly string[],
+): Promise<string[]> {
+  const notices: string[] = [];
+  for (let at = 0; at < names.length; at += NAMES_MAX) {
+    const files = names.slice(at, at + NAMES_MAX);
+    notices.push(...(await api.call('secrets', { cwd, decision, files })).notices);
+  }
+  return notices;
+}
+
+/**
+ * After a refusal: asks the person at the terminal about the secrets that have caused it, if any.
+ * @returns whether the job is to be submitted again
+ * @throws MeshError if the answer is to stop
+ */
+export async function askAfterRefusal(
+  api: ApiCaller,
+  spec: JobSpec,
+  json: boolean,
+): Promise<boolean> {
+  const awaited = mayAsk(json) ? await awaitedBy(api, spec).catch(nullIfRefused) : null;
+  if (awaited !== null) await askAndStore(api, awaited);
+  return awaited !== null;
+}
+
+/**
+ * Before a batch, so that its jobs are not refused one by one. Any other fault is left to them.
+ * @param firstSpec makes the first of its jobs
+ * @throws MeshError if secrets stay undecided
+ */
+export async function requireDecisions(
+  api: ApiCaller,
+  firstSpec: () => JobSpec,
+  json: boolean,
+): Promise<void> {
+  const askDaemon = async () => awaitedBy(api, firstSpec());
+  const awaited = await askDaemon().catch(nullIfRefused);
+  if (awaited === null) return;
+  if (!mayAsk(json)) throw new MeshError('no_capable_node', awaited.refusal);
+  await askAndStore(api, awaited);
+}
+
+const awaitedBy = async (api: ApiCaller, spec: JobSpec): Promise<AwaitedSecrets | null> =>
+  spec.sync === null ? null : (await api.call('awaited_secrets', { spec })).awaited;
+
+/** Neither a coding agent nor a job may decide, although either may have a terminal. */
+const mayAsk = (json: boolean): boolean =>
+  !hasAsked && canAsk(json) && isUserTyped() && process.env['MESHWORK_JOB_ID'] === undefined;
+
+async function askAndStore(api: ApiCaller, awaited: AwaitedSecrets): Promise<void> {
+  hasAsked = true;
+  printError(`this command has to run on another machine, and ${awaited.cause}`);
+  const question =
+    'Send such secrets along, skip them, or stop? This project keeps the answer. [send/skip/STOP] ';
+  const answer = await answerUnlessEnded(question);
+  if (answer !== 'send' && answer !== 'skip') throw nothingRun('refused', 'nothing was decided');
+
+  const notices = await decideEach(api, awaited.root, answer, awaited[answer]);
+  for (const notice of new Set(notices)) printError(notice);
+}
+
+/** A refused job has left its handler of SIGTERM, so that signal would not end the wait by itself. */
+async function answerUnlessEnded(question: string): Promise<string | undefined> {
+  const ended = new AbortController();
+  const end = (): void => ended.abort();
+  process.once('SIGTERM', end);
+  const answer = await answerTo(question, ended.signal);
+  process.off('SIGTERM', end);
+  return answer?.toLowerCase();
+}

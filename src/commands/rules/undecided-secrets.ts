@@ -1,0 +1,98 @@
+// Words the one notice that names all secrets about which the user has yet to decide, files and
+// variables alike, with why each counts.
+import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
+import { cliCommand, namesOf, quoteWord } from '../../util/index.ts';
+import type { ReasonToStay } from './reasons-to-stay.ts';
+import type { SecretKind } from './secret-contents.ts';
+import { ASK_YOUR_USER, type SecretDecision } from './secret-files.ts';
+
+/** A notice has room for this many names. */
+const NAMES_SHOWN_MAX = 16;
+/** For more names, a notice advises `--all`. */
+const WORDS_MAX = 8;
+
+export const WHY_SECRET: Readonly<Record<SecretKind, string>> = {
+  name: 'named like a secret',
+  'private key': 'with a private key',
+  'url password': 'with a password in a URL',
+  'named value': 'with a value under a name such as password or token',
+};
+
+export interface UndecidedSecret {
+  /** As `meshwork secrets` takes it: a path relative to the project's root, or a variable. */
+  readonly name: string;
+  /** Why it counts, as a phrase that fits several names, too. */
+  readonly why: string;
+  /**
+   * - `either`: the user may send or skip it.
+   * - `skip only`: it would not be sent anyway, or is the key of a coding agent.
+   * - `with its file`: it is a variable that needs a decision only if its file is skipped.
+   */
+  readonly choice: 'either' | 'skip only' | 'with its file';
+}
+
+/** What a person is asked, and the names about which each answer decides. */
+type SecretsQuestion = Omit<AwaitedSecrets, 'refusal'>;
+
+/**
+ * The command line that sends these secrets, or leaves them out for good, for the user to copy.
+ * @param names relative to the root
+ */
+export function secretsCommand(decision: SecretDecision, names: readonly string[]): string {
+  // A name may begin with a dash, which would look like an option.
+  const words = names.map((name) => quoteWord(name.startsWith('-') ? `./${name}` : name));
+  return cliCommand(`secrets ${decision} ${words.join(' ')}`);
+}
+
+export function stayForSecrets(
+  kind: ReasonToStay['kind'],
+  root: string,
+  secrets: readonly UndecidedSecret[],
+): ReasonToStay {
+  const question = {
+    root,
+    cause: `nobody has decided about ${withReasons(secrets)}`,
+    send: secrets.filter(({ choice }) => choice === 'either').map(nameOf),
+    skip: secrets.map(nameOf),
+  };
+  const { sending, skipping } = commandsFor(secrets, question);
+
+  const pronoun = secrets.length === 1 ? 'it' : 'them';
+  const canSendAll = secrets.every(({ choice }) => choice !== 'skip only');
+  const toSend = `${sending} copies ${canSendAll ? pronoun : 'those'} to the other machines`;
+  const toSkip = `${skipping} lets commands run there without ${pronoun}`;
+  const [remedy, step] =
+    question.send.length === 0
+      ? [`${skipping} lets commands run elsewhere without ${pronoun}`, skipping]
+      : [`${toSend}, ${toSkip}`, `${sending} or ${skipping}`];
+
+  const text = `${question.cause}. ${remedy}. ${ASK_YOUR_USER}`;
+  return { kind, text, step: `in the project, run ${step}`, question };
+}
+
+const nameOf = ({ name }: UndecidedSecret): string => name;
+
+function withReasons(secrets: readonly UndecidedSecret[]): string {
+  const shown = secrets.slice(0, NAMES_SHOWN_MAX);
+  const groups = [...new Set(shown.map(({ why }) => why))].map((reason) => {
+    const names = shown.filter(({ why }) => why === reason).map(nameOf);
+    return `${namesOf(names, names.length, NAMES_SHOWN_MAX)} (${reason})`;
+  });
+  const more = secrets.length - shown.length;
+  return `${groups.join(', ')}${more > 0 ? ` and ${more} more` : ''}`;
+}
+
+/**
+ * `send --all` also sends the variables that this command does not use, so the names come first.
+ * `skip --all` passes over the key of a coding agent, which `meshwork secrets` does not list.
+ */
+function commandsFor(secrets: readonly UndecidedSecret[], { send, skip }: SecretsQuestion) {
+  const commandFor = (decision: SecretDecision, names: readonly string[] | null): string =>
+    `\`${names === null ? cliCommand(`secrets ${decision} --all`) : secretsCommand(decision, names)}\``;
+
+  const skipsByName = skip.length === 1 || secrets.some(({ choice }) => choice === 'skip only');
+  return {
+    sending: commandFor('send', send.length <= WORDS_MAX ? send : null),
+    skipping: commandFor('skip', skipsByName && skip.length <= WORDS_MAX ? skip : null),
+  };
+}

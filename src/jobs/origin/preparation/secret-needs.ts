@@ -1,0 +1,53 @@
+// Whether undecided secrets keep a job here, or stop one that has to leave.
+import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
+import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
+import { stayForSecrets, type UndecidedSecret } from '../../../commands/rules/undecided-secrets.ts';
+import { undecidedFilesOf } from '../../../sync/index.ts';
+import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
+import { canRunHere, variableNeedsOf } from './variable-needs.ts';
+
+/**
+ * Call this after the project's scan.
+ * @param roots the folders that are sent, the job's own first
+ * @param inUse the undecided variables that the job may use; null if they were not searched for
+ */
+export async function whySecretsKeepHere(
+  command: ExaminedCommand,
+  roots: readonly string[],
+  inUse: readonly UndecidedSecret[] | null,
+  { projects, environments }: PreparationContext,
+): Promise<ReasonToStay | null> {
+  const { job, spec, routing, caller } = command;
+  const scanned = projects.scannedFor(job);
+  if (scanned === null) return null;
+
+  const files = undecidedFilesOf(scanned);
+  const hasToLeave = (routing.isPlacedByUser || !canRunHere(command)) && !mayGoWithout(command);
+  const ofSkipped = hasToLeave ? await environments.ofSkippedFiles(command, roots) : [];
+  const isStopped = hasToLeave && files.length + ofSkipped.length > 0;
+  // On a node that the user has chosen, any other secret only gets a notice at the job's end.
+  if (routing.isPlacedByUser && !isStopped) return null;
+
+  const [root = spec.cwd] = roots;
+  const variables = inUse ?? (await environments.inUse(command, roots, variableNeedsOf(command)));
+  const following = await environments.setByFiles(command, root, files.map(nameOf));
+  const all = [...files, ...variables, ...ofSkipped, ...following];
+  const names = all.map(nameOf);
+  const secrets = all.filter(({ name }, at) => names.indexOf(name) === at);
+  if (secrets.length === 0) return null;
+
+  // A task with containers may yet run here, if no node has an engine.
+  const lacksTool = caller.cannotRunHere === true && routing.mustLeave === undefined;
+  if (isStopped && (routing.isPlacedByUser || lacksTool))
+    return stayForSecrets('awaited decision', root, secrets);
+  return stayForSecrets(files.length > 0 ? 'secret file' : 'secret variable', root, secrets);
+}
+
+const nameOf = ({ name }: UndecidedSecret): string => name;
+
+/** Such a job makes no product that a missing secret would spoil unseen. */
+function mayGoWithout({ spec, classified }: ExaminedCommand): boolean {
+  if (spec.shell === true || spec.serves !== undefined) return true;
+  if (classified.class === 'bound' || classified.class === 'light') return true;
+  return (spec.group?.commands ?? [spec.command]).every(onlyAsksAboutMachine);
+}

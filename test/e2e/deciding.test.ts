@@ -1,0 +1,223 @@
+import { randomBytes } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import type { RunObject, SecretsReport } from '../../src/protocol/control-reports.ts';
+import { McpSession } from '../fixtures/mcp-client.ts';
+import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
+
+/** How the user decides about secrets. `desk` is busy, so whatever may leave runs on `tower`. */
+let mesh: TestMesh;
+let projects = 0;
+
+beforeAll(async () => {
+  const facts = { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1, labels: { kind: 'big' } } };
+  mesh = await TestMesh.start(['desk', 'tower'], { facts });
+});
+afterAll(() => mesh.stop());
+
+type Texts = Readonly<Record<string, string>>;
+
+const drawn = (): string => randomBytes(18).toString('base64url');
+const DSN = drawn();
+const BUILD = 'echo "built $$(test -e .env && echo with || echo without)" | tee built';
+
+/** Its `.env` is undecided, and sets SHOP_DSN. */
+function shop(env: Texts = {}, files: Texts = {}) {
+  projects += 1;
+  const cwd = mesh.folder(`shop${projects}`);
+  const Makefile = `build:\n\t@${BUILD}\n`;
+  writeTree(cwd, { '.meshwork.toml': '', Makefile, '.env': `SHOP_DSN=${DSN}\n`, ...files });
+
+  const desk = mesh.node('desk');
+  return {
+    cwd,
+    hasBuilt: (): boolean => existsSync(join(cwd, 'built')),
+    async meshwork(words: string, input?: string) {
+      const { code, stdout, stderr } = await desk.run(words.split(' '), {
+        cwd,
+        env,
+        ...(input !== undefined && { input }),
+      });
+      return { code, out: stdout.toString(), said: stderr.toString() };
+    },
+    async decisions() {
+      const listed = (await desk.json(['secrets'], { cwd, env })) as SecretsReport;
+      return Object.fromEntries([
+        ...listed.files.map(({ path, decision }) => [path, decision]),
+        ...listed.variables.map(({ name, decision }) => [name, decision]),
+      ]);
+    },
+    /** @param answer null if no question is expected */
+    async atTerminal(words: string, answer: string | null) {
+      const line = `'${process.execPath}' '${CLI}' --home '${desk.home}' ${words}`;
+      const options = { cwd, env: { TERM: 'xterm', ...env }, input: 'pipe' } as const;
+      const running = startProgram('script', ['-qec', line, '/dev/null'], options);
+      if (answer !== null) {
+        await until('it asks', () => running.stdoutSoFar().includes('[send/skip/STOP]'));
+        running.child.stdin?.write(answer);
+      }
+      const { code, stdout } = await running.done;
+      return { code, shown: stdout.toString() };
+    },
+  };
+}
+
+describe('with several undecided files and variables', () => {
+  const withMany = () =>
+    shop(
+      { SHOP_DSN: DSN, MAPS_KEY: drawn() },
+      {
+        '.gitignore': 'db.conf\n',
+        'db.conf': `url = postgres://app:Xk7${drawn()}q2@db.example.org/app\n`,
+        'server.key': drawn(),
+        'app.js': 'process.env.MAPS_KEY',
+      },
+    );
+
+  const skippedAll = sharedRun(async () => {
+    const project = withMany();
+    const build = async () =>
+      JSON.parse((await project.meshwork('run --json -- make build')).out) as RunObject;
+    const before = await build();
+    const { out: printed } = await project.meshwork('secrets skip --all');
+    return { before, printed, after: await project.meshwork('explain -- make test') };
+  });
+
+  it('a job that can stay does so, and one notice names all with why each counts', async () => {
+    expect((await skippedAll()).before).toMatchObject({
+      executed_on: 'desk',
+      notices: [
+        expect.stringContaining(
+          '.env, server.key, MAPS_KEY (named like a secret), db.conf (with a password in a URL), SHOP_DSN (set by such a file)',
+        ),
+      ],
+    });
+  });
+
+  it('`secrets skip --all` prints what it has decided, with the variables that follow', async () => {
+    const { printed } = await skippedAll();
+    for (const name of ['.env', 'db.conf', 'server.key', '$MAPS_KEY', '$SHOP_DSN'])
+      expect(printed).toContain(`not sent     ${name}\n`);
+  });
+
+  it('no further decision is needed after `secrets skip --all`', async () => {
+    expect((await skippedAll()).after.out).toContain('Runs on tower');
+  });
+
+  it('`secrets send --all` leaves an earlier decision alone', async () => {
+    const project = withMany();
+    await project.meshwork('secrets skip server.key');
+    await project.meshwork('secrets send --all');
+    expect(await project.decisions()).toEqual({
+      '.env': 'send',
+      'db.conf': 'send',
+      'server.key': 'skip',
+      MAPS_KEY: 'send',
+    });
+  });
+
+  it.each(['secrets send', 'secrets skip --all .env'])('`%s` is refused', async (words) => {
+    const { code, said } = await withMany().meshwork(words);
+    expect({ code, said }).toEqual({ code: 125, said: expect.stringContaining('names or --all') });
+  });
+});
+
+describe('a job that has to leave', () => {
+  it.each([
+    { words: 'run --on tower -- make build' },
+    { words: 'run --need label:kind=big -- make build' },
+    { words: 'run --on tower --background -- ./train.sh' },
+    { words: 'run --on all -- make build' },
+    { words: 'map --on tower -- make ::: build build' },
+    { words: 'map --on tower -- make', input: 'build\n' },
+  ])('`$words` is refused without a terminal', async ({ words, input }) => {
+    const project = shop();
+    const { code, said } = await project.meshwork(words, input);
+    expect({ code, said, hasBuilt: project.hasBuilt() }).toEqual({
+      code: 125,
+      said: expect.stringContaining('secrets send .env'),
+      hasBuilt: false,
+    });
+  });
+
+  it('it is refused for a variable of a skipped file', async () => {
+    const project = shop({ SHOP_DSN: DSN });
+    await project.meshwork('secrets skip .env');
+    expect(await project.meshwork('run --on tower -- make build')).toMatchObject({
+      code: 125,
+      said: expect.stringContaining('SHOP_DSN (set by a skipped file)'),
+    });
+  });
+
+  it('a model is told to ask its user', async () => {
+    const session = await McpSession.start(mesh.node('desk').home, shop().cwd);
+    onTestFinished(() => session.close());
+    const call = { node_id: 'tower', command: 'make build' };
+    expect((await session.call('offload_to', call)).document['error']).toMatchObject({
+      message: expect.stringMatching(/secrets send \.env.*ask your user/),
+    });
+  });
+
+  it.each([
+    { words: '--include .env -- make build', out: 'built with\n' },
+    { words: '--exclude .env -- make build', out: 'built without\n' },
+    { words: '-- ls Makefile', out: 'Makefile\n' },
+    { words: '-- node --version', out: expect.stringMatching(/^v/) },
+  ])('`$words` runs there, and decides nothing', async ({ words, out }) => {
+    const project = shop();
+    expect(await project.meshwork(`run --on tower ${words}`)).toMatchObject({ code: 0, out });
+    expect(await project.decisions()).toEqual({ '.env': null });
+  });
+
+  it('a variable that is only named like a secret does not stop it', async () => {
+    const project = shop({ MAPS_KEY: drawn() }, { 'app.js': 'process.env.MAPS_KEY' });
+    await project.meshwork('secrets skip .env');
+    expect(await project.meshwork('run --on tower -- make build')).toMatchObject({ code: 0 });
+  });
+});
+
+describe('at a terminal', () => {
+  it.each([
+    { words: 'run --on tower -- make build', answer: 'send', shown: 'built with\r' },
+    { words: 'map --on tower -- make ::: build', answer: 'send', shown: 'built with\r' },
+    { words: 'run --on tower --background -- make build', answer: 'send', shown: 'joins it' },
+  ])('`$words` asks, keeps the answer and runs', async ({ words, answer, shown }) => {
+    const project = shop();
+    expect(await project.atTerminal(words, `${answer}\r`)).toEqual({
+      code: 0,
+      shown: expect.stringContaining(shown),
+    });
+    expect(await project.decisions()).toEqual({ '.env': answer });
+    await until('it has built', project.hasBuilt);
+  });
+
+  it('one `skip` also decides about the variables of the file', async () => {
+    const project = shop({ SHOP_DSN: DSN });
+    const { shown } = await project.atTerminal('run --on tower -- make build', 'skip\r');
+    expect(shown).toContain('built without');
+    expect(await project.decisions()).toEqual({ '.env': 'skip', SHOP_DSN: 'skip' });
+  });
+
+  it.each([
+    { what: 'stop', keys: 'stop\r' },
+    { what: 'Ctrl-C', keys: '\x03' },
+  ])('$what runs and decides nothing', async ({ keys }) => {
+    const project = shop();
+    const { code } = await project.atTerminal('run --on tower -- make build', keys);
+    expect({ code, hasBuilt: project.hasBuilt() }).toEqual({ code: 125, hasBuilt: false });
+    expect(await project.decisions()).toEqual({ '.env': null });
+  });
+
+  it('a coding agent is not asked', async () => {
+    const project = shop({ CLAUDE_CODE_SESSION_ID: 'session' });
+    expect((await project.atTerminal('run --on tower -- make build', null)).code).toBe(125);
+  });
+
+  it('a job that can stay asks nothing', async () => {
+    expect((await shop().atTerminal('run -- make build', null)).code).toBe(0);
+  });
+});
