@@ -106,17 +106,6 @@ export function provenanceOf(
   return isStillThatFile ? noted : undefined;
 }
 
-/** What to note of a file that comes from a node to this path. */
-export function newProvenance(
-  here: ScanHere,
-  path: string,
-  hash: string,
-  atMs: number,
-): Provenance {
-  const isSecret = here.secrets.has(path) || here.excluded.get(path) === 'secret';
-  return isSecret ? { hash, atMs, replacesSecret: true } : { hash, atMs };
-}
-
 /**
  * The paths here that the tree never got: those that the scan leaves out, except caches, and unsent
  * ignored files.

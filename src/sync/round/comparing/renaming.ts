@@ -96,6 +96,7 @@ function recordRenames(
     syncState.sentDuringJobs,
     syncState.sentSecrets,
     store.provenance,
+    store.outputsOfJobs,
   ])
     rekey<unknown>(map);
 

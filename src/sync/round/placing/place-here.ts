@@ -15,10 +15,11 @@ import {
 import { inPlacingOrder } from '../../rules/round/reconcile.ts';
 import type { Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
-import { newProvenance, type Situation } from '../situation.ts';
+import type { Situation } from '../situation.ts';
 import type { PathIntent } from '../state/intention-log.ts';
 import { intendedCall, type Purpose } from '../state/intentions.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import { recordOutputsOfJobs } from '../state/secrets-record.ts';
 import type { Decided } from '../steps/decide.ts';
 import { SECRET_MODE } from '../comparing/differences.ts';
 import { whyExpendableInRound } from './expendable.ts';
@@ -35,6 +36,7 @@ export async function placeHere(
   const { states, scans } = situation;
   const { plan, fetcher } = decided;
   await clearRemovedHere(round, situation, plan);
+  recordOutputsOfJobs(store, situation, plan);
 
   // A new file has no hash yet, so only object identity shows that the plan leaves it as it is.
   const changing = pathsWhere(plan, (entry, path) => entry !== states.here.get(path));
@@ -49,7 +51,8 @@ export async function placeHere(
     whyExpendable: whyExpendableInRound(store, round.syncState, decided),
     purpose: {
       tree: [request.node, request.tree],
-      recordsOncePlaced: (placing) => toStoreOncePlaced(round, situation, placing),
+      recordsOncePlaced: (placing) =>
+        toStoreOncePlaced(round, placing, states.there.get(placing.path)),
     },
   });
 }
@@ -71,10 +74,9 @@ export function withRealMode(
 /** What becomes agreed at a placed path, and whether its file then counts as sent by a node. */
 function toStoreOncePlaced(
   { request, store, syncState, atMs }: Round,
-  { states, scans }: Situation,
   { path, seen, entry, content }: Placing,
+  entryThere: MaybeEntry,
 ): Pick<PathIntent, 'agreed' | 'provenance'> {
-  const entryThere = states.there.get(path);
   const changesOnlyTime = isEquivalent(seen, entry);
   const isCopied = content !== undefined && entryThere?.kind === 'file';
   const asPlaced = isCopied ? asCopy(entryThere) : entryThere;
@@ -87,8 +89,10 @@ function toStoreOncePlaced(
   const hash = fileOf(entry)?.hash ?? null;
   if (hash === null || includesLocalEdit) return { agreed, provenance: null };
 
-  const noted = newProvenance(scans.here, path, hash, atMs);
-  return { agreed, provenance: request.isSecondCopy ? { ...noted, isSecondCopy: true } : noted };
+  return {
+    agreed,
+    provenance: request.isSecondCopy ? { hash, atMs, isSecondCopy: true } : { hash, atMs },
+  };
 }
 
 interface WriteOptions {

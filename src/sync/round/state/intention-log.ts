@@ -18,8 +18,6 @@ export interface Provenance {
    * copy leaves.
    */
   readonly isSecondCopy?: true;
-  /** The file was a secret before, and stays one although a job has written it, as by a new login. */
-  readonly replacesSecret?: true;
 }
 
 /** The planned change of one path, and what is to be stored once it has happened. */

@@ -2,10 +2,11 @@
 // and a sync state for each of the project's trees.
 import { existsSync, mkdirSync, rmSync, utimesSync } from 'node:fs';
 import { join } from 'node:path';
-import { RecentMap, type Variables } from '../../../util/index.ts';
+import { bytesOfText, RecentMap, type Variables } from '../../../util/index.ts';
 import { namesIn, textIn } from '../../../platform/files/if-there.ts';
 import { replaceFile } from '../../../platform/files/replace-file.ts';
 import type { Project, ScanRequest } from '../../thread/executor-interface.ts';
+import { lstatOrNull } from '../../files/byte-files.ts';
 import { ChunkLists } from '../../files/chunk-lists.ts';
 import { StoredMap } from '../../files/stored-map.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
@@ -39,6 +40,8 @@ export class ProjectStore {
   readonly shelf: Shelf;
   /** By path, the files here whose content came from a node. */
   readonly provenance: StoredMap<Provenance>;
+  /** By path, the hashes of what jobs have written into files that a scan would search for secrets. */
+  readonly outputsOfJobs: StoredMap<string>;
   /** By path, when the files were made that a fetch from a build folder has dated back. */
   readonly fetchedTimes: StoredMap<number>;
   /** The open intentions about files in the project. */
@@ -58,7 +61,7 @@ export class ProjectStore {
       root,
       hashFile: join(folder, 'look'),
       env,
-      isOutputOfJob: (path, hash) => this.#isOutputOfJob(path, hash),
+      isOutputOfJob: (path, hash) => this.outputsOfJobs.get(path) === hash,
     });
     this.endpoint = new FolderEndpoint({
       side: 'here',
@@ -73,6 +76,7 @@ export class ProjectStore {
     this.chunkLists = new ChunkLists(join(folder, 'chunks'));
     this.shelf = new Shelf(join(folder, SHELF_FILE));
     this.provenance = new StoredMap(join(folder, 'made'));
+    this.outputsOfJobs = new StoredMap(join(folder, 'outputs'));
     this.fetchedTimes = new StoredMap(join(folder, 'fetched'));
     this.intentions = openIntentionLog(join(folder, 'intentions'));
   }
@@ -112,6 +116,11 @@ export class ProjectStore {
       if (!agreed.has(hash)) this.provenance.delete(path);
     this.provenance.flush();
 
+    const root = bytesOfText(this.project.root);
+    for (const path of this.outputsOfJobs.all.keys())
+      if (lstatOrNull(`${root}/${path}`) === null) this.outputsOfJobs.delete(path);
+    this.outputsOfJobs.flush();
+
     const isNeededIfLarge = (hash: string): boolean => shelved.has(hash);
     this.contents.dropLarge(isNeededIfLarge);
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
@@ -123,16 +132,6 @@ export class ProjectStore {
       for (const entry of agreed.all.values())
         if (entry.kind === 'file') hashes.add(entry.hash ?? '');
     return hashes;
-  }
-
-  /** A scan may meet a file that a round has placed and not yet noted, so intentions count, too. */
-  #isOutputOfJob(path: string, hash: string): boolean {
-    const intended = [...this.intentions.all.values()].flatMap(({ intents }) =>
-      intents.filter((intent) => intent.path === path).map(({ provenance }) => provenance),
-    );
-    return [this.provenance.get(path), ...intended].some(
-      (noted) => noted?.hash === hash && noted.replacesSecret !== true,
-    );
   }
 
   *#storedSyncStates(): Generator<readonly [name: string, SyncState]> {

@@ -2,9 +2,9 @@
 // and leaves it only when the tree is seen without it. So it does not matter what becomes of the
 // file meanwhile, or of the agreed state. `steps/withdraw-secrets.ts` acts on the record.
 import { DecidedSecrets } from '../../../commands/rules/secret-files.ts';
-import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
+import { hashOfEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
-import { fileOf, isFileOrLink, pathsWhere } from '../../rules/round/path-states.ts';
+import { fileOf, isFileOrLink, pathsWhere, type Plan } from '../../rules/round/path-states.ts';
 import { SecretConsent } from '../../scan/secret-filter.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Round } from '../running-round.ts';
@@ -40,6 +40,29 @@ export function recordSecrets(
 
   sentSecrets.flush();
   if (syncState.facts.hasRecordOfSecrets !== true) syncState.update({ hasRecordOfSecrets: true });
+}
+
+/**
+ * Notes the files that jobs have written, so that no scan takes a token in one for the user's. Call
+ * it before the plan is placed here, since a scan may run meanwhile.
+ */
+export function recordOutputsOfJobs(
+  { outputsOfJobs }: ProjectStore,
+  { scans: { here }, states }: Situation,
+  plan: Plan,
+): void {
+  for (const [path, entry] of plan) {
+    const hash = hashOfEntry(entry);
+    const hashHere = hashOfEntry(states.here.get(path));
+    if (hash === null || hash === hashHere || !here.mayBeSecret(path)) continue;
+
+    // A secret stays one when a job renews it, and a merge with an edit here may hold the user's.
+    const isSecret = here.secrets.has(path) || here.excluded.get(path) === 'secret';
+    const isOnlyOfJobs =
+      hash === hashOfEntry(states.there.get(path)) || outputsOfJobs.get(path) === hashHere;
+    if (isOnlyOfJobs && !isSecret) outputsOfJobs.set(path, hash);
+  }
+  outputsOfJobs.flush();
 }
 
 /** Whether the agreed file at this path was sent to the tree, and not made by a job. */

@@ -2,8 +2,8 @@
 // another platform. They are fetched one way after the round, through the same checks as other
 // changes. Whatever they replace is on the shelf first, and none is written through a link here, or
 // in the place of one that has files below it there.
-import { type Entries, type Entry, hashOfEntry } from '../../../protocol/sync/file-entry.ts';
-import type { Placing, PlacingResult } from '../../../protocol/sync/tree-calls.ts';
+import type { Entries, Entry } from '../../../protocol/sync/file-entry.ts';
+import type { PlacingResult } from '../../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { literalGlob, textOfBytes } from '../../../util/index.ts';
 import { OutputGlobs } from '../../patterns/output-globs.ts';
@@ -26,8 +26,9 @@ import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
 import { pluralize, type Report } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
-import { type Compared, firstStartMs, newProvenance, type Situation } from '../situation.ts';
+import { type Compared, firstStartMs, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
+import { recordOutputsOfJobs } from '../state/secrets-record.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { TreeClient } from '../tree-client.ts';
 import { whyExpendableByShelf } from '../placing/expendable.ts';
@@ -220,13 +221,13 @@ async function placeOutputs(round: Round, situation: Situation): Promise<Outputs
   const keptForUndo = 'all';
   const { plan, postponed } = await shelve(round, situation, decided, keptForUndo);
 
+  recordOutputsOfJobs(store, situation, plan);
   const unplaced = await writeHere(store, report, {
     plan,
     here: situation.states.here,
     contentOf: (path) => decided.fetcher.contentOf(path),
     areClocksApart: situation.scans.skewMs !== 0,
     whyExpendable: whyExpendableByShelf(store),
-    purpose: { recordsOncePlaced: (placing) => provenanceOfOutput(situation, placing) },
   });
 
   shelfWriter.removeFromUndoSet(new Set(unplaced.keys()));
@@ -254,13 +255,6 @@ async function decideOutputs(round: Round, situation: Situation): Promise<ToShel
     else if (!holdReasons.has(path)) plan.set(path, entryToPlace(situation, path));
   }
   return { plan, holdReasons, losers: [], fetcher, units: new Map(), postponed };
-}
-
-/** A later scan is not to take a token in an output for a secret of the user. */
-function provenanceOfOutput({ scans: { here } }: Situation, { path, entry }: Placing) {
-  const hash = hashOfEntry(entry);
-  if (hash === null || !here.mayBeSecret(path)) return {};
-  return { provenance: newProvenance(here, path, hash, Date.now()) };
 }
 
 function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {
@@ -292,5 +286,5 @@ function updateIfAgreed(
   if (!isLeftOut || syncState.agreed.get(path) === undefined) return;
 
   syncState.agreed.set(path, entry);
-  store.provenance.set(path, newProvenance(scans.here, path, entry.hash, Date.now()));
+  store.provenance.set(path, { hash: entry.hash, atMs: Date.now() });
 }
