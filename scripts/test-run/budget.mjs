@@ -13,7 +13,7 @@ const FILES_AT_ONCE = 4;
  * the tests in one process and those with the code for macOS add up to 22 minutes. The rest of the 45
  * is for days on which it is a tenth slower.
  */
-export const BUDGET_S = 20 * 60;
+export const BUDGET_S = 19 * 60;
 
 /** Every run takes these, although they build the last release. */
 const UPGRADES = ['e2e/upgrade-release'];
