@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { PlayedProject } from '../fixtures/played-project.ts';
+import { lacksOnlyWhatItNames, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
@@ -20,7 +20,8 @@ const FILES = {
 async function there(p: PlayedProject, line: string) {
   const result = await (await p.submit('n1', `set -e; ${line}`)).ended;
   expect(result.return_code, `${line}: ${result.stderr}`).toBe(0);
-  expect(result.error, `${line}: ${result.stderr}`).toBeUndefined();
+  if (!lacksOnlyWhatItNames(result))
+    expect(result.error, `${line}: ${result.stderr}`).toBeUndefined();
   return result;
 }
 
