@@ -888,6 +888,15 @@ describe('a command whose changes are held', () => {
     expect((await desk.run(['wait', job])).code).toBe(0);
   });
 
+  it('`map` tells only once of the held change that fails an item', async () => {
+    const words = ['map', '--on', 'tower', 'node bump.cjs {}', ':::', 'a'];
+    const made = tracking(FORMATS, { 'bump.cjs': "require('./check.cjs');" });
+    const { stderr } = await desk.run(words, made.options);
+    expect(stderr.toString().match(/: a: .*held back.*/g)).toEqual([
+      expect.stringContaining('[incomplete]'),
+    ]);
+  });
+
   it("no item of a `map` fails for another's held change", async () => {
     const bumps = `require('./check.cjs'); if (process.argv[2] === 'bumps') { ${FORMATS} }`;
     const made = tracking('', { 'bump.cjs': `const fs = require('node:fs'); ${bumps}` });

@@ -258,7 +258,7 @@ async function runOnEach(api: ApiClient, plan: NodesPlan, json: boolean) {
 }
 
 function printProblems(node: string, { notices, error }: RunReport): void {
-  for (const notice of notices) printError(`${node}: ${notice}`);
+  for (const notice of notices) if (notice !== error?.message) printError(`${node}: ${notice}`);
   if (error !== undefined) printError(`${node}: ${error.message} [${error.code}]`);
 }
 

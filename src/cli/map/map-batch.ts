@@ -257,7 +257,9 @@ export class MapBatch {
       end: ({ error, job_id: job, notices }) => {
         const name = shortened(arg, NAME_CHARS_MAX);
         if (error !== undefined) this.#printFailure(name, error);
-        if (job !== null) for (const notice of notices) this.#notices.report(name, notice);
+        if (job === null) return;
+        for (const notice of notices)
+          if (notice !== error?.message) this.#notices.report(name, notice);
       },
     };
   }
