@@ -19,6 +19,7 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'tower'], {
     env: { desk: PATIENT },
     facts: { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } },
+    upFlags: { tower: ['--label', 'room=attic'] },
   });
 });
 
@@ -72,6 +73,14 @@ it.each([
 ])('under a replaced locale, the result of $what stands', async ({ file, words }) => {
   const { run } = project(`echo $$LANG > ${file}`, LOCALE);
   expect(await run(...words)).toMatchObject({ executed_on: 'tower', success: true });
+});
+
+it('under a replaced locale, a build that cannot run here passes with a notice', async () => {
+  const { run } = project('echo $$LANG > words.txt', LOCALE);
+  expect(await run('--need', 'label:room=attic', '--', 'make')).toMatchObject({
+    success: true,
+    notices: [expect.stringContaining('which lacks your locale')],
+  });
 });
 
 it('`doctor` names the locale that a peer lacks', async () => {

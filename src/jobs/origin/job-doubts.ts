@@ -36,18 +36,24 @@ export function withDoubtsOfJob(
   return { ...returned, doubts };
 }
 
-/** Adds the doubt about a build that has changed a tracked file under a replaced locale. */
+/**
+ * Adds the doubt about a build that has changed a tracked file under a replaced locale. Most such
+ * files are right, so a build that can't run here only gets a notice.
+ */
 export function withDoubtOfLocale(
-  { prepared }: ActiveJob,
-  { place }: EndedResult,
+  shared: SharedState,
+  active: ActiveJob,
+  { place, automatic }: EndedResult,
   sent: SentEnvironment | null,
   returned: ReturnResult,
 ): ReturnResult {
   const [locale] = sent?.missingLocales ?? [];
-  const mayDiffer = prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
-  if (locale === undefined || !mayDiffer) return returned;
+  const mayDiffer = active.prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
+  if (locale === undefined || !mayDiffer || !automatic) return returned;
 
   const text = `it changed a tracked file on ${place.name}, which lacks your locale ${locale}, and may have sorted it otherwise: \`${cliCommand('doctor')}\` says how to install that`;
+  if (!mayRunHereAgain(shared, active, place.node))
+    return { ...returned, notices: [...returned.notices, text] };
   return { ...returned, doubts: [...(returned.doubts ?? []), { kind: 'other locale', text }] };
 }
 

@@ -239,7 +239,7 @@ export class OriginEnds {
       : returns.bringBack(end);
 
     void Promise.all([finalDrafts, returning, onContainers]).then(([final, ofRounds, notices]) => {
-      const withLocale = withDoubtOfLocale(active, result, sentEnvironment, ofRounds);
+      const withLocale = withDoubtOfLocale(this.#shared, active, result, sentEnvironment, ofRounds);
       const returned = withDoubtsOfJob(this.#shared, active, withLocale);
       const onMark = markIfChangesHeld(this.#shared, active, result, returned);
       const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
