@@ -93,6 +93,20 @@ describe('skipped tests', () => {
     expect(await run()).toMatchObject(TWICE);
   });
 
+  it('a count of skips holds behind another launcher, and beside another command', async () => {
+    const { run } = project(skips(2));
+    await run('bin/pytest tests/test_a.py', '--local');
+    expect(await run('nice ./bin/pytest tests/test_a.py')).toMatchObject(ONCE);
+    expect(await run('make lint && bin/pytest tests/test_a.py')).toMatchObject(ONCE);
+  });
+
+  it("a suite's count covers no part on a node that has skipped more of that suite", async () => {
+    const { prints, run } = project(skips(3), skips(2));
+    await run();
+    prints(skips(1), RED);
+    expect(await run('bin/pytest tests/test_a.py')).toMatchObject({ ...TWICE, return_code: 1 });
+  });
+
   it('a pass whose skips are confirmed earns its node trust', async () => {
     const { prints, run } = project(skips(2));
     await run();

@@ -16,11 +16,16 @@ import { isOuterWrapper } from './work-form.ts';
 
 type Words = readonly string[];
 
-export interface TestSelection {
+interface SelectedTests {
   /** The words for the tests that the line runs, however it prints them. */
   readonly own: Words;
   /** The words of each line that runs all of those tests. `own` is among them. */
   readonly wholes: readonly Words[];
+}
+
+export interface TestSelection extends SelectedTests {
+  /** The same without the launchers and other commands of the line, which skip no test. */
+  readonly ofRunner: SelectedTests & Pick<RunnerCall, 'isAlone'>;
 }
 
 const SYNTAXES = byNames(fromPrograms(({ tests }) => tests));
@@ -44,6 +49,10 @@ export interface RunnerCall {
   readonly around: Words;
   /** For a line such as `npx vitest`, the `around` of an `npm test` that starts only that runner. */
   readonly aroundInScript: Words | null;
+  /** The runner with its folder, and the variables of the line. */
+  readonly start: Words;
+  /** The line's other commands only start the runner, or handle its output. */
+  readonly isAlone: boolean;
   readonly args: Words;
   readonly syntax: TestSyntax;
 }
@@ -79,7 +88,11 @@ export function runnerCallOf(
   ]);
   const runner = canonicalName(call.name);
   const aroundInScript = aroundInTestScript(counted, folderOf(call));
-  return { runner, call, around, aroundInScript, syntax, args: argsOf(call, syntax) };
+  const variables = counted.flatMap((one) => Object.entries(one.assigned).flat());
+  const start = ['only', runner, folderOf(call), ...variables, ';'];
+  const isAlone = counted.every((one) => one === call || one.onlyRunsOthers);
+  const args = argsOf(call, syntax);
+  return { runner, call, around, aroundInScript, start, isAlone, syntax, args };
 }
 
 function argsOf({ name, args }: Invocation, { subcommand }: TestSyntax): Words {
@@ -199,10 +212,16 @@ export function selectionOf(
     ]);
   });
   const starts = aroundInScript === null ? [around] : [around, aroundInScript];
-  const wholes = starts.flatMap((start) => widerArgs.map((args) => [...start, ...args]));
+  const ownArgs = [...withValues.others, ...withValues.paths, ...withValues.names];
+  const wholesAfter = (start: Words): Words[] => widerArgs.map((args) => [...start, ...args]);
   return {
-    own: [...around, ...withValues.others, ...withValues.paths, ...withValues.names],
-    wholes,
+    own: [...around, ...ownArgs],
+    wholes: starts.flatMap(wholesAfter),
+    ofRunner: {
+      own: [...call.start, ...ownArgs],
+      wholes: wholesAfter(call.start),
+      isAlone: call.isAlone,
+    },
   };
 }
 

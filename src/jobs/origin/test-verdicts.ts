@@ -46,7 +46,7 @@ export function doubtfulSkips(
   if (there !== undefined && !sharePlatform(there, here)) return null;
 
   const { spec, prepared } = active;
-  const known = track.skipsHere(trackedSpecOf(spec, prepared?.checks), prepared?.lockfiles);
+  const known = track.skipsHere(trackedSpecOf(spec, prepared?.checks), prepared?.lockfiles, node);
   return skipped > known ? skipped : null;
 }
 

@@ -161,14 +161,20 @@ export class TrackStore {
     return !this.#record.hasPassedWithAnyLockfiles(this.idOf(spec), node);
   }
 
-  /** How many tests the line is known to skip here, or else the smallest suite that holds it. */
-  skipsHere(spec: CommandInFolder, lockfiles = ''): number {
+  /**
+   * How many tests the line is known to skip here, or else the smallest suite that holds it.
+   * @param node a suite's count covers no part on a node that has skipped more of it
+   */
+  skipsHere(spec: CommandInFolder, lockfiles = '', node?: NodeId): number {
     const countsOf = (keys: readonly string[]): number[] =>
       keys.flatMap((key) => this.#record.skipsHere(key, lockfiles) ?? []);
     const [own] = countsOf(this.#ownKeys(spec));
     if (own !== undefined || this.#options.config.jobs.second_try === 'exact') return own ?? 0;
 
-    const ofWholes = countsOf(this.#partsKeys(spec, spec.tests?.wholes));
+    const { tests } = spec;
+    const wholes = this.#partsKeys(spec, tests && [...tests.wholes, ...tests.ofRunner.wholes]);
+    if (node !== undefined && wholes.some((key) => this.#record.isInDoubt(key, node))) return 0;
+    const ofWholes = countsOf(wholes);
     return ofWholes.length === 0 ? 0 : Math.min(...ofWholes);
   }
 
@@ -318,6 +324,7 @@ export class TrackStore {
   ): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
     this.#record.noteWrongFailure(this.idOf(spec), node, circumstances, how);
+    if (how.hasSkipped) for (const key of this.#ownKeys(spec)) this.#record.noteDoubt(key, node);
     for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
     this.#confirmingTries = undefined;
@@ -437,9 +444,14 @@ export class TrackStore {
     return this.#partsKeys(spec, spec.tests && [spec.tests.own]);
   }
 
-  /** The first is shared by all ways to print the same tests, if the runner's words are known. */
+  /**
+   * The keys of a line's count of skips, of which the most widely shared comes first. A line with
+   * other commands than its runner may count further tests, so it does not have the runner's key.
+   */
   #ownKeys(spec: CommandInFolder): string[] {
-    return [...this.#ownPartsKeys(spec), this.idOf(spec)];
+    const tests = spec.tests?.ofRunner;
+    const ofRunner = this.#partsKeys(spec, tests?.isAlone === true ? [tests.own] : []);
+    return [...ofRunner, ...this.#ownPartsKeys(spec), this.idOf(spec)];
   }
 
   /** @returns the keys of the lines of which this one is a part */
