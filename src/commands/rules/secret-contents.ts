@@ -28,9 +28,9 @@ const ASSIGNMENT = anyOf(
 const VALUE = /(?=(?<quote>["'`]?)(?:Bearer |Basic )?(?<value>[^\s"'`;,<]{8,200}))/;
 const SETTING = new RegExp(joined(NAME, FIELD_OF_VALUE, ASSIGNMENT, VALUE), 'g');
 
-/** A long name of a user without a password is a token. */
+/** A password may have a slash, unless that follows a port. A long name without one is a token. */
 const URL_LOGIN =
-  /:\/\/(?:[^\s/:@]{0,128}:(?<password>[^\s/@]{8,256})|(?<token>[^\s/:@]{16,256}))@/g;
+  /:\/\/(?:[^\s/:@]{0,128}:(?!\d{1,5}\/)(?<password>[^\s@"']{8,256})|(?<token>[^\s/:@]{16,256}))@/g;
 
 /** Such as `${TOKEN}`, `{{ token }}` and `%TOKEN%`. */
 const PLACEHOLDER = /^[$<%{[]/;

@@ -2,7 +2,7 @@
 // `SecretFinder` applies these rules. Paths are bytes (TreePath).
 import { anyOfNames, namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText, isUtf8, wordSet, wordsIn } from '../../util/index.ts';
+import { bytesOfText, isUtf8, KIB, wordSet, wordsIn } from '../../util/index.ts';
 import { secretIn, type SecretKind } from './secret-contents.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;
@@ -43,6 +43,8 @@ const TOKEN =
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */
 const FROM_ENVIRONMENT = /[:=]\s{0,40}["']?\$\{?[A-Za-z_][^}\s]{0,128}\}?["']?\s{0,40}$/gm;
 
+/** A larger file with a plain name holds data, and no settings. */
+export const SEARCHED_BYTES_MAX = 64 * KIB;
 const LOG = /\.(?:log(?:\.[\d.-]+)?|out|tap|trx)$/;
 const TEST_REPORT =
   /^(?:junit|report|test-).*\.xml$|(?:report|test[-_]results?|coverage)\.(?:xml|json|html)$/;

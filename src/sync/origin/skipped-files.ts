@@ -19,6 +19,7 @@ import {
   classifySecret,
   DecidedSecrets,
   isSearched,
+  SEARCHED_BYTES_MAX,
   secretInFile,
 } from '../../commands/rules/secret-files.ts';
 import { secretsCommand } from '../../commands/rules/undecided-secrets.ts';
@@ -33,8 +34,6 @@ const FILES_MAX = 64;
 const NAMES_SHOWN_MAX = 4;
 /** A larger file is no list of variables, and would slow each command. */
 const DOTENV_BYTES_MAX = 256 * KIB;
-/** The scan searches no larger file for secrets either. */
-const SEARCHED_BYTES_MAX = 64 * KIB;
 const BEGINS_AS_PATH = /^\.?\//;
 
 /** The skipped files, if the job is a build. */

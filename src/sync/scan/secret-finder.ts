@@ -7,19 +7,18 @@ import {
   isOfAgentOrEditor,
   isSearched,
   originalsOf,
+  SEARCHED_BYTES_MAX,
   secretInFile,
 } from '../../commands/rules/secret-files.ts';
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
-import { KIB, MIB, RecentMap } from '../../util/index.ts';
+import { MIB, RecentMap } from '../../util/index.ts';
 import { lstatOrNull, readBytes, statOrNull } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
 import { AS_FILE, type Scope, tracksBelow } from './scope.ts';
 import type { Treatment } from './treatment.ts';
 
-/** A larger file with a plain name holds data, and no settings. */
-const SEARCHED_BYTES_MAX = 64 * KIB;
 /** A file whose name is suspect and that is larger than this counts as a secret without being read. */
 const SUSPECT_BYTES_MAX = MIB;
 const VERSIONS_REMEMBERED_MAX = 100_000;

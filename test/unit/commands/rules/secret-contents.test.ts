@@ -29,7 +29,7 @@ test.each([
 
 test.each([
   'postgres://app:RANDOM@db/app',
-  'redis://:RANDOM@example.org',
+  'redis://:a/RANDOM@example.org',
   'https://RANDOM@example.org',
 ])('%s has a password in a URL', (text) => {
   expect(secretIn(drawn(text))).toBe('url password');
@@ -51,6 +51,7 @@ test.each([
   'commit = "RANDOM"',
   'postgres://postgres:postgres@db/app',
   'ssh://ec2-user1@example.org',
+  'https://example.org:8443/RANDOM/@scope/name',
 ])('%s has no secret', (text) => {
   expect(secretIn(drawn(text))).toBeNull();
 });
