@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject, SecretsReport } from '../../src/protocol/control-reports.ts';
+import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -31,6 +32,7 @@ function shop(env: Texts = {}, files: Texts = {}) {
   const cwd = mesh.folder(`shop${projects}`);
   const Makefile = `build:\n\t@${BUILD}\n`;
   writeTree(cwd, { '.meshwork.toml': '', Makefile, '.env': `SHOP_DSN=${DSN}\n`, ...files });
+  gitRunner(gitEnvironment(cwd))(cwd, 'init', '-q');
 
   const desk = mesh.node('desk');
   return {
