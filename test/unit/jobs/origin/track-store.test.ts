@@ -76,11 +76,13 @@ it('a damaged track record counts as empty', () => {
   expect(storeIn(jobs).hasPassedOn(CHECKS[0], TOWER)).toBe(false);
 });
 
-const SUITE = { ...commandOf('pytest'), tests: { own: ['pytest'], wholes: [['pytest']] } };
-const PART = {
-  ...commandOf('pytest -k adds'),
-  tests: { own: ['pytest', '-k adds'], wholes: [['pytest', '-k adds'], ['pytest']] },
-};
+function testsOf(line: string, own: string[], wholes: string[][]) {
+  const tests = { own, wholes, ofRunner: { own, wholes, isAlone: true } };
+  return { ...commandOf(line), tests };
+}
+
+const SUITE = testsOf('pytest', ['pytest'], [['pytest']]);
+const PART = testsOf('pytest -k adds', ['pytest', '-k adds'], [['pytest', '-k adds'], ['pytest']]);
 
 function withPassedSuite(secondTry: Setting = true): TrackStore {
   const store = storeIn(folder(), secondTry);
