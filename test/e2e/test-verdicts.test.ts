@@ -97,7 +97,7 @@ describe('skipped tests', () => {
     const { run } = project(skips(2));
     await run('bin/pytest tests/test_a.py', '--local');
     expect(await run('nice ./bin/pytest tests/test_a.py')).toMatchObject(ONCE);
-    expect(await run('make lint && bin/pytest tests/test_a.py')).toMatchObject(ONCE);
+    expect(await run('ls && bin/pytest tests/test_a.py')).toMatchObject(ONCE);
   });
 
   it("a suite's count covers no part on a node that has skipped more of that suite", async () => {
