@@ -11,14 +11,15 @@ const anyOf = (...choices: readonly RegExp[]): RegExp =>
 
 const PRIVATE_KEY = /-----BEGIN [A-Z0-9 ]{0,32}PRIVATE KEY|^PuTTY-User-Key-File-|^AGE-SECRET-KEY-/m;
 
-const NAME = /(?<![\w.-])-{0,2}(?<name>[A-Za-z_][\w.-]{0,63})/;
+/** The last part of a path names a file, and no setting. */
+const NAME = /(?<![\w.-]|\w\\?\/)-{0,2}(?<name>[A-Za-z_][\w.-]{0,63})/;
 /** As in `key="Name" value="…"`, and in `"name": "Name", "value": "…"`. */
 const FIELD_OF_VALUE = /(?:["'],?\s{1,20}"?value)?/;
 const ASSIGNMENT = anyOf(
   // NAME = …, "name": …, ['name'] => …
-  /["']?\]?[ \t]{0,40}(?:=>|:=|[:=])[ \t]{0,40}/,
-  // define('NAME', '…')
-  /["'],\s{0,20}(?=["'])/,
+  /["']?\]?[ \t]{0,40}(?:=>|:=|:(?!:)|=)[ \t]{0,40}/,
+  // define('NAME', '…') and "--name", "…", but no other neighbours in a list
+  /(?=["'],)(?<=(?:[({]\s{0,20}["']|["']-)[\w.-]{1,65})["'],\s{0,20}(?=["'])/,
   // #define NAME "…"
   /[ \t]{1,40}(?=["'])/,
   // <name>…</name>
@@ -34,6 +35,8 @@ const URL_LOGIN =
 
 /** Such as `${TOKEN}`, `{{ token }}` and `%TOKEN%`. */
 const PLACEHOLDER = /^[$<%{[]/;
+/** A key may have slashes, but it does not end like the name of a file. */
+const PATH_OF_FILE = /^[\w.~/-]{0,200}\/[\w.-]{1,64}\.[a-z]{1,5}$/;
 /** A word or a number. */
 const RUN = /[A-Z]?[a-z]+|[A-Z]+(?![a-z])|\d+/g;
 const RUNS_MIN = 4;
@@ -74,7 +77,7 @@ function namesSecret(name: string): boolean {
 }
 
 function looksRandom(value: string): boolean {
-  if (PLACEHOLDER.test(value) || !/[A-Za-z]/.test(value)) return false;
+  if (PLACEHOLDER.test(value) || PATH_OF_FILE.test(value) || !/[A-Za-z]/.test(value)) return false;
 
   const runs = value.match(RUN) ?? [];
   if (runs.length >= RUNS_MIN && runs.join('').length < WORD_CHARS_MIN * runs.length) return true;

@@ -23,6 +23,7 @@ test.each([
   '"Authorization": "Bearer RANDOM"',
   '"args": ["--api-key", "RANDOM"]',
   'url = "https://example.org/?user=me&token=RANDOM"',
+  'url = "https://example.org/?token=RANDOM&file=/a/b.zip"',
 ])('%s has a secret value under a name', (text) => {
   expect(secretIn(drawn(text))).toBe('named value');
 });
@@ -53,6 +54,17 @@ test.each([
   'ssh://ec2-user1@example.org',
   'https://example.org:8443/RANDOM/@scope/name',
 ])('%s has no secret', (text) => {
+  expect(secretIn(drawn(text))).toBeNull();
+});
+
+test.each([
+  { of: 'tsc', text: '{"root":["./src/password.ts","./src/ui/card.tsx"]}' },
+  { of: 'Cargo', text: 'dependencies = [\n "jsonwebtoken",\n "k8s-openapi",\n]' },
+  { of: 'PHPUnit', text: '{"times":{"PasswordTest::test_it_can_be_set":0.01}}' },
+  { of: 'a cache of hashes', text: String.raw`{"app\/Password.php":"RANDOM"}` },
+  { of: 'a compiler', text: 'secret.o: src/lib/secret.c' },
+  { of: 'a server', text: 'ssl_key: /etc/ssl/app/key.pem' },
+])('the names of files, packages and tests in a file of $of are no secret', ({ text }) => {
   expect(secretIn(drawn(text))).toBeNull();
 });
 
