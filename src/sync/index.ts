@@ -37,7 +37,7 @@ export { RepeatedNotices } from './origin/start/repeated-notices.ts';
 export { reloadProjectInUse } from './origin/reload-in-use.ts';
 export { RoundQueue } from './origin/round-queue.ts';
 export { SecretDecisions, variableKey } from './origin/secret-decisions.ts';
-export { variablesOfSkippedFiles } from './origin/skipped-files.ts';
+export { variablesOfExcludedFiles, variablesOfSkippedFiles } from './origin/skipped-files.ts';
 export { WorkTrees } from './origin/work-trees.ts';
 export { TreeJobs } from './origin/tree-jobs.ts';
 export type { Project } from './thread/executor-interface.ts';

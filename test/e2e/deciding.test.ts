@@ -175,6 +175,12 @@ describe('a job that has to leave', () => {
     expect(await project.decisions()).toEqual({ '.env': null });
   });
 
+  it('`--exclude` withholds the variables that its file sets, too', async () => {
+    const project = shop({ SHOP_DSN: DSN }, { Makefile: 'build:\n\t@echo "dsn=$$SHOP_DSN"\n' });
+    const ran = await project.meshwork('run --on tower --exclude .env -- make build');
+    expect(ran).toMatchObject({ code: 0, out: 'dsn=\n' });
+  });
+
   it('a variable that is only named like a secret does not stop it', async () => {
     const project = shop({ MAPS_KEY: drawn() }, { 'app.js': 'process.env.MAPS_KEY' });
     await project.meshwork('secrets skip .env');

@@ -25,6 +25,7 @@ import {
   type ProjectService,
   RepeatedNotices,
   type SecretDecisions,
+  variablesOfExcludedFiles,
   variablesOfSkippedFiles,
 } from '../../sync/index.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
@@ -115,6 +116,8 @@ export class EnvironmentFilter {
   readonly #logins = new RecentMap<NodeId, LoginReport>(LOGINS_KEPT_MAX);
   /** What `readSkippedFiles` has found, by directory. It lasts as long as a job has that environment. */
   readonly #ofSkippedFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
+  /** What `readExcludedFiles` has found, by the job's options for files. */
+  readonly #ofExcludedFiles = new WeakMap<object, readonly string[]>();
 
   constructor(options: EnvironmentFilterOptions) {
     this.#options = options;
@@ -135,6 +138,18 @@ export class EnvironmentFilter {
     this.#ofSkippedFiles.set(environment, byDirectory.set(cwd, names));
   }
 
+  /** Call this before a job's variables are picked, once its project is known. */
+  async readExcludedFiles(
+    { spec: { sync }, environment }: SubmittedJob,
+    root: string,
+  ): Promise<void> {
+    if (environment === null || sync === null || sync.exclude.length === 0) return;
+    this.#ofExcludedFiles.set(
+      sync,
+      await variablesOfExcludedFiles(root, sync.exclude, environment),
+    );
+  }
+
   /**
    * Picks the variables for a job on that node.
    * @returns null if the node gets all, or if the submitter sent none
@@ -147,8 +162,13 @@ export class EnvironmentFilter {
     if (environment === null || runsHereAsSubmitter) return null;
 
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
-    const decisions = this.#decisionsOf(root);
-    if (decisions instanceof MeshError) return onlyNamedVariables(spec, decisions);
+    const stored = this.#decisionsOf(root);
+    if (stored instanceof MeshError) return onlyNamedVariables(spec, stored);
+    const excluded = (spec.sync && this.#ofExcludedFiles.get(spec.sync)) ?? [];
+    const decisions = {
+      ...Object.fromEntries(excluded.map((name) => [name, 'skip'] as const)),
+      ...stored,
+    };
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
     const { login_names: loginThere = [], locales = [] } = this.#logins.get(node) ?? {};

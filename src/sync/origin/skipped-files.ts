@@ -96,6 +96,17 @@ export async function variablesOfSkippedFiles(
   return [...secrets];
 }
 
+/** The same for the secrets that `--exclude` names by their paths, and so skips for one command. */
+export async function variablesOfExcludedFiles(
+  root: string,
+  excluded: readonly string[],
+  env: Variables,
+): Promise<string[]> {
+  const secrets = await secretsAmong(root, excluded, new SmallFileReader());
+  const decisions = Object.fromEntries(secrets.map((path) => [path, 'skip'] as const));
+  return variablesOfSkippedFiles([{ root, otherWorkTrees: [], decisions }], root, env);
+}
+
 /**
  * Whether a value is a path in the project, or a list of paths with such a one. Any text could be a
  * relative path, or follow a path, so it counts only if the project has a file of that name.

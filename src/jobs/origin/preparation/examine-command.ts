@@ -84,6 +84,7 @@ export interface PreparationContext
   readonly servers: ServerAccess;
   readonly environments: Pick<
     EnvironmentFilter,
+    | 'readExcludedFiles'
     | 'readSkippedFiles'
     | 'mayStart'
     | 'inUse'

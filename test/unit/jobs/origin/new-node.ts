@@ -39,6 +39,7 @@ export const NEW_NODE: Omit<PreparationContext, 'directories' | 'machineLists' |
     serversAmong: async () => new Set(),
   },
   environments: {
+    readExcludedFiles: async () => undefined,
     readSkippedFiles: async () => undefined,
     mayStart: async () => true,
     inUse: async () => [],
