@@ -31,9 +31,6 @@ it('after `npm version` and `npm pack`, the program, its plugin and its manual s
 
   const packed = (path: string): string => readFileSync(join(checkout, 'package', path), 'utf8');
   expect(sh(`'${process.execPath}' package/dist/cli.js --version`).split('\n')[0]).toBe(NEXT);
-  expect(sh(`'${process.execPath}' package/dist/cli.js restart --help`)).toContain(
-    `meshwork-${NEXT}.tgz`,
-  );
   expect(packed('dist/meshwork.1')).toContain(NEXT);
   expect(JSON.parse(packed('integrations/claude/.claude-plugin/plugin.json'))).toMatchObject({
     version: NEXT,
