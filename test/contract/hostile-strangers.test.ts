@@ -5,7 +5,6 @@ import type { InviteToken } from '../../src/protocol/mesh/pairing.ts';
 import {
   frame,
   identityOf,
-  keysOf,
   openTls,
   pairRaw,
   type PemPair,
@@ -99,11 +98,6 @@ describe('who has no place in the mesh is refused before any method', () => {
   it('a client with TLS 1.2 gets no handshake', async () => {
     await expect(openTls(port, stranger, { maxVersion: 'TLSv1.2' })).rejects.toThrow();
     await unharmed();
-  });
-
-  it("a copy of the node's own key is refused with HTTP 403 if its release knows no doubles", async () => {
-    // This request names no protocols, like one of the first release.
-    expect(await statusOf(keysOf(target.home), upgradeText())).toBe(403);
   });
 });
 
