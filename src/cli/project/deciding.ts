@@ -1,10 +1,11 @@
 // Decides about several secrets in one step: for `--all`, and by a question at the terminal if a job
 // has to leave.
 import { join } from 'node:path';
-import { MeshError, nothingRun } from '../../util/index.ts';
+import { MeshError, MS_PER_SECOND, nothingRun } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, SecretsReport } from '../../client/types.ts';
+import { pause } from '../../platform/pause.ts';
 import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
 import { printError } from '../output/print.ts';
 import { answerTo, canAsk } from '../output/questions.ts';
@@ -12,6 +13,9 @@ import { isUserTyped } from '../run/terminal.ts';
 
 /** How many names the daemon takes in one request. */
 export const NAMES_MAX = 64;
+
+/** After this long a batch begins without the answer, since only its jobs tell what they wait for. */
+const ANSWER_MS_MAX = 5 * MS_PER_SECOND;
 
 type ApiCaller = Pick<ApiClient, 'call'>;
 
@@ -82,7 +86,11 @@ export async function requireDecisions(
   json: boolean,
 ): Promise<void> {
   const askDaemon = async () => awaitedBy(api, firstSpec());
-  const awaited = await askDaemon().catch(nullIfRefused);
+  const answered = new AbortController();
+  const awaited = await Promise.race([
+    askDaemon().catch(nullIfRefused),
+    pause(ANSWER_MS_MAX, answered.signal).then(() => null),
+  ]).finally(() => answered.abort());
   if (awaited === null) return;
   if (!mayAsk(json)) throw new MeshError('no_capable_node', awaited.refusal);
   await askAndStore(api, awaited);
