@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { existsSync, readFileSync } from 'node:fs';
 import { availableParallelism } from 'node:os';
 import { join, relative } from 'node:path';
+import { signal } from '../loopback-mesh.mjs';
 
 /** How many of the test files that took longest are listed after a long run. */
 const SLOWEST_SHOWN = 20;
@@ -103,6 +104,9 @@ export class Steps {
     const isGood = await this.#run(title, [...vitest, ...words], {
       env: { ...environment, TEST_TIMES_FILE: timesFile },
       isLive: true,
+      // meshwork carries the limits that were set within a session to other nodes. In a session of
+      // their own, the tests do not depend on the caller's `ulimit`.
+      hasOwnSession: true,
     });
     if (!existsSync(report)) {
       this.#noteFailure(`${title} left no report`, 1);
@@ -134,15 +138,17 @@ export class Steps {
 
   async #run(title, [program, ...words], options) {
     const { env = this.#environment, isLive = false, mustFinish = false } = options;
+    const { hasOwnSession: detached = false } = options;
     if (this.#isStopped) return false;
     const heading = `\n== ${title}`;
     if (isLive) console.log(heading);
     const startedMs = performance.now();
 
-    const child = spawn(program, words, { env, stdio: ['ignore', 'pipe', 'pipe'] });
+    const child = spawn(program, words, { env, detached, stdio: ['ignore', 'pipe', 'pipe'] });
     const closed = new Promise((resolve) => child.on('close', resolve));
     const stop = () => {
-      if (!mustFinish) child.kill('SIGTERM');
+      // A terminal's Ctrl-C does not reach another session, so its whole group is told.
+      if (!mustFinish) signal(detached ? -child.pid : child.pid, 'SIGTERM');
       return closed;
     };
     this.#stoppers.add(stop);

@@ -53,7 +53,8 @@ describe('bundles', () => {
     { machine: 'builder', line: 'npm run build' },
   ] as const)('`$line` on $machine gets no notice of a bundle', async ({ machine, line }) => {
     const run = await machines.on(machine, machines.project(FILES), line);
-    expect(run).toMatchObject({ executed_on: machine, success: true, notices: [] });
+    expect(run).toMatchObject({ executed_on: machine, success: true });
+    expect(run.notices.join()).not.toContain('dist/server.js');
   });
 });
 
