@@ -5,7 +5,7 @@ import type { GroupEvent, JobEvent, RunObject } from '../../protocol/control-rep
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import type { ClientEnvironment, JobContext, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { StopSignal } from '../../protocol/jobs/jobs.ts';
-import type { OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.ts';
+import type { FailedTry, OpenEntry, PlaceEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { JobId, NodeId } from '../../util/index.ts';
 import type { TrustReason } from '../rules/tries/try-texts.ts';
@@ -38,6 +38,8 @@ export interface ScheduledStage {
   attemptNotices: readonly string[];
   /** Those of them which say that the packages there differ from those here. */
   noticesOnPackages?: readonly string[];
+  /** The link at the project's path waited for a dialog of macOS when the tree was ready. */
+  isLinkPending?: boolean;
   /** Null if the command got all of the submitter's variables, or has not been sent yet. */
   sentEnvironment: SentEnvironment | null;
 }
@@ -66,8 +68,17 @@ export type JobStage =
    */
   { readonly at: 'accepted' } | ExaminingStage | ScheduledStage | ReturningStage;
 
-/** An attempt on another node that a second try here may follow, see `job-tries.ts`. */
-interface FirstTry {
+/** What is known of any attempt that is no second try. */
+interface SentAttempt {
+  /** The names of the variables that this daemon has sent with it. */
+  readonly variables: readonly string[];
+  /** It may use a build that only its node has. That can be told only while the node has a link. */
+  readonly mayNeedBuildThere: boolean;
+}
+
+/** An attempt on another node that a second try here may follow. */
+export interface FirstTry extends SentAttempt {
+  readonly at: 'first';
   holdsStdout: boolean;
   /** Ends the wait of its stdout. */
   readonly timer: NodeJS.Timeout;
@@ -75,7 +86,32 @@ interface FirstTry {
   readonly isPassedLine: boolean;
   /** For any other line: why a failure without signs of lack is to count; null if it is not. */
   readonly trust: TrustReason | null;
+  readonly beganOnFullDisk: boolean;
+  readonly wasLinkPending: boolean;
 }
+
+/** Of a first try that an earlier daemon has made, only `failed` is known. */
+export interface SecondTry {
+  readonly at: 'second';
+  readonly failed: FailedTry;
+  /** Those of the first try. */
+  readonly variables: readonly string[];
+  /** The first try would have counted but for a missing module, which may not be written yet. */
+  readonly mayAwaitOwnModule: boolean;
+  /** What the first try has left of the time limit; null without a limit. */
+  readonly leftMs: number | null;
+}
+
+/** How far a job has come with its tries, see `job-tries.ts`. */
+type Tries =
+  /** This daemon has neither sent the present attempt, nor had a link to its node. */
+  | { readonly at: 'none' }
+  /** The failure of the present attempt counts. */
+  | ({ readonly at: 'only' } & SentAttempt)
+  | FirstTry
+  | SecondTry
+  /** Its failure on another node has counted, and an unchanged repeat will run here. */
+  | { readonly at: 'counted' };
 
 /** A client has cancelled the job, or this node ends it of its own accord. */
 export type EndRequest = { readonly kind: 'cancelled' } | Loss;
@@ -142,30 +178,15 @@ export interface ActiveJob {
   stage: JobStage;
   /** What was found out for placement; null until the job has been examined. */
   prepared: PreparedJob | null;
-  /** Null unless the present attempt is a first try. */
-  firstTry: FirstTry | null;
-  /** Its first try would have counted but for a missing module, which may not be written yet. */
-  mayAwaitOwnModule?: boolean;
-  /** It has failed on another node, and an unchanged repeat of it will run here. */
-  repeatRunsHere?: boolean;
-  /** The names of the variables that this daemon has sent with the last attempt. */
-  sentVariables?: readonly string[];
-  /** Those of the first try, once a second has followed it. */
-  variablesOfFirstTry?: readonly string[] | undefined;
-  /** The disk of its node was nearly full when its first try began. */
-  beganOnFullDisk?: boolean;
-  /**
-   * Its last attempt may use a build that only its node has. That can be told only while the node has
-   * a link, so this is absent until this daemon has had one.
-   */
-  mayNeedBuildThere?: boolean;
-  /** The link at the project's path waited for a dialog of macOS when its last tree was ready. */
-  wasLinkPending?: boolean;
-  /** What a first try has left of the time limit for the second; absent without a limit. */
-  leftMs?: number;
+  tries: Tries;
   /** Null for a job of an earlier daemon, because the times of its first steps were not stored. */
   readonly stepTimes: StepTimes | null;
 }
+
+const triesOf = ({ failed_try: failed }: OpenEntry): Tries =>
+  failed === undefined
+    ? { at: 'none' }
+    : { at: 'second', failed, variables: [], mayAwaitOwnModule: false, leftMs: null };
 
 export const activeJobOf = (
   entry: OpenEntry,
@@ -186,7 +207,7 @@ export const activeJobOf = (
   liveNotices: [],
   stage: { at: 'accepted' },
   prepared: null,
-  firstTry: null,
+  tries: triesOf(entry),
   stepTimes,
 });
 
@@ -211,6 +232,12 @@ export const scheduledStageOf = ({ stage }: ActiveJob): ScheduledStage | null =>
 
 export const connectedAttemptOf = (active: ActiveJob): ConnectedAttempt | null =>
   scheduledStageOf(active)?.connectedAttempt ?? null;
+
+export const firstTryOf = ({ tries }: ActiveJob): FirstTry | null =>
+  tries.at === 'first' ? tries : null;
+
+export const secondTryOf = ({ tries }: ActiveJob): SecondTry | null =>
+  tries.at === 'second' ? tries : null;
 
 export const isFromEarlierDaemon = ({ stepTimes }: ActiveJob): boolean => stepTimes === null;
 

@@ -17,10 +17,11 @@ import {
   type ConnectedAttempt,
   isTakenOver,
   type ScheduledStage,
+  secondTryOf,
 } from './active-job.ts';
 import { notifyClient } from './client-answers.ts';
 import { containerSearchOf } from './container-ends.ts';
-import { beginFirstTry } from './job-tries.ts';
+import { beginTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsOf, noticesForNewShell } from './long-waits.ts';
 import { missingEnginesOf } from './missing-engines.ts';
@@ -68,7 +69,6 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
   stage.sentEnvironment = shared.environments.forNode(place.node, active);
-  active.sentVariables = stage.sentEnvironment?.names ?? [];
   const inheritance = {
     variables: stage.sentEnvironment?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
@@ -86,7 +86,7 @@ function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   watchOutput(active, stage.sentEnvironment);
 
   journalStart(shared, linked);
-  beginFirstTry(shared, active, place.node);
+  beginTry(shared, active, place.node);
   const connected = connectAttempt(shared, linked, 'start');
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
@@ -236,7 +236,7 @@ function attemptSpecOf(
     shell,
     unrecorded,
     serves,
-    timeout_ms: active.leftMs ?? active.spec.timeout_ms,
+    timeout_ms: secondTryOf(active)?.leftMs ?? active.spec.timeout_ms,
     ...(active.prepared?.checks?.codes === 'noted' && { notes_codes: true }),
     reconnect_ms: active.longWaitMs,
     stdin: streams !== null && streams.stdin !== null,
@@ -262,7 +262,7 @@ export function attachAttempt(
   if (active !== undefined && runsInBackground(active.spec))
     link.send({ t: 'job.detach', job, attempt });
 
-  if (active !== undefined && isTakenOver(active, place)) beginFirstTry(shared, active, place.node);
+  if (active !== undefined && isTakenOver(active, place)) beginTry(shared, active, place.node);
 
   const received = active?.streams?.received ?? NO_OUTPUT;
   const streams = active?.streams?.open(link.mux) ?? null;

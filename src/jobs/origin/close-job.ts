@@ -10,7 +10,7 @@ import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts'
 import { trackedSpecOf } from '../rules/tries/first-try.ts';
 import { type ActiveJob, hadPipedInput } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
-import { endFirstTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
+import { endTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
@@ -30,7 +30,7 @@ export function closeJob(
   const record = completeRecord(shared, active, draft, result);
 
   shared.jobs.delete(job);
-  endFirstTry(active);
+  endTry(active);
   if (result.kind === 'unknown')
     keepAttemptUnresolved(shared, active, record.attempt, result.place);
   shared.store.note({ e: 'finished', record });

@@ -44,10 +44,13 @@ import {
 } from '../rules/tries/try-texts.ts';
 import {
   type ActiveJob,
+  type FirstTry,
+  firstTryOf,
   hadPipedInput,
   isFromEarlierDaemon,
   isTakenOver,
   newScheduledStage,
+  scheduledStageOf,
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import type { Repeats } from './history/tries-by-hand.ts';
@@ -67,9 +70,6 @@ import {
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;
 
-const failedTryOf = ({ store }: OriginServiceOptions, { job }: ActiveJob): FailedTry | undefined =>
-  store.open.get(job)?.failed_try;
-
 type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_ms'>;
 
 /** An attempt that has ended, or that was lost. */
@@ -86,9 +86,7 @@ export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): O
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
   if (!shared.track.isRuleOn || prepared === null) return false;
-  return (
-    failedTryOf(shared, active) === undefined && mayGetSecondTry(spec, prepared.placement, prepared)
-  );
+  return active.tries.at !== 'second' && mayGetSecondTry(spec, prepared.placement, prepared);
 }
 
 /** Whether a second try here could follow an attempt on that node. */
@@ -102,33 +100,44 @@ export function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: No
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
   nodesWithFullDisk(origin.candidates()).includes(node);
 
-/** Whether the attempt may fail although its node has passed the command before. */
-const isHampered = ({ beganOnFullDisk, wasLinkPending }: ActiveJob): boolean =>
-  beganOnFullDisk === true || wasLinkPending === true;
-
 /**
- * Notes that an attempt is a first try, if it is, and makes its stdout wait if it must. Call this before its
+ * Notes whether an attempt is a first try, and makes its stdout wait if it must. Call this before its
  * streams are opened.
  */
-export function beginFirstTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
-  const { spec, streams, prepared } = active;
-  active.mayNeedBuildThere = mayNeedBuildThere(active, node);
-  if (active.firstTry !== null || !mayRunHereAgain(shared, active, node)) return;
+export function beginTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
+  const { spec, streams, prepared, tries } = active;
+  if (tries.at === 'first' || tries.at === 'second') return;
+
+  const stage = scheduledStageOf(active);
+  const variables = stage?.sentEnvironment?.names ?? [];
+  const sent = { variables, mayNeedBuildThere: mayNeedBuildThere(active, node) };
+  active.tries = { at: 'only', ...sent };
+  if (!mayRunHereAgain(shared, active, node)) return;
+
   streams?.keepStdin();
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  active.beganOnFullDisk = isDiskNearlyFull(shared, node);
-  const isPassedLine =
-    !isHampered(active) && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
+  const beganOnFullDisk = isDiskNearlyFull(shared, node);
+  const wasLinkPending = stage?.isLinkPending === true;
+  // Such an attempt may fail although its node has passed the command before.
+  const isHampered = beganOnFullDisk || wasLinkPending;
+  const isPassedLine = !isHampered && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
   if (isPassedLine && outputOf(active) === null) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
     active.streams?.releaseStdout();
   };
-  const timer = setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref();
-  const trust = isPassedLine ? null : reasonToTrust(shared, active, node);
-  const firstTry = { holdsStdout: !isPassedLine, timer, isPassedLine, trust };
-  active.firstTry = firstTry;
+  const firstTry: FirstTry = {
+    at: 'first',
+    ...sent,
+    holdsStdout: !isPassedLine,
+    timer: setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref(),
+    isPassedLine,
+    trust: isPassedLine || isHampered ? null : reasonToTrust(shared, active, node, variables),
+    beganOnFullDisk,
+    wasLinkPending,
+  };
+  active.tries = firstTry;
 
   if (spec.terminal !== null) return;
   // A passed line seldom runs twice, so its stdout waits only if two reports would spoil each other.
@@ -142,16 +151,17 @@ function reasonToTrust(
   { track }: SharedState,
   active: ActiveJob,
   node: NodeId,
+  variables: readonly string[],
 ): TrustReason | null {
-  const { spec, prepared, sentVariables = [] } = active;
+  const { spec, prepared } = active;
   // An earlier daemon may have read a sign of lack in the output.
-  if (prepared === null || isFromEarlierDaemon(active) || isHampered(active)) return null;
+  if (prepared === null || isFromEarlierDaemon(active)) return null;
 
   const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
   const tracked = trackedSpecOf(spec, checks);
   if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
-    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, sentVariables);
+    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, variables);
     return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
@@ -162,7 +172,7 @@ function reasonToTrust(
  * Output that was not searched may have had a sign of lack.
  */
 function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
-  const trust = active.firstTry?.trust ?? null;
+  const trust = firstTryOf(active)?.trust ?? null;
   const output = outputOf(active);
   const outcome = outcomeOfTry(active, ended);
   if (trust === null || output === null || output.isCut || hasPassed(outcome)) return null;
@@ -185,7 +195,8 @@ export function repeatsToRunHere(
   node: NodeId,
   { changes }: ReturnResult,
 ): Repeats | null {
-  const { spec, prepared, sentVariables: variables } = active;
+  const { spec, prepared, tries } = active;
+  const variables = 'variables' in tries ? tries.variables : [];
   if (prepared?.isRunToCheck !== true || isItemOfBatch(spec)) return null;
   if (!mayRunHereAgain(shared, active, node) || mayNeedBuildThere(active, node)) return null;
 
@@ -200,10 +211,10 @@ function leftMsAfter({ spec, prepared }: ActiveJob, ended: TryEnd): number {
   return Math.floor(limitMs - ended.duration_ms);
 }
 
-/** Call this when an attempt is over, or did not start. */
-export function endFirstTry(active: ActiveJob): void {
-  clearTimeout(active.firstTry?.timer);
-  active.firstTry = null;
+/** Call this when an attempt is over, or did not start. A second try stays one. */
+export function endTry(active: ActiveJob, at: 'none' | 'counted' = 'none'): void {
+  clearTimeout(firstTryOf(active)?.timer);
+  if (active.tries.at !== 'second') active.tries = { at };
 }
 
 /** What the record of an unfinished job tells the readers of its log. */
@@ -212,7 +223,8 @@ export function firstTryForReaders(
   active: ActiveJob,
   { state }: JobRecord,
 ): JobRecord['first_try'] {
-  const { firstTry, stage, spec } = active;
+  const { stage, spec } = active;
+  const firstTry = firstTryOf(active);
   if (firstTry?.isPassedLine === true && outputOf(active) === null) return undefined;
   if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
   if (stage.at === 'returning' || state === 'running') return undefined;
@@ -228,7 +240,7 @@ export function isDueForSecondTry(
   active: ActiveJob,
   { place, ended }: EndedResult,
 ): boolean {
-  const { firstTry } = active;
+  const firstTry = firstTryOf(active);
   if (firstTry === null) return false;
 
   const facts = factsOfTry(shared, active, { place, ended });
@@ -285,10 +297,10 @@ function mayGiveUpEarly(
   { node }: AttemptPlace,
   attempt: number,
 ): boolean {
-  const { job, prepared, streams } = active;
+  const { job, prepared, streams, tries } = active;
   const { spec } = active.entry;
   if (prepared === null || !isSingleCheck(spec, prepared)) return false;
-  if (active.mayNeedBuildThere !== false) return false;
+  if ((tries.at !== 'only' && tries.at !== 'first') || tries.mayNeedBuildThere) return false;
   // A file or program that gets only stdout would take two beginnings for one output.
   const seesNotices = spec.terminal !== null || spec.merge || spec.from_mcp === true;
   if (!seesNotices && (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0) return false;
@@ -367,13 +379,11 @@ export async function takeBackFirstTry(
     leftInProject.length > 0 && !(await projects.outdateUntilEnd(job, spec, leftInProject));
   if (mayMisleadBuilds) return null;
 
-  const leftMs = leftMsAfter(active, ended);
-  if (Number.isSafeInteger(leftMs)) active.leftMs = leftMs;
-
+  const firstTry = firstTryOf(active);
   const outcome = outcomeOfTry(active, ended);
   const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
   const skipped = isFailedTry ? doubtfulSkips(shared, active, place.node, outcome) : null;
-  const mayLack = active.firstTry?.isPassedLine === true && hasFailedByItself(outcome);
+  const mayLack = firstTry?.isPassedLine === true && hasFailedByItself(outcome);
   return {
     attempt: ended.attempt,
     node: place.node,
@@ -384,7 +394,7 @@ export async function takeBackFirstTry(
       ...(isFailedTry && mayLack && { may_lack: true }),
       ...(mishap !== undefined && { mishap }),
       ...(doubt !== undefined && { doubt }),
-      ...(isFailedTry && active.wasLinkPending === true && { dialog: true }),
+      ...(isFailedTry && firstTry?.wasLinkPending === true && { dialog: true }),
     },
     lockfiles: await track.hashOfLockfiles(spec),
     kept: leftInProject.length === 0 ? null : keptNames,
@@ -395,19 +405,31 @@ function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap
   if (past.ended.outcome === LOST) return 'lost';
   // The disk may have filled up during the try, or may have got room again since.
   const wasNearlyFull =
-    active.beganOnFullDisk === true || isDiskNearlyFull(shared, past.place.node);
+    firstTryOf(active)?.beganOnFullDisk === true || isDiskNearlyFull(shared, past.place.node);
   return wasNearlyFull ? 'disk' : undefined;
 }
 
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
-export function queueSecondTry(shared: SharedState, active: ActiveJob, failed: FailedTry): void {
+export function queueSecondTry(
+  shared: SharedState,
+  active: ActiveJob,
+  { ended }: PastTry,
+  failed: FailedTry,
+): void {
   const { job, streams, prepared } = active;
-  const wasTrusted = (active.firstTry?.trust ?? null) !== null;
-  active.mayAwaitOwnModule = wasTrusted && outputOf(active)?.signs.areOnlyOfModules === true;
-  active.variablesOfFirstTry = active.sentVariables;
+  const firstTry = firstTryOf(active);
+  const wasTrusted = firstTry !== null && firstTry.trust !== null;
+  const leftMs = leftMsAfter(active, ended);
+  clearTimeout(firstTry?.timer);
+  active.tries = {
+    at: 'second',
+    failed,
+    variables: firstTry?.variables ?? [],
+    mayAwaitOwnModule: wasTrusted && outputOf(active)?.signs.areOnlyOfModules === true,
+    leftMs: Number.isSafeInteger(leftMs) ? leftMs : null,
+  };
   learnFromOutput(shared, active, failed.node, failed.outcome);
   active.testOutput = undefined;
-  endFirstTry(active);
   streams?.dropAttempt();
 
   const passedOn = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
@@ -445,7 +467,7 @@ function learnFromOnlyTry(
   record: JobRecord,
 ): void {
   const { track, self } = shared;
-  const { spec, prepared } = active;
+  const { spec, prepared, tries } = active;
   if (spec.group !== undefined) return;
   if (!hasPassed(outcomeOfTry(active, ended))) return;
 
@@ -456,7 +478,7 @@ function learnFromOnlyTry(
       trackedSpecOf(spec, prepared?.checks),
       place.node,
       prepared?.lockfiles,
-      active.sentVariables,
+      'variables' in tries ? tries.variables : [],
     );
 }
 
@@ -472,20 +494,20 @@ export function learnFromTries(
   record: JobRecord,
 ): string[] {
   const { track } = shared;
-  const { spec, prepared } = active;
+  const { spec, prepared, tries } = active;
 
   if (result.kind === 'ended')
     learnFromOutput(shared, active, result.place.node, outcomeOfTry(active, result.ended));
 
-  const failed = failedTryOf(shared, active);
-  if (failed === undefined) {
+  if (tries.at !== 'second') {
     if (result.kind !== 'ended') return [];
     learnFromOnlyTry(shared, active, result, record);
-    if (active.repeatRunsHere === true) return [repeatRunsHereText(result.place.name)];
+    if (tries.at === 'counted') return [repeatRunsHereText(result.place.name)];
     const reason = whyFailureCounts(active, result.ended);
     return reason === null ? [] : [countedFailureText(result.place.name, reason)];
   }
 
+  const { failed } = tries;
   const tracked = trackedSpecOf(spec, prepared?.checks);
   const { doubt } = failed.outcome;
   if (doubt === 'held change' && leavesOnlyIfWorthIt(spec)) return [ranAgainAndStaysText(failed)];
@@ -495,7 +517,7 @@ export function learnFromTries(
   }
 
   const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
-  if (failed.outcome.skipped !== undefined) return [judgeSkips(shared, active, failed, outcome)];
+  if (failed.outcome.skipped !== undefined) return [judgeSkips(shared, active, tries, outcome)];
   if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
 
   const verdict = verdictOf(failed.outcome, outcome);
@@ -515,7 +537,7 @@ export function learnFromTries(
       // A test that is written before its code or its data prints such signs anywhere.
       if (failed.outcome.may_lack === true) return [noVerdictText(failed)];
       if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
-      if (active.mayAwaitOwnModule === true) return [noVerdictText(failed)];
+      if (tries.mayAwaitOwnModule) return [noVerdictText(failed)];
       track.noteFailureHere(tracked);
       return [failsHereTooText(failed)];
     case 'cut short':

@@ -7,7 +7,7 @@ import type { JobStatus, OriginEffect, ReportedState } from '../rules/scheduling
 import { addResultNotice, newScheduledStage } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import { announceNotice, type ClientState } from './client-answers.ts';
-import { endFirstTry } from './job-tries.ts';
+import { endTry } from './job-tries.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
@@ -171,7 +171,7 @@ function forgetAttempt({ ports, jobs }: SharedState, job: JobId): void {
   if (active?.stage.at !== 'scheduled') return;
 
   active.stage = newScheduledStage(active.stage.context);
-  endFirstTry(active);
+  endTry(active);
   endPortAdvice(active);
   active.streams?.dropAttempt();
 }

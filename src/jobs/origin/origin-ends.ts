@@ -32,6 +32,7 @@ import {
   withDoubtsOfJob,
 } from './job-doubts.ts';
 import {
+  endTry,
   isDueForSecondTry,
   lostTryToRepeat,
   outcomeOfTry,
@@ -294,7 +295,7 @@ export class OriginEnds {
     if (this.#shared.isDaemonEnding()) return;
 
     if (failedTry !== null && active.endRequest === null)
-      return queueSecondTry(this.#shared, active, failedTry);
+      return queueSecondTry(this.#shared, active, past, failedTry);
     closeJob(
       this.#shared,
       active,
@@ -357,12 +358,8 @@ export class OriginEnds {
     const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
     const { returned: except } = returned.changes.summary ?? returned.changes;
     const terms = { unlessEdited: { sinceMs, except } };
-    active.repeatRunsHere = await this.#shared.triesByHand.onFailedThere(
-      tracked,
-      place,
-      repeats,
-      terms,
-    );
+    if (await this.#shared.triesByHand.onFailedThere(tracked, place, repeats, terms))
+      endTry(active, 'counted');
   }
 
   /** Each session is told only once why a build stays on a node. `left_there` names it each time. */

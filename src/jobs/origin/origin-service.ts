@@ -507,7 +507,7 @@ export class OriginService {
     if (active?.stage.at !== 'scheduled') return;
     active.stage.attemptNotices = notices;
     active.stage.noticesOnPackages = onPackages;
-    active.wasLinkPending = isLinkPending;
+    active.stage.isLinkPending = isLinkPending;
     active.stepTimes?.addSent(sent);
   }
 

@@ -2,13 +2,12 @@
 // more tests than this machine does, and a failure if it tells of something that is missing.
 import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
-import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { sharePlatform } from '../../protocol/mesh/facts.ts';
 import type { NodeId } from '../../util/index.ts';
 import { hasFailedByItself, trackedSpecOf } from '../rules/tries/first-try.ts';
 import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
 import { fewerSkipHereText, noVerdictText, skipsHereTooText } from '../rules/tries/try-texts.ts';
-import type { ActiveJob } from './active-job.ts';
+import type { ActiveJob, SecondTry } from './active-job.ts';
 import type { SharedState } from './shared-state.ts';
 import type { TestOutput } from './test-output.ts';
 
@@ -99,7 +98,7 @@ export function learnFromOutput(
 export function judgeSkips(
   { track }: SharedState,
   active: ActiveJob,
-  failed: FailedTry,
+  { failed, variables }: SecondTry,
   outcome: Outcome | null,
 ): string {
   if (outcome === null || !(hasPassed(outcome) || hasFailedByItself(outcome)))
@@ -117,6 +116,6 @@ export function judgeSkips(
   }
 
   track.noteSkipsHere(tracked, lockfiles, here, { isComplete: false });
-  track.notePass(tracked, node, lockfiles, active.variablesOfFirstTry);
+  track.notePass(tracked, node, lockfiles, variables);
   return skipsHereTooText(failed);
 }
