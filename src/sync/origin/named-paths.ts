@@ -21,7 +21,7 @@ const CONSENTED_MAX = 64;
 const REDIRECTED_MAX = 256;
 
 const APPENDING: ReadonlySet<string> = new Set(['>>', '&>>']);
-const OVERWRITING: ReadonlySet<string> = new Set(['>', '>|', '&>']);
+const OVERWRITING: ReadonlySet<string> = new Set(['>', '>|', '&>', '>&']);
 const REMOVERS: ReadonlySet<string> = new Set(['rm', 'rmdir', 'unlink']);
 const RECURSIVE = /^(?:-[a-z]*r[a-z]*|--recursive)$/i;
 
@@ -59,8 +59,8 @@ export function consentedPaths(
 }
 
 /**
- * Finds the paths to which a command redirects output. Merges take from it whether equal lines
- * count once or twice.
+ * Finds the paths to which a command redirects output. Merges take from it whether a new file is
+ * joined, and whether equal lines count once or twice.
  */
 export function redirectedPaths(
   typed: TypedCommands,

@@ -9,7 +9,7 @@ import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { fileOf, hasSameContent, type MaybeEntry, sizeOf } from '../rules/round/path-states.ts';
 import type { Rename } from '../rules/round/renames.ts';
 
-/** Beyond this many sets, the oldest are dropped. A live job may add one a second. */
+/** Beyond this many sets for `undo`, the oldest are dropped. A live job may add one a second. */
 export const SETS_MAX = 10_000;
 /**
  * Later rounds of the same jobs are joined into a set only up to this size, since each join
@@ -30,6 +30,8 @@ export interface ShelfFile {
    * base for a merge.
    */
   readonly isInDoubt?: true;
+  /** The file is held, and its command names it after `>`. */
+  readonly isOverwritten?: true;
   /**
    * The build folder or database that the file belongs to. All files of a unit are applied and
    * undone together.

@@ -227,7 +227,7 @@ function postponeInPlan(decided: ToShelve, paths: readonly string[]): ToShelve {
 
 async function shelveHeldChanges(
   store: ProjectStore,
-  { states, git, scans }: Situation,
+  { states, git, scans, jobs }: Situation,
   { holdReasons, units }: ToShelve,
   shelfWriter: ShelfWriter,
 ): Promise<void> {
@@ -235,6 +235,7 @@ async function shelveHeldChanges(
   const countsAsTracked = (path: string): boolean =>
     scans.here.isTracked(path) || (isFileOrLink(states.here.get(path)) && isSource(states, path));
 
+  const overwritten = new Set(jobs.flatMap(({ redirected }) => redirected?.overwritten ?? []));
   const onOtherBranch = pathsWhere(holdReasons, (why) => why === 'another branch');
   const committed = await committedVersions(store, git, onOtherBranch);
 
@@ -247,7 +248,10 @@ async function shelveHeldChanges(
         isApplied: false,
       }))
       .filter((change) => !comesWithCommits(change, committed))
-      .map((change) => withRootAndUnit(change, states, units));
+      .map((change): ShelfFile => ({
+        ...withRootAndUnit(change, states, units),
+        ...(overwritten.has(change.path) && { isOverwritten: true }),
+      }));
     shelfWriter.add(reason, shelfWriter.notYetShelved(reason, files));
     if (files.some(({ path }) => countsAsTracked(path)))
       shelfWriter.reasonsWithTrackedFiles.add(reason);

@@ -71,10 +71,9 @@ export async function planUnshelving(
     reconcile(states, { units, holdReasons: new Set(), winnerAt: () => 'here', merged });
 
   const withoutMerges = reconcileWith(new Map());
-  // An interrupted `undo` or `apply` may have changed a file in doubt, so it has no base to merge
-  // on.
-  const isInDoubt = (path: string): boolean => records.get(path)?.isInDoubt === true;
-  const mergeable = withoutMerges.losers.filter(({ path }) => !units.has(path) && !isInDoubt(path));
+  const mergeable = withoutMerges.losers.filter(
+    ({ path }) => !units.has(path) && mayMerge(records.get(path)),
+  );
   const merged = await mergeLosers(unshelving.store, states, mergeable);
   const reconciled = reconcileWith(merged);
 
@@ -83,6 +82,12 @@ export async function planUnshelving(
     ...pathsPlannedOtherwise(unshelving, states, reconciled, merged),
   ]);
   return { states, units, records, reconciled, conflicting };
+}
+
+/** A file in doubt has no base to merge on, and a new one that `>` has written is not joined. */
+function mayMerge(file: ShelfFile | undefined): boolean {
+  const isNewText = file?.isOverwritten === true && file.before === undefined;
+  return file?.isInDoubt !== true && !isNewText;
 }
 
 /**

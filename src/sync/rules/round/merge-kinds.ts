@@ -54,6 +54,8 @@ export function mergeKindOf(
 
   const hasBase = states.agreed.get(path)?.kind === 'file';
   if (hasBase) return role === 'log' ? 'ends' : 'lines';
+  // What `>` has written is a whole text, and no part of a list.
+  if (writing.there === 'overwritten') return null;
   return writing.there === 'appended' || MADE_OF_LINES.test(path) ? 'ends' : null;
 }
 
