@@ -158,7 +158,7 @@ describe('the limit of the shelf', () => {
     }
   });
 
-  /** Two commands each write a hook, which is held. The shelf has room for only one of them. */
+  /** Two commands each write a hook, which is held. Together they exceed the shelf's limit. */
   const overfilledByHeldFiles = sharedRun(async () => {
     const root = project(mesh.folder('held'), 'echo 1 > a');
     const writeHook = (name: string): Promise<RunObject> =>
@@ -174,12 +174,9 @@ describe('the limit of the shelf', () => {
     return { first, afterPlainRm, second, afterSecond, afterNamedRm: await storeOf(root) };
   });
 
-  it('the shelf names a held change before a later command pushes it out', async () => {
+  it('no later command pushes a held change off the shelf', async () => {
     const { first, second, afterSecond } = await overfilledByHeldFiles();
-    expect(first.notices.join()).toContain('short of room for versions of .husky/first');
-    expect(second.notices.join()).toMatch(new RegExp(`let go of .* of ${first.job_id}`));
-    expect(afterSecond.bytes).toBeLessThan(STORE_BYTES_MAX);
-    expect(afterSecond.waiting).toEqual([second.job_id]);
+    expect(afterSecond.waiting).toEqual([first.job_id, second.job_id]);
   });
 
   it('`workspaces rm` keeps a held change unless it is given the name of the project', async () => {

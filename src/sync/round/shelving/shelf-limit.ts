@@ -1,12 +1,13 @@
 // Keeps a project's stored contents within `workspaces.shelf_bytes_max`, by evicting sets of
-// changes from the shelf. A held set has the only copy of its files. So the user is warned first,
-// once held sets fill half of the shelf, and only a later command evicts it.
+// changes from the shelf. A set that `apply` needs has the only copy of its files, so it is never
+// evicted, and does not count towards the limit.
 import {
   addCount,
   formatSize,
   messageOf,
   settingRemedy,
   systemCodeOf,
+  totalOf,
 } from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { fileOf } from '../../rules/round/path-states.ts';
@@ -32,11 +33,18 @@ import { shownPaths } from './shelf-writer.ts';
  */
 const SHARE_AFTER_TIDYING = 7 / 8;
 const SHARE_OF_TEXTS_MAX = 1 / 2;
-const SHARE_BEFORE_WARNING = 1 / 2;
 const NAMES_SHOWN_MAX = 3;
 
-type Terms = ShelfTerms & Partial<Pick<RoundRequest, 'jobs' | 'batch'>>;
-type SetWithId = readonly [id: string, set: ShelfSet];
+interface Terms extends ShelfTerms, Partial<Pick<RoundRequest, 'jobs' | 'batch'>> {
+  /** The job or batch that has just been applied or undone. */
+  readonly taken?: string;
+}
+
+/** A failed try is an exception, since its command has run again. */
+const isNeededByApply = (set: ShelfSet): boolean => !isUndoOnly(set) && set.why !== 'failed try';
+
+const wasJustTaken = ({ jobs, batch }: ShelfSet, { taken }: Terms): boolean =>
+  taken !== undefined && (jobs.includes(taken) || batch === taken);
 
 /**
  * Runs after each round, `undo` and `apply`.
@@ -71,16 +79,23 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   if (!isDue) return [];
 
   dropLargeContentsNotOnShelf(store);
-  if (contents.bytes > bytesMax) await storeAsDifferences(store);
+  const sets = shelf.all.map(([, set]) => set).filter(({ isGone }) => !isGone);
+  if (contents.bytes <= bytesMax && sets.length <= SETS_MAX) return [];
 
-  const newestFirst = shelf.all.filter(([, { isGone }]) => !isGone).toReversed();
-  const hasAmpleRoom =
-    contents.bytes <= bytesMax * SHARE_BEFORE_WARNING && newestFirst.length <= SETS_MAX;
-  if (hasAmpleRoom) return [];
+  // What `undo` has just taken back gets its one chance to become a difference.
+  const staysAsItIs = (set: ShelfSet): boolean => isNeededByApply(set) && !wasJustTaken(set, terms);
+  const uncountedBytes = bytesOf(store, hashesOfAll(sets.filter(staysAsItIs)));
+  if (contents.bytes - uncountedBytes > bytesMax) await storeAsDifferences(store, staysAsItIs);
 
-  const eviction = new Eviction(store, terms, newestFirst).run();
+  const eviction = new Eviction(store, terms, hashesOfAll(sets.filter(isNeededByApply))).run();
   return noticesOf(eviction, bytesMax);
 }
+
+const hashesOfAll = (sets: readonly ShelfSet[]): Set<string> =>
+  new Set(sets.flatMap((set) => [...hashesOf(set)]));
+
+const bytesOf = ({ contents }: ProjectStore, hashes: Iterable<string>): number =>
+  totalOf([...hashes].map((hash) => contents.bytesOf(hash)));
 
 function dropLargeContentsNotOnShelf({ shelf, contents }: ProjectStore): void {
   // Most stores have no large file, and then the shelf need not be read.
@@ -98,73 +113,66 @@ interface EvictionResult {
   readonly atRisk: readonly ShelfSet[];
 }
 
-/** Hands out the shelf's room to what is most valuable, and evicts sets that find none. */
+/** Hands out the shelf's room to the latest sets first, and evicts sets that find none. */
 class Eviction {
   readonly #store: ProjectStore;
   readonly #terms: Terms;
-  readonly #newestFirst: readonly SetWithId[];
+  readonly #uncountedBytes: number;
   readonly #isOverLimit: boolean;
   readonly #evicted: ShelfSet[] = [];
   readonly #atRisk: ShelfSet[] = [];
-  readonly #keptHashes = new Set<string>();
+  readonly #keptHashes: Set<string>;
   #keptBytes = 0;
   #keptSetCount = 0;
 
-  constructor(store: ProjectStore, terms: Terms, newestFirst: readonly SetWithId[]) {
+  /** @param uncounted the contents that stay in any case */
+  constructor(store: ProjectStore, terms: Terms, uncounted: ReadonlySet<string>) {
     this.#store = store;
     this.#terms = terms;
-    this.#newestFirst = newestFirst;
-    this.#isOverLimit = store.contents.bytes > terms.shelfBytesMax;
+    this.#keptHashes = new Set(uncounted);
+    this.#uncountedBytes = bytesOf(store, uncounted);
+    this.#isOverLimit = store.contents.bytes - this.#uncountedBytes > terms.shelfBytesMax;
   }
 
   run(): EvictionResult {
     const { shelf, contents } = this.#store;
     const { shelfBytesMax } = this.#terms;
     const targetBytes = this.#isOverLimit ? shelfBytesMax * SHARE_AFTER_TIDYING : shelfBytesMax;
-    const valuable = this.#newestFirst.filter(([, set]) => this.#isValuable(set));
-    const lessValuable = this.#newestFirst.filter(([, set]) => !this.#isValuable(set));
+    const newestFirst = shelf.all.filter(([, { isGone }]) => !isGone).toReversed();
+    const isLatest = (set: ShelfSet): boolean =>
+      set.atMs === newestFirst[0]?.[1].atMs || wasJustTaken(set, this.#terms);
+    const evictable = newestFirst.filter(([, set]) => !isNeededByApply(set));
 
-    for (const [id, set] of valuable) this.#keepOrEvict(id, set, shelfBytesMax);
+    for (const [id, set] of evictable) if (isLatest(set)) this.#keepOrWarn(id, set);
     if (this.#isOverLimit) this.#keepMergeBases(targetBytes);
-    for (const [id, set] of lessValuable) this.#keepOrEvict(id, set, targetBytes);
+    for (const [id, set] of evictable)
+      if (!isLatest(set) && !this.#keepIfItFits(set, targetBytes)) this.#evict(id, set);
 
     // Clears the shelf's mark of a change: evictions and warnings are no reason to run again.
     shelf.takeChanged();
-    if (this.#isOverLimit) contents.keepOnly((hash) => this.#keptHashes.has(hash), targetBytes);
+    if (this.#isOverLimit)
+      contents.keepOnly((hash) => this.#keptHashes.has(hash), targetBytes + this.#uncountedBytes);
     return { evicted: this.#evicted, atRisk: this.#atRisk };
   }
 
-  /**
-   * The newest round's sets, and those with unapplied changes, never go without a warning. The
-   * changes of a failed try are an exception, since its command has run again.
-   */
-  #isValuable(set: ShelfSet): boolean {
-    const [, newest] = this.#newestFirst[0] ?? [];
-    return set.atMs === newest?.atMs || (!isUndoOnly(set) && set.why !== 'failed try');
+  /** A latest set that does not fit stays until the next command, and counts against no other. */
+  #keepOrWarn(id: string, set: ShelfSet): void {
+    if (this.#keepIfItFits(set, this.#terms.shelfBytesMax)) return;
+    if (wasWarnedInTime(set, this.#terms)) return this.#evict(id, set);
+
+    this.#keep(hashesOf(set), 0);
+    this.#warnOnce(id, set);
   }
 
-  #keepOrEvict(id: string, set: ShelfSet, allowedBytes: number): void {
-    const { shelfBytesMax } = this.#terms;
+  #keepIfItFits(set: ShelfSet, allowedBytes: number): boolean {
     const hashes = hashesOf(set);
     const bytes = this.#addedBytes(hashes);
-    const fits = this.#keptBytes + bytes <= allowedBytes;
+    const lacksBytes = this.#isOverLimit && this.#keptBytes + bytes > allowedBytes;
+    if (lacksBytes || this.#keptSetCount >= SETS_MAX) return false;
 
-    const lacksRoom = (this.#isOverLimit && !fits) || this.#keptSetCount >= SETS_MAX;
-    const mayBeEvicted = !this.#isValuable(set) || wasWarnedInTime(set, this.#terms);
-    if (lacksRoom && mayBeEvicted) {
-      this.#evict(id, set);
-      return;
-    }
-
-    // A set that alone exceeds the limit is evicted by the next command. Until then it does not
-    // count against others.
-    const countedBytes = bytes > shelfBytesMax ? 0 : bytes;
-    this.#keep(hashes, countedBytes);
+    this.#keep(hashes, bytes);
     this.#keptSetCount += 1;
-
-    const isFillingUp = !isUndoOnly(set) && this.#keptBytes > shelfBytesMax * SHARE_BEFORE_WARNING;
-    const isAtRisk = !fits || this.#keptSetCount > SETS_MAX || isFillingUp;
-    if (isAtRisk && this.#isValuable(set)) this.#warnOnce(id, set);
+    return true;
   }
 
   /** Keeps as many texts of the agreed states as fit into their share. */
@@ -180,10 +188,8 @@ class Eviction {
 
   /** The size of those of these contents that are not kept already. */
   #addedBytes(hashes: Iterable<string>): number {
-    let bytes = 0;
-    for (const hash of hashes)
-      if (!this.#keptHashes.has(hash)) bytes += this.#store.contents.bytesOf(hash);
-    return bytes;
+    const added = [...hashes].filter((hash) => !this.#keptHashes.has(hash));
+    return bytesOf(this.#store, added);
   }
 
   #keep(hashes: Iterable<string>, countedBytes: number): void {
@@ -224,9 +230,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   report.notifyIfAny(
     'only informs',
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
-    (jobNames) =>
-      `to stay within ${limit}, ` +
-      `the shelf let go of what it kept for \`undo\` and \`apply\` of ${jobNames}`,
+    (jobNames) => `to stay within ${limit}, ` + `the shelf let go of what it kept of ${jobNames}`,
     NAMES_SHOWN_MAX,
   );
 
@@ -250,13 +254,17 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
  * Stores large versions as their difference to the file here, which `undo` and `apply` need
  * unchanged anyway. A content that several records need stays whole.
  */
-async function storeAsDifferences(store: ProjectStore): Promise<void> {
+async function storeAsDifferences(
+  store: ProjectStore,
+  staysAsItIs: (set: ShelfSet) => boolean,
+): Promise<void> {
   const { shelf, contents } = store;
   const setsPerHash = new Map<string, number>();
   for (const [, set] of shelf.all) for (const hash of hashesOf(set)) addCount(setsPerHash, hash);
 
-  for (const [, { why, files, evictionWarning }] of shelf.all) {
-    if (why !== 'came home' || evictionWarning !== undefined) continue;
+  for (const [, set] of shelf.all) {
+    const { why, files, evictionWarning } = set;
+    if (why !== 'came home' || evictionWarning !== undefined || staysAsItIs(set)) continue;
     const hashesInSet = files.map((file) => fileOf(versionOnShelf(file))?.hash);
     const isRepeatedInSet = (hash: string): boolean =>
       hashesInSet.indexOf(hash) !== hashesInSet.lastIndexOf(hash);
