@@ -425,6 +425,8 @@ export interface DiffFile {
   readonly path: string;
   /** `conflict`: the job's version lost, and the patch leads from the winner to it. */
   readonly state: 'applied' | 'held' | 'conflict' | 'undone';
+  /** The change deletes the file. */
+  readonly deleted?: true;
   /** In git's format. */
   readonly patch: string;
 }

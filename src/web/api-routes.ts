@@ -141,8 +141,12 @@ function linesOf(
 ): string[] {
   const line = (what: string, paths: readonly string[]): string[] =>
     paths.length === 0 ? [] : [`${what}: ${namesOf(paths, paths.length, PATHS_SHOWN_MAX)}`];
-  const changed = [...changes.returned, ...changes.deleted];
-  const lines = [...line(doneLabel, changed), ...line(failedLabel, changes.conflicts), ...notices];
+  const lines = [
+    ...line(doneLabel, changes.returned),
+    ...line('Deleted', changes.deleted),
+    ...line(failedLabel, changes.conflicts),
+    ...notices,
+  ];
   return lines.length === 0 ? ['No file was changed.'] : lines;
 }
 

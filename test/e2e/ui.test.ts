@@ -486,8 +486,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     const read = (name: string) =>
       existsSync(join(cwd, name)) && readFileSync(join(cwd, name), 'utf8');
     // Other tests change this file.
-    writeTree(cwd, { 'a.txt': 'first\n' });
-    await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc');
+    writeTree(cwd, { 'a.txt': 'first\n', 'old.txt': 'old\n' });
+    await run('laptop', 'echo second >> a.txt; echo A=1 > .envrc; rm old.txt');
     await openJob('echo second');
     try {
       const changes = await textOnceItHas(job(), '+A=1');
@@ -516,6 +516,10 @@ describe.skipIf(lacks('chromium'))('the page', () => {
   it('the page shows what a job changed', async () => {
     const { changes } = await appliedAndUndone();
     expect(changes).toContain('a.txt came home @@ -1 +1,2 @@ first +second');
+  });
+
+  it('the page says that a job has deleted a file', async () => {
+    expect((await appliedAndUndone()).changes).toContain('old.txt deleted');
   });
 
   it('the page shows the changes of a job that are held back', async () => {

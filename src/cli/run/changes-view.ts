@@ -30,11 +30,14 @@ interface SomeFiles {
 
 const NO_FILES: SomeFiles = { count: 0, names: [] };
 
+type CountsByFolder = Readonly<Record<string, number>>;
+
 interface ChangeTotals {
   readonly returned: SomeFiles;
   readonly deleted: SomeFiles;
-  /** The number of changed products in each folder. The two lists above lack these. */
-  readonly ignored: Readonly<Record<string, number>>;
+  /** The number of written and of deleted products. The two lists above lack these. */
+  readonly ignored: CountsByFolder;
+  readonly ignoredDeleted: CountsByFolder;
   readonly conflicts: SomeFiles;
   readonly heldBack: SomeFiles;
   /** Files and folders that stayed on other nodes. One that several jobs name is listed once. */
@@ -46,6 +49,7 @@ export const EMPTY_TOTALS: ChangeTotals = {
   returned: NO_FILES,
   deleted: NO_FILES,
   ignored: {},
+  ignoredDeleted: {},
   conflicts: NO_FILES,
   heldBack: NO_FILES,
   left: [],
@@ -62,7 +66,7 @@ export function addChanges(
   node: string | null,
   explainedPaths: readonly string[] = [],
 ): ChangeTotals {
-  const changes = { ignored: {}, ...all, ...all.summary };
+  const changes = { ...all, ...all.summary };
   const counts = changeCounts(changes);
   const isListed = (left: LeftThere): boolean =>
     totals.left.some((one) => one.path === left.path && one.node === node);
@@ -74,13 +78,17 @@ export function addChanges(
   return {
     returned: withFiles(totals.returned, changes.returned, counts.returned),
     deleted: withFiles(totals.deleted, changes.deleted, counts.deleted),
-    ignored: summedCounts([...Object.entries(totals.ignored), ...Object.entries(changes.ignored)]),
+    ignored: withCounts(totals.ignored, changes.ignored),
+    ignoredDeleted: withCounts(totals.ignoredDeleted, changes.ignored_deleted),
     conflicts: withFiles(totals.conflicts, changes.conflicts, counts.conflicts),
     heldBack: withFiles(totals.heldBack, changes.held_back, counts.heldBack),
     left: [...totals.left, ...newlyLeft].slice(0, NAMES_KEPT_MAX),
     leftCount: totals.leftCount + newlyLeft.length + unlistedLeft,
   };
 }
+
+const withCounts = (soFar: CountsByFolder, added: CountsByFolder = {}): CountsByFolder =>
+  summedCounts([...Object.entries(soFar), ...Object.entries(added)]);
 
 /**
  * A file that several jobs report counts once, as far as its name is known. All jobs of a round
@@ -108,23 +116,25 @@ function clauseOf({ count, names }: SomeFiles, what: string): string[] {
 }
 
 /** Such as `ignored files changed in target/ (312), dist/ (4)`, or nothing. */
-function ignoredClause(ignored: ChangeTotals['ignored']): string[] {
+function ignoredClause(ignored: CountsByFolder, what: string): string[] {
   const folders = Object.entries(ignored).map(([folder, count]) => `${folder} (${count})`);
   if (folders.length === 0) return [];
-  return [`ignored files changed in ${namesOf(folders, folders.length, NAMES_SHOWN_MAX)}`];
+  return [`ignored files ${what} in ${namesOf(folders, folders.length, NAMES_SHOWN_MAX)}`];
 }
 
 export function returnedLine({
   returned,
   deleted,
   ignored,
+  ignoredDeleted,
   conflicts,
   heldBack,
 }: ChangeTotals): string | null {
   const clauses = [
     ...clauseOf(returned, 'came back'),
     ...clauseOf(deleted, 'deleted'),
-    ...ignoredClause(ignored),
+    ...ignoredClause(ignored, 'changed'),
+    ...ignoredClause(ignoredDeleted, 'deleted'),
     ...clauseOf(conflicts, 'changed here too').map(
       (clause) => `${clause}: one version was kept aside`,
     ),

@@ -3,7 +3,7 @@
 import { changeCounts, type RunReport } from '../../client/run-reports.ts';
 import type { Changes, LeftThere, NodeAway } from '../../client/types.ts';
 import { awayText } from '../../jobs/rules/node-away-text.ts';
-import { summaryOfChanges } from '../../protocol/sync/changes.ts';
+import { type FolderCounts, summaryOfChanges } from '../../protocol/sync/changes.ts';
 import { fitText, withToolArgs, jsonChars, type JsonDocument } from './shown-text.ts';
 
 export const NOTICES_MAX = 12;
@@ -49,11 +49,11 @@ export function briefChanges(changes: Changes, listedMax = LISTED_MAX): Changes 
   const { summary } = changes;
   if (summary === undefined) return lists;
 
-  const { returned, deleted, more } = briefLists({ ...changes, ...summary }, listedMax);
-  const counts = Object.entries(summary.ignored).map(
-    ([path, count]) => [briefPath(path), count] as const,
-  );
-  return { ...lists, summary: summaryOfChanges({ ...lists, returned, deleted, more }, counts) };
+  const shown = briefLists({ ...changes, ...summary }, listedMax);
+  const briefCounts = (counts: Record<string, number> = {}): FolderCounts =>
+    Object.entries(counts).map(([path, count]) => [briefPath(path), count]);
+  const { ignored, ignored_deleted: deleted } = summary;
+  return { ...lists, summary: summaryOfChanges(shown, briefCounts(ignored), briefCounts(deleted)) };
 }
 
 function briefLists(changes: Changes, listedMax: number): Changes {

@@ -35,7 +35,8 @@ const changes = z
     ignored: z
       .record(text, count)
       .optional()
-      .describe('How many git-ignored files, not listed, changed in each folder.'),
+      .describe('How many git-ignored files, not listed, were written in each folder.'),
+    ignored_deleted: z.record(text, count).optional(),
     more: z
       .record(text, count)
       .optional()

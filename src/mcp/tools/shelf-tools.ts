@@ -44,9 +44,10 @@ function diffDocument(
   charsMax: number,
 ): JsonDocument {
   const marker = `\n[... cut here: \`${cliCommand(`diff ${job}`)}\` in a shell prints all of it ...]\n`;
-  const shownFiles = files.map(({ path, state, patch }): DiffFile => ({
+  const shownFiles = files.map(({ path, state, deleted, patch }): DiffFile => ({
     path: brief(path, PATH_CHARS_MAX),
     state,
+    ...(deleted && { deleted }),
     patch: fitText(patch, null, marker, Math.floor(charsMax * PATCH_SHARE_OF_RESULT)).text,
   }));
 

@@ -51,7 +51,7 @@ export const changesSchema = z.object({
   more: moreSchema.optional(),
   /**
    * What people and models are shown in the place of the fields of these names: lists without
-   * products, and in `ignored` the number of products that have changed in each folder.
+   * products, and for each folder the number of products that were written, and that were deleted.
    */
   summary: z
     .object({
@@ -59,6 +59,7 @@ export const changesSchema = z.object({
       deleted: paths,
       more: moreSchema,
       ignored: z.record(shownPath, count),
+      ignored_deleted: z.record(shownPath, count).optional(),
     })
     .optional(),
 });
@@ -103,19 +104,28 @@ export function cappedChanges(all: Changes): Changes {
   return Object.values(more).some((omitted) => omitted > 0) ? { ...lists, more } : lists;
 }
 
-/**
- * Makes the `summary` of some changes.
- * @param shown the changes without the products that are counted
- */
+export type FolderCounts = readonly (readonly [folder: string, files: number])[];
+
+/** Makes the `summary` from the changes without the counted products, and from their counts. */
 export function summaryOfChanges(
   { returned, deleted, more = NONE_OMITTED }: Changes,
-  counts: readonly (readonly [folder: string, files: number])[],
+  writes: FolderCounts,
+  deletions: FolderCounts = [],
 ): NonNullable<Changes['summary']> {
+  const summary = { returned, deleted, more, ignored: boundedCounts(writes) };
+  return deletions.length === 0
+    ? summary
+    : { ...summary, ignored_deleted: boundedCounts(deletions) };
+}
+
+function boundedCounts(counts: FolderCounts): Record<string, number> {
   const largestFirst = Object.entries(summedCounts(counts)).toSorted(([, a], [, b]) => b - a);
-  const bounded = largestFirst.map(
-    ([folder, files], at) => [at < COUNTED_FOLDERS_MAX ? folder : OTHER_FOLDERS, files] as const,
+  return summedCounts(
+    largestFirst.map(([folder, files], at) => [
+      at < COUNTED_FOLDERS_MAX ? folder : OTHER_FOLDERS,
+      files,
+    ]),
   );
-  return { returned, deleted, more, ignored: summedCounts(bounded) };
 }
 
 /**
@@ -128,8 +138,10 @@ export function joinedChanges(earlier: Changes, later: Changes): Changes {
   if (earlier.summary === undefined && later.summary === undefined) return joined;
 
   const shown = joinedLists({ ...earlier, ...earlier.summary }, { ...later, ...later.summary });
-  const counts = [earlier, later].flatMap(({ summary }) => Object.entries(summary?.ignored ?? {}));
-  return { ...joined, summary: summaryOfChanges(shown, counts) };
+  const countsIn = (field: 'ignored' | 'ignored_deleted'): FolderCounts =>
+    [earlier, later].flatMap(({ summary }) => Object.entries(summary?.[field] ?? {}));
+  const summary = summaryOfChanges(shown, countsIn('ignored'), countsIn('ignored_deleted'));
+  return { ...joined, summary };
 }
 
 function joinedLists(earlier: Changes, later: Changes): Changes {

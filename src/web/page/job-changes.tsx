@@ -13,9 +13,15 @@ const STATES: Readonly<Record<DiffFile['state'], string>> = {
   undone: 'taken back',
 };
 
+function labelOf(state: DiffFile['state'], isDeletion: boolean): string {
+  if (!isDeletion) return STATES[state];
+  return state === 'applied' ? 'deleted' : `deletion ${STATES[state]}`;
+}
+
 function Patch({
   path,
   state,
+  deleted,
   patch,
   isOpen,
 }: DiffFile & { readonly isOpen: boolean }): JSX.Element {
@@ -31,7 +37,7 @@ function Patch({
   return (
     <details open={isShown} onToggle={(event) => setShown(event.currentTarget.open)}>
       <summary>
-        <code>{path}</code> <span class={`badge ${state}`}>{STATES[state]}</span>
+        <code>{path}</code> <span class={`badge ${state}`}>{labelOf(state, deleted === true)}</span>
       </summary>
       <pre class="patch" tabIndex={0}>
         {lines.slice(0, PATCH_LINES_MAX).map((line) => (

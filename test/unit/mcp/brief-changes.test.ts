@@ -43,6 +43,15 @@ describe('the products of a build', () => {
 });
 
 describe('changes for a model', () => {
+  it('a model is told that products were deleted', () => {
+    const counts = { ignored: {}, ignored_deleted: { 'node_modules/': 659 } };
+    const summary = { returned: [], deleted: [], more: NONE_OMITTED, ...counts };
+    const changes = { ...NONE, deleted: ['node_modules/a'], summary };
+    expect(formForModels(documentOf(outcomeOf({ changes })))['changes']).toEqual({
+      ignored_deleted: { 'node_modules/': 659 },
+    });
+  });
+
   it('changes for a model are as they are where they are short', () => {
     const changes = {
       ...NONE,

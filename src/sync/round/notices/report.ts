@@ -2,6 +2,7 @@ import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import {
   cappedChanges,
   type Changes,
+  type FolderCounts,
   type LeftThere,
   summaryOfChanges,
 } from '../../../protocol/sync/changes.ts';
@@ -17,12 +18,16 @@ const NOTICES_MAX = 16;
 export const NAMED_PATHS_MAX = 8;
 const ADVISED_PATHS_MAX = 8;
 /**
- * If more paths change in a folder of dependencies, the folder is listed in their place, so that
- * they crowd out no source.
+ * If more paths change in a folder of dependencies, they are summed up, so that they crowd out no
+ * source.
  */
 const PATHS_PER_INSTALL_MAX = 20;
 /** If more products change, people and models are told only how many. */
 const NAMED_PRODUCTS_MAX = 3;
+
+type PlacedPaths = Pick<Changes, 'returned' | 'deleted'>;
+
+const sorted = (paths: Iterable<string>): string[] => [...paths].sort();
 
 /**
  * Collects what a round, `apply` or `undo` did, for people and for the `changes` of jobs. Paths
@@ -50,6 +55,8 @@ export class Report {
   /** The notices that ask the user to run `apply`. They are outdated as soon as it has run. */
   readonly advice: string[] = [];
   readonly noticeFacts: NoticeFact[] = [];
+  /** Like `deleted`, but also with the folders whose files are listed there. */
+  readonly #gone = new Set<string>();
   readonly #foldersWithWrites = new Set<string>();
   readonly #foldersWithDeletions = new Set<string>();
   /**
@@ -109,6 +116,7 @@ export class Report {
 
     this.returned.delete(path);
     this.deleted.delete(path);
+    this.#gone.delete(path);
     if (after === undefined) this.#noteDeleted(path, before);
     else this.#noteWritten(path, before, after);
   }
@@ -125,7 +133,8 @@ export class Report {
 
   #noteDeleted(path: string, before: MaybeEntry): void {
     const isImpliedByContents = !isFileOrLink(before) && this.#foldersWithDeletions.has(path);
-    if (this.#existedAtFirst.get(path) === true && !isImpliedByContents) this.deleted.add(path);
+    if (this.#existedAtFirst.get(path) === true) this.#gone.add(path);
+    if (this.#gone.has(path) && !isImpliedByContents) this.deleted.add(path);
     this.#foldersWithDeletions.add(folderOf(path));
   }
 
@@ -155,42 +164,52 @@ export class Report {
     const hidden = new Set([...counted, ...folders].map(({ path }) => path));
     if (hidden.size === 0) return null;
 
-    const shownOf = (paths: Set<string>) => new Set([...paths].filter((path) => !hidden.has(path)));
-    const counts = counted.map(({ root, path }) => {
-      const folder = root === path ? folderOf(path) : root;
-      return [`${textOfBytes(folder) || '.'}/`, 1] as const;
-    });
+    const shownOf = (paths: Set<string>) => sorted(paths).filter((path) => !hidden.has(path));
+    const countsOf = (paths: Set<string>): FolderCounts =>
+      counted
+        .filter(({ path }) => paths.has(path))
+        .map(({ root, path }) => [
+          `${textOfBytes(root === path ? folderOf(path) : root) || '.'}/`,
+          1,
+        ]);
     const shown = { returned: shownOf(this.returned), deleted: shownOf(this.deleted) };
-    return summaryOfChanges(this.#listsWith(shown), counts);
+    return summaryOfChanges(
+      this.#listsWith(shown),
+      countsOf(this.returned),
+      countsOf(this.deleted),
+    );
   }
 
-  #listsWith({ returned, deleted }: Pick<Report, 'returned' | 'deleted'>): Changes {
-    const sorted = (paths: ReadonlySet<string>): string[] => [...paths].sort().map(textOfBytes);
+  #listsWith({ returned, deleted }: PlacedPaths): Changes {
     return cappedChanges({
-      returned: sorted(returned),
-      deleted: sorted(deleted),
-      conflicts: sorted(this.conflicts),
+      returned: returned.map(textOfBytes),
+      deleted: deleted.map(textOfBytes),
+      conflicts: sorted(this.conflicts).map(textOfBytes),
       held_back: [...this.held].map(textOfBytes),
       left_there: this.leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) })),
     });
   }
 
-  /** The placed paths, with each much changed folder of dependencies in the place of its files. */
-  #withInstallsSummedUp(): Pick<Report, 'returned' | 'deleted'> {
+  /**
+   * The placed paths. A much changed folder of dependencies stands for the files that were written
+   * in it. Of what was deleted there, the topmost paths are listed, after all others.
+   */
+  #withInstallsSummedUp(): PlacedPaths {
     const returned = new Set(this.returned);
     const deleted = new Set(this.deleted);
+    const topmost: string[] = [];
     for (const [folder, paths] of this.#placedByIgnoredRoot) {
       if (paths.size <= PATHS_PER_INSTALL_MAX || !hasDependencyName(folder)) continue;
 
-      const isRemoved = paths.has(folder) && [...paths].every((path) => !returned.has(path));
       for (const path of paths) {
         returned.delete(path);
         deleted.delete(path);
+        const isTopmost = path === folder || !this.#gone.has(folderOf(path));
+        if (this.#gone.has(path) && isTopmost) topmost.push(path);
       }
-      if (isRemoved) deleted.add(folder);
-      else returned.add(folder);
+      if ([...paths].some((path) => this.returned.has(path))) returned.add(folder);
     }
-    return { returned, deleted };
+    return { returned: sorted(returned), deleted: [...sorted(deleted), ...sorted(topmost)] };
   }
 }
 

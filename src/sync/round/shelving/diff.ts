@@ -72,7 +72,7 @@ async function patchOf(
     old = { ...old, content: await textHere(store, path) };
 
   const patch = unifiedDiff(path, old, storedVersion(store, after));
-  return { path: textOfBytes(path), state, patch };
+  return { path: textOfBytes(path), state, ...(!isFileOrLink(after) && { deleted: true }), patch };
 }
 
 function storedVersion({ contents }: ProjectStore, entry: MaybeEntry): Version | null {

@@ -88,6 +88,12 @@ describe('what became of the files, on a terminal', () => {
     expect(returnedLine(ofTwoJobs)).toBe('a.c came back; ignored files changed in out/ (10)');
   });
 
+  test('the summary of changes says of deleted products that they were deleted', () => {
+    const summary = { ...NONE, more: NONE_OMITTED, ignored: {}, ignored_deleted: { 'out/': 5 } };
+    const totals = addChanges(EMPTY_TOTALS, { ...NONE, deleted: ['out/a.o'], summary }, 'b');
+    expect(returnedLine(totals)).toBe('ignored files deleted in out/ (5)');
+  });
+
   test('the summary of changes names the one file that came back', () => {
     expect(
       changesLines(addChanges(EMPTY_TOTALS, { ...NONE, returned: ['src/a.c'] }, 'b'), ''),
