@@ -230,7 +230,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
   report.notifyIfAny(
     'only informs',
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
-    (jobNames) => `to stay within ${limit}, ` + `the shelf let go of what it kept of ${jobNames}`,
+    (jobNames) => `to stay within ${limit}, the shelf let go of what it kept of ${jobNames}`,
     NAMES_SHOWN_MAX,
   );
 
