@@ -111,10 +111,13 @@ export function isSearched(path: string, ignoredFolder: string | null): boolean 
 export const isOfAgentOrEditor = (path: string): boolean =>
   AGENT_FOLDER.test(path) || AGENT_FILE.test(nameOf(path).toLowerCase());
 
+/** Whether this is named as an editor's swap, backup or lock file. */
+export const isEditorsCopy = (path: string): boolean => nameOf(path).search(EDITORS_MARKS) >= 0;
+
 /** The files of which this may be an editor's copy, such as `.env` for `.env~`; mostly none. */
 export function originalsOf(path: string): string[] {
+  if (!isEditorsCopy(path)) return [];
   const name = nameOf(path).replaceAll(EDITORS_MARKS, '');
-  if (name === nameOf(path)) return [];
   // vim hides its copy by a dot, unless the name has one already.
   const names = new Set([name, name.replace(/^\./, '')]);
   return [...names].filter((one) => one !== '').map((one) => childPath(folderOf(path), one));

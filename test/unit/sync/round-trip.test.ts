@@ -501,11 +501,10 @@ describe.runIf(thorough)('edits here between the starts of two commands there', 
     const second = await mesh.begin(root, more);
     await diskClockMovedOn(root);
     sh(first.tree, 'mkdir -p build; echo old > build/app');
-    const { conflicts } = (await first.end()).changes;
+    await first.end();
     await second.end();
 
     return {
-      conflicts,
       sourceNs: timeNsOf(root, 'a.c'),
       productNs: timeNsOf(root, 'build/app'),
       textOfDeleted: sh(root, 'cat edited.txt').stdout,
@@ -519,7 +518,7 @@ describe.runIf(thorough)('edits here between the starts of two commands there', 
     expect(sourceNs).toBeGreaterThan(productNs);
   });
 
-  it('a change there beats a deletion here between two commands, without a conflict', async () => {
-    expect(await outcome()).toMatchObject({ conflicts: [], textOfDeleted: 'there\n' });
+  it('a deletion here between two commands beats a change there', async () => {
+    expect(await outcome()).toMatchObject({ textOfDeleted: '' });
   });
 });

@@ -6,7 +6,13 @@ import { otherNamesOnBothSides } from '../../rules/round/hard-links.ts';
 import type { HeldChanges } from '../../rules/round/held-changes.ts';
 import { type PrevailingProducts, prevailingProducts } from '../../rules/round/job-products.ts';
 import { countOfEqualLines, mergeKindOf, type Writing } from '../../rules/round/merge-kinds.ts';
-import { type AtomicUnits, type EndpointName, filesOf } from '../../rules/round/path-states.ts';
+import {
+  type AtomicUnits,
+  type EndpointName,
+  filesOf,
+  isLog,
+  isSource,
+} from '../../rules/round/path-states.ts';
 import {
   type Loser,
   reconcile,
@@ -49,6 +55,27 @@ export function winnerOfConflict(
   return request.isSecondCopy ? 'there' : null;
 }
 
+/** The user's deletion of a source wins. What a round has deleted since the jobs began does not. */
+function deletionsThatWin(
+  { shelf }: ProjectStore,
+  { states, jobs }: Situation,
+): (path: string) => boolean {
+  let deletedByRounds: ReadonlySet<string> | undefined;
+  return (path) => {
+    if (!isSource(states, path) || isLog(path)) return false;
+
+    deletedByRounds ??= new Set(
+      shelf.all
+        .flatMap(([, set]) =>
+          set.why === 'came home' && set.atMs > firstStartMs(jobs) ? set.files : [],
+        )
+        .filter(({ after, isApplied }) => isApplied && after === undefined)
+        .map((file) => file.path),
+    );
+    return !deletedByRounds.has(path);
+  };
+}
+
 /** No products prevail of a live job, of one that was cut off, or of one that runs here again. */
 function productsThatPrevail(
   { request: { kind, isSecondCopy }, store }: Pick<Round, 'request' | 'store'>,
@@ -86,6 +113,7 @@ export async function reconcileAndMerge(
     holdReasons,
     prevailing,
     winnerAt: (path) => winnerOfConflict(request, round.store, states, path),
+    staysDeleted: deletionsThatWin(round.store, situation),
     merged: new Map(),
   };
 

@@ -13,9 +13,10 @@ import {
 import { shareRaisedTimes } from '../../rules/round/hard-links.ts';
 import {
   fileOf,
+  isSource,
+  mayBeBuilt,
   type MaybeEntry,
   pathsWhere,
-  roleOf,
   timeOf,
 } from '../../rules/round/path-states.ts';
 import type { RoundJob, RoundRequest } from '../../thread/origin-interface.ts';
@@ -43,7 +44,7 @@ export function withPostponedProducts(
   states: Pick<Compared, 'there' | 'ignoredRootOf'>,
   postponed: ReadonlySet<string>,
 ): ProductTimes {
-  const products = [...postponed].filter((path) => roleOf(states, path) === 'product');
+  const products = [...postponed].filter((path) => !isSource(states, path) && mayBeBuilt(path));
   const timesUs = products.map((path) => timeOf(states.there.get(path)));
   const newestPostponedUs = largestOf(timesUs.filter((timeUs) => timeUs < limitUs));
 

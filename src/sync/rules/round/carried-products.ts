@@ -27,6 +27,7 @@ import {
   type States,
   builtFilesIn,
   differencesBetween,
+  mayBeBuilt,
 } from './path-states.ts';
 import { otherEndpoint } from './renames.ts';
 import { unsyncedRecords, type UnsyncedRecords } from './tool-records.ts';
@@ -492,7 +493,12 @@ export function newestUnsyncedProduct(
   const entries = scope[side];
   let newest = 0;
   const consider = (path: string, entry: Entry | undefined): void => {
-    if (entry?.kind === 'file' && entry.timeUs > newest && entry.timeUs < limitUs && !isLog(path))
+    if (
+      entry?.kind === 'file' &&
+      entry.timeUs > newest &&
+      entry.timeUs < limitUs &&
+      mayBeBuilt(path)
+    )
       newest = entry.timeUs;
   };
   if (unportable.size > 0)

@@ -6,6 +6,7 @@
 // Apple's make compares whole seconds, and no round knows which tool will run. So a raised source
 // always gets the next second, and the round waits until that has begun. All times are microseconds
 // since 1970.
+import { isEditorsCopy } from '../../../commands/rules/secret-files.ts';
 import {
   type Entries,
   type ExclusionReason,
@@ -20,11 +21,11 @@ import {
   foldersAbove,
   hasSameContent,
   isFileOrLink,
-  isLog,
+  isSource,
+  mayBeBuilt,
   type MaybeEntry,
   pathsWhere,
   type Plan,
-  roleOf,
   type States,
   timeOf,
 } from './path-states.ts';
@@ -86,8 +87,7 @@ interface IncomingFile {
 }
 
 /**
- * Makes changed sources newer than the products built without them. Newer sources are raised too,
- * to keep the order.
+ * Makes changed sources newer than the products built without them.
  * @returns the sources that were to be raised above all products
  */
 export function raiseSources(
@@ -104,7 +104,7 @@ export function raiseSources(
 
   raiseIgnoredSources(raising);
 
-  const hasSources = incoming.some(({ isSource }) => isSource);
+  const hasSources = incoming.some((file) => file.isSource);
   const newestAgreedUs = hasSources ? newestProduct(states, agreed, rules.limitUs, plan) : 0;
   for (const side of ['there', 'both', 'here'] as const)
     raiseSourcesFrom(side, raising, newestAgreedUs);
@@ -114,7 +114,8 @@ export function raiseSources(
   // Sources that are raised together share a second. Where one may be generated from another, they
   // are parted again.
   raiseEditsAboveGenerated(raising);
-  raising.times.raise(newerThanWithdrawn, newestPlannedUs(raising, withdrawn), new Set(withdrawn));
+  const withdrawnUs = newestPlannedUs(raising, withdrawn);
+  raising.times.raise(newerThanWithdrawn, withdrawnUs, (path) => rules.held.has(path));
 
   return raisedAboveAllProducts;
 }
@@ -135,7 +136,7 @@ function newestPlannedUs({ plan, rules }: Raising, paths: readonly string[]): nu
 
 function raiseIgnoredSources(raising: Raising): void {
   const { states, plan, incoming } = raising;
-  const builtThere = incoming.filter(({ side, isSource }) => side === 'there' && !isSource);
+  const builtThere = incoming.filter((file) => file.side === 'there' && !file.isSource);
   const builtUs = newestPlannedUs(raising, pathsOf(builtThere));
   if (builtUs === 0) return;
 
@@ -151,7 +152,7 @@ function raiseSourcesFrom(
   const { plan, rules, incoming, times } = raising;
   const sources = incoming.filter((file) => file.side === side && file.isSource);
   const fromOtherSides = incoming.filter((file) => file.side !== side || side === 'both');
-  const products = fromOtherSides.filter(({ isSource }) => !isSource);
+  const products = fromOtherSides.filter((file) => !file.isSource);
   const newestProductUs = Math.max(
     newestPlannedUs(raising, pathsOf(products)),
     side === 'here' ? 0 : rules.newestUnsyncedUs.here,
@@ -201,20 +202,21 @@ function exceptBuiltSince(
  */
 function raiseEditsAboveGenerated(raising: Raising): void {
   const changed = raising.incoming.filter((file) => file.isSource && file.hasNewContent);
-  const generated = pathsOf(changed.filter(({ side }) => side !== 'here'));
+  const generated = new Set(pathsOf(changed.filter(({ side }) => side !== 'here')));
   const edits = pathsOf(changed.filter(({ isLocalEdit, isWritten }) => isLocalEdit && isWritten));
 
-  const generatedUs = newestPlannedUs(raising, generated);
+  const generatedUs = newestPlannedUs(raising, [...generated]);
   const toRaise = exceptBuiltSince(raising, 'here', edits, generatedUs);
-  raising.times.raise(toRaise, generatedUs, new Set(generated));
+  raising.times.raise(toRaise, generatedUs, (path) => generated.has(path));
 }
 
 /**
  * Raises the sources from whose other versions any product may have been built. Those that were
- * sent during a job need only pass the products there, and are not returned.
+ * sent during a job need only pass the products there, and are not returned. Untouched sources move
+ * along only with a withdrawn one, which may have to be generated from them again.
  */
 function raiseAboveAllProducts(raising: Raising, withdrawn: readonly string[]): string[] {
-  const { states, rules, times } = raising;
+  const { states, plan, rules, times } = raising;
   const sources = [
     ...rules.stillToRaise,
     ...withdrawn,
@@ -225,8 +227,14 @@ function raiseAboveAllProducts(raising: Raising, withdrawn: readonly string[]): 
   const newestOn = (side: EndpointName): number =>
     Math.max(newestProduct(states, states[side], rules.limitUs), rules.newestUnsyncedUs[side]);
   const newestThereUs = newestOn('there');
-  times.raise(sources, Math.max(newestThereUs, newestOn('here')));
-  if (newestThereUs > 0) times.raise(rules.sentDuringJobs, newestThereUs + rules.lagThereUs);
+  const newestUs = Math.max(newestThereUs, newestOn('here'));
+  const touched = new Set([...sources, ...rules.sentDuringJobs]);
+  const isUntouched = (path: string): boolean => !touched.has(path) && !plan.has(path);
+
+  times.raise(withdrawn, newestUs);
+  times.raise(sources, newestUs, isUntouched);
+  if (newestThereUs > 0)
+    times.raise(rules.sentDuringJobs, newestThereUs + rules.lagThereUs, isUntouched);
   return sources;
 }
 
@@ -234,9 +242,7 @@ function raiseAboveAllProducts(raising: Raising, withdrawn: readonly string[]): 
 function deletedButBuiltIn({ states, plan, rules, incoming }: Raising): string[] {
   const { here, there } = states;
   const hasUnsyncedProducts = rules.newestUnsyncedUs.here + rules.newestUnsyncedUs.there > 0;
-  const sidesThatBuilt = new Set(
-    incoming.filter(({ isSource }) => !isSource).map(({ side }) => side),
-  );
+  const sidesThatBuilt = new Set(incoming.filter((file) => !file.isSource).map(({ side }) => side));
 
   return pathsWhere(plan, (entry, path) => {
     if (entry !== undefined || states.ignoredRootOf(path) !== null) return false;
@@ -325,7 +331,7 @@ export function newestProduct(
   for (const [path, entry] of entries) {
     const timeUs = !isProductEntry(entry) ? 0 : timeOf(entry);
     if (timeUs <= newest || timeUs >= limitUs || except?.has(path) === true) continue;
-    if (roleOf(states, path) === 'product') newest = timeUs;
+    if (!isSource(states, path) && mayBeBuilt(path)) newest = timeUs;
   }
   return newest;
 }
@@ -346,7 +352,7 @@ export function latestTimes(
   placings: readonly { readonly path: string; readonly entry?: MaybeEntry }[],
   clock: { readonly nowUs: number; readonly newestPlacedUs: number },
 ): (entry: FileEntry) => number {
-  const products = placings.filter(({ path, entry }) => isProductEntry(entry) && !isLog(path));
+  const products = placings.filter(({ path, entry }) => isProductEntry(entry) && mayBeBuilt(path));
   const newestProductUs = largestOf(products.map(({ entry }) => timeOf(entry)));
 
   const builtUs = Math.max(clock.nowUs, clock.newestPlacedUs);
@@ -390,8 +396,7 @@ function incomingFiles(
   const incoming: IncomingFile[] = [];
   for (const [path, entry] of plan) {
     if (entry?.kind !== 'file') continue;
-    const role = roleOf(states, path);
-    if (role === 'log') continue;
+    if (!isSource(states, path) && !mayBeBuilt(path)) continue;
     const side = sideThatProvides(states, path, entry);
     if (side === null) continue;
 
@@ -402,7 +407,7 @@ function incomingFiles(
       incoming.push({
         path,
         side,
-        isSource: role === 'source',
+        isSource: isSource(states, path),
         isWritten,
         hasNewContent,
         isLocalEdit,
@@ -444,16 +449,16 @@ export class SourceTimes {
 
   /**
    * Raises these sources to the second after `aboveUs`. Newer sources move along in their order,
-   * except those that `stay`.
+   * except those that stay.
    */
-  raise(paths: readonly string[], aboveUs: number, stay: ReadonlySet<string> = new Set()): void {
+  raise(paths: readonly string[], aboveUs: number, stays?: (path: string) => boolean): void {
     if (aboveUs === 0) return;
     let oldestUs = Number.POSITIVE_INFINITY;
     for (const path of paths)
       oldestUs = Math.min(oldestUs, this.#sourceAt(path)?.timeUs ?? oldestUs);
     if (oldestUs >= nextSecond(aboveUs)) return;
 
-    const newer = this.#all().filter(([path, { timeUs }]) => timeUs >= oldestUs && !stay.has(path));
+    const newer = this.#all().filter(([path, { timeUs }]) => timeUs >= oldestUs && !stays?.(path));
     const raised = pushedFrom(
       nextSecond(aboveUs),
       newer.map(([, { timeUs }]) => timeUs),
@@ -474,18 +479,20 @@ export class SourceTimes {
   }
 
   /**
-   * For each deleted source, finds the newest one with the same folder and extension. Raising it
-   * forces a relink.
+   * For each deleted source, finds one with the same folder and extension. Raising it forces a
+   * relink. It is one that changes anyway, or else the oldest: a recent one may be generated, and
+   * would then hide an edit of what it is made from.
    */
   siblings(gone: readonly string[]): string[] {
     const keys = new Set(gone.map(siblingKey).filter((key) => key !== null));
-    const newest = new Map<string, { readonly path: string; readonly timeUs: number }>();
+    const chosen = new Map<string, { readonly path: string; readonly rank: number }>();
     for (const [path, { timeUs }] of keys.size === 0 ? [] : this.#all()) {
       const key = siblingKey(path) ?? '';
-      if (keys.has(key) && timeUs >= (newest.get(key)?.timeUs ?? 0))
-        newest.set(key, { path, timeUs });
+      const rank = this.#plan.has(path) ? -Infinity : timeUs;
+      if (keys.has(key) && rank < (chosen.get(key)?.rank ?? Infinity))
+        chosen.set(key, { path, rank });
     }
-    return [...newest.values()].map(({ path }) => path);
+    return [...chosen.values()].map(({ path }) => path);
   }
 
   #all(): (readonly [path: string, entry: FileEntry])[] {
@@ -527,10 +534,10 @@ function pushedFrom(firstUs: number, times: readonly number[]): Map<number, numb
 
 /**
  * Returns a key that files with the same folder and extension share, or null for a file without an
- * extension.
+ * extension, and for an editor's, such as `.#main.c`.
  */
 function siblingKey(path: string): string | null {
   const name = nameOf(path);
   const dot = name.lastIndexOf('.');
-  return dot <= 0 ? null : `${folderOf(path)}/${name.slice(dot)}`;
+  return dot <= 0 || isEditorsCopy(name) ? null : `${folderOf(path)}/${name.slice(dot)}`;
 }

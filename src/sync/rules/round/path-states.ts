@@ -1,5 +1,6 @@
 // The three states that a round compares (agreed, here and there), and the helpers that all its
 // rules use.
+import { isEditorsCopy } from '../../../commands/rules/secret-files.ts';
 import {
   type Entries,
   type Entry,
@@ -102,6 +103,9 @@ export const isFileOrLink = (entry: MaybeEntry): boolean =>
   entry !== undefined && entry.kind !== 'folder';
 
 export const isLog = (path: string): boolean => path.endsWith('.log');
+
+/** Whether an ignored file may be what a build has made, so that its time tells of that build. */
+export const mayBeBuilt = (path: string): boolean => !isLog(path) && !isEditorsCopy(path);
 
 /**
  * A source is what git does not ignore, a log an ignored `*.log`, and a product any other ignored

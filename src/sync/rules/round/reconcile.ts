@@ -39,6 +39,7 @@ import { otherEndpoint } from './renames.ts';
  * | the same content    | the same content    | that, with the time that was changed (5)    |                   |
  * | changed or deleted  | not changed         | what is here                                |                   |
  * | not changed         | changed or deleted  | what is there                               |                   |
+ * | `staysDeleted`      | changed             | nothing                                     | the change        |
  * | deleted, or changed | changed, or deleted | what was changed                            |                   |
  * | a folder, or a file | a file, or a folder | the folder                                  | the file          |
  * | changed             | changed             | that of the side that wins                  | the other         |
@@ -74,6 +75,8 @@ export interface ReconcileRules {
    * wins.
    */
   readonly winnerAt: (path: string) => EndpointName | null;
+  /** Whether the deletion of a file here beats a change there. */
+  readonly staysDeleted?: (path: string) => boolean;
   /** The results of merging the text files that both sides changed, by path. */
   readonly merged: ReadonlyMap<string, FileEntry>;
 }
@@ -212,6 +215,8 @@ function decideContent(
   if (hasSameContent(there, agreed)) return { entry: here };
   if (hasSameContent(here, agreed)) return { entry: there };
 
+  const isChangedFileGone = here === undefined && isFileOrLink(agreed) && isFileOrLink(there);
+  if (isChangedFileGone && rules.staysDeleted?.(path)) return { entry: undefined, lost: 'there' };
   if (here === undefined || there === undefined) return { entry: here ?? there };
   if (here.kind === 'folder') return { entry: here, lost: 'there' };
   if (there.kind === 'folder') return { entry: there, lost: 'here' };

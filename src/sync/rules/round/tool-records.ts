@@ -16,9 +16,9 @@ import {
   isFileOrLink,
   isLog,
   isSource,
+  mayBeBuilt,
   type MaybeEntry,
   pathsWhere,
-  roleOf,
   seemsTheSame,
   type States,
 } from './path-states.ts';
@@ -103,7 +103,9 @@ export function outdatedRecords(
   const entries = states[side];
   const replaced = pathsWhere(plan, (entry, path) => {
     if (!isFileOrLink(entries.get(path)) || hasSameContent(entry, entries.get(path))) return false;
-    return roleOf(states, path) === 'product' && recordOf(path) === null && !isToolCache(path);
+    return (
+      !isSource(states, path) && mayBeBuilt(path) && recordOf(path) === null && !isToolCache(path)
+    );
   });
 
   const aboveReplaced = new Set(replaced.flatMap((path) => ['', ...foldersAbove(path)]));

@@ -7,11 +7,11 @@ import {
 } from '../../../../../src/sync/rules/round/file-times.ts';
 import { type MaybeEntry, timeOf } from '../../../../../src/sync/rules/round/path-states.ts';
 
-/** The times of files in seconds, by path. `*.o` are products, and null is a deletion. */
+/** The times of files in seconds, by path. `*.o` and `*.swp` are ignored, and null is a deletion. */
 type Times = Readonly<Record<string, number | null>>;
 
 const us = (seconds: number): number => Math.round(seconds * 1e6);
-const ignoredRootOf = (path: string): string | null => (path.endsWith('.o') ? path : null);
+const ignoredRootOf = (path: string): string | null => (/\.(?:o|swp)$/.test(path) ? path : null);
 
 function fileAt(path: string, seconds: number): FileEntry {
   const file = { kind: 'file', size: 1, mode: 0o644, timeUs: us(seconds) } as const;
@@ -99,6 +99,12 @@ const ROUNDS: readonly (Round & { readonly what: string; readonly times: Times }
     times: { 'a.c': 12.7 },
   },
   {
+    what: "an edit has not been built here just because the editor's swap file is later",
+    here: { 'a.c': 12.7, '.a.c.swp': 12.8 },
+    there: { 'a.o': 12.5 },
+    times: { 'a.c': 13 },
+  },
+  {
     what: 'an edit after an agreed product keeps its time, as in one folder',
     agreed: { 'a.o': 12.5 },
     here: { 'a.c': 12.7 },
@@ -118,6 +124,13 @@ const ROUNDS: readonly (Round & { readonly what: string; readonly times: Times }
   },
   {
     what: 'the sibling of a source that was deleted during a build gets the second after it',
+    here: { 'a.c': null },
+    there: { 'a.o': 12.5 },
+    times: { 'b.c': 13 },
+  },
+  {
+    what: 'the oldest sibling stands in, since a recent one may be generated from a later edit',
+    agreed: { 'parser.c': 5, 'parser.y': 6 },
     here: { 'a.c': null },
     there: { 'a.o': 12.5 },
     times: { 'b.c': 13 },
