@@ -1,5 +1,5 @@
 // Takes out of a command's output what only a terminal needs, so that a model does not pay for it:
-// the redraws of progress bars, colours and erasing.
+// the redraws and colours of progress bars. Other colours stay, since a test may fail for them alone.
 import { stripVTControlCharacters } from 'node:util';
 import { cliCommand, countOf, JOB_ID_CHARS, KIB, sumOf } from '../../util/index.ts';
 
@@ -10,8 +10,6 @@ const HELD_BYTES_MAX = 64 * KIB;
 /** Colours, erasing, and the choice of ASCII with which `tput sgr0` ends a colour. */
 // oxlint-disable-next-line no-control-regex -- escape sequences are what it finds
 const COLOUR_OR_ERASING = /\u001b(?:\[[\d;:]*[mKJ]|\(B)/g;
-/** In a line that a diff adds or removes, escapes are the file's. git's colour precedes the sign. */
-const LINE_OF_DIFF = /^[+-]/;
 /** A bar begins with a carriage return, or has `45%` or `3/7`. Rows that end in one seldom do. */
 const SIGN_OF_BAR = /^\r| [\d.]+(?:%|\/\d+\b(?!\/))/;
 /** What changes from one redraw of a bar to the next: numbers, padding and the bar itself. */
@@ -112,8 +110,7 @@ class RedrawFilter implements OutputFilter {
 
   /** @param text whole lines */
   #showLines(text: string): void {
-    const isPlain = !text.includes('\r') && !text.includes('\u001b');
-    if (isPlain && !this.#isWithinBar) return this.#show(text);
+    if (!text.includes('\r') && !this.#isWithinBar) return this.#show(text);
     for (const line of text.split('\n').slice(0, -1)) {
       this.#showLine(line);
       this.#show('\n');
@@ -122,8 +119,7 @@ class RedrawFilter implements OutputFilter {
 
   /** @param line without its newline */
   #showLine(line: string): void {
-    if (!this.#isBar(line))
-      return LINE_OF_DIFF.test(line) ? this.#show(line) : this.#showWithoutColours(line);
+    if (!this.#isBar(line)) return this.#show(line);
 
     const rest = this.#passAllButLast(line.split('\r'));
     const [last = ''] = rest;
@@ -200,7 +196,7 @@ class RedrawFilter implements OutputFilter {
     this.#rawBytes += rawBytes;
     if (shownStart > this.#mappedBytesMax) return;
 
-    // Edits at one place become one, so that output of nothing but colours takes no memory.
+    // Edits at one place become one, so that a bar of nothing but colours takes no memory.
     if (this.#edits.at(-1)?.shownStart === shownStart) this.#edits.pop();
     this.#edits.push({ shownStart, shownEnd: this.#shownBytes, rawEnd: this.#rawBytes });
   }

@@ -32,7 +32,7 @@ export interface ReadQuery {
   readonly stream: LogStream;
   readonly offset: number;
   readonly bytesMax: number;
-  /** Redraws and colours are left out, and don't count for `bytesMax`. Offsets still count them. */
+  /** The redraws of bars are left out, and don't count for `bytesMax`. Offsets still count them. */
   readonly isForModel: boolean;
   readonly waitMs: number;
   readonly signal: AbortSignal;

@@ -11,10 +11,12 @@ const FOR_MODEL = { ...quiet(), client: clientNamed('claude-code', {}) };
 const bar = (count: number): string =>
   Array.from({ length: count }, (_, at) => `\r█ ${at + 1}/${count}`).join('');
 const red = (text: string): string => `\u001b[1;31m${text}\u001b[0m`;
+/** A result spells out control characters. */
+const escaped = (text: string): string => text.replaceAll('\u001b', String.raw`\u001b`);
 
 /** Each bar is longer than what a capture keeps, and than what the filter holds. */
 const RAW = `start\n${bar(9000)}\n${red('warning')}: x\n${bar(8000)}\ndone\n`;
-const LAST_LINES = 'warning: x\n[7999 redraws left out] █ 8000/8000\ndone\n';
+const LAST_LINES = `${red('warning')}: x\n[7999 redraws left out] █ 8000/8000\ndone\n`;
 const SHOWN = `start\n[8999 redraws left out] █ 9000/9000\n${LAST_LINES}`;
 const WARNING_AT = Buffer.from(RAW).indexOf(red('warning'));
 
@@ -67,7 +69,16 @@ it.each([
     shown: '[11 redraws left out] Receiving objects: 100% (11/11)\n',
   },
   { what: 'a line of nothing but returns is empty', raw: `${'\r'.repeat(20)}\n`, shown: '\n' },
-  { what: 'colours and erasing go', raw: `${red('é')}\u001b[K!\n`, shown: 'é!\n' },
+  {
+    what: 'colours stay, since they may be all that differs',
+    raw: `Expected: "ok"\nReceived: "${red('ok')}"\u001b[K\n`,
+    shown: `Expected: "ok"\nReceived: "${red('ok')}"\u001b[K\n`,
+  },
+  {
+    what: 'colours and erasing go within a bar',
+    raw: `${bar(11).replaceAll('█', red('█'))}\u001b[K\n${red('b')}`,
+    shown: `[10 redraws left out] █ 11/11\n${red('b')}`,
+  },
   {
     what: 'text before a bar stays',
     raw: `${red('test_a')} 42${bar(11)}\n`,
@@ -82,11 +93,6 @@ it.each([
     what: 'a first redraw without a return before it goes',
     raw: `█   0/11${bar(11)}`,
     shown: '[11 redraws left out] █ 11/11',
-  },
-  {
-    what: 'escapes in the lines of a diff stay',
-    raw: `-${red('a')}\n+${red('a')}\r\n${red('+b')}\n${red('c')} - ${red('d')}`,
-    shown: `-${red('a')}\n+${red('a')}\r\n+b\nc - d`,
   },
   { what: 'other sequences stay', raw: 'a\u001b[2Ab\n', shown: 'a\u001b[2Ab\n' },
   { what: 'a very long bar is one line', raw: RAW, shown: SHOWN },
@@ -105,12 +111,15 @@ const writing = (output: string) =>
 
 it('a model gets the warning between two long bars', async () => {
   const { document } = await clusterBash(writing(RAW)).run({ command: 'make' }, FOR_MODEL);
-  expect(document).toMatchObject({ stderr: SHOWN, truncated: false });
+  expect(document).toMatchObject({ stderr: escaped(SHOWN), truncated: false });
 });
 
 it('the entries of a batch have no redraws for a model', async () => {
   const { document } = await parallelExecute(writing(RAW)).run({ commands: ['a', 'b'] }, FOR_MODEL);
-  expect(document['results']).toMatchObject([{ stderr: SHOWN }, { stderr: SHOWN }]);
+  expect(document['results']).toMatchObject([
+    { stderr: escaped(SHOWN) },
+    { stderr: escaped(SHOWN) },
+  ]);
 });
 
 it('the result of a command says once where the redraws are', async () => {
@@ -131,7 +140,7 @@ it('a program gets every redraw and colour', async () => {
 it('the offset from which a cut result reads on counts the raw output', () => {
   const capture = new OutputCapture(1024, () => null, true);
   capture.push(Buffer.from(RAW));
-  expect(capture.offsetAt(capture.text().head.indexOf('warning'))).toBe(WARNING_AT);
+  expect(capture.offsetAt(capture.text().head.indexOf(red('warning')))).toBe(WARNING_AT);
 });
 
 async function read(args: object, output = RAW, context = FOR_MODEL) {
@@ -147,22 +156,25 @@ async function read(args: object, output = RAW, context = FOR_MODEL) {
 
 it('job_output reads past long bars in one call', async () => {
   const end = { next_offset: Buffer.byteLength(RAW), at_end: true };
-  expect(await read({})).toMatchObject({ output: SHOWN, ...end });
+  expect(await read({})).toMatchObject({ output: escaped(SHOWN), ...end });
 });
 
 it('a model that reads on by next_offset gets all text once', async () => {
-  const output = `${red('é')}${red('b')} c\n`.repeat(5);
+  const output = `${red('é')} c\n`.repeat(5);
   let text = '';
   let document: Readonly<Record<string, unknown>> = { next_offset: 0 };
   for (let calls = 0; calls < 50 && document['at_end'] !== true; calls++) {
     document = await read({ offset: document['next_offset'], max_bytes: 4 }, output);
     text += String(document['output']);
   }
-  expect(text).toBe('éb c\n'.repeat(5));
+  expect(text).toBe(escaped(output));
 });
 
 it('`tail` counts a long bar as one short line', async () => {
-  expect(await read({ tail: 3 })).toMatchObject({ output: LAST_LINES, offset: WARNING_AT });
+  expect(await read({ tail: 3 })).toMatchObject({
+    output: escaped(LAST_LINES),
+    offset: WARNING_AT,
+  });
 });
 
 it('`tail` gives a model whole lines within max_bytes', async () => {
@@ -234,8 +246,8 @@ it.each([{}, { tail: 3 }, { until: 'end' }])(
   },
 );
 
-it('job_output has no notice if only colours are left out', async () => {
-  expect((await read({}, red('a')))['notices']).toEqual([]);
+it('job_output gives a model the colours of a line', async () => {
+  expect(await read({}, red('a'))).toMatchObject({ output: escaped(red('a')), notices: [] });
 });
 
 it('job_output gives a program every redraw', async () => {
