@@ -49,6 +49,12 @@ export const c: Toolchain = {
     bound: [],
     live: [],
   },
+  editorCalls: {
+    withoutFile: {
+      'clang-format':
+        '--style --fallback-style --assume-filename --lines --offset --length --cursor',
+    },
+  },
   testSummaries: [{ of: 'meson test', counts: /Ok: {4,}\d|Skipped: {8,}(\d+) *$/ }],
   machineCode: {
     sources: 'c cc cpp cxx m mm s',

@@ -136,6 +136,11 @@ export const cargo: Toolchain = {
     live: ['cargo watch'],
     other: ['rustup run'],
   },
+  editorCalls: {
+    withoutFile: {
+      rustfmt: '--edition --style-edition --emit --config --config-path --color --file-lines',
+    },
+  },
   wrappers: {
     'cargo watch': { lineOptions: ['-s', '--shell'] },
     'rustup run': { operands: 1, hasOwnSearchPath: true },

@@ -20,6 +20,7 @@ export const deno: Toolchain = {
     ),
     live: of('deno', '--watch, run --watch, serve, task dev'),
   },
+  editorCalls: { likeLinters: 'deno fmt, deno lint', always: 'deno lsp' },
   testSummaries: [
     {
       of: 'deno test',

@@ -16,6 +16,7 @@ export const elixir: Toolchain = {
     ),
     live: [...of('mix', 'phx.server, test.watch'), 'iex'],
   },
+  editorCalls: { likeLinters: 'mix format, mix credo' },
   testSummaries: [
     {
       of: 'mix test',

@@ -82,6 +82,14 @@ export const go: Toolchain = {
     ],
     live: [],
   },
+  editorCalls: {
+    always: 'gopls',
+    withoutFile: {
+      'gofmt, gofumpt, goimports': '-r -lang -modpath -local -srcdir',
+      golines: '-m -t --max-len --tab-len --base-formatter',
+      'gci print': '-s --section',
+    },
+  },
   wrappers: {
     'go run': { ...GO_TOOL, toolInWord: TOOL_IN_GO_PACKAGE },
     'go tool': GO_TOOL,

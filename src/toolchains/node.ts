@@ -163,6 +163,15 @@ export const node: Toolchain = {
     ],
     other: of('corepack', 'pnpm, yarn, npm'),
   },
+  editorCalls: {
+    always:
+      'biome lsp-proxy, rome lsp-proxy, markdownlint -s, markdownlint-cli2 --format, cspell stdin*, cspell lint stdin*',
+    withoutFile: {
+      prettier: `--parser --config --config-precedence --plugin --ignore-path --log-level --print-width
+        --tab-width --trailing-comma --prose-wrap --end-of-line --range-start --range-end`,
+      stylelint: '-c -f --config --formatter --custom-syntax',
+    },
+  },
   wrappers: {
     'npx, npm exec, npm x': {
       valueOptions: ['-p', '--package', '-w', '--workspace'],

@@ -138,6 +138,11 @@ export const python: Toolchain = {
     ],
     other: ['pipx run', 'hatch env run'],
   },
+  editorCalls: {
+    always:
+      'ruff server, ty server, pyrefly lsp, pyre persistent, pylsp, ruff-lsp, jedi-language-server',
+    withoutFile: { yapf: '-l --lines --style', pyflakes: '' },
+  },
   wrappers: {
     'pipenv run': TASKS,
     'pdm run': { ...TASKS, valueOptions: ['-p', '--project'] },

@@ -39,6 +39,9 @@ export const ruby: Toolchain = {
     ],
     live: [],
   },
+  editorCalls: {
+    always: 'rubocop -s, standardrb -s, steep langserver, ruby-lsp, solargraph stdio',
+  },
   wrappers: { 'bundle exec': { hasOwnSearchPath: true } },
   testSummaries: [
     {

@@ -17,6 +17,10 @@ export const swift: Toolchain = {
     bound: ['swift package-registry publish', 'swift package purge-cache', 'pod'],
     live: [],
   },
+  editorCalls: {
+    always: 'swiftformat stdin',
+    withoutFile: { swiftformat: '--config --swiftversion --indent' },
+  },
   testSummaries: [
     {
       of: 'swift test',

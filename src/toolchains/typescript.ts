@@ -23,6 +23,7 @@ export const typescript: Toolchain = {
     bound: [],
     live: [...of('tsc', '-w, --watch, -watch'), ...of('tsx', 'watch, --watch'), 'vue-tsc --watch'],
   },
+  editorCalls: { always: 'tsc --lsp, tsgo --lsp' },
   machineCode: null,
   dependencies: [],
   reads: [

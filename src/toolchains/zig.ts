@@ -12,6 +12,7 @@ export const zig: Toolchain = {
     bound: [],
     live: of('zig', 'std, build --webui, build --fuzz, build --time-report'),
   },
+  editorCalls: { likeLinters: 'zig fmt' },
   testSummaries: [
     {
       of: 'zig test',

@@ -14,6 +14,7 @@ import {
 import { heavyWords, withLists } from '../../commands/rules/classes/heavy-words.ts';
 import { FILE_RUNNERS } from '../../commands/rules/classes/named-work.ts';
 import { wrappersThat } from '../../commands/rules/shell/wrappers.ts';
+import { editorLists } from './editor-calls.ts';
 
 /** The build derives these from the class lists, so that `meshwork shims` starts quickly. */
 export interface BuiltShims {
@@ -118,6 +119,7 @@ export function builtShims(template: string): BuiltShims {
   const rules = Object.fromEntries(names.map((name) => [name, ruleOf(name)]));
 
   const script = withLists(template, {
+    ...editorLists(),
     prefix: SHIM_FOLDER_PREFIX,
     // Their shims leave the PATH unchanged; shim.sh says why.
     keepers: ['node', TIMEOUT].flatMap(withAliases).join(' | '),

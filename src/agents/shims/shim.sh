@@ -172,6 +172,50 @@ mw_may_lock() {
 mw_rule=$mw_home/shims/rules/${mw_program##*/}
 [ -f "$mw_rule" ] && . "$mw_rule" || mw_may_lock "$mw_program" "$@" || mw_run_real "$@"
 
+# This succeeds if the tool mw_name is a language server, or formats or lints its stdin, when it gets these words.
+mw_takes_text() {
+  mw_call="$mw_name  $* "
+  case $mw_call in @alwaysOfEditor@) return 0 ;; @linters@)
+    case $mw_call in
+      *' --stdin'* | *'-stdin '* | *' /dev/stdin '* | *' --lsp '* | *' --lang'*'server '*) return 0 ;;
+      *' - '*) case ${mw_call%' - '*} in *' -o' | *' --output') ;; *) return 0 ;; esac ;;
+    esac
+  esac
+  @findValuedOptions@ || return
+  # A script of that name, as in `npm run prettier`, has its files in package.json.
+  mw_lacks_file=$mw_is_program
+  while [ $# -gt 0 ]; do
+    case $1 in [-+]*) mw_word=${1#-} ;; *) return 1 ;; esac
+    case " $mw_valued " in *[' -']"-${mw_word#-} "*) mw_lacks_file=true; [ $# = 1 ] || shift ;; esac
+    shift
+  done
+  $mw_lacks_file
+}
+
+# This succeeds if an editor may wait for the call. It finds the tool behind launchers, as in `uv run --frozen black -`.
+mw_serves_editor() {
+  case " $* " in *' --stdio '* | *' --stdin-file'*) return 0 ;; esac
+  mw_is_program=true mw_previous=''
+  for mw_argument; do
+    shift
+    mw_name=${mw_argument##*/}
+    mw_name=${mw_name%%[@=]*}
+    case $mw_name in @versioned@) mw_name=${mw_name%%[0-9-]*} ;; esac
+    mw_takes_text "$@" && return
+    case $mw_name in
+      @scriptRunners@) mw_is_program=false ;;
+      run | timeout | [0-9.]*) ;;
+      @launcherWords@) mw_is_program=true ;;
+      # Any other word ends the search, unless it is an option or may be the value of one.
+      *) case $mw_argument in -*) ;; *) case $mw_previous in -m | -- | *=* | [!-]* | '') return 1 ;; esac ;; esac ;;
+    esac
+    mw_previous=$mw_argument
+  done
+  return 1
+}
+# An editor freezes while a job waits for its slot, and may take a word on stderr for a part of the text.
+mw_serves_editor "$mw_program" "$@" && mw_run_real "$@"
+
 # A job would not inherit an extra descriptor, as in `make 3>log`.
 mw_find_open_descriptors
 [ -z "$mw_open" ] || mw_run_real "$@"

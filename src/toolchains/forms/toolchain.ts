@@ -2,6 +2,7 @@
 // a `string` that lists names, blanks separate them.
 import type { Commands, Tasks, TestSyntax } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
+import type { EditorCalls } from './editor-calls.ts';
 import type { PathRoles } from './path-roles.ts';
 import type { ServerClients } from './server-clients.ts';
 import type { TestSummary } from './test-summary.ts';
@@ -14,6 +15,7 @@ export interface Toolchain {
   /** Its programs. A key may have several names, and no name stands in two keys. */
   readonly programs: Readonly<Record<string, Program>>;
   readonly commands: Commands;
+  readonly editorCalls?: EditorCalls;
   /** Its commands that run another command, as `go run` does. Commas separate those of one key. */
   readonly wrappers?: Readonly<Record<string, Wrapper>>;
   /** Without these, a pass counts although its node has skipped tests that run here. */
