@@ -1,6 +1,6 @@
 /** What becomes of the changes of jobs whose link is cut for longer than their origin waits. */
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
 import { ForeignPeer } from '../fixtures/foreign-peer.ts';
@@ -11,7 +11,7 @@ import { until } from '../fixtures/until.ts';
 const peer = new ForeignPeer({
   hasLan: true,
   env: { MESHWORK_JOBS_RECONNECT_S: '10' },
-  upFlags: { tower: ['--slots', '20'] },
+  upFlags: { tower: ['--slots', '32'] },
 });
 
 async function recordOf(job: string): Promise<JobRecord | undefined> {
@@ -19,22 +19,32 @@ async function recordOf(job: string): Promise<JobRecord | undefined> {
   return jobs.find((one) => one.job === job);
 }
 
-/** Starts a background job on the tower that writes a file once it is let go. */
-async function begin(root: string, file: string, flags = '') {
+/** A step of a command that waits until the test lets it go. */
+function newGate() {
   const gate = join(folderOfRun('gate-'), 'open');
-  const waiting = `echo $$ > ${gate}.begun; until [ -e ${gate} ]; do sleep 0.1; done`;
+  return {
+    around: (work: string): string =>
+      `echo $$ > ${gate}.begun; until [ -e ${gate} ]; do sleep 0.1; done; ${work}; echo >> ${gate}.done`,
+    begun: () => until('it runs', () => existsSync(`${gate}.begun`)),
+    async end(): Promise<void> {
+      writeFileSync(gate, '');
+      await until('it has ended', () => existsSync(`${gate}.done`));
+    },
+    runs: (): number => readFileSync(`${gate}.done`, 'utf8').length,
+  };
+}
+
+/** Starts a background job on the tower that writes a file once it is let go. */
+async function begin(root: string, file: string, flags = '', work = `echo there > ${file}`) {
+  const gate = newGate();
   // The same line ends at once, and writes nothing, in a folder that has the file `stop`.
-  const line = `[ -e stop ] && exit; ${waiting}; mkdir -p out; echo there > ${file}; touch ${gate}.done`;
+  const line = `[ -e stop ] && exit; ${gate.around(`mkdir -p out; ${work}`)}`;
   const words = `meshwork run --background --json --on tower ${flags} -- '${line}'`;
   const { job_id: job } = JSON.parse((await peer.type('desk', root, words)).stdout) as {
     job_id: string;
   };
-  await until('it runs', () => existsSync(`${gate}.begun`));
+  await gate.begun();
 
-  const end = async (): Promise<void> => {
-    writeFileSync(gate, '');
-    await until('it has ended', () => existsSync(`${gate}.done`));
-  };
   /** Waits for the job, and reads its file at once. */
   const wait = async () => {
     const { code, stderr } = await peer.type('desk', root, `meshwork wait ${job}`);
@@ -42,30 +52,50 @@ async function begin(root: string, file: string, flags = '') {
     const text = existsSync(path) ? readFileSync(path, 'utf8') : null;
     return { code, stderr, text, record: await recordOf(job) };
   };
-  return { job, root, line, end, wait };
+  return { job, root, line, end: gate.end, wait };
 }
 
 type Begun = Awaited<ReturnType<typeof begin>>;
 
 /** Runs the job's line here, where it ends at once. */
-async function runHere({ root, line }: Begun, folder = '.'): Promise<void> {
-  const words = `mkdir -p ${folder}; cd ${folder}; touch stop; meshwork run --local -- '${line}'; rm stop`;
-  await peer.type('desk', root, words);
+async function runHere({ root, line }: Begun): Promise<void> {
+  await peer.type('desk', root, `touch stop; meshwork run --local -- '${line}'; rm stop`);
 }
 
-const beginProduct = (): Promise<Begun> =>
-  begin(peer.project({ '.gitignore': 'out\n' }), 'out/made', "--out 'out/**'");
+function writeHere({ root }: Begun, file: string, text = 'here\n'): void {
+  mkdirSync(dirname(join(root, file)), { recursive: true });
+  writeFileSync(join(root, file), text);
+}
+
+const ignoring = (files: Readonly<Record<string, string>> = {}): string =>
+  peer.project({ '.gitignore': 'out\n*.log\n', ...files });
+
+const beginProduct = (): Promise<Begun> => begin(ignoring(), 'out/made', "--out 'out/**'");
+
+/** The tool is only named, which is enough to make a check or a build of the line. */
+const beginWith = (tool: string, flags = ''): Promise<Begun> =>
+  begin(ignoring(), 'out/made', flags, `true || ${tool}; echo there | tee out/other > out/made`);
+
+const beginAppending = (root: string, file: string): Promise<Begun> =>
+  begin(root, file, '', `echo there >> ${file}`);
+
+/** Starts a `map` of one item on the tower. */
+async function beginMap() {
+  const gate = newGate();
+  const root = peer.project({});
+  const log = join(folderOfRun('joblog-'), 'log');
+  const words = (flags: string): string =>
+    `meshwork map --on tower --joblog ${log} ${flags} -- '${gate.around('true {}')}' ::: a`;
+  const ended = peer.type('desk', root, words(''));
+  await gate.begun();
+  return { gate, ended, resume: () => peer.type('desk', root, words('--resume-failed')) };
+}
 
 async function throughGap({ restarts }: { readonly restarts: boolean }) {
   const rootOfTwo = peer.project({});
   const rootOfTwoUnwanted = peer.project({});
   const rootOfTable = peer.project({});
-  const ofSweep = await begin(peer.project({}), 'made');
-  await runHere(ofSweep);
   const jobs = {
-    ofSweep,
-    inOtherFolder: await begin(peer.project({}), 'made'),
-    productAfter: await beginProduct(),
     productDuring: await beginProduct(),
     after: await begin(peer.project({}), 'out/made', "--out 'out/**'"),
     during: await beginProduct(),
@@ -76,19 +106,33 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     redoneByHand: await begin(peer.project({}), 'rows.csv'),
     rowsOfSweep: await begin(rootOfTable, 'rows.csv'),
     besideRows: await begin(rootOfTable, 'other'),
+    ledger: await beginAppending(peer.project({ 'ledger.csv': 'old\n' }), 'ledger.csv'),
+    equalRow: await beginAppending(peer.project({ 'ledger.csv': 'old\n' }), 'ledger.csv'),
+    log: await beginAppending(ignoring(), 'run.log'),
+    build: await beginWith('make'),
+    check: await beginWith('make test'),
+    cleanBuild: await beginWith('make', "--clean --out 'out/**'"),
+    cancelledBuild: await beginWith('make'),
+    cancelledCheck: await beginWith('make test'),
+    cancelledOther: await beginWith('date'),
     cancelled: await begin(peer.project({}), 'made'),
     cancelledLate: await begin(peer.project({}), 'made'),
     firstCancelled: await begin(rootOfTwoUnwanted, 'first'),
     secondCancelled: await begin(rootOfTwoUnwanted, 'second'),
   };
-  const { after, productAfter, ...endingInGap } = jobs;
+  const { after, ...endingInGap } = jobs;
   const all = Object.values(jobs);
   const holdsForAll = async (isSo: (record?: JobRecord) => boolean): Promise<boolean> =>
     (await Promise.all(all.map(({ job }) => recordOf(job)))).every(isSo);
 
+  const map = await beginMap();
+
   peer.lan.partition([peer.lan.host(0)], [peer.lan.host(1)]);
+  await map.gate.end();
   for (const { end } of Object.values(endingInGap)) await end();
-  const unwanted = [jobs.cancelled, jobs.firstCancelled, jobs.secondCancelled];
+  const { cancelled, firstCancelled, secondCancelled } = jobs;
+  const withIgnoredFiles = [jobs.cancelledBuild, jobs.cancelledCheck, jobs.cancelledOther];
+  const unwanted = [cancelled, firstCancelled, secondCancelled, ...withIgnoredFiles];
   await Promise.all(
     unwanted.map(({ job, root }) => peer.type('desk', root, `meshwork cancel ${job}`)),
   );
@@ -96,16 +140,17 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
 
   const { root: lateRoot, job: lateJob } = jobs.cancelledLate;
   const lateCancel = await peer.type('desk', lateRoot, `meshwork cancel ${lateJob.slice(0, -1)}`);
-  writeFileSync(join(jobs.edited.root, 'made'), 'here\n');
-  for (const { root } of [jobs.redoneByHand, jobs.rowsOfSweep])
-    writeFileSync(join(root, 'rows.csv'), 'here\n');
-  const products = [productAfter, jobs.productDuring];
-  await Promise.all([jobs.repeated, ...products].map((one) => runHere(one)));
-  await runHere(jobs.inOtherFolder, 'other');
-  for (const { root } of products) {
-    mkdirSync(join(root, 'out'));
-    writeFileSync(join(root, 'out/made'), 'here\n');
-  }
+  writeHere(jobs.edited, 'made');
+  for (const one of [jobs.redoneByHand, jobs.rowsOfSweep]) writeHere(one, 'rows.csv');
+  for (const one of [jobs.productDuring, jobs.build, jobs.check, jobs.cleanBuild])
+    writeHere(one, 'out/made');
+  writeHere(jobs.ledger, 'ledger.csv', 'old\nhere\n');
+  writeHere(jobs.equalRow, 'ledger.csv', 'old\nthere\n');
+  writeHere(jobs.log, 'run.log');
+  await runHere(jobs.repeated);
+
+  await map.ended;
+  const resumedInGap = await map.resume();
   if (restarts) {
     await peer.node('desk').crash();
     await peer.node('desk').up();
@@ -117,10 +162,10 @@ async function throughGap({ restarts }: { readonly restarts: boolean }) {
     Object.entries(jobs).map(async ([name, { wait }]) => [name, await wait()] as const),
   );
   await after.end();
-  await productAfter.end();
   type Waited = Awaited<ReturnType<typeof after.wait>>;
   const waited = Object.fromEntries(await waiting) as Record<keyof typeof jobs, Waited>;
-  return { jobs, lateCancel, ...waited };
+  const resumed = { ...(await map.resume()), runs: map.gate.runs() };
+  return { jobs, lateCancel, resumedInGap, resumed, ...waited };
 }
 
 describe.each([
@@ -156,48 +201,69 @@ describe.each([
     });
   });
 
-  it(`a table that was also made here during ${gap} gets the rows of the job only by apply`, async () => {
-    const { redoneByHand, jobs } = await results();
-    expect(redoneByHand.text).toBe('here\n');
-    expect(redoneByHand.stderr).toContain('is held, since that was made here too');
-
-    await peer.type('desk', jobs.redoneByHand.root, `meshwork apply ${jobs.redoneByHand.job}`);
-    expect((await jobs.redoneByHand.wait()).text).toBe('here\nthere\n');
-  });
-
-  it(`the rows of jobs that shared a tree during ${gap} are joined with those made here`, async () => {
-    expect((await results()).rowsOfSweep.text).toBe('here\nthere\n');
-  });
-
-  it(`the changes of a job whose command was started again during ${gap} are held until apply`, async () => {
-    const { repeated, jobs } = await results();
-    expect(repeated).toMatchObject({ code: 125, text: null });
-    expect(repeated.stderr).toContain('is held, since the same command was started again');
-
-    await peer.type('desk', jobs.repeated.root, `meshwork apply ${jobs.repeated.job}`);
-    expect(await jobs.repeated.wait()).toMatchObject({ code: 0, text: 'there\n' });
-  });
-
   it.each([
-    { name: 'productAfter', what: 'ends after' },
-    { name: 'productDuring', what: 'ends during' },
+    { name: 'ledger', what: 'a ledger', text: 'old\nhere\n' },
+    { name: 'equalRow', what: 'a ledger with the same new row', text: 'old\nthere\n' },
+    { name: 'redoneByHand', what: 'a new table', text: 'here\n' },
+    { name: 'rowsOfSweep', what: 'a table of jobs that share a tree', text: 'here\n' },
+    { name: 'productDuring', what: 'an ignored file', text: 'here\n' },
+    { name: 'build', what: 'the product of a build', text: 'here\n' },
+    { name: 'check', what: 'the product of a check', text: 'here\n' },
+    { name: 'cleanBuild', what: 'a file that only --out fetches', text: 'here\n' },
   ] as const)(
-    `the products of a job that was started again, and $what ${gap}, are held on the shelf`,
-    async ({ name }) => {
-      const { jobs, [name]: waited } = await results();
-      expect(waited).toMatchObject({ code: 125, text: 'here\n' });
-      expect(waited.stderr).toContain('is held, since the same command was started again');
-
-      const onShelf = await peer.type('desk', jobs[name].root, `meshwork diff ${jobs[name].job}`);
-      expect(onShelf.stdout).toContain('+there');
+    `$what that was also written here during ${gap} stays, and wait exits with 125`,
+    async ({ name, text }) => {
+      expect((await results())[name]).toMatchObject({ code: 125, text });
     },
   );
 
+  it(`the products that were not written here during ${gap} come home`, async () => {
+    const { build, cleanBuild } = await results();
+    for (const { record } of [build, cleanBuild])
+      expect(record?.changes).toMatchObject({ returned: ['out/other'], conflicts: ['out/made'] });
+  });
+
+  it(`apply takes the version that lost to one which was written here during ${gap}`, async () => {
+    const { root, job, wait } = (await results()).jobs.build;
+    await peer.type('desk', root, `meshwork apply ${job} out/made`);
+    expect((await wait()).text).toBe('there\n');
+  });
+
+  it(`a log that was also written here during ${gap} is joined`, async () => {
+    expect((await results()).log).toMatchObject({ code: 0, text: 'here\nthere\n' });
+  });
+
+  it(`the same line, run again during ${gap}, holds no changes`, async () => {
+    expect((await results()).repeated).toMatchObject({ code: 0, text: 'there\n' });
+  });
+
   it.each([
-    { name: 'ofSweep', where: 'before' },
-    { name: 'inOtherFolder', where: 'in another folder during' },
-  ] as const)(`the same line, run $where ${gap}, holds no changes`, async ({ name }) => {
-    expect((await results())[name]).toMatchObject({ code: 0, text: 'there\n' });
+    { name: 'cancelledBuild', what: 'build' },
+    { name: 'cancelledCheck', what: 'check' },
+  ] as const)(
+    `the ignored files of a $what that was cancelled in ${gap} are held until apply`,
+    async ({ name }) => {
+      const { jobs, [name]: waited } = await results();
+      expect(waited).toMatchObject({ text: null, stderr: expect.stringContaining('is held') });
+
+      await peer.type('desk', jobs[name].root, `meshwork apply ${jobs[name].job}`);
+      expect((await jobs[name].wait()).text).toBe('there\n');
+    },
+  );
+
+  it(`the ignored files of another command that was cancelled in ${gap} come home`, async () => {
+    expect((await results()).cancelledOther.text).toBe('there\n');
+  });
+
+  it(`--resume-failed leaves out an item that is unknown during ${gap}, and says how to run it`, async () => {
+    expect((await results()).resumedInGap).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining('--retry'),
+    });
+  });
+
+  it(`--resume-failed does not run an item again that has passed during ${gap}`, async () => {
+    expect((await results()).resumed).toMatchObject({ code: 0, runs: 1 });
   });
 
   it.each([

@@ -43,6 +43,8 @@ const WORKS_ONLY_THERE = {
 const KINDS_OF_DOUBTS = {
   /** The node's version of a source has lost to the one here. */
   conflict: FAILS,
+  /** A job was given up, and a file of it was written here, too. `JobEnds` fails a check as well. */
+  'redone here': FAILS,
   /** The node's commits are in another branch than the one that they were made on. */
   'displaced commits': FAILS,
   /** A source stays on the node, as when it is a link here. */

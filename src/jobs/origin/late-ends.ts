@@ -7,12 +7,10 @@ import type { JobEnd, JobEnds } from '../../sync/index.ts';
 import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../util/index.ts';
 import { hasPendingChanges, lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
-import { recordOfActive } from './client-answers.ts';
 import type { JobStore } from './journal/job-store.ts';
 import type { SharedState } from './shared-state.ts';
 import { lateRecordOf, returningRecordOf, withChanges } from './records/job-records.ts';
-import { type Holding, withHolding, withNoticeIfHeld } from './records/late-changes.ts';
-import { withoutApplyAdvice } from './records/record-notices.ts';
+import { withoutApplyAdvice, withRemedies } from './records/record-notices.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
@@ -24,13 +22,7 @@ export interface LateEndsOptions {
   readonly projects: {
     readonly returns: Pick<
       JobEnds,
-      | 'noteContactLost'
-      | 'contactLostMs'
-      | 'noteRepeated'
-      | 'expectEnd'
-      | 'cutOffAt'
-      | 'resultOfHolding'
-      | 'finished'
+      'noteAbandoned' | 'expectEnd' | 'cutOffAt' | 'resultOfHolding' | 'finished'
     >;
   };
 }
@@ -43,13 +35,12 @@ interface LateEnd {
 export class LateEnds {
   readonly #shared: SharedState;
   readonly #returns: LateEndsOptions['projects']['returns'];
-  /** The jobs whose changes are to come home or be held, with their nodes and when those were back. */
-  readonly #expected = new Map<JobId, { readonly node: NodeId; readonly backMs: number }>();
+  /** The jobs whose changes are to come home, with their nodes. */
+  readonly #expected = new Map<JobId, NodeId>();
   /** The ends that wait for a round, by the names of their attempts. */
   readonly #returning = new Map<string, LateEnd>();
   /** The jobs whose changes were cut off on their way home, and are on it again. */
   readonly #refetched = new Set<JobId>();
-  readonly #daemonStartMs = Date.now();
 
   constructor(shared: SharedState, { projects }: LateEndsOptions) {
     this.#shared = shared;
@@ -86,23 +77,21 @@ export class LateEnds {
 
   /** The attempt's node is back, and is being asked what became of the attempt. */
   onAsked(key: AttemptKey, node: NodeId): void {
-    const record = this.#recordIfWanted(key);
-    if (record === null) return;
-
-    const backMs = this.#expected.get(key.job)?.backMs ?? Date.now();
-    this.#expected.set(key.job, { node, backMs });
-    if (this.#wasStartedAgain(record, backMs)) this.#returns.noteRepeated(key);
-    else this.#returns.expectEnd(key);
+    if (!this.#isWanted(key)) return;
+    this.#expected.set(key.job, node);
+    this.#returns.expectEnd(key);
   }
 
-  /** Fetches the changes of background jobs that the loss of the earlier link has cut off. */
+  /** Notes the cancellations of the gap, and fetches the changes that it has cut off. */
   onLinkUp(node: NodeId): void {
+    for (const { job, endRequest } of this.#shared.jobs.values())
+      if (endRequest !== null) this.#returns.noteAbandoned(job, node);
+
     for (const end of this.#returns.cutOffAt(node)) {
       if (this.#refetched.has(end.job)) continue;
 
       const record = this.#shared.store.finished.get(end.job);
-      const isWanted = record?.background === true && hasPendingChanges(record);
-      if (isWanted && !this.#wasStartedAgain(record, Date.now())) void this.#refetch(record, end);
+      if (record?.background === true && hasPendingChanges(record)) void this.#refetch(record, end);
     }
   }
 
@@ -118,10 +107,8 @@ export class LateEnds {
     answerWaits(end.job);
   }
 
-  /** @param heardMs when the node was last heard, by the wall clock */
-  onLinkDown(node: NodeId, heardMs: number): void {
-    this.#returns.noteContactLost(node, heardMs);
-    for (const [job, asked] of this.#expected) if (asked.node === node) this.stopExpecting(job);
+  onLinkDown(node: NodeId): void {
+    for (const [job, asked] of this.#expected) if (asked === node) this.stopExpecting(job);
   }
 
   /** No end of the job will come for now, so its attempt counts as lost again. */
@@ -133,7 +120,6 @@ export class LateEnds {
   async onEnded(end: LateEnd): Promise<void> {
     const { projects, isDaemonEnding } = this.#shared;
     const { unresolved, ended } = end;
-    const backMs = this.#expected.get(ended.job)?.backMs ?? Date.now();
     this.#expected.delete(ended.job);
 
     if (projects.returns.nodeOf(ended) !== unresolved.place.node) {
@@ -144,7 +130,7 @@ export class LateEnds {
     }
 
     this.#returning.set(attemptName(ended), end);
-    const updated = await this.#settleChanges(end, backMs);
+    const updated = await this.#settleChanges(end);
     if (isDaemonEnding()) return;
 
     this.#returning.delete(attemptName(ended));
@@ -155,24 +141,23 @@ export class LateEnds {
    * Brings the attempt's changes home, or has them held.
    * @returns the function that notes the end and the changes in the job's record
    */
-  async #settleChanges(end: LateEnd, backMs: number): Promise<(record: JobRecord) => JobRecord> {
+  async #settleChanges(end: LateEnd): Promise<(record: JobRecord) => JobRecord> {
     const { ended } = end;
     const { returns } = this.#shared.projects;
-    const wanted = endedByItself(ended.outcome) ? this.#recordIfWanted(ended) : null;
-    const wasStartedAgain = wanted !== null && this.#wasStartedAgain(wanted, backMs);
-
-    if (wanted !== null && !wasStartedAgain) {
+    if (endedByItself(ended.outcome) && this.#isWanted(ended)) {
       const returned = await returns.bringBack(ended);
       return (record) => withChanges(withLateOutcome(record, end), returned);
     }
 
-    if (wasStartedAgain) this.#returns.noteRepeated(ended);
     const notice = returns.holdLateChanges(ended);
-    const holding: Holding = { notice, returned: await this.#returns.resultOfHolding(ended) };
-    return (record) =>
-      awaitsOutcome(record, ended)
-        ? withHolding(withLateOutcome(record, end), holding, { wasStartedAgain })
-        : withNoticeIfHeld(record, holding);
+    const returned = await this.#returns.resultOfHolding(ended);
+    const mayBeHeld = returned === null || returned.changes.held_back.length > 0;
+    const remedies = notice !== null && mayBeHeld ? [notice] : [];
+    return (record) => {
+      if (!awaitsOutcome(record, ended)) return withRemedies(record, remedies);
+      const late = withLateOutcome(record, end);
+      return returned === null ? withRemedies(late, remedies) : withChanges(late, returned);
+    };
   }
 
   /** While a later attempt is under way, the job has no record to update, and `wait` goes on. */
@@ -190,41 +175,14 @@ export class LateEnds {
     answerWaits(job);
   }
 
-  /** The record of a background job that was neither cancelled nor run again; else null. */
-  #recordIfWanted(key: AttemptKey): JobRecord | null {
+  /** Whether it is the attempt of a background job that was neither cancelled nor run again. */
+  #isWanted(key: AttemptKey): boolean {
     const { finished, unresolved } = this.#shared.store;
     const record = finished.get(key.job);
     const isWanted = unresolved.some(
       ({ job, attempt, mustBeEnded }) => job === key.job && attempt === key.attempt && !mustBeEnded,
     );
-    return isWanted && record !== undefined && awaitsOutcome(record, key) ? record : null;
-  }
-
-  /**
-   * Whoever has taken a job for lost and repeated it, does not expect its files any more. The same
-   * words from before or after the gap are no repeat, but other jobs of a sweep.
-   */
-  #wasStartedAgain(record: JobRecord, backMs: number): boolean {
-    const { jobs, store } = this.#shared;
-    const { command, project, subfolder } = record;
-    const sinceMs = Math.max(record.submitted_ms, this.#contactLostMs(record));
-    const active = [...jobs.values()].map((job) => recordOfActive(this.#shared, job));
-    return [...active, ...store.finished.values()].some(
-      (other) =>
-        other.command === command &&
-        other.project === project &&
-        other.subfolder === subfolder &&
-        other.submitted_ms > sinceMs &&
-        other.submitted_ms <= backMs &&
-        other.attempts > 0 &&
-        other.reason !== 'refused',
-    );
-  }
-
-  /** If no link was seen to break, the contact has ended with an earlier daemon. */
-  #contactLostMs(record: JobRecord): number {
-    const givenUpMs = record.finished_ms ?? this.#daemonStartMs;
-    return this.#returns.contactLostMs(record) ?? Math.min(givenUpMs, this.#daemonStartMs);
+    return isWanted && record !== undefined && awaitsOutcome(record, key);
   }
 }
 

@@ -570,9 +570,9 @@ export class OriginService {
     this.#shared.lateEnds.onLinkUp(node);
   }
 
-  linkDown(node: NodeId, heardAtMs = nowMs()): void {
+  linkDown(node: NodeId): void {
     this.post({ kind: 'link_down', node });
-    this.#shared.lateEnds.onLinkDown(node, Date.now() - (nowMs() - heardAtMs));
+    this.#shared.lateEnds.onLinkDown(node);
 
     // The changes of jobs that the node has ended on going down are not waited for: it won't be
     // back soon, and the changes of an interrupted job are held anyway.

@@ -11,6 +11,7 @@ import {
 } from './result-fields.ts';
 import { ARCH_NAMES, OS_NAMES } from '../mesh/facts.ts';
 import { changesSchema, LEFT_THERE_MAX, leftThereSchema } from '../sync/changes.ts';
+import { GROUP_ITEMS_MAX } from './groups.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
 import { PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
 import { SUBMITTER_CHARS_MAX } from '../limits.ts';
@@ -195,8 +196,6 @@ export const jobRecordSchema = z.object({
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
   /** The work tree, or the directory, in which it was submitted. */
   project: z.string().max(PATH_CHARS_MAX).optional(),
-  /** The directory in which it was submitted, unless that is `project` itself. */
-  subfolder: z.string().max(PATH_CHARS_MAX).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
   /** The queued job waits for a node that is drained or away, which `detail` names. */
@@ -216,6 +215,8 @@ export const jobRecordSchema = z.object({
   batch: jobIdSchema.optional(),
   /** The group in which it ran. A group's own record names itself. */
   group: jobIdSchema.optional(),
+  /** For a group whose end came late: whether each item that has begun has passed. */
+  items_passed: z.array(z.boolean()).max(GROUP_ITEMS_MAX).optional(),
   /**
    * What is needed to repeat `command`. Absent if the job had input, or options that the record
    * does not keep.

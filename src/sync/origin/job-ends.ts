@@ -6,7 +6,6 @@ import {
   cliCommand,
   type JobId,
   MeshError,
-  namesOf,
   type NodeId,
 } from '../../util/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
@@ -191,6 +190,7 @@ export class JobEnds {
       whyInterrupted: why,
       awaitsProducts,
       needsProducts: needsProducts(job, outcome),
+      ...(job.cutOffEnd !== undefined && { wasGivenUp: true }),
     });
   }
 
@@ -258,22 +258,10 @@ export class JobEnds {
     return job === null ? null : { changes: job.changes, notices: [], missing: null };
   }
 
-  /** Notes the time, by the wall clock, for all attempts that run on the node or come home. */
-  noteContactLost(node: NodeId, contactLostMs: number): void {
-    for (const job of this.#jobs.all)
-      if (job.terms.node === node && isUnderWay(job)) this.#jobs.update(job, { contactLostMs });
-  }
-
-  contactLostMs(key: AttemptKey): number | null {
-    return this.#jobs.get(key)?.contactLostMs ?? null;
-  }
-
-  /**
-   * Has rounds hold the attempt's products, too, since they would replace those of the newer run.
-   * The changes of a live job are never held.
-   */
-  noteRepeated(key: AttemptKey): void {
-    if (this.#jobs.get(key)?.isLive === false) this.#jobs.update(key, { isRepeated: true });
+  /** Notes that a job was cancelled while that node was out of reach. */
+  noteAbandoned(job: JobId, node: NodeId): void {
+    for (const attempt of this.#jobs.attemptsOf(job))
+      if (attempt.terms.node === node) this.#jobs.update(attempt, { isAbandoned: true });
   }
 
   /**
@@ -294,7 +282,8 @@ export class JobEnds {
     const job = this.#jobs.get(key);
     if (job === null || hadFinalRound(job.stage)) return null;
 
-    this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: 'its end came late' });
+    const why = 'its end came late';
+    this.#jobs.update(key, { stage: 'interrupted', whyInterrupted: why, isAbandoned: true });
     // The node has just come back, and its first link is often replaced by another.
     const neverAborted = new AbortController().signal;
     const round = this.#retryRound(
@@ -325,7 +314,7 @@ export class JobEnds {
     await this.#holdingRounds.get(attemptName(key));
     const job = this.#jobs.get(key);
     if (job === null || !hadFinalRound(job.stage)) return null;
-    return { ...resultSoFar(job, outcome), ...outputsLeftByRepeatOf(job) };
+    return resultSoFar(job, outcome);
   }
 
   /**
@@ -425,9 +414,6 @@ export class JobEnds {
   }
 }
 
-const isUnderWay = ({ stage, cutOffEnd }: TreeJob): boolean =>
-  stage === 'running' || (stage === 'done' && cutOffEnd === undefined);
-
 function demandAtEnd({ terms, sinceMs }: TreeJob, outcome: Outcome): Demand {
   // A batch gives a slow job a second copy, and stops that if the first one ends sooner.
   const isStoppedCopy = terms.isSecondCopy && !endedByItself(outcome);
@@ -446,7 +432,7 @@ const resultSoFar = (job: TreeJob, outcome: Outcome): ReturnResult => ({
   notices: [...notSentNotices(job, outcome), ...job.notices],
   noticeFacts: job.noticeFacts,
   olderPrograms: job.olderPrograms,
-  missing: null,
+  missing: job.doubts?.find(({ kind }) => kind === 'redone here')?.text ?? null,
   doubts: job.doubts,
   hasChangedTracked: job.hasChangedTracked,
   doubted: { isCheck: job.purpose === 'check', isLive: job.isLive, accepts: acceptancesOf(job) },
@@ -468,19 +454,6 @@ const withDoubt = (result: ReturnResult, doubt: Doubt): ReturnResult => ({
 /** The exit code of a check, of a live job such as a shell, and of a failure stands without them. */
 const needsProducts = ({ purpose, isLive }: TreeJob, outcome: Outcome): boolean =>
   hasPassed(outcome) && purpose !== 'check' && !isLive;
-
-/** What is too large for a round can't be held, and `--out` does not fetch it for a repeated job. */
-function outputsLeftByRepeatOf(job: TreeJob): Partial<ReturnResult> {
-  const left = job.changes.left_there.map(({ path }) => path);
-  if (job.isRepeated !== true || job.outputs.length === 0 || left.length === 0) return {};
-
-  const why = 'the same command was started again before its end was known';
-  const { nodeName } = job.terms;
-  const remedy = `\`${cliCommand(`cp ${nodeName}:PATH TARGET`)}\` fetches it`;
-  return {
-    missing: `what it made of ${namesOf(left)} stays on ${nodeName}, since ${why}: ${remedy}`,
-  };
-}
 
 /** Says in a result where the job's changes are, after the round for them has failed. */
 function withFault(

@@ -149,8 +149,12 @@ export class RoundRecords {
       const mayHaveMadeProducts =
         job.purpose === 'build' || job.losesPrograms === 'outdated' || round.jobs.length === 1;
       const isAlone = round.jobs.length === 1 && !followsOther;
-      const doubts = isAlone ? ofRound.doubts : amongOtherJobs(ofRound.doubts, mayHaveMadeProducts);
-      const news = { ...ofRound, doubts };
+      const own = ofRound.doubts.filter(({ kind }) => kind !== 'redone here' || job.wasGivenUp);
+      const news = { ...ofRound, doubts: isAlone ? own : amongOtherJobs(own, mayHaveMadeProducts) };
+      // What was written here in the gap is settled, so a job that runs on merges again.
+      if (hasSettledTree(round) && !outcome.hasPending && outcome.running.includes(job.job))
+        jobs.updateInMemory(job, { wasGivenUp: false });
+
       // A job that ended during the round needs another round.
       const isFinalRound =
         hasSettledTree(round) && !ranDuring(job, outcome) && !awaitsBusyBuild(job, outcome);

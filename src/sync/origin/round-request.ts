@@ -236,11 +236,9 @@ const hasTypedExclude = ({ typedExclude = [] }: ScanRequest, glob: string): bool
 
 /** A job's record has all that the sync thread needs of it, but for what its terms say. */
 export function roundJobOf({ terms, ...job }: TreeJob): RoundJob {
-  const isFailedTry = job.isRepeated ?? job.isFailedTry;
   return {
     ...job,
-    isFailedTry,
-    outputs: isFailedTry === true ? [] : job.outputs,
+    outputs: job.isFailedTry === true ? [] : job.outputs,
     included: terms.scan.typedInclude,
     doesBuildRunHere: terms.doesBuildRunHere,
     stage: hadFinalRound(job.stage) ? 'done' : job.stage,

@@ -38,8 +38,6 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly stage: TreeJobStage;
   /** The job only follows containers. */
   readonly isFollower?: boolean;
-  /** When its node was last heard before the latest loss of the link, by the wall clock. */
-  readonly contactLostMs?: number;
   /** How the job has ended, if its node then went out of reach with its changes. */
   readonly cutOffEnd?: Outcome | undefined;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */

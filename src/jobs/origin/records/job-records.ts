@@ -12,7 +12,7 @@ import {
   WAITS_AT_MAX,
 } from '../../../protocol/jobs/job-record.ts';
 import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/jobs/job-spec.ts';
-import { ATTEMPTS_MAX, type JobEnded } from '../../../protocol/jobs/jobs.ts';
+import { ATTEMPTS_MAX, hasPassed, type JobEnded } from '../../../protocol/jobs/jobs.ts';
 import { MEASURED_FIELDS, pickFields } from '../../../protocol/jobs/result-fields.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
 import { bounded, type JobId } from '../../../util/index.ts';
@@ -140,6 +140,7 @@ export function lateRecordOf(
     ...withNotices(withoutApplyAdvice(record), [notice, ...noticesFromExecutor(ended, place.name)]),
     finished_ms: finishedMs,
     late: true,
+    items_passed: ended.items?.map(({ outcome }) => hasPassed(outcome)),
     return_code: end.returnCode,
     signal: end.signal,
     reason: end.reason,
@@ -217,7 +218,6 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
   // A job that does the work of a meshwork command, such as `cp`, is shown as that command.
   const shownText = bounded(spec.serves ?? text, SHOWN_COMMAND_CHARS_MAX);
   const isOneWholeCommand = spec.group === undefined && text.length <= SHOWN_COMMAND_CHARS_MAX;
-  const project = projectOf(spec.cwd);
 
   return {
     job,
@@ -232,8 +232,7 @@ function recordOfSubmission(facts: JobFacts): JobRecord {
     batch: spec.batch,
     ...(spec.group === undefined ? {} : { group: job }),
     again: isOneWholeCommand ? repeatInfoOf(facts) : undefined,
-    project,
-    ...(spec.cwd === project ? {} : { subfolder: spec.cwd }),
+    project: projectOf(spec.cwd),
   };
 }
 

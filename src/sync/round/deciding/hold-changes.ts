@@ -11,24 +11,16 @@ import {
   type HoldRules,
   needsWarning,
 } from '../../rules/round/held-changes.ts';
-import { mergeKindOf, UNKNOWN_WRITING } from '../../rules/round/merge-kinds.ts';
 import { targetsOfProtectedLinks } from '../../rules/round/runs-things.ts';
 import {
   type AtomicUnits,
   fileOf,
   filesOf,
-  isLog,
   type MaybeEntry,
 } from '../../rules/round/path-states.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
-import {
-  type Compared,
-  firstStartMs,
-  provenanceOf,
-  type RoundSetup,
-  type Situation,
-} from '../situation.ts';
+import { type Compared, firstStartMs, type RoundSetup, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import { checkContents } from './check-contents.ts';
@@ -48,7 +40,6 @@ export async function findHeldChanges(
     ...(await gatherHoldRules(round.store, round.syncState, situation)),
     ...(await checkContents(round.request, round.store, situation, fetcher)),
     units,
-    mayBeRedoneHere: (path: string) => mayBeRedoneHere(round.store, situation, path),
     lostByLfs: await lostByLfs(round.store, states, fetcher),
     movedAway: await findMovedAway(round, situation),
     unfitInstalls: await findUnfitInstalls(round, situation),
@@ -63,21 +54,6 @@ export async function findHeldChanges(
 
   const committed = await committedByUser(round.store, situation, dangerous);
   return heldChanges(states, { ...rules, committed });
-}
-
-/**
- * Whoever takes a job for lost may run it again by hand. A table that is then new on both sides would
- * get each result twice, but one of a sweep would be right, so the user decides. Several
- * jobs in one tree are a sweep.
- */
-function mayBeRedoneHere(store: ProjectStore, { states, jobs }: Situation, path: string): boolean {
-  const [job, ...others] = jobs;
-  if (job?.wasGivenUp !== true || job.isLive || others.length > 0) return false;
-  if (states.agreed.has(path)) return false;
-
-  const collectsRuns = isLog(path) || job.redirected?.appended.includes(path) === true;
-  const wouldBeJoined = mergeKindOf(states, path, UNKNOWN_WRITING) !== null;
-  return wouldBeJoined && !collectsRuns && provenanceOf(store, states, path) === undefined;
 }
 
 /**

@@ -10,8 +10,10 @@ import {
   type AtomicUnits,
   type EndpointName,
   filesOf,
+  hasSameContent,
   isLog,
   isSource,
+  withWholeUnits,
 } from '../../rules/round/path-states.ts';
 import {
   type Loser,
@@ -27,6 +29,7 @@ import type { Round } from '../running-round.ts';
 import { type Compared, firstStartMs, provenanceOf, type Situation } from '../situation.ts';
 import type { ProjectStore } from '../state/project-store.ts';
 import { appendedAlike, reportEqualLines } from './equal-lines.ts';
+import { noteRedone, redoneAmong } from './redone-here.ts';
 
 interface Merges {
   /** The merged texts. The fetcher has their contents. */
@@ -81,6 +84,7 @@ function productsThatPrevail(
   { request: { kind, isSecondCopy }, store }: Pick<Round, 'request' | 'store'>,
   { states, jobs }: Situation,
   units: AtomicUnits,
+  redone: ReadonlySet<string>,
 ): PrevailingProducts {
   const makers = jobs.filter(
     ({ purpose, stage, isLive, isFailedTry = false }) =>
@@ -93,6 +97,7 @@ function productsThatPrevail(
   return prevailingProducts(states, units, {
     sinceUs: firstStartMs(makers) * 1000,
     hasBuildPassed: makers.some(({ awaitsProducts }) => awaitsProducts),
+    spared: withWholeUnits(redone, units),
     headHere: (path) => readHead(`${root}/${path}`),
   });
 }
@@ -107,7 +112,12 @@ export async function reconcileAndMerge(
 ): Promise<MergedPlan> {
   const { request } = round;
   const { states } = situation;
-  const { paths: prevailing, editedSources } = productsThatPrevail(round, situation, units);
+  const redone = redoneAmong(round, situation, (path) =>
+    [states.here, states.there].every(
+      (side) => !hasSameContent(side.get(path), states.agreed.get(path)),
+    ),
+  );
+  const { paths: prevailing, editedSources } = productsThatPrevail(round, situation, units, redone);
   const rules: ReconcileRules = {
     units,
     holdReasons,
@@ -122,7 +132,7 @@ export async function reconcileAndMerge(
     request.kind === 'outward' || request.isSecondCopy || states.lacksAgreedState;
   if (mergesNothing) return { ...unmerged, ...NO_MERGES, editedSources };
 
-  const merges = await mergeConflicts(round, situation, rules, unmerged.losers, fetcher);
+  const merges = await mergeConflicts(round, situation, rules, unmerged.losers, fetcher, redone);
   const { merged } = merges;
   const reconciled = merged.size === 0 ? unmerged : reconcile(states, { ...rules, merged });
   return { ...reconciled, ...merges, editedSources };
@@ -135,6 +145,7 @@ async function mergeConflicts(
   { units, holdReasons }: ReconcileRules,
   losers: readonly Loser[],
   fetcher: Fetcher,
+  redone: ReadonlySet<string>,
 ): Promise<Merges> {
   const { store } = round;
   const { states } = situation;
@@ -164,7 +175,13 @@ async function mergeConflicts(
     (path) => countOfEqualLines(states, path, writingAt(path)) === 'twice',
   );
 
-  const toMerge = [...conflicting, ...needingLinesTwice];
+  const clashing = new Set([...losers.map(({ path }) => path), ...withEqualLines]);
+  noteRedone(
+    round,
+    [...redone].filter((path) => clashing.has(path)),
+  );
+
+  const toMerge = [...conflicting, ...needingLinesTwice].filter((path) => !redone.has(path));
   const merges = await fetchAndMerge(store, situation, toMerge, fetcher);
   const { changedSinceScan } = merges;
   const mayStillMerge = (path: string): boolean => mayMerge(path) && !changedSinceScan.has(path);

@@ -26,9 +26,8 @@ export function describeHeldChanges(
 
   const notices: Record<HoldReason, string> = {
     'cut off': heldSince(whyInterrupted),
+    abandoned: heldSince(whyInterrupted),
     'failed try': heldSince('it was to run here again'),
-    repeated: heldSince('the same command was started again before its end was known'),
-    'made here too': heldSince('that was made here too, maybe by a second run'),
     'no job':
       `the project's tree on ${node} was changed while no command ran in it for this folder ` +
       `(${names}); it is like here again, and ${apply} brings those changes here`,

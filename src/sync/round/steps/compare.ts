@@ -78,7 +78,11 @@ const isRunning = ({ stage }: RoundJob): boolean => stage === 'running';
 function withKnownStage(job: RoundJob, { running }: ScanThere): RoundJob & JobInTree {
   // The stage is repeated so that the compiler sees that it is not `lost`.
   if (job.stage !== 'lost') return { ...job, stage: job.stage };
-  return { ...job, stage: running.includes(job.job) ? 'running' : 'interrupted' };
+  return {
+    ...job,
+    stage: running.includes(job.job) ? 'running' : 'interrupted',
+    isAbandoned: true,
+  };
 }
 
 /** An outward round can't begin a new agreed state. */

@@ -21,6 +21,7 @@ import {
   pathsWhere,
   timeOf,
 } from '../../rules/round/path-states.ts';
+import type { Loser } from '../../rules/round/reconcile.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { Fetcher } from '../contents/fetcher.ts';
@@ -33,6 +34,7 @@ import type { SyncState } from '../state/sync-state.ts';
 import type { TreeClient } from '../tree-client.ts';
 import { whyExpendableByShelf } from '../placing/expendable.ts';
 import { gatherHoldRules } from '../deciding/hold-changes.ts';
+import { noteRedone, redoneAmong } from '../deciding/redone-here.ts';
 import { writeHere } from '../placing/place-here.ts';
 import { shelve, type ToShelve } from '../shelving/shelve-versions.ts';
 import { decideNamedBuild } from './named-build.ts';
@@ -61,7 +63,9 @@ const NO_OUTPUTS: Outputs = {
  * products of a build on a named node come the same way.
  */
 export async function bringOutputs(round: Round, roundSituation: Situation): Promise<Outputs> {
-  const { scans, jobs, states } = roundSituation;
+  const { scans, jobs, states, reasonToHoldAll } = roundSituation;
+  if (reasonToHoldAll === 'abandoned') return NO_OUTPUTS;
+
   const globs = new OutputGlobs(
     jobs.flatMap(({ stage, outputs }) => (stage === 'running' ? [] : outputs)),
   );
@@ -237,7 +241,7 @@ async function placeOutputs(round: Round, situation: Situation): Promise<Outputs
   return unplaced;
 }
 
-/** Each changed path is postponed if it is open here or can't be fetched, else held or planned. */
+/** Each changed path is postponed if it is open here or can't be fetched, else held, lost or planned. */
 async function decideOutputs(round: Round, situation: Situation): Promise<ToShelve> {
   const { states } = situation;
   const holdRules = await gatherHoldRules(round.store, round.syncState, situation);
@@ -249,12 +253,19 @@ async function decideOutputs(round: Round, situation: Situation): Promise<ToShel
   const unfetched = await fetcher.fetch(wanted);
   const postponed = new Set([...openHere, ...unfetched]);
 
+  const sinceUs = firstStartMs(situation.jobs) * 1000;
+  const redone = redoneAmong(round, situation, (path) => timeOf(states.here.get(path)) > sinceUs);
+  noteRedone(round, [...redone]);
+
   const plan = new Map<string, MaybeEntry>();
+  const losers: Loser[] = [];
   for (const path of states.changed) {
+    const entry = entryToPlace(situation, path);
     if (postponed.has(path)) holdReasons.delete(path);
-    else if (!holdReasons.has(path)) plan.set(path, entryToPlace(situation, path));
+    else if (redone.has(path)) losers.push({ path, entry, side: 'there' });
+    else if (!holdReasons.has(path)) plan.set(path, entry);
   }
-  return { plan, holdReasons, losers: [], fetcher, units: new Map(), postponed };
+  return { plan, holdReasons, losers, fetcher, units: new Map(), postponed };
 }
 
 function entryToPlace({ states, scans }: Situation, path: string): MaybeEntry {

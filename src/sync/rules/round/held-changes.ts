@@ -4,6 +4,7 @@
 // The deletion of a file that was moved to a place that does not travel is held, too.
 import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isProtected, isWithin } from '../../../protocol/sync/tree-path.ts';
+import type { JobPurpose } from './job-products.ts';
 import {
   type AtomicUnits,
   deletionsByMove,
@@ -24,9 +25,8 @@ export type HoldReason =
   | 'in doubt'
   | 'no job'
   | 'cut off'
+  | 'abandoned'
   | 'failed try'
-  | 'repeated'
-  | 'made here too'
   | 'rebase'
   | 'another branch'
   | 'runs things'
@@ -47,7 +47,7 @@ export const isHeldForItself = (why: HoldReason): boolean =>
 
 /** Whether a change is held since no job with an exit code that counts has made it. */
 export const isHeldForItsJob = (why: HoldReason): boolean =>
-  ['no job', 'cut off', 'failed try', 'repeated'].includes(why);
+  ['no job', 'cut off', 'abandoned', 'failed try'].includes(why);
 
 /** A job that has run in a tree since the last full round. */
 export interface JobInTree {
@@ -56,11 +56,10 @@ export interface JobInTree {
   readonly isLive: boolean;
   /** The job has failed, and runs again at its origin, which is to be as it was before. */
   readonly isFailedTry?: boolean | undefined;
-  /**
-   * Its command was started again while it was lost. Rounds treat it as a failed try, but the shelf
-   * keeps its work as any that its user has yet to decide on.
-   */
-  readonly isRepeated?: boolean | undefined;
+  /** The job was cancelled or lost while its node was out of reach. */
+  readonly isAbandoned?: boolean | undefined;
+  /** Absent if the command is not known to be a check or a build. */
+  readonly purpose?: JobPurpose | undefined;
 }
 
 /**
@@ -69,12 +68,12 @@ export interface JobInTree {
  */
 export function whyAllHeld(
   jobs: readonly JobInTree[],
-): 'no job' | 'cut off' | 'failed try' | 'repeated' | null {
+): 'no job' | 'cut off' | 'abandoned' | 'failed try' | null {
   const [only, ...others] = jobs;
   if (only === undefined) return 'no job';
-  if (jobs.every(({ isFailedTry }) => isFailedTry === true))
-    return jobs.some(({ isRepeated }) => isRepeated === true) ? 'repeated' : 'failed try';
-  return others.length === 0 && only.stage === 'interrupted' && !only.isLive ? 'cut off' : null;
+  if (jobs.every(({ isFailedTry }) => isFailedTry === true)) return 'failed try';
+  if (others.length > 0 || only.stage !== 'interrupted' || only.isLive) return null;
+  return only.isAbandoned === true && only.purpose !== undefined ? 'abandoned' : 'cut off';
 }
 
 /** Whether a change lets files be sent that are withheld now, or possibly future ones, or none. */
@@ -87,8 +86,6 @@ export interface HoldRules extends RunRules {
    * Whether the agreed state of a path is unknown, so that it is unclear which endpoint changed it.
    */
   readonly isInDoubt?: (path: string) => boolean;
-  /** Whether a file would be joined with what may be a second run of its job, made here by hand. */
-  readonly mayBeRedoneHere?: (path: string) => boolean;
   /** The paths that an earlier round was to bring home, and had to postpone. */
   readonly pending: ReadonlySet<string>;
   readonly isOnOtherBranch: boolean;
@@ -168,11 +165,10 @@ function doubtAboutCause(states: States, rules: HoldRules, path: string): HoldRe
 
   if (reasonToHoldAll !== null && !isWithin(path, rules.pending)) {
     // A build tool here would take the products of a failed try for up to date.
-    const coversProducts = ['no job', 'failed try', 'repeated'].includes(reasonToHoldAll);
+    const coversProducts = ['no job', 'failed try', 'abandoned'].includes(reasonToHoldAll);
     if (coversProducts || isSource(states, path)) return reasonToHoldAll;
   }
-  if (rules.isOnOtherBranch && isSource(states, path)) return 'another branch';
-  return rules.mayBeRedoneHere?.(path) === true ? 'made here too' : null;
+  return rules.isOnOtherBranch && isSource(states, path) ? 'another branch' : null;
 }
 
 function holdLostByLfs(held: HoldReasons, { there }: States, rules: HoldRules): void {

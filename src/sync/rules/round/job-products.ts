@@ -25,6 +25,8 @@ interface ProductRules {
   readonly sinceUs: number;
   /** One of them is a build that has passed. */
   readonly hasBuildPassed: boolean;
+  /** The paths at which no product prevails. */
+  readonly spared: ReadonlySet<string>;
   /** The first bytes of a file here. */
   readonly headHere: (path: string) => string;
 }
@@ -61,7 +63,7 @@ export function isResult(states: States, units: AtomicUnits, path: string): bool
 export function prevailingProducts(
   states: States,
   units: AtomicUnits,
-  { sinceUs, hasBuildPassed, headHere }: ProductRules,
+  { sinceUs, hasBuildPassed, spared, headHere }: ProductRules,
 ): PrevailingProducts {
   // An ignored file among the sources is often one that people edit, such as local settings.
   const isInOutputFolder = (path: string): boolean =>
@@ -70,6 +72,7 @@ export function prevailingProducts(
   const written = [...states.changed].filter(
     (path) =>
       wasWritten(states, 'there', path) &&
+      !spared.has(path) &&
       states.here.get(path)?.kind !== 'folder' &&
       isResult(states, units, path) &&
       (units.has(path) || (hasBuildPassed && isInOutputFolder(path))),

@@ -5,61 +5,22 @@ import { IDLE_AT_ORIGIN } from '../../../fixtures/idle-services.ts';
 import { MemoryJournalFile } from '../../../fixtures/memory-journal.ts';
 import { BETA, OriginRig, specOf } from './origin-rig.ts';
 
-/** A background job whose outcome is unknown. */
-async function inGap() {
-  vi.useFakeTimers({ toFake: ['Date'] });
-  onTestFinished(() => void vi.useRealTimers());
-  const bringBack = vi.fn(async () => ({ changes: NO_CHANGES, notices: [], missing: null }));
+test('a job that is cancelled in a short gap counts as abandoned', async () => {
+  const noteAbandoned = vi.fn();
   const { projects } = IDLE_AT_ORIGIN;
-  const returns = { ...projects.returns, nodeOf: () => BETA, bringBack };
+  const returns = { ...projects.returns, noteAbandoned };
   const rig = new OriginRig(new MemoryJournalFile(), { projects: { ...projects, returns } });
-  const submit = () => {
-    vi.advanceTimersByTime(1000);
-    return rig.service.submit(specOf({ durable: true }), rig.front().streams, () => undefined).job;
-  };
-
-  const job = submit();
+  const { job } = rig.service.submit(
+    specOf({ durable: true }),
+    rig.front().streams,
+    () => undefined,
+  );
   await rig.run(job);
+
   rig.cut();
+  rig.service.cancel(job);
   rig.heal();
-  rig.receive({ t: 'job.gone', job, attempt: 1, instance: 'j', kind: 'unknown', message: 'who?' });
-  await rig.settle();
-
-  const comeBack = (): void => {
-    vi.advanceTimersByTime(1000);
-    rig.cut();
-    rig.heal();
-    rig.attached(job);
-  };
-  const bringsChangesAtEnd = async (): Promise<boolean> => {
-    rig.end(job);
-    await rig.settle();
-    return bringBack.mock.calls.length > 0;
-  };
-  return { rig, comeBack, repeat: () => rig.run(submit()), bringsChangesAtEnd };
-}
-
-test('the changes of a job are held if its command was started again while its outcome was unknown', async () => {
-  const { comeBack, repeat, bringsChangesAtEnd } = await inGap();
-  await repeat();
-  comeBack();
-  expect(await bringsChangesAtEnd()).toBe(false);
-});
-
-test('the same command, started once a job is known to run again, holds none of its changes', async () => {
-  const { comeBack, repeat, bringsChangesAtEnd } = await inGap();
-  comeBack();
-  await repeat();
-  expect(await bringsChangesAtEnd()).toBe(true);
-});
-
-test('a link that replaces another makes no repeat of a command that was started after the gap', async () => {
-  const { rig, comeBack, repeat, bringsChangesAtEnd } = await inGap();
-  comeBack();
-  await repeat();
-  vi.advanceTimersByTime(1000);
-  rig.service.linkUp(BETA);
-  expect(await bringsChangesAtEnd()).toBe(true);
+  expect(noteAbandoned).toHaveBeenCalledWith(job, BETA);
 });
 
 /** A job that has ended, and was closed without its changes since its link broke. */
@@ -95,7 +56,7 @@ async function cutOff({ durable }: { readonly durable: boolean }) {
     rig.heal();
     return rig.service.wait(job, 5000);
   };
-  return { waitOnceBack, repeat: () => rig.run(submit()) };
+  return { waitOnceBack };
 }
 
 test('`wait` has the changes of a background job that were cut off, once its node is back', async () => {
@@ -106,12 +67,6 @@ test('`wait` has the changes of a background job that were cut off, once its nod
     error: null,
     changes: { returned: ['a'] },
   });
-});
-
-test('changes that were cut off are not fetched if the command was started again', async () => {
-  const { waitOnceBack, repeat } = await cutOff({ durable: true });
-  await repeat();
-  expect((await waitOnceBack())?.error?.kind).toBe('changes_wait');
 });
 
 test('the changes of a foreground job that were cut off are not fetched unasked', async () => {

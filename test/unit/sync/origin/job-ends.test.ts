@@ -252,21 +252,15 @@ test('a live job whose end came late, while its node was away, gets its changes 
   expect(await awaited(rig.ends.catchUp(JOB))).toMatchObject({ changes: { returned: ['a'] } });
 });
 
-test('a repeated job whose outputs are too large to be held says that they stay on its node', async () => {
+test('a job that was given up, and runs on after a full round, merges again', async () => {
   const rig = newRig();
   const key = { job: JOB, attempt: 1 };
   await rig.start(1);
-  rig.jobs.update(key, { outputs: ['out/**'] });
   rig.finish(1);
-  rig.tell = () => ({
-    changes: { ...NO_CHANGES, left_there: [{ path: 'out', files: 1, bytes: 9 }] },
-  });
-  rig.ends.noteRepeated(key);
-  rig.ends.holdLateChanges(key);
-
-  const result = await awaited(rig.ends.resultOfHolding({ ...key, outcome: EXITED }));
-  expect(rig.requests.at(-1)).toMatchObject({ jobs: [{ outputs: [] }] });
-  expect(result?.missing).toContain('what it made of out stays on beta');
+  rig.ends.expectEnd(key);
+  rig.tell = () => ({ running: [JOB] });
+  await rig.start(2);
+  expect(rig.jobs.get(key)?.wasGivenUp).toBe(false);
 });
 
 test('a job shares its tree until the changes of the other job there have come home', async () => {

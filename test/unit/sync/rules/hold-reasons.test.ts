@@ -1,13 +1,16 @@
 import { expect, test } from 'vitest';
 import { whyAllHeld } from '../../../../src/sync/rules/round/held-changes.ts';
 
-const FAILED_TRY = { stage: 'done', isLive: false, isFailedTry: true } as const;
+const CUT_OFF = { stage: 'interrupted', isLive: false } as const;
 
-// A full shelf evicts the changes of a failed try without a warning.
 test.each([
-  { jobs: [FAILED_TRY], reason: 'failed try' },
-  { jobs: [{ ...FAILED_TRY, isRepeated: true }], reason: 'repeated' },
-  { jobs: [FAILED_TRY, { ...FAILED_TRY, isRepeated: true }], reason: 'repeated' },
-])('the changes of $jobs are held as $reason', ({ jobs, reason }) => {
-  expect(whyAllHeld(jobs)).toBe(reason);
+  {
+    job: { ...CUT_OFF, purpose: 'check', isAbandoned: true, isFailedTry: true },
+    reason: 'failed try',
+  },
+  { job: { ...CUT_OFF, purpose: 'check', isAbandoned: true }, reason: 'abandoned' },
+  { job: { ...CUT_OFF, purpose: 'build' }, reason: 'cut off' },
+  { job: { ...CUT_OFF, isAbandoned: true }, reason: 'cut off' },
+] as const)('the changes of $job are held as $reason', ({ job, reason }) => {
+  expect(whyAllHeld([job])).toBe(reason);
 });
