@@ -3,7 +3,11 @@ import type { RunObject } from '../protocol/control-reports.ts';
 import { NO_RECORD, runObjectOf } from '../jobs/rules/run-object.ts';
 import type { Changes } from '../protocol/sync/changes.ts';
 
-export type RunReport = Omit<RunObject, 'job_id'> & { readonly job_id: string | null };
+export type RunReport = Omit<RunObject, 'job_id'> & {
+  readonly job_id: string | null;
+  /** The place of an item in its group, if it has only the group's result. Users are not shown it. */
+  readonly group_index?: number;
+};
 
 /**
  * The run object of a command that was refused or lost. Its keys are in the order of

@@ -22,6 +22,8 @@ const HEADER = 'Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal
 const COLUMNS = HEADER.split('\t');
 /** Stands for the host of a job that did not run. */
 const NO_HOST = ':';
+/** The host of an item of unknown outcome is `NODE:JOB`, and in a group `NODE:JOB:INDEX`. */
+const HOST_WITH_JOB = /:(?<job>[0-9A-Z]{26})(?::(?<index>\d+))?$/;
 const RUNTIME_WIDTH = 10;
 /** 100,000 jobs with commands of 1,000 characters are 105 MB. */
 const JOBLOG_BYTES_MAX = 256 * MIB;
@@ -36,9 +38,16 @@ export interface JoblogEntry {
   readonly run: RunReport;
 }
 
-interface JoblogOutcome {
+export interface UnknownItem {
+  readonly job: string;
+  /** Its place in that job, if that is a group. */
+  readonly index: number | null;
+}
+
+export interface JoblogOutcome {
   readonly succeeded: boolean;
   readonly command: string;
+  readonly unknown?: UnknownItem;
 }
 
 /**
@@ -49,12 +58,11 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
   const start = (startMs / MS_PER_SECOND).toFixed(3);
   const runtime = (runtimeMs / MS_PER_SECOND).toFixed(3).padStart(RUNTIME_WIDTH);
   const { exitCode, signal } = joblogEnd(run);
-  const host = run.executed_on ?? NO_HOST;
   const sentBytes = 0;
   const oneLineCommand = command.replaceAll('\n', '\0');
   return [
     seq,
-    host,
+    hostOf(run),
     start,
     runtime,
     sentBytes,
@@ -63,6 +71,12 @@ export function joblogLine({ seq, command, startMs, runtimeMs, run }: JoblogEntr
     signal,
     oneLineCommand,
   ].join('\t');
+}
+
+function hostOf({ executed_on: node, reason, job_id: job, group_index: index }: RunReport): string {
+  const host = node ?? NO_HOST;
+  if (reason !== 'unknown' || job === null) return host;
+  return index === undefined ? `${host}:${job}` : `${host}:${job}:${index}`;
 }
 
 /**
@@ -128,7 +142,12 @@ function parseLine(line: string, place: string): JoblogOutcome & { readonly seq:
 
   // The command is the last column, and may have tabs of its own.
   const command = fields.slice(COLUMNS.indexOf('Command')).join('\t').replaceAll('\0', '\n');
-  return { seq, succeeded: numberIn('Exitval') === 0 && numberIn('Signal') === 0, command };
+  const succeeded = numberIn('Exitval') === 0 && numberIn('Signal') === 0;
+  const { job, index } = HOST_WITH_JOB.exec(fields[COLUMNS.indexOf('Host')] ?? '')?.groups ?? {};
+  if (succeeded || job === undefined) return { seq, succeeded, command };
+
+  const unknown = { job, index: index === undefined ? null : Number(index) };
+  return { seq, succeeded, command, unknown };
 }
 
 /**

@@ -2,7 +2,7 @@
 import type { Halt } from '../../client/batch/halt.ts';
 import { mapExitCode } from '../run/exit-code.ts';
 import type { CommandTemplate } from './command-template.ts';
-import type { Joblog } from './joblog.ts';
+import type { Joblog, JoblogOutcome } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX } from './map-arguments.ts';
 import { printDimError, printError, printJson, writeTo } from '../output/print.ts';
 import { type ProgressBar, progressLine } from '../output/progress-bar.ts';
@@ -18,6 +18,7 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
 import { BatchWaitLine } from './batch-wait-line.ts';
 import { MapNotices } from './map-notices.ts';
+import { UnknownItems } from './unknown-items.ts';
 
 export const PARALLEL_MAX = 1024;
 const PROGRESS_MS = 250;
@@ -56,6 +57,7 @@ export class MapBatch {
   readonly #plan: MapPlan;
   readonly #spool: Spool;
   readonly #batch: Batch<Argument, SpooledJob>;
+  readonly #unknownItems: UnknownItems;
   readonly #notices = new MapNotices();
   readonly #linkReporter = new LinkReporter(printDimError);
   readonly #waitLine = new BatchWaitLine(() => this.#batch.unfinished, process.stderr, printError);
@@ -74,6 +76,7 @@ export class MapBatch {
     const { command, width, halt, cwd, bar } = plan;
     this.#plan = plan;
     this.#spool = spool;
+    this.#unknownItems = new UnknownItems(api, plan.joblog);
     this.#batch = new Batch<Argument, SpooledJob>(api, {
       items: this.#arguments(),
       // With this, the batch looks up how long each command took before, for the order and for the
@@ -126,12 +129,13 @@ export class MapBatch {
     }
 
     if (this.#signal !== null) return signalExitCode(this.#signal);
-    return mapExitCode(this.#batch.progress.failed);
+    return mapExitCode(this.#batch.progress.failed + this.#unknownItems.leftOut.length);
   }
 
   #reportUnstarted(): void {
     const unstarted = this.#batch.unstarted + this.#cancelledUnbegun;
     if (unstarted > 0) printError(`${unstarted} of the arguments read were not started`);
+    this.#unknownItems.reportLeftOut();
     if (this.#hasNoArguments) printError('there were no arguments: nothing was run');
   }
 
@@ -145,7 +149,7 @@ export class MapBatch {
     this.#batch.stop(signal === 'SIGPIPE' ? 'SIGTERM' : signal);
   }
 
-  /** All arguments except those whose jobs succeeded in an earlier run. */
+  /** All arguments except those whose jobs succeeded in an earlier run, or may have. */
   async *#arguments(): AsyncGenerator<Argument, void, undefined> {
     let seq = 0;
     for await (const arg of this.#plan.arguments) {
@@ -155,8 +159,18 @@ export class MapBatch {
       const item = { seq, arg, slot: 1 };
       const earlier = this.#plan.joblog?.earlier.get(seq);
       if (earlier !== undefined) this.#requireSameCommand(item, earlier.command);
-      if (earlier?.succeeded !== true) yield item;
+      if (earlier === undefined || (await this.#runsAgain(item, earlier))) yield item;
     }
+  }
+
+  async #runsAgain(
+    item: Argument,
+    { succeeded, unknown, command }: JoblogOutcome,
+  ): Promise<boolean> {
+    if (unknown === undefined) return !succeeded;
+    const mayRetry = this.#plan.specOf(this.#plan.command.wordsFor(item)).retries > 0;
+    const name = shortened(item.arg, NAME_CHARS_MAX);
+    return this.#unknownItems.isDue(unknown, { seq: item.seq, command, name, mayRetry });
   }
 
   /** @throws MeshError unless the joblog's command is that of the item, with any number for `{%}` */

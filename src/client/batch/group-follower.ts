@@ -152,7 +152,7 @@ export class GroupFollower<M extends GroupMember> {
     for (; this.#nextToEnd < this.#members.length; this.#nextToEnd++) {
       const run = this.#runs.get(this.#nextToEnd);
       const member = this.#members[this.#nextToEnd];
-      if (run === undefined) member?.end(fallbackRun);
+      if (run === undefined) member?.end({ ...fallbackRun, group_index: this.#nextToEnd });
       else member?.end(this.#hasAllOutput(this.#nextToEnd) ? run : withLossOf(groupRun, run));
     }
   }

@@ -82,9 +82,9 @@ export function runObjectOf(
 
 /** A run object as users and their scripts get it. */
 export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts' | 'away'>>(
-  run: Run,
+  run: Run & { readonly group_index?: number },
 ) {
-  const { notice_facts: _noticeFacts, away: _away, ...shown } = run;
+  const { notice_facts: _noticeFacts, away: _away, group_index: _index, ...shown } = run;
   const { summary: _summary, ...changes } = run.changes;
   return { ...shown, changes };
 }

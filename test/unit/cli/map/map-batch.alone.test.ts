@@ -9,9 +9,10 @@ import { CommandTemplate } from '../../../../src/cli/map/command-template.ts';
 import { Joblog } from '../../../../src/cli/map/joblog.ts';
 import { Spool } from '../../../../src/cli/map/spool.ts';
 import { ProgressBar } from '../../../../src/cli/output/progress-bar.ts';
-import { FakeBatchApi, type FakeJob } from '../../../fixtures/fake-batch-api.ts';
+import { FakeBatchApi, type FakeJob, runObject } from '../../../fixtures/fake-batch-api.ts';
 import { until } from '../../../fixtures/until.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
+import type { JobOptions } from '../../../../src/cli/job-options.ts';
 import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
 import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-batch.ts';
 
@@ -399,6 +400,65 @@ describe('--joblog and --resume-failed', () => {
   test('--resume-failed runs exactly the jobs that have failed or never ran', async () => {
     expect(await resumeAfterKill()).toBe(0);
     expect(api.jobs.map(argOf)).toEqual(['2', '4', '5']);
+  });
+
+  const JOB = '01ARZ3NDEKTSV4RRFFQ69G5FAV';
+  const PASSED = { state: 'finished', reason: 'exited', return_code: 0 } as const;
+  const UNKNOWN = { state: 'finished', reason: 'unknown' } as const;
+
+  /** Logs items that have all got the unknown outcome of one job, as those of a group do. */
+  function logUnknown(indexes: readonly (number | undefined)[]): void {
+    const log = newLog();
+    for (const [at, index] of indexes.entries()) {
+      const run = {
+        ...runObject({ job_id: JOB, reason: 'unknown' }),
+        ...(index !== undefined && { group_index: index }),
+      };
+      log.append({ seq: at + 1, command: `work ${at + 1}`, startMs: 0, runtimeMs: 0, run });
+    }
+    log.close();
+  }
+
+  async function resume(count: number, options: JobOptions = {}) {
+    api.onSubmit = (job) => job.end();
+    const joblog = resumedLog();
+    const specOf = (words: readonly string[]) => jobSpecOf(words, options, false);
+    const code = await batchOf(numbers(count), { joblog, specOf, width: 1 }).run();
+    joblog.close();
+    return { code, ran: api.jobs.map(argOf) };
+  }
+
+  test.each([
+    { since: 'has passed', record: PASSED, code: 0, ran: [] },
+    { since: 'has failed', record: { ...PASSED, return_code: 1 }, code: 0, ran: ['1'] },
+    { since: 'was ended', record: { ...UNKNOWN, reason: 'lost' }, code: 0, ran: ['1'] },
+    { since: 'is still unknown', record: UNKNOWN, code: 1, ran: [] },
+    { since: 'still runs', record: { state: 'running' }, code: 1, ran: [] },
+    { since: 'is forgotten', record: null, code: 1, ran: [] },
+  ] as const)('after an unknown item $since, --resume-failed runs $ran', async (row) => {
+    logUnknown([undefined]);
+    if (row.record !== null) api.records.set(JOB, row.record);
+    expect(await resume(1)).toEqual({ code: row.code, ran: row.ran });
+  });
+
+  test('with --retry, --resume-failed runs an item that is still unknown', async () => {
+    logUnknown([undefined]);
+    api.records.set(JOB, UNKNOWN);
+    expect(await resume(1, { retry: '1' })).toEqual({ code: 0, ran: ['1'] });
+  });
+
+  test('of a group that ended late, --resume-failed runs what failed or never began', async () => {
+    logUnknown([0, 1, 2, 3]);
+    api.records.set(JOB, { ...PASSED, items_passed: [true, false, true] });
+    expect((await resume(4)).ran).toEqual(['2', '4']);
+  });
+
+  test('a late pass stays in the log when its job is forgotten', async () => {
+    logUnknown([undefined]);
+    api.records.set(JOB, PASSED);
+    await resume(1);
+    api.records.clear();
+    expect(await resume(1)).toEqual({ code: 0, ran: [] });
   });
 
   test('--resume-failed appends to the whole lines of the log', async () => {
