@@ -5,6 +5,7 @@ import { relative, resolve } from 'node:path';
 import { bytesOfText, escapeControls, textOfBytes } from '../../util/index.ts';
 import type { TypedCommands } from '../../commands/rules/shell/command-walk.ts';
 import { directoryAt } from '../../commands/rules/shell/shell-scope.ts';
+import { literal, pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
 import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { isProtected, parseChangedPath } from '../../protocol/sync/tree-path.ts';
 import type { Redirected } from '../rules/round/merge-kinds.ts';
@@ -74,7 +75,12 @@ export function redirectedPaths(
 
   const appends = typed.otherWords.filter(({ place }) => APPENDING.has(place));
   const nonAppends = typed.otherWords.filter(({ place }) => !APPENDING.has(place));
-  const overwrites = nonAppends.filter(({ place }) => OVERWRITING.has(place));
+  const cwd = resolve(root, textOfBytes(folderBytes));
+  const filledIn = (path: string): string =>
+    path.replaceAll(PLACEHOLDER.ofCaller, '').replace(PLACEHOLDER.start, () => cwd);
+  const overwrites = nonAppends
+    .filter(({ place }) => OVERWRITING.has(place))
+    .flatMap((one) => pathsOf(one.word).map((path) => ({ ...one, word: literal(filledIn(path)) })));
 
   // Another program of the command, such as `cp` or `rm`, may have made the file anew.
   const usedOtherwise = pathsIn(typed.invocations, nonAppends);

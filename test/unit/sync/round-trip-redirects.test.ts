@@ -31,6 +31,7 @@ async function writtenOnBothSides(line: string, { isInterrupted = false } = {}) 
 it.each([
   `echo there > '${PATH}'`,
   'cd sub && echo there >"./my report.csv"',
+  'cd sub; name=report; echo there > "$PWD/my $name.csv"',
   String.raw`sh -c 'echo there >| sub/my\ report.csv'`,
   `bash -c "echo there >& '${PATH}'"`,
 ])('a new file conflicts, and is not joined, if the line is %s', async (line) => {
