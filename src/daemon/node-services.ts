@@ -386,7 +386,7 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
     isGoingDownForGood: () => later().originJobs.isGoingDownForGood,
     longWaitMs: (job) => later().originJobs.longWaitMs(job),
     mayRunHereIfSilent: (...asked) => later().originJobs.mayRunHereIfSilent(...asked),
-    gotNetworkAtMs: () => mesh().gotNetworkAtMs,
+    ownNetwork: () => mesh().ownNetwork,
     returningJobs: () => later().originJobs.returningJobs,
   });
 }

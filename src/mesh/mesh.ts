@@ -40,7 +40,7 @@ import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
-import { advertisedAddresses, dialableHosts, hasNetworkBeyond, lanTest } from './own-addresses.ts';
+import { advertisedAddresses, dialableHosts, OwnNetwork, lanTest } from './own-addresses.ts';
 import { OtherProtocols } from './other-protocols.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
@@ -129,7 +129,7 @@ export class Mesh {
   /** The addresses of this machine at the last check. */
   #ownHosts = dialableHosts() ?? [];
   #movedAtMs = Number.NEGATIVE_INFINITY;
-  #gotNetworkAtMs = Number.NEGATIVE_INFINITY;
+  readonly ownNetwork = new OwnNetwork();
 
   private constructor(options: MeshOptions, load: Load) {
     const { home, log, loop, random, meshId } = options;
@@ -258,11 +258,6 @@ export class Mesh {
     return Math.max(this.#startedAtMs + FIRST_LINKS_MS, this.#movedAtMs + MOVE_MS);
   }
 
-  /** When this machine last woke, or got an address by which it may reach other nodes. */
-  get gotNetworkAtMs(): number {
-    return this.#gotNetworkAtMs;
-  }
-
   get trust(): TrustSet {
     return this.roster.machine.trust;
   }
@@ -368,7 +363,7 @@ export class Mesh {
     this.#ownHosts = dialableHosts() ?? before;
     if (this.#ownHosts.join() === before.join()) return;
 
-    if (hasNetworkBeyond(before)) this.#gotNetworkAtMs = nowMs();
+    this.ownNetwork.onAddressesChanged(nowMs());
     this.links.closeAt(before.filter((host) => !this.#ownHosts.includes(host)));
     this.#networkChanged();
   }
@@ -388,7 +383,7 @@ export class Mesh {
    * Called when this machine has slept: sockets may be dead, and the network may be another one.
    */
   woke(): void {
-    this.#gotNetworkAtMs = nowMs();
+    this.ownNetwork.gotAtMs = nowMs();
     this.#membershipLoop.post({ kind: 'woke' });
     this.#networkChanged();
   }

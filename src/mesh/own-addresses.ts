@@ -23,13 +23,24 @@ export const dialableAddresses = () =>
 export const dialableHosts = (): string[] | null =>
   ifThere(() => dialableAddresses().map(({ address }) => address), ['ERR_SYSTEM_ERROR']);
 
-/**
- * Whether this machine has an address that is not among `known`. Addresses on a bridge for containers
- * don't count, since they lead to no other machine.
- */
-export function hasNetworkBeyond(known: readonly string[]): boolean {
-  const addresses = ifThere(dialableAddresses, ['ERR_SYSTEM_ERROR']) ?? [];
-  return addresses.some(({ address, kind }) => kind !== 'guests' && !known.includes(address));
+/** Addresses on a bridge for containers don't count, since they lead to no other machine. */
+const networkHosts = (): string[] =>
+  (ifThere(dialableAddresses, ['ERR_SYSTEM_ERROR']) ?? [])
+    .filter(({ kind }) => kind !== 'guests')
+    .map(({ address }) => address);
+
+/** When this machine last got and lost an address by which it may reach other nodes. */
+export class OwnNetwork {
+  gotAtMs = Number.NEGATIVE_INFINITY;
+  lostAtMs = Number.NEGATIVE_INFINITY;
+  #hosts = networkHosts();
+
+  onAddressesChanged(nowMs: number): void {
+    const before = this.#hosts;
+    this.#hosts = networkHosts();
+    if (this.#hosts.some((host) => !before.includes(host))) this.gotAtMs = nowMs;
+    if (before.some((host) => !this.#hosts.includes(host))) this.lostAtMs = nowMs;
+  }
 }
 
 export const localIpv4Test = (): ((host: string) => boolean) =>

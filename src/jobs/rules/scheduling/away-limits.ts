@@ -1,4 +1,4 @@
-import type { JobId, NodeId } from '../../../util/index.ts';
+import { type JobId, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import { limitAdvice, mayStillRunText } from '../node-away-text.ts';
 import { freeSlots } from './candidate.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
@@ -12,6 +12,9 @@ import {
 import type { OriginState } from './origin-state.ts';
 import type { AwayForecast, ReachWatch } from './reach-watch.ts';
 import { MEMBER_SILENCE_MS, silenceEndsAtMs, SUSPICION_MS } from '../../../protocol/timings.ts';
+
+/** A check waits at least so long for this machine's own network, since it may need that here, too. */
+const OWN_GAP_MS = 60 * MS_PER_SECOND;
 
 type Silences = Pick<ReachWatch, 'silentSinceMs' | 'listensSinceMs'>;
 
@@ -63,7 +66,8 @@ export class AwayLimits {
 
   /**
    * When a check is given up for a second try here; null for a job that gets none. Its node may be
-   * silent for as long as the check had run there, since no more than that is lost by starting anew.
+   * silent for as long as the check had run there, since no more than that is lost by starting anew,
+   * but not for longer than the node itself waits before it ends the command.
    * This time replaces `endsAtMs`, but only while a slot is free here: in a queue, the second try
    * might wait longer than the node is away.
    */
@@ -78,7 +82,9 @@ export class AwayLimits {
     // While the node restarts, this is the time at which it becomes overdue.
     const refusedSinceMs = this.#shared.nodeView(node)?.refusedSinceMs ?? silentSinceMs;
     const countsFromMs = Math.max(silentSinceMs, refusedSinceMs, this.#reach.listensSinceMs(nowMs));
-    const atMs = silenceEndsAtMs(countsFromMs, Math.min(ranMs, this.#shared.timings.reconnectMs));
+    const lostAtMs = this.#shared.options.ownNetwork?.().lostAtMs ?? Number.NEGATIVE_INFINITY;
+    const waitMs = Math.max(ranMs, lostAtMs + OWN_GAP_MS - countsFromMs);
+    const atMs = silenceEndsAtMs(countsFromMs, Math.min(waitMs, this.#reconnectMsOf(job)));
     return this.tookMsIfRunsHere(job, state, atMs) === null ? null : atMs;
   }
 
@@ -122,11 +128,14 @@ export class AwayLimits {
   /** When the wait for a node ends. It begins when the link fell silent, else at `closedAtMs`. */
   endsAtMs(job: OriginJob, node: NodeId, startedAtMs: number, closedAtMs: number): number {
     const silentSinceMs = this.#reach.silentSinceMs(node);
-    const reconnectMs =
-      this.#shared.options.longWaitMs?.(job.submission.job) ?? this.#shared.timings.reconnectMs;
+    const reconnectMs = this.#reconnectMsOf(job);
     const overdueAtMs = this.overdueAtMs(job, startedAtMs);
     if (silentSinceMs === null) return Math.min(closedAtMs + reconnectMs, overdueAtMs);
     return silenceEndsAtMs(silentSinceMs, Math.min(reconnectMs, overdueAtMs - silentSinceMs));
+  }
+
+  #reconnectMsOf({ submission: { job } }: OriginJob): number {
+    return this.#shared.options.longWaitMs?.(job) ?? this.#shared.timings.reconnectMs;
   }
 
   /** When the command must be over, by its time limit and the time that ending it may take. */

@@ -70,8 +70,8 @@ export interface OriginOptions {
    * `AwayLimits.runsHereAtMs`. Default: false.
    */
   readonly mayRunHereIfSilent?: (job: JobId, place: AttemptPlace, tookMs: number) => boolean;
-  /** When this machine last woke, or got an address by which it may reach other nodes. */
-  readonly gotNetworkAtMs?: () => number;
+  /** When this machine last got a network or woke, and when it last lost one. */
+  readonly ownNetwork?: () => { readonly gotAtMs: number; readonly lostAtMs: number };
   /**
    * When the last byte came over the node's link; null if there is no link. If absent, no node is
    * probed.

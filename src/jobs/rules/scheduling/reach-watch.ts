@@ -101,7 +101,7 @@ export class ReachWatch {
   listensSinceMs(nowMs: number): number {
     // The first input after a sleep may come before the mesh has noticed that sleep.
     if (nowMs - this.#checkAtMs > SLEPT_MS) return nowMs;
-    return Math.max(this.#wokeAtMs, this.#shared.options.gotNetworkAtMs?.() ?? this.#wokeAtMs);
+    return Math.max(this.#wokeAtMs, this.#shared.options.ownNetwork?.().gotAtMs ?? this.#wokeAtMs);
   }
 
   awayOf(job: JobId, nowMs: number): NodeAway | null {

@@ -37,14 +37,15 @@ function running({
   repeatsWithinMs = -1,
   hasFreeSlotHere = true,
 }: Setting = {}) {
-  const link = { heardAtMs: 0 as number | null, isCut: false, gotNetworkAtMs: 0 };
+  const link = { heardAtMs: 0 as number | null, isCut: false };
+  const network = { gotAtMs: 0, lostAtMs: -Infinity };
   const world = new OriginWorld([slotless, one('beta', beta)], {
     timings: timingsOf({ ...DEFAULT_TIMEOUTS, reconnectMs }),
     heardAtMs: () => link.heardAtMs,
     endsWithClient: () => !isBackground,
     longWaitMs: () => longWaitMs,
     mayRunHereIfSilent: (_job, _place, tookMs) => tookMs <= repeatsWithinMs,
-    gotNetworkAtMs: () => link.gotNetworkAtMs,
+    ownNetwork: () => network,
   });
   const job = world.submit(1, terms);
   world.run('beta', job);
@@ -85,7 +86,7 @@ function running({
   };
   pass(ranMs);
   const ends = { endedAtMs: () => endedAtMs, result: () => result };
-  return { world, job, link, told, pass, close, fallAsleep, freeSlotHere, ...ends };
+  return { world, job, link, network, told, pass, close, fallAsleep, freeSlotHere, ...ends };
 }
 
 describe('a node with a job that falls silent', () => {
@@ -191,13 +192,42 @@ describe('a check that may run again here', () => {
   ])(
     'a check that ran $ranMs ms is given up after $afterMs ms of silence if reconnect_s is $reconnectMs ms, as it was told',
     ({ afterMs, ...setting }) => {
-      const { told, pass, fallAsleep, endedAtMs, result } = running({ ...CHECK, ...setting });
+      const check = { repeatsWithinMs: Infinity, ...setting };
+      const { told, pass, fallAsleep, endedAtMs, result } = running(check);
       const cutAtMs = fallAsleep();
       pass(300_000);
       const endsAtMs = cutAtMs + afterMs;
       expect(told).toEqual([{ atMs: cutAtMs + 2000, fate: 'runs here', endsAtMs }]);
       expect(endedAtMs()).toBe(endsAtMs);
       expect(result()).toMatchObject({ kind: 'unknown', tookMs: setting.ranMs + afterMs });
+    },
+  );
+
+  test('a typed check waits as long as it had run, beyond reconnect_s', () => {
+    const { pass, fallAsleep, endedAtMs } = running({ ...CHECK, ranMs: 200_000 });
+    const cutAtMs = fallAsleep();
+    pass(300_000);
+    expect(endedAtMs()).toBe(cutAtMs + 200_000);
+  });
+
+  test.each([
+    { lostBeforeMs: 0, setting: CHECK, afterMs: 60_000 },
+    { lostBeforeMs: 0, setting: { ...CHECK, ranMs: 90_000 }, afterMs: 90_000 },
+    { lostBeforeMs: 0, setting: { repeatsWithinMs: Infinity }, afterMs: 60_000 },
+    {
+      lostBeforeMs: 0,
+      setting: { repeatsWithinMs: Infinity, reconnectMs: 30_000 },
+      afterMs: 30_000,
+    },
+    { lostBeforeMs: 600_000, setting: CHECK, afterMs: 20_000 },
+  ])(
+    'a check with $setting waits $afterMs ms if this machine lost its network $lostBeforeMs ms before the silence',
+    ({ lostBeforeMs, setting, afterMs }) => {
+      const { world, network, pass, fallAsleep, endedAtMs } = running(setting);
+      network.lostAtMs = world.nowMs - lostBeforeMs;
+      const cutAtMs = fallAsleep();
+      pass(120_000);
+      expect(endedAtMs()).toBe(cutAtMs + afterMs);
     },
   );
 
@@ -231,11 +261,11 @@ describe('a check that may run again here', () => {
   });
 
   test('the silence of its node counts anew when this machine gets a network', () => {
-    const { world, link, pass, fallAsleep, endedAtMs } = running(CHECK);
+    const { world, network, pass, fallAsleep, endedAtMs } = running(CHECK);
     fallAsleep();
-    link.gotNetworkAtMs = world.nowMs;
+    network.gotAtMs = world.nowMs;
     pass(120_000);
-    expect(endedAtMs()).toBe(link.gotNetworkAtMs + 20_000);
+    expect(endedAtMs()).toBe(network.gotAtMs + 20_000);
   });
 
   test('the silence of its node counts anew when this machine wakes, also beyond reconnect_s', () => {
