@@ -65,6 +65,8 @@ export type JobEvent =
       readonly notice?: string;
       /** Present if the event says that `node` is out of reach or, with null, that it is back. */
       readonly away?: NodeAway | null;
+      /** With `away`: the command may have work to save, so Ctrl-C is to wait for its silent node. */
+      readonly awaits_ctrl_c?: true;
       /** Present if a second try follows: how many bytes of each output belong to the first. */
       readonly starts_over?: { readonly stdout: number; readonly stderr: number };
     };

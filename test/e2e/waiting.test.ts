@@ -2,9 +2,10 @@
  * Whoever waits is told for what, and how to leave. Every way in meets every bad moment. `desk` is
  * busy, so meshwork chooses `tower` for a check.
  */
-import { existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { DEFAULT_TIMEOUTS } from '../../src/protocol/timings.ts';
 import { CHECK_MAY_LEAVE, HeldCheck } from '../fixtures/held-check.ts';
 import { sleepWords, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
@@ -245,14 +246,15 @@ async function typeAtTower({ mesh, user }: Scene) {
   return { shell, program };
 }
 
-/** Starts a command on tower that notes the signals which it gets. */
+/** Starts a check on tower that notes the signals which it gets. */
 async function noteSignalsOnTower({ mesh, user }: Scene) {
   const path = join(mesh.folder('notes'), 'signals');
   writeFileSync(path, '');
   const traps = ['INT', 'TERM'].map((name) => `trap 'echo ${name} >> "${path}"' ${name}`);
   const { cwd } = new HeldCheck(mesh);
   writeFileSync(join(cwd, 'traps.sh'), [...traps, 'echo ready', sleepWords()].join('\n'));
-  const typist = user.typed('meshwork run --on tower -- bash traps.sh', cwd);
+  writeFileSync(join(cwd, 'Makefile'), 'check:\n\t@bash traps.sh\n');
+  const typist = user.typed('meshwork run --on tower -- make check', cwd);
   await untilShown(typist, /ready/);
   return { typist, signals: (): string => readFileSync(path, 'utf8') };
 }
@@ -356,36 +358,54 @@ it('in a program on a sleeping node that has got keys, only the keys that are na
   });
 });
 
-it('after Ctrl-C at a sleeping node, the command gets one SIGINT when the node is back', async () => {
+it('after Ctrl-C at a sleeping node, a check gets one SIGINT when the node is back', async () => {
   expect((await asleep()).signals).toBe('INT\n');
 });
 
-it.each([
-  { output: 'a terminal', pipe: '' },
-  { output: 'a pipe', pipe: "2>&1 | (trap '' INT; cat)" },
-])(
-  'after Ctrl-C in a short stall of its node, a command that prints to $output cleans up',
-  async ({ pipe }) => {
-    const { mesh, desk, tower, user } = await sceneWith(1);
-    const saved = join(mesh.folder('notes'), 'saved');
+/** Commands that are no checks get Ctrl-C in a short stall of tower. Only the last is left. */
+const stalled = sharedRun(async () => {
+  const { mesh, tower, user } = await sceneWith(4);
+  const start = (savesForS: number, pipe: string) => {
     const { cwd } = new HeldCheck(mesh);
-    const trap = `trap 'sleep 1; echo saving; touch "${saved}"' INT`;
+    const trap = `trap 'sleep ${savesForS}; echo saved$?; exit 3' INT`;
     writeFileSync(join(cwd, 'saves.sh'), [trap, 'echo ready', sleepWords()].join('\n'));
-    const typist = user.typed(`meshwork run --on tower -- bash saves.sh ${pipe}`, cwd);
-    await untilShown(typist, /ready/);
+    return user.typed(`meshwork run --on tower -- bash saves.sh ${pipe}`, cwd);
+  };
+  const beyondGraceS = DEFAULT_TIMEOUTS.stopGraceMs / 1000 + 1;
+  const atTerminal = start(beyondGraceS, '');
+  const withPipe = start(1, "2>&1 | (trap '' INT; cat)");
+  const leaving = start(1, '< /dev/null');
+  const typists = [atTerminal, withPipe, leaving];
+  for (const typist of typists) await untilShown(typist, /ready/);
 
-    putToSleep(tower);
-    await untilShown(typist, SILENT);
-    typist.interrupt();
-    await untilShown(typist, MAY_STILL_RUN);
-    wake(tower);
-    await until('its end is known', async () => {
-      const { jobs } = await desk.call('jobs', { all: true });
-      return jobs.some(({ reason }) => reason === 'cancelled');
-    });
-    expect(existsSync(saved)).toBe(true);
+  putToSleep(tower);
+  for (const typist of typists) await untilShown(typist, SILENT);
+  for (const typist of typists) typist.interrupt();
+  // A terminal merges signals that come at once.
+  await until('the presses have left', () => {
+    if (!MAY_STILL_RUN.test(leaving.said())) leaving.interrupt();
+    return leaving.code() !== undefined;
+  });
+  wake(tower);
+  await untilEach(typists, (typist) => typist.code() !== undefined);
+  const seen = (typist: Typist) => ({ said: typist.said(), code: typist.code() });
+  return { atTerminal: seen(atTerminal), withPipe: seen(withPipe), leaving: seen(leaving) };
+});
+
+it.each(['atTerminal', 'withPipe'] as const)(
+  'Ctrl-C reaches a command that is no check once its node is back (%s)',
+  async (way) => {
+    expect((await stalled())[way].said).toMatch(/three quick Ctrl-C cancel.*is back.*saved0/s);
   },
 );
+
+it('the exit code of such a command at a terminal is its own', async () => {
+  expect((await stalled()).atTerminal.code).toBe(3);
+});
+
+it('quick presses of Ctrl-C leave such a command that has pipes', async () => {
+  expect((await stalled()).leaving.code).toBe(130);
+});
 
 it('`cluster_status` shows a sleeping node as unreachable, without a load', async () => {
   expect((await asleep()).status['nodes']).toContainEqual(

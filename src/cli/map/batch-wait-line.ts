@@ -58,7 +58,7 @@ export class BatchWaitLine {
         isReported = false;
       } else if (!isReported && performance.now() - sinceMs >= AWAITED_NODE_DELAY_MS) {
         isReported = true;
-        this.#print(escapeControls(this.#stream.isTTY ? `${text}; ${CTRL_C_CANCELS()}` : text));
+        this.#print(escapeControls(this.#stream.isTTY ? `${text}; ${CTRL_C_CANCELS(true)}` : text));
       }
     }, CHECK_MS).unref();
   }

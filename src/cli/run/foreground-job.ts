@@ -3,7 +3,7 @@ import type { Readable } from 'node:stream';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
 import { CountingOutput } from '../../client/counting-output.ts';
-import type { ApiClient, JobEvent, JobSpec, RunObject } from '../../client/types.ts';
+import type { ApiClient, JobEvent, JobHandle, JobSpec, RunObject } from '../../client/types.ts';
 import { isNullDevice } from '../../platform/shared-streams.ts';
 import { mayRunInPlace, refusalOf, waitsForSecrets } from './auto-command.ts';
 import { runInPlace } from './run-in-place.ts';
@@ -20,6 +20,7 @@ import {
   reportDetached,
   reportToPeople,
 } from './run-report.ts';
+import { HeldInterrupt } from './silent-interrupts.ts';
 import { traceOf } from './trace-view.ts';
 import { controlJob, isUserTyped, JobTerminal, withTerminal } from './terminal.ts';
 import { allLocks } from '../../client/job-spec.ts';
@@ -142,14 +143,19 @@ export async function runJobForJson(call: JobCall): Promise<number> {
   return withApi(connect, async (api) => {
     const planned = await planJob(api, asked, call, ['--json']);
     const output = new CollectedOutput();
-    const job = api.submit(planned.spec, { stdin, ...output.handlers });
+    const held = new HeldInterrupt((signal) => job.cancel(signal));
+    const onEvent = (event: JobEvent): void => {
+      held.onEvent(event);
+      output.onEvent(event);
+    };
+    const job: JobHandle = api.submit(planned.spec, { stdin, ...output.handlers, onEvent });
 
-    const stopSignal = onSignal((signal) => job.cancel(signal), options.nohup);
+    const stopSignal = onSignal((signal) => job.cancel(signal), options.nohup, held.handleSignal);
     const endControl = controlJob(job, null, options);
     const result = await resultOf(api, job, planned).finally(endControl);
 
     printJson(await documentOf(api, output.addedTo(result), planned, call));
-    return exitCodeAfterSignal(result, stopSignal());
+    return exitCodeAfterSignal(result, stopSignal() ?? held.signal);
   });
 }
 
@@ -161,14 +167,13 @@ class CollectedOutput {
   readonly handlers = {
     onStdout: this.#stdout.push,
     onStderr: this.#stderr.push,
-    onEvent: (event: JobEvent): void => this.#onEvent(event),
   };
 
   addedTo(result: RunObject): RunObject {
     return withOutput(result, this.#stdout.collected, this.#stderr.collected);
   }
 
-  #onEvent(event: JobEvent): void {
+  onEvent(event: JobEvent): void {
     if (event.kind !== 'state') return;
     if (event.starts_over !== undefined) {
       this.#stdout.startOver(event.starts_over.stdout);

@@ -83,9 +83,10 @@ function isSameNews(earlier: Loss, away: NodeAway, fateAtMs: number): boolean {
 }
 
 /** Names the keys by which the user gets away from a job whose node is silent. */
-export type WayOut = () => string;
-export const CTRL_C_CANCELS: WayOut = () => 'Ctrl-C cancels';
-const CTRL_C_LEAVES: WayOut = () => 'Ctrl-C leaves it running';
+export type WayOut = (isTerminal: boolean) => string | null;
+/** Without a terminal, nobody presses keys. */
+export const CTRL_C_CANCELS: WayOut = (isTerminal) => (isTerminal ? 'Ctrl-C cancels' : null);
+const CTRL_C_LEAVES: WayOut = (isTerminal) => (isTerminal ? 'Ctrl-C leaves it running' : null);
 
 export const printLinkNews = (line: string): void => showNotice(line, printDimError);
 
@@ -98,15 +99,14 @@ export class LinkReporter {
   readonly #print: (line: string) => void;
   readonly #delayMs: number;
   readonly #daemon: DaemonAwayReporter;
-  /** Null without a terminal, since nobody presses keys then. */
-  readonly #wayOut: WayOut | null;
+  readonly #wayOut: () => string | null;
 
   constructor(
     print: (line: string) => void,
     isTerminal: boolean = process.stderr.isTTY,
     wayOut = CTRL_C_CANCELS,
   ) {
-    this.#wayOut = isTerminal ? wayOut : null;
+    this.#wayOut = () => wayOut(isTerminal);
     this.#print = print;
     this.#delayMs = isTerminal ? 0 : NO_TTY_DELAY_MS;
     this.#daemon = new DaemonAwayReporter(print, isTerminal);
@@ -151,8 +151,8 @@ export class LinkReporter {
     const report = (): void => {
       loss.timer = null;
       const text = awayText(awayAfter(away, performance.now() - sinceMs));
-      const wayOut = away.restarting === true ? undefined : this.#wayOut?.();
-      this.#print(wayOut === undefined ? text : `${text}; ${wayOut}`);
+      const wayOut = away.restarting === true ? null : this.#wayOut();
+      this.#print(wayOut === null ? text : `${text}; ${wayOut}`);
     };
     if (wasReported || this.#delayMs === 0) report();
     else loss.timer = setTimeout(report, this.#delayMs).unref();

@@ -11,9 +11,10 @@ import type {
 import { exitCodeAfterSignal, exitCodeOf, onSignal } from './exit-code.ts';
 import type { JobOptions } from '../job-options.ts';
 import { printError } from '../output/print.ts';
-import { writeJobOutput } from './live-notices.ts';
+import { CTRL_C_CANCELS, type WayOut, writeJobOutput } from './live-notices.ts';
 import { isTerse } from './one-line.ts';
-import { controlJob, type JobTerminal } from './terminal.ts';
+import { HeldInterrupt, PRESSES_CANCEL } from './silent-interrupts.ts';
+import { controlJob, isUserTyped, type JobTerminal } from './terminal.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { WaitLine } from './wait-line.ts';
 
@@ -36,13 +37,17 @@ export class RelayedJob {
   readonly #closedOutputs = new Set<OutputName>();
   readonly #stopSignal: () => StopSignal | null;
   readonly #endControl: () => void;
+  readonly #held = new HeldInterrupt((signal) => this.handle.cancel(signal));
   #isReplaced = false;
 
   constructor(api: ApiClient, spec: JobSpec, input: JobInput, options: JobOptions) {
     const { stdin, terminal } = input;
     this.input = input;
     this.#options = options;
-    this.#waitLine = new WaitLine(process.stderr, printError, terminal?.wayOut);
+    // Behind `2>&1 | tee`, nothing can be told any more once Ctrl-C has ended that reader.
+    const wayOut: WayOut = (isTerminal) =>
+      this.#held.needsPresses && isUserTyped() ? PRESSES_CANCEL : CTRL_C_CANCELS(isTerminal);
+    this.#waitLine = new WaitLine(process.stderr, printError, terminal?.wayOut ?? wayOut);
 
     this.handle = api.submit(spec, {
       stdin,
@@ -53,8 +58,9 @@ export class RelayedJob {
 
     const cancel = (signal: StopSignal): void => this.handle.cancel(signal);
     const isHandledElsewhere = (signal: StopSignal): boolean =>
-      this.#isReplaced || terminal?.handleSignal(signal) === true;
-    this.#stopSignal = onSignal(cancel, options.nohup, isHandledElsewhere);
+      this.#isReplaced || (terminal ?? this.#held).handleSignal(signal);
+    const firstSignal = onSignal(cancel, options.nohup, isHandledElsewhere);
+    this.#stopSignal = () => firstSignal() ?? this.#held.signal;
     this.#endControl = controlJob(this.handle, terminal, options);
   }
 
@@ -92,7 +98,7 @@ export class RelayedJob {
   }
 
   #showEvent(event: JobEvent): void {
-    this.input.terminal?.onEvent(event);
+    (this.input.terminal ?? this.#held).onEvent(event);
 
     if (event.kind === 'state' && event.notice !== undefined) this.#waitLine.onNotice(event.notice);
     else if (isTerse(this.#options)) this.#waitLine.onEventBriefly(event);

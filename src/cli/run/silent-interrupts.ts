@@ -1,20 +1,79 @@
-// At a terminal, Ctrl-C is a key that the command gets. A silent node gets no keys, so there it
-// has to end the job instead.
-import type { NodeAway } from '../../client/types.ts';
+// What Ctrl-C does while a job's node is silent. It gives up a check or a build at once. Any other
+// command may have work to save, and gets it when the node is back.
+import type { JobEvent, StopSignal } from '../../client/types.ts';
 import { MEMBER_SILENCE_MS } from '../../protocol/timings.ts';
+import { printError } from '../output/print.ts';
 
 export const CTRL_C = 3;
+/** So many Ctrl-C within CANCEL_WINDOW_MS cancel the job, whatever its command and its node do. */
+const CANCEL_PRESSES = 3;
+const CANCEL_WINDOW_MS = 1000;
+export const PRESSES_CANCEL = 'three quick Ctrl-C cancel';
+
+export class Presses {
+  #timesMs: readonly number[] = [];
+
+  get hasAny(): boolean {
+    return this.#timesMs.length > 0;
+  }
+
+  /** @returns whether this press cancels the job */
+  add(): boolean {
+    const nowMs = performance.now();
+    this.#timesMs = [...this.#timesMs.filter((atMs) => nowMs - atMs <= CANCEL_WINDOW_MS), nowMs];
+    return this.#timesMs.length >= CANCEL_PRESSES;
+  }
+}
+
+/** Nobody says that the silent node is back if the job has left it, or if this daemon is replaced. */
+const tellsOfReach = (event: JobEvent): event is Extract<JobEvent, { kind: 'state' }> =>
+  event.kind === 'state' &&
+  (event.away !== undefined || event.state === 'queued' || event.node === null);
+
+/** For a job with pipes, which SIGINT cancels: keeps that signal until the node is back. */
+export class HeldInterrupt {
+  readonly #cancel: (signal: StopSignal) => void;
+  readonly #presses = new Presses();
+  #awaitsNode = false;
+
+  constructor(cancel: (signal: StopSignal) => void) {
+    this.#cancel = cancel;
+  }
+
+  get signal(): StopSignal | null {
+    return this.#presses.hasAny ? 'SIGINT' : null;
+  }
+
+  get needsPresses(): boolean {
+    return this.#awaitsNode;
+  }
+
+  onEvent(event: JobEvent): void {
+    if (!tellsOfReach(event)) return;
+    this.#awaitsNode = event.awaits_ctrl_c === true;
+    if (!this.#awaitsNode && this.#presses.hasAny) this.#cancel('SIGINT');
+  }
+
+  /** @returns false if the caller is to end the job at once */
+  readonly handleSignal = (signal: StopSignal): boolean => {
+    if (signal !== 'SIGINT' || !this.#awaitsNode) return false;
+    if (!this.#presses.hasAny)
+      printError(`the command gets Ctrl-C once its node is back; ${PRESSES_CANCEL}`);
+    return !this.#presses.add();
+  };
+}
 
 /**
- * Ends a job whose Ctrl-C has had no answer, once its node has been silent for MEMBER_SILENCE_MS.
- * A program that has got other keys, such as an editor, may use Ctrl-C as one and may hold unsaved
- * work, so it is never ended by this.
+ * For a job with a terminal, where Ctrl-C is a key: ends a check or build whose Ctrl-C has had no
+ * answer, once its node has been silent for MEMBER_SILENCE_MS. One that has got other keys, as a
+ * debugger does, may use Ctrl-C as one, so it is never ended by this.
  */
 export class SilentInterrupts {
   readonly #endJob: () => void;
   /** On this process's clock; null while the node is in reach, or only restarts. */
   #silentSinceMs: number | null = null;
   #hasGotKeys = false;
+  #awaitsNode = false;
   #isUnanswered = false;
   #timer: NodeJS.Timeout | undefined;
 
@@ -23,8 +82,8 @@ export class SilentInterrupts {
   }
 
   /** Whether Ctrl-C stays a key, whatever becomes of the node. */
-  get hasGotKeys(): boolean {
-    return this.#hasGotKeys;
+  get needsPresses(): boolean {
+    return this.#hasGotKeys || this.#awaitsNode;
   }
 
   /**
@@ -35,8 +94,10 @@ export class SilentInterrupts {
     return this.#silentSinceMs !== null && !this.#hasGotKeys;
   }
 
-  /** @param away null if the node is back, and now gets what was typed meanwhile */
-  onReach(away: NodeAway | null): void {
+  onEvent(event: JobEvent): void {
+    if (!tellsOfReach(event)) return;
+    const { away = null } = event;
+    this.#awaitsNode = event.awaits_ctrl_c === true;
     const isSilent = away !== null && away.restarting !== true;
     this.#silentSinceMs = isSilent ? performance.now() - (away.silent_ms ?? 0) : null;
     this.#plan();
@@ -61,7 +122,7 @@ export class SilentInterrupts {
 
   #plan(): void {
     clearTimeout(this.#timer);
-    if (this.#silentSinceMs === null || this.#hasGotKeys || !this.#isUnanswered) return;
+    if (this.#silentSinceMs === null || this.needsPresses || !this.#isUnanswered) return;
     const leftMs = this.#silentSinceMs + MEMBER_SILENCE_MS - performance.now();
     this.#timer = setTimeout(this.#endJob, Math.max(0, leftMs));
   }

@@ -18,18 +18,13 @@ import { type Steer, steerOrWarn } from '../attach/steering.ts';
 import { Suspension } from '../attach/suspension.ts';
 import { ReadDetector } from '../attach/read-detector.ts';
 import { LEAVE_KEYS, watchLeaveKeys } from '../attach/leave-keys.ts';
-import { CTRL_C_CANCELS, type WayOut } from './live-notices.ts';
-import { CTRL_C, SilentInterrupts } from './silent-interrupts.ts';
+import { CTRL_C_CANCELS } from './live-notices.ts';
+import { CTRL_C, Presses, PRESSES_CANCEL, SilentInterrupts } from './silent-interrupts.ts';
 
 const CELLS_MAX = 10_000;
 const CTRL_Z = 0x1a;
 const CTRL_BACKSLASH = 0x1c;
 const FOREGROUND_POLL_MS = 200;
-/**
- * So many Ctrl-C within CANCEL_WINDOW_MS cancel the job, whatever its command does with the key.
- */
-const CANCEL_PRESSES = 3;
-const CANCEL_WINDOW_MS = 1000;
 const BARE_LINE_FEED = /[^\r]\n/;
 
 /**
@@ -69,7 +64,7 @@ interface JobControls {
   readonly steer: Steer;
   readonly resize: (size: TerminalSize) => void;
   /**
-   * Called after three quick Ctrl-C, or after one that a silent node does not get. If it is null,
+   * Called after three quick Ctrl-C, or after one that a check's silent node does not get. If it is null,
    * Ctrl-C only goes to the job.
    */
   readonly cancel: ((signal: StopSignal) => void) | null;
@@ -108,8 +103,7 @@ export class JobTerminal {
   /** Whether the user's shell has the terminal, since this process is stopped or in the background. */
   #isGivenBack = false;
   #foregroundPoll: NodeJS.Timeout | undefined;
-  /** When the user last pressed Ctrl-C, up to CANCEL_PRESSES times. */
-  #interruptsMs: readonly number[] = [];
+  readonly #presses = new Presses();
   readonly #silentInterrupts = new SilentInterrupts(() => this.#endJob('SIGINT'));
 
   private constructor({ isShell, tty, shim }: JobOptions) {
@@ -133,13 +127,13 @@ export class JobTerminal {
 
   /** Whether Ctrl-C went to the command as a key, so that no process here got a SIGINT. */
   get hasForwardedCtrlC(): boolean {
-    return this.#readDetector === null && this.#interruptsMs.length > 0;
+    return this.#readDetector === null && this.#presses.hasAny;
   }
 
-  readonly wayOut: WayOut = () => {
+  readonly wayOut = (): string | null => {
     // Until the job runs, the terminal is not raw, and LEAVE_KEYS are not read.
     if (this.#job?.leave != null && this.#wantsRaw) return `${LEAVE_KEYS} leaves it running`;
-    return this.#silentInterrupts.hasGotKeys ? 'three quick Ctrl-C cancel' : CTRL_C_CANCELS();
+    return this.#silentInterrupts.needsPresses ? PRESSES_CANCEL : CTRL_C_CANCELS(true);
   };
 
   /**
@@ -183,9 +177,7 @@ export class JobTerminal {
   onEvent(event: JobEvent): void {
     if (event.kind !== 'state') return;
     this.#setRunning(event.state === 'running' && event.node !== null);
-    if (event.away !== undefined) this.#silentInterrupts.onReach(event.away);
-    // The next attempt runs elsewhere, so nobody says that the silent node is back.
-    else if (event.state === 'queued') this.#silentInterrupts.onReach(null);
+    this.#silentInterrupts.onEvent(event);
     this.#holdOrSendKeys();
   }
 
@@ -373,14 +365,7 @@ export class JobTerminal {
   #countInterrupts(bytes: Uint8Array): void {
     if (this.#job?.cancel == null) return;
     this.#silentInterrupts.onKeys(bytes);
-
-    const nowMs = performance.now();
-    const pressesMs = [...bytes].filter((byte) => byte === CTRL_C).map(() => nowMs);
-    if (pressesMs.length === 0) return;
-    this.#interruptsMs = [...this.#interruptsMs, ...pressesMs].slice(-CANCEL_PRESSES);
-
-    const quickPresses = this.#interruptsMs.filter((atMs) => nowMs - atMs <= CANCEL_WINDOW_MS);
-    if (quickPresses.length >= CANCEL_PRESSES) this.#endJob('SIGTERM');
+    if (bytes.some((byte) => byte === CTRL_C && this.#presses.add())) this.#endJob('SIGTERM');
   }
 
   #endJob(signal: StopSignal): void {

@@ -18,7 +18,7 @@ export class WaitLine {
   readonly #bar: ProgressBar | null;
   readonly #print: (line: string) => void;
   readonly #linkReporter: LinkReporter;
-  readonly #briefLinkReporter = new LinkReporter((line) => this.#printOnce(line), false);
+  readonly #briefLinkReporter: LinkReporter;
   #text = '';
   #shownText = '';
   #hasReportedWait = false;
@@ -27,6 +27,7 @@ export class WaitLine {
 
   constructor(stream: NodeJS.WriteStream, print: (line: string) => void, wayOut?: WayOut) {
     this.#linkReporter = new LinkReporter(printLinkNews, process.stderr.isTTY, wayOut);
+    this.#briefLinkReporter = new LinkReporter((line) => this.#printOnce(line), false, wayOut);
     this.#bar = stream.isTTY ? new ProgressBar(stream) : null;
     this.#print = print;
   }

@@ -204,7 +204,11 @@ function reportNodeAwayOrBack(
 ): void {
   const state = stateOfPlacedJob(origin.statusOf(job, nowMs()));
   const detail = away === null ? backText(name) : awayText(away);
-  jobs.get(job)?.client?.onEvent({ kind: 'state', state, node: name, detail, away });
+  const active = jobs.get(job);
+  const runsInSilence = state === 'running' && away !== null && away.restarting !== true;
+  const mayHaveWork = runsInSilence && active?.prepared?.isCheckOrBuild !== true;
+  const event = { kind: 'state', state, node: name, detail, away } as const;
+  active?.client?.onEvent(mayHaveWork ? { ...event, awaits_ctrl_c: true } : event);
 }
 
 /** @param status null once the command has ended, while its changes come back */

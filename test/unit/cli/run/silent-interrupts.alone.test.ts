@@ -1,17 +1,22 @@
 import { afterEach, beforeEach, expect, test, vi } from 'vitest';
-import { CTRL_C, SilentInterrupts } from '../../../../src/cli/run/silent-interrupts.ts';
+import {
+  CTRL_C,
+  HeldInterrupt,
+  SilentInterrupts,
+} from '../../../../src/cli/run/silent-interrupts.ts';
 
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
 const AWAY = { node: 'tower', fate: 'ends', in_ms: 58_000, silent_ms: 2000 } as const;
+const RUNNING = { kind: 'state', state: 'running', node: 'tower', detail: '' } as const;
 const STEPS = {
   'Ctrl-C': (watch) => watch.onKeys(Uint8Array.of(CTRL_C)),
   Enter: (watch) => watch.onKeys(Uint8Array.of(13)),
   output: (watch) => watch.onOutput(),
-  'silent for 2 s': (watch) => watch.onReach(AWAY),
-  restarting: (watch) => watch.onReach({ ...AWAY, restarting: true }),
-  back: (watch) => watch.onReach(null),
+  'silent for 2 s': (watch) => watch.onEvent({ ...RUNNING, away: AWAY }),
+  restarting: (watch) => watch.onEvent({ ...RUNNING, away: { ...AWAY, restarting: true } }),
+  back: (watch) => watch.onEvent({ ...RUNNING, away: null }),
   '10 s': () => void vi.advanceTimersByTime(10_000),
 } satisfies Record<string, (watch: SilentInterrupts) => void>;
 
@@ -43,4 +48,20 @@ test.each([
   { steps: ['restarting', '10 s', 'Ctrl-C'] },
 ] as const)('after $steps, the job goes on', ({ steps }) => {
   expect(endAfter(steps)).toBeNull();
+});
+
+test.each([
+  { presses: 2, holdsLast: true },
+  { presses: 3, holdsLast: false },
+])('with pipes, that quick Ctrl-C number $presses waits for the node is $holdsLast', (given) => {
+  const held = new HeldInterrupt(() => undefined);
+  held.onEvent({ ...RUNNING, away: AWAY, awaits_ctrl_c: true });
+  const answers = Array.from({ length: given.presses }, () => held.handleSignal('SIGINT'));
+  expect(answers.at(-1)).toBe(given.holdsLast);
+});
+
+test('with pipes, SIGTERM does not wait for the node', () => {
+  const held = new HeldInterrupt(() => undefined);
+  held.onEvent({ ...RUNNING, away: AWAY, awaits_ctrl_c: true });
+  expect(held.handleSignal('SIGTERM')).toBe(false);
 });

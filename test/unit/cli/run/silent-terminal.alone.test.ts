@@ -12,6 +12,7 @@ afterEach(() => {
 const RUNNING = { kind: 'state', state: 'running', node: 'tower', detail: '' } as const;
 const AWAY = { node: 'tower', fate: 'ends', in_ms: 58_000, silent_ms: 6000 } as const;
 const SILENT = { ...RUNNING, away: AWAY };
+const AWAITED = { ...SILENT, awaits_ctrl_c: true } as const;
 const BACK = { ...RUNNING, away: null };
 const SECOND_TRY = { ...RUNNING, state: 'queued', node: null } as const;
 
@@ -38,8 +39,17 @@ function play(steps: readonly (JobEvent | string)[], isShell = false) {
   return seen;
 }
 
-test('Ctrl-C at a silent node cancels with SIGINT', () => {
+test('Ctrl-C cancels a check on a silent node with SIGINT', () => {
   expect(play([RUNNING, SILENT, '\x03']).cancel.mock.calls).toEqual([['SIGINT']]);
+});
+
+test('Ctrl-C reaches any other command once its node is back', () => {
+  const { sent, cancel } = play([RUNNING, AWAITED, '\x03', BACK]);
+  expect({ sent, cancels: cancel.mock.calls }).toEqual({ sent: '\x03', cancels: [] });
+});
+
+test('such a command is left by three presses', () => {
+  expect(play([RUNNING, AWAITED]).wayOut).toBe('three quick Ctrl-C cancel');
 });
 
 test('three quick Ctrl-C cancel with SIGTERM', () => {
