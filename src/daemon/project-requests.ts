@@ -55,7 +55,7 @@ async function noteRunInPlace(
   triesByHand: TriesByHand,
   { spec, exit_code: code }: ApiParams<'run_in_place'>,
 ): Promise<ApiResults['run_in_place']> {
-  if (code !== null) return { notices: triesByHand.onEndedHere(spec, { hasPassed: code === 0 }) };
+  if (code !== null) return { notices: triesByHand.onEndedHere(spec, { kind: 'exited', code }) };
   await triesByHand.onBeginsHere(spec);
   return { notices: [] };
 }

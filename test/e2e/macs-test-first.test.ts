@@ -123,7 +123,7 @@ describe.skipIf(PYTHON === null).each([
     ]);
   });
 
-  it(`between ${between}, another filter makes a repeat only if the check's build is here too`, async () => {
+  it(`between ${between}, a check that compiles is repeated here once, also with another filter`, async () => {
     const cwd = newProject();
     const programWith = (code: number): Files => ({
       Makefile:
@@ -138,8 +138,8 @@ describe.skipIf(PYTHON === null).each([
     expect(runs, JSON.stringify(runs, null, 1)).toMatchObject([
       { executed_on: 'laptop' },
       { executed_on: 'laptop' },
-      { executed_on: between === 'Macs' ? 'laptop' : 'desk', attempts: 1 },
       { executed_on: 'desk', attempts: 1 },
+      { executed_on: 'laptop', attempts: 1 },
     ]);
   });
 });

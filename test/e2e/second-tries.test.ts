@@ -391,29 +391,24 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     }
   });
 
-  it('repeats that fail stay here until an edit', async () => {
+  it('a failure is good for one repeat, so that a fix on the node is seen', async () => {
     const made = await afterCountedFailure();
     await made.call('make check');
     await made.call('make check');
-    writeTree(made.cwd, { edited: '' });
-    await made.call('make check');
-    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'desk', 'tower']);
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'tower']);
   });
 
-  it('repeats that fail stay here although each rewrites a report', async () => {
-    const made = project(`fs.writeFileSync('report.xml', String(process.pid));\n${NEEDS_FIX}`);
-    await made.call('make check');
-    writeTree(made.cwd, { red: '' });
-    for (let run = 0; run < 3; run++) await made.call('make check');
-    expect(made.ran()).toEqual(['tower', 'tower', 'desk', 'desk']);
+  it('a repeat that fails says that it ran here', async () => {
+    const { stderr } = await auto(await afterCountedFailure(), 'make check 2>&1 | tail -3');
+    expect(stderr.toString()).toContain('it ran here, since it had failed on tower');
   });
 
-  it('a check without a variable that the failed one was sent is no repeat', async () => {
+  it('a check without a variable that the failed one was sent is a repeat', async () => {
     const made = await afterRedEdit();
     const words = ['run', '--auto', '--', 'make check'];
     await desk.run(words, { cwd: made.cwd, env: { ...env, RUN_E2E: '1' } });
     await desk.run(words, made.options);
-    expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
+    expect(made.ran()).toEqual(['tower', 'tower', 'desk']);
   });
 
   it('a check is no repeat if a source was edited while the failed one ran', async () => {
@@ -429,10 +424,10 @@ if (fs.existsSync('red') && !isFixed) fail();`;
     expect(made.ran()).toEqual(['tower', 'tower', 'tower']);
   });
 
-  it('a check is no repeat if a build has run since the failed one', async () => {
+  it('a check is a repeat although a build has run since the failed one', async () => {
     const made = await afterCountedFailure();
     await made.call('make build');
-    expect(await made.run()).toMatchObject({ executed_on: 'tower' });
+    expect(await made.run()).toMatchObject({ executed_on: 'desk' });
   });
 
   it('an untracked log that is rewritten before the repeat is no edit', async () => {

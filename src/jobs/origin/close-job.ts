@@ -104,8 +104,8 @@ function learnWhetherToStay(
 ): string[] {
   const { job, spec, prepared, streams } = active;
   const tracked = trackedSpecOf(spec, prepared?.checks);
-  const isPass = hasPassed(outcomeOfTry(active, ended));
-  if (prepared?.isRunToBuild === true) triesByHand.onBuilt(spec);
+  const outcome = outcomeOfTry(active, ended);
+  const isPass = hasPassed(outcome);
 
   if (place.node === self()) {
     const wasTypedInto = spec.terminal !== null && streams?.hasReceivedInput === true;
@@ -113,7 +113,7 @@ function learnWhetherToStay(
     if (isPass && !wasTypedInto && spec.group === undefined)
       history.recordWork(spec.cwd, tracked.command, seconds, busyShareOf(job), prepared?.workForm);
     const lockfilesOfRepeat = prepared?.isRepeat === true ? (prepared.lockfiles ?? '') : undefined;
-    return triesByHand.onEndedHere(tracked, { hasPassed: isPass }, lockfilesOfRepeat);
+    return triesByHand.onEndedHere(tracked, outcome, lockfilesOfRepeat);
   }
 
   const wasTypedWithoutMeshwork = spec.keeps_leftovers === true;

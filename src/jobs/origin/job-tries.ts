@@ -53,7 +53,6 @@ import {
   scheduledStageOf,
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
-import type { Repeats } from './history/tries-by-hand.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
@@ -179,30 +178,16 @@ function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | nul
   return isPlainFailure(outcome, output.signs) ? trust : null;
 }
 
-const keepsOwnBuild = ({ prepared }: ActiveJob, node: NodeId): boolean =>
-  prepared?.placement.workspace?.keepsOwnBuild?.(node) === true;
-
 /** Whether an earlier command may have built only there, so that a check here meets an older program. */
-function mayNeedBuildThere(active: ActiveJob, node: NodeId): boolean {
-  const { isInCompiledProject = false, compiles = false } = active.prepared ?? {};
-  return keepsOwnBuild(active, node) && isInCompiledProject && !compiles;
+function mayNeedBuildThere({ prepared }: ActiveJob, node: NodeId): boolean {
+  if (prepared?.isInCompiledProject !== true || prepared.compiles === true) return false;
+  return prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
 }
 
-/** Which repeats of a job run here once its failure on that node has counted; null if none does. */
-export function repeatsToRunHere(
-  shared: SharedState,
-  active: ActiveJob,
-  node: NodeId,
-  { changes }: ReturnResult,
-): Repeats | null {
-  const { spec, prepared, tries } = active;
-  const variables = 'variables' in tries ? tries.variables : [];
-  if (prepared?.isRunToCheck !== true || isItemOfBatch(spec)) return null;
-  if (!mayRunHereAgain(shared, active, node) || mayNeedBuildThere(active, node)) return null;
-
-  // Another filter mostly asks for other lines of the output, which is not worth a whole build here.
-  const hasBuild = prepared.compiles === true || changes.left_there.length > 0;
-  return { variables, ...(hasBuild && keepsOwnBuild(active, node) && { onlyLine: spec.command }) };
+/** Whether the next unchanged run of a job is to be here, once its failure on that node has counted. */
+export function isRepeatedHere(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
+  if (active.prepared?.isRunToCheck !== true || isItemOfBatch(active.spec)) return false;
+  return mayRunHereAgain(shared, active, node) && !mayNeedBuildThere(active, node);
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */

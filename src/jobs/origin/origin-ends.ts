@@ -34,11 +34,11 @@ import {
 import {
   endTry,
   isDueForSecondTry,
+  isRepeatedHere,
   lostTryToRepeat,
   outcomeOfTry,
   type PastTry,
   queueSecondTry,
-  repeatsToRunHere,
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
@@ -109,22 +109,7 @@ export class OriginEnds {
     if (returns !== null) this.#bringChangesBack(active, result, drafts, returns, onContainers);
     else if (onContainers !== null)
       void this.#closeAfterContainers(active, result, drafts, onContainers);
-    else if (active.prepared?.isRepeat && hasFailedByItself(outcomeOfTry(active, result.ended)))
-      void this.#closeFailedRepeat(active, result, drafts);
     else this.#closeWithoutChanges(active, result, drafts);
-  }
-
-  /** The client waits for the scan, so that its next edit comes after it. */
-  async #closeFailedRepeat(
-    active: ActiveJob,
-    result: EndedResult,
-    drafts: DraftRecords,
-  ): Promise<void> {
-    const { triesByHand, isDaemonEnding } = this.#shared;
-    const shownRecord = returningRecordOf(drafts.job, 'scans the project');
-    active.stage = { at: 'returning', shownRecord, isNodeDown: endedByShutdown(drafts.job) };
-    await triesByHand.onRepeatFailed(trackedSpecOf(active.spec, active.prepared?.checks));
-    if (!isDaemonEnding()) this.#closeWithoutChanges(active, result, drafts);
   }
 
   async #closeAfterContainers(
@@ -351,14 +336,14 @@ export class OriginEnds {
     { reason, submitted_ms: sinceMs }: JobRecord,
     returned: ReturnResult,
   ): Promise<void> {
-    const repeats = repeatsToRunHere(this.#shared, active, place.node, returned);
+    const isRepeated = isRepeatedHere(this.#shared, active, place.node);
     const mayBeTriedByHand = reason === 'exited' && mayBeRepeatedByHand(active, place.node);
-    if (repeats === null && !mayBeTriedByHand) return;
+    if (!isRepeated && !mayBeTriedByHand) return;
 
     const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
     const { returned: except } = returned.changes.summary ?? returned.changes;
     const terms = { unlessEdited: { sinceMs, except } };
-    if (await this.#shared.triesByHand.onFailedThere(tracked, place, repeats, terms))
+    if (await this.#shared.triesByHand.onFailedThere(tracked, place, isRepeated, terms))
       endTry(active, 'counted');
   }
 

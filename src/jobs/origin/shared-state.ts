@@ -116,12 +116,7 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   readonly triesByHand: Pick<
     TriesByHand,
-    | 'onFailedThere'
-    | 'onBeginsHere'
-    | 'onEndedHere'
-    | 'onPassedThere'
-    | 'onRepeatFailed'
-    | 'onBuilt'
+    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere'
   >;
   readonly environments: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports: Pick<PortService, 'held' | 'servers'> & {

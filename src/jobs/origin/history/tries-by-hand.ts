@@ -1,17 +1,23 @@
 // If a failure on another node has counted, and the command then passes here on the same files, the
 // track record takes that for a second try. The user may ask for that run, or may just repeat a
-// check: a repeat without an edit means doubt, or a fix outside the project, so it runs here.
+// check: a repeat without an edit means doubt, or a fix outside the project, so it runs here once.
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { type Logger, type NodeId, RecentMap, tryOrWarn } from '../../../util/index.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
-import type { Command, JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { Home } from '../../../settings/home-paths.ts';
 import type { ProjectService } from '../../../sync/index.ts';
 import { textOf } from '../../rules/history/command-key.ts';
 import type { AttemptPlace } from '../../rules/scheduling/origin-job.ts';
-import type { TrackedSpec } from '../../rules/tries/first-try.ts';
-import { leftOutByHandText, trustEndsText, whyRepeatStays } from '../../rules/tries/try-texts.ts';
+import { hasFailedByItself, type TrackedSpec } from '../../rules/tries/first-try.ts';
+import {
+  leftOutByHandText,
+  repeatFailedText,
+  trustEndsText,
+  whyRepeatStays,
+} from '../../rules/tries/try-texts.ts';
 import type { HistoryStore } from './history-store.ts';
 import type { TrackStore } from './track-store.ts';
 
@@ -28,24 +34,15 @@ interface TriesByHandOptions {
   >;
 }
 
-/** Which repeats of a check run here. */
-export interface Repeats {
-  /** If set, only this very line does. Otherwise any filters may follow the check. */
-  readonly onlyLine?: Command;
-  /** The names of the variables that the failed job was sent. */
-  readonly variables?: readonly string[] | undefined;
-}
-
 interface Failure extends Pick<AttemptPlace, 'node' | 'name'> {
   /** A run here that is no job is not examined, so only this tells of which lines it is a part. */
   readonly spec: TrackedSpec;
-  /** A fingerprint of the project's sources after the failure, or after its last failed repeat. */
-  fingerprint: string | null;
-  /** Null if a repeat is placed like any other command. */
-  repeats: Repeats | null;
+  /** A fingerprint of the project's sources after the failure. */
+  readonly fingerprint: string | null;
+  /** If not, a repeat is placed like any other command. */
+  readonly isRepeatedHere: boolean;
   /** A hash of the project's lockfiles, once the command has been started here on the same files. */
   lockfilesOfRetry: string | null;
-  hasFailedHere?: true;
 }
 
 export class TriesByHand {
@@ -64,38 +61,35 @@ export class TriesByHand {
   async onFailedThere(
     spec: TrackedSpec,
     { node, name }: Pick<AttemptPlace, 'node' | 'name'>,
-    repeats: Repeats | null,
+    isRepeatedHere: boolean,
     terms?: Parameters<ProjectService['scanForStamp']>[1],
   ): Promise<boolean> {
     if (!this.#options.track.isRuleOn) return false;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec, terms);
     const earlier = this.#failures.get(this.#keyOf(spec));
-    if (repeats === null && earlier?.repeats && earlier.fingerprint === fingerprint) return false;
+    const isRepeatDue = earlier?.isRepeatedHere === true && earlier.fingerprint === fingerprint;
+    if (isRepeatDue && !isRepeatedHere) return false;
 
-    const failure = { node, name, spec, fingerprint, repeats, lockfilesOfRetry: null };
+    const failure = { node, name, spec, fingerprint, isRepeatedHere, lockfilesOfRetry: null };
     this.#failures.set(this.#keyOf(spec), failure);
     this.#writeFailedList();
-    return repeats !== null && fingerprint !== null;
+    return isRepeatedHere && fingerprint !== null;
   }
 
   /**
    * Why a check stays here as a repeat; null if it is none. Only a check with a counted failure costs
    * a scan.
-   * @param line the command as it was given, with its filters
-   * @param mayReplace whether a run here could stand for one on that node, with those variables
+   * @param mayReplace whether a run here could stand for one on that node
    */
   async whyHere(
     spec: TrackedSpec,
-    line: Command,
-    mayReplace: (node: NodeId, variables?: readonly string[]) => boolean,
+    mayReplace: (node: NodeId) => boolean,
   ): Promise<ReasonToStay | null> {
     const failure = this.#failures.get(this.#keyOf(spec));
-    if (failure?.repeats == null || !mayReplace(failure.node, failure.repeats.variables))
-      return null;
+    if (failure?.isRepeatedHere !== true || !mayReplace(failure.node)) return null;
 
-    const { onlyLine = line } = failure.repeats;
-    const isRepeat = textOf(onlyLine) === textOf(line) && (await this.#isOnSameFiles(failure));
+    const isRepeat = await this.#isOnSameFiles(failure);
     return isRepeat ? { kind: 'earlier run', text: whyRepeatStays(failure.name) } : null;
   }
 
@@ -112,55 +106,35 @@ export class TriesByHand {
       : null;
   }
 
-  /** A report that the repeat has rewritten is no edit. */
-  async onRepeatFailed(spec: JobSpec): Promise<void> {
-    const failure = this.#failures.get(this.#keyOf(spec));
-    if (failure) failure.fingerprint = await this.#options.projects.scanForStamp(failure.spec);
-  }
-
   /**
+   * A failure is good for one run here. The next may go to its node again, which may have been mended.
    * @param lockfilesOfRepeat their hash, if `whyHere` has kept the command here
-   * @returns a notice if a node is left out, or has lost its trust
+   * @returns a notice if a repeat has failed, or if a node is left out or has lost its trust
    */
-  onEndedHere(
-    spec: JobSpec,
-    { hasPassed }: { readonly hasPassed: boolean },
-    lockfilesOfRepeat?: string,
-  ): string[] {
+  onEndedHere(spec: JobSpec, outcome: Outcome, lockfilesOfRepeat?: string): string[] {
     const { track } = this.#options;
     const failure = this.#failures.get(this.#keyOf(spec));
     if (failure === undefined) return [];
+    this.#forget(spec);
 
-    const { node, name, repeats, lockfilesOfRetry, hasFailedHere } = failure;
-    failure.lockfilesOfRetry = null;
-    if (!hasPassed) failure.hasFailedHere = true;
-    // The repeats of a check that fails here too stay here until an edit.
-    if (hasPassed || repeats === null) this.#forget(spec);
+    const { node, name, lockfilesOfRetry } = failure;
+    const isRepeat = lockfilesOfRepeat !== undefined;
+    if (isRepeat && hasFailedByItself(outcome)) return [repeatFailedText(name)];
 
     const lockfiles = lockfilesOfRepeat ?? lockfilesOfRetry;
-    if (!hasPassed || lockfiles === null) return [];
+    if (!hasPassed(outcome) || lockfiles === null) return [];
 
     // The test may be flaky. But with "if_lacking", a node without trust would get no first try.
-    const endsTrust = lockfilesOfRepeat !== undefined && !track.isIfLacking;
-    if (endsTrust) track.endTrust(failure.spec, node, lockfiles);
-    // Both machines have failed, so the fix may have been one for both.
-    if (hasFailedHere) return [];
-    if (endsTrust) return [trustEndsText(name)];
-
+    if (isRepeat && !track.isIfLacking) {
+      track.endTrust(failure.spec, node, lockfiles);
+      return [trustEndsText(name)];
+    }
     track.noteWrongFailure(failure.spec, node, lockfiles);
     return [leftOutByHandText(name)];
   }
 
   onPassedThere(spec: JobSpec): void {
     this.#forget(spec);
-  }
-
-  /** A build changes files that the fingerprint leaves out, so the next check is no repeat. */
-  onBuilt({ cwd }: JobSpec): void {
-    const { history } = this.#options;
-    const { root } = history.placeOf(cwd);
-    for (const failure of this.#failures.values())
-      if (history.placeOf(failure.spec.cwd).root === root) failure.repeats = null;
   }
 
   /** The work trees of a repository share the ids of commands, but not their files. */

@@ -171,20 +171,16 @@ const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedComma
 async function whyRepeatStays(
   command: ExaminedCommand,
   placement: PlacementRequest,
-  { triesByHand, origin, environments, ownLoad }: PreparationContext,
+  { triesByHand, origin, ownLoad }: PreparationContext,
 ): Promise<ReasonToStay | null> {
   const { spec, routing, checks, states, mayRunTwice: isCheckOrBuild } = command;
   const mayLeave = routing.isFreeToChoose && placement.reasonToStay === undefined;
   if (!mayLeave || isItemOfBatch(spec)) return null;
   if (!mayGetSecondTry(spec, placement, { isCheckOrBuild })) return null;
 
-  const mayReplace = (node: NodeId, variables: readonly string[] = []): boolean => {
-    // Behind a shim, `RUN_E2E=1` is not on the line.
-    const names = environments.forNode(node, command)?.names ?? [];
-    if (names.toSorted().join() !== variables.toSorted().join()) return false;
-    return !readsStateOn(node, states) && origin.canRunHere(placement) && ownLoad().slots_free > 0;
-  };
-  return triesByHand.whyHere(trackedSpecOf(spec, checks), spec.command, mayReplace);
+  const mayReplace = (node: NodeId): boolean =>
+    !readsStateOn(node, states) && origin.canRunHere(placement) && ownLoad().slots_free > 0;
+  return triesByHand.whyHere(trackedSpecOf(spec, checks), mayReplace);
 }
 
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */

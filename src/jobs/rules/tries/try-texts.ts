@@ -72,6 +72,9 @@ export const countedFailureText = (name: string, reason: TrustReason): string =>
 export const repeatRunsHereText = (name: string): string =>
   `it failed on ${name}; if that machine is in doubt, an unchanged repeat runs here while a slot is free`;
 
+export const repeatFailedText = (name: string): string =>
+  `it ran here, since it had failed on ${name} on the same files, and has failed here too`;
+
 export const countedFailureTexts = (name: string): string[] => [
   repeatRunsHereText(name),
   ...(Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason)),
@@ -110,7 +113,7 @@ export const trustEndsText = (name: string): string =>
 
 /** Follows "Runs locally:". */
 export const whyRepeatStays = (name: string): string =>
-  `it has failed on ${name}, and no file has changed since (after an edit it may run elsewhere again)`;
+  `it has failed on ${name}, and no file has changed since (its next run may leave again)`;
 
 /** Follows the name of a node. */
 export const whyLeftOut = (id: string): string =>
