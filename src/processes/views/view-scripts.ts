@@ -27,6 +27,7 @@ import WRAPPER from './wrapper.sh' with { type: 'text' };
 export const IGNORE_SIGNALS = "trap '' HUP INT QUIT PIPE ALRM TERM TSTP USR1 USR2";
 /** How a script in the view names the folders of build servers. */
 const SERVER_PLACES = { own: `"$${VIEW_VARIABLE}"`, kept: '"$mw_kept"', port: '' };
+const PNPM_NAMES = ['pnpm', 'pnpx', 'pn'];
 
 interface PlaceInView extends ShownPlace {
   readonly isInHome?: boolean | undefined;
@@ -83,7 +84,8 @@ const programsNeedingAccounts = ({ hasOneAccount }: ViewLayout): readonly string
 /** The programs in front of which `wrapper.sh` stands in a command's PATH. */
 function wrappedPrograms(layout: ViewLayout): string[] {
   const withServers = SERVER_WRAPPERS.flatMap(({ programs }) => programs.split(' '));
-  return [...new Set([...withServers, ...CONTAINER_CLIENTS, ...programsNeedingAccounts(layout)])];
+  const others = [...PNPM_NAMES, ...CONTAINER_CLIENTS, ...programsNeedingAccounts(layout)];
+  return [...new Set([...withServers, ...others])];
 }
 
 function enterScript(layout: ViewLayout, wrapped: readonly string[]): string {
@@ -115,6 +117,7 @@ function wrapperScript(layout: ViewLayout): string {
     own: quoted(layout.privateFolder),
     swaps: swaps.join('; '),
     servers: servers.join('\n'),
+    pnpm: PNPM_NAMES.join('|'),
     containers: CONTAINER_CLIENTS.join('|'),
     // The shell's `case` needs a pattern, so an empty list becomes `''`, which no program matches.
     needAccounts: programsNeedingAccounts(layout).join('|') || "''",

@@ -118,6 +118,36 @@ mw_translate_variables() {
   done
 }
 
+# Whether a store is set in the user's file $1, or in a file named $2 in or above the folders that follow.
+mw_sets_store() {
+  grep -qsE "$mw_store_line" "$1" && return
+  mw_file=$2
+  shift 2
+  for mw_folder in . "$@"; do
+    mw_folder=${mw_folder#--dir=}
+    until [ ! -d "$mw_folder" ] || [ "$mw_folder" -ef / ]; do
+      [ -f "$mw_folder/$mw_file" ] && grep -qE "$mw_store_line" "$mw_folder/$mw_file" && return
+      mw_folder=$mw_folder/..
+    done
+  done
+  return 1
+}
+
+# No hard link leaves a mount, so pnpm would make a store in the project. A variable beats all files, so it is set only
+# if these name no store. Version 10 reads npm's files and variables, and later ones don't.
+mw_choose_pnpm_store() {
+  # The shim of a version manager would find this wrapper again.
+  PATH=${PATH%%"${0%/*}":*}${PATH#*"${0%/*}":}
+
+  mw_store_line='^[^#;]*store(-d|D)ir'
+  mw_store=${PNPM_HOME:-${XDG_DATA_HOME:-$HOME/.local/share}/pnpm}/store
+  mw_settings=${XDG_CONFIG_HOME:-$HOME/.config}/pnpm
+  mw_sets_store "$mw_settings/config.yaml" pnpm-workspace.yaml "$@" && return
+  [ -n "${PNPM_CONFIG_STORE_DIR-}" ] || export pnpm_config_store_dir="${pnpm_config_store_dir:-$mw_store}"
+  mw_sets_store "$mw_settings/rc" .npmrc "$HOME" "$@" && return
+  [ -n "${NPM_CONFIG_STORE_DIR-}" ] || export npm_config_store_dir="${npm_config_store_dir:-$mw_store}"
+}
+
 mw_find_program
 if [ -z "$mw_program" ]; then
   echo "$mw_name: command not found" >&2
@@ -126,6 +156,8 @@ fi
 
 # These are the lines that server-tools.ts has for single tools.
 @servers@
+
+case $mw_name in @pnpm@) mw_choose_pnpm_store "$@" ;; esac
 
 # The daemon of a container tool runs outside of the view. So the tool gets the tree's real paths: as its directory, in
 # its words, and for compose in its variables.

@@ -33,10 +33,7 @@ const OTHERS: ReadonlySet<string> = new Set([
  * systems.
  */
 export const FINDER_FILE = /(?:^|\/)(?:\.DS_Store|\._[^/]*)$/;
-/**
- * pnpm puts its store into a project that is a mount point, as a tree is in its view. Ignore files
- * don't list it.
- */
+/** pnpm puts its store into a project that is a mount point. Ignore files don't list it. */
 export const PNPM_STORE = '.pnpm-store';
 
 /**
