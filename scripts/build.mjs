@@ -191,7 +191,7 @@ const making = {
   daemon: main('daemon', partWith(DAEMON)),
   mcp: main('mcp', partWith(MCP)),
   hooks: main('hooks', (path) => HOOKS.test(path), loadsLate),
-  map: main('map', (path) => path.endsWith('/map-command.ts'), loadsLate),
+  map: main('map', (path) => /\/(map-command|input-readers)\.ts$/.test(path), loadsLate),
   rest: main('rest', (path) => !/\/(daemon\/daemon|mcp\/server)\.ts$/.test(path)),
   codex: bundled('hook', 'src/agents/codex-hook.ts', [loadsLate, hasLists], {
     minifyIdentifiers: true,

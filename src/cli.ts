@@ -1,5 +1,5 @@
 #!/usr/bin/env node
-import { firstWord, QUICK, runsDaemon, runsOnAll } from './cli/first-word.ts';
+import { firstWord, mayDropInput, QUICK, runsDaemon } from './cli/first-word.ts';
 import { loadBundle } from './platform/code-cache.ts';
 import type { main } from './main.ts';
 
@@ -24,7 +24,7 @@ function fileFor(words: readonly string[]): string {
   if (command === 'hook') return FILES.hooks;
   if (command === 'map') return FILES.map;
   const isJobOfSplitRun = command === 'run' && words.some((word) => word.startsWith('--split-id='));
-  if (isJobOfSplitRun || runsOnAll(words)) return FILES.rest;
+  if (isJobOfSplitRun || mayDropInput(words)) return FILES.rest;
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 

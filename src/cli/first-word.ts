@@ -2,8 +2,8 @@
 
 /**
  * These commands must start quickly. They must not `import()` our own files, since their bundle
- * leaves such files out. The exceptions are `map`, `run --on all` and the job of `run --split`,
- * which get other bundles that include the shell parser.
+ * leaves such files out. The exceptions are `map`, a `run` that drops its input and the job of
+ * `run --split`, which get other bundles that include the shell parser.
  */
 export const QUICK = [
   'run',
@@ -22,10 +22,12 @@ export const QUICK = [
 export const runsDaemon = (words: readonly string[]): boolean =>
   firstWord(words) === 'up' && words.includes('--foreground');
 
-/** Whether the words may be `run --on all`. An `--on all` of the command itself only costs time. */
-export const runsOnAll = (words: readonly string[]): boolean =>
+/** Whether it may be `run --on all` or `--background`. Such words of the command only cost time. */
+export const mayDropInput = (words: readonly string[]): boolean =>
   firstWord(words) === 'run' &&
-  words.some((word, at) => /^--on=all$/i.test(word === '--on' ? `--on=${words[at + 1]}` : word));
+  words.some((word, at) =>
+    /^--(?:on=all|background)$/i.test(word === '--on' ? `--on=${words[at + 1]}` : word),
+  );
 
 /**
  * Finds the command's name, which may follow `--home DIR` and `--json`. `--version` is one only as

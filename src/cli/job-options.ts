@@ -147,7 +147,7 @@ function addOptionsOfRun(program: Program): void {
     .option('-n', 'give it an empty stdin, such as in a loop that reads its own lines from stdin')
     .option(
       '--stdin',
-      'with --on all: read stdin to its end, and give it to each node; without it they get none, and piping into tee, cat or a shell is refused',
+      'with --on all: read stdin to its end, and give it to each node; without it they get none, and piping into cat, a shell or a line that writes a file is refused',
     )
     .option('--trace', 'say at the end, on stderr, where the time went');
 }

@@ -84,6 +84,8 @@ describe('without --stdin', () => {
   it.each([
     "echo new | meshwork run --on all -- 'cat > conf'",
     'meshwork run --on=ALL -- tee conf < conf',
+    "base64 conf | meshwork run --on all -- 'base64 -d > conf'",
+    'echo new | meshwork run --on all -- cp /dev/stdin conf',
   ])('`%s` is refused, names --stdin, and leaves the file alone', async (line) => {
     writeFileSync(join(cwd, 'conf'), 'old');
     const { code, err } = await typed(line);
@@ -105,6 +107,25 @@ describe('without --stdin', () => {
     const loop = 'while read word; do meshwork run --on all -- "echo $word | cat"; done';
     expect((await typed(`printf 'a\\nb\\n' | ${loop}`)).out).toBe(onBoth('a') + onBoth('b'));
   });
+});
+
+describe('a job in the background or of `map`', () => {
+  it.each(["run --background -- 'base64 -d > conf'", "map -- 'cat > {}' ::: conf"])(
+    '`%s` is refused if its input would be dropped',
+    async (words) => {
+      expect(await typed(`echo bmV3 | meshwork ${words}`)).toMatchObject({
+        code: 125,
+        err: expect.stringContaining('</dev/null'),
+      });
+    },
+  );
+
+  it.each(["run --background -- 'date > log'", "map -- 'date > {}' ::: log"])(
+    '`%s` may write a file within a loop that reads its own lines',
+    async (words) => {
+      expect((await typed(`echo a | meshwork ${words}`)).code).toBe(0);
+    },
+  );
 });
 
 it('`run --on all` tells two members of one name apart by their ids', async () => {

@@ -67,7 +67,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
   const spec = jobSpecOf(words, options, options.stdin === true);
-  if (!spec.stdin && options.n !== true) await refuseDroppedInput(spec.command);
+  if (!spec.stdin && options.n !== true) await refuseDroppedInput(spec.command, '--on all');
 
   const { nodes, leftOut } = eligibleNodes(status);
   if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));

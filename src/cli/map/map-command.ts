@@ -19,6 +19,7 @@ import { wholeNumber, badArgument } from '../bad-arguments.ts';
 import { jobCommandOf, jobSpecOf } from '../job-spec.ts';
 import { requireDecisions } from '../project/deciding.ts';
 import { MapBatch, type MapPlan, PARALLEL_MAX } from './map-batch.ts';
+import { refuseDroppedInput } from './shared-input.ts';
 
 export interface MapOptions extends JobOptions {
   readonly jobs?: string;
@@ -47,6 +48,10 @@ export async function mapCommand(context: CliContext, options: MapOptions): Prom
   const sharedSpec = sharedSpecOf(command, options);
   requireUsableWords(command, listedArgs);
   const template = checkedCommand(command, listedArgs ?? []);
+  if (listedArgs?.[0] !== undefined) {
+    const first = template.wordsFor({ arg: listedArgs[0], seq: 1, slot: 1 });
+    await refuseDroppedInput(jobCommandOf(first, options), 'map');
+  }
 
   const api = await connectAloud(context)();
   const specOf: MapPlan['specOf'] = (filled) => ({

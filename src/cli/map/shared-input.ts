@@ -39,17 +39,25 @@ export async function readSharedInput(): Promise<() => Readable> {
 }
 
 /**
- * Without `--stdin` the input is left alone, since it may be that of a `while read` loop.
- * @throws MeshError `bad_argument` if there is an input, and it is plainly meant for the command
+ * The input of these jobs is left alone, since it may be that of a `while read` loop. Only `--on all`
+ * refuses every line that writes a file, since the others are often started as `make > log` in one.
+ * @throws MeshError `bad_argument` if there is an input, and it seems to be meant for the command
  */
-export async function refuseDroppedInput(command: Command): Promise<void> {
+export async function refuseDroppedInput(
+  command: Command,
+  way: '--on all' | '--background' | 'map',
+): Promise<void> {
   if (!isPipeOrSocket(0) && !fstatSync(0).isFile()) return;
 
   // The bundle of the quick commands lacks the shell parser, so src/cli.ts chooses another one.
-  const { readerOfInput } = await import('../../commands/rules/input-readers.ts');
-  const reader = readerOfInput(command);
+  const { readerOfInput, writerOfInput } = await import('../../commands/rules/input-readers.ts');
+  const reader = way === '--on all' ? readerOfInput(command) : writerOfInput(command);
   if (reader === null) return;
+  const remedy =
+    way === '--on all'
+      ? 'add --stdin to give it to each node, or -n'
+      : 'put it into a file of the project, or add </dev/null';
   throw badArgument(
-    `\`${reader}\` would read an empty input, since --on all does not pass stdin on: add --stdin to give it to each node, or -n if an empty one is meant`,
+    `\`${reader}\` would get an empty input, since ${way} does not pass stdin on: ${remedy} if an empty one is meant`,
   );
 }

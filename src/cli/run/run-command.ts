@@ -12,6 +12,7 @@ import { connectAloud } from './daemon-away.ts';
 import { closeStdio, endAsInterrupted, exitCodeOf } from './exit-code.ts';
 import type { JobOptions, JobCall } from '../job-options.ts';
 import { meshIfAll, runOnEveryNode } from '../map/every-node.ts';
+import { refuseDroppedInput } from '../map/shared-input.ts';
 import { printDimError, printJson, printLine } from '../output/print.ts';
 import { reportEnd } from './run-report.ts';
 import { reportRefusal } from './own-failures.ts';
@@ -112,6 +113,7 @@ async function runInBackground(call: JobCall): Promise<number> {
   const { connect, words, options, json } = call;
   const plain = jobSpecOf(words, options);
   const asked = options.tty === true ? withTerminal(plain) : plain;
+  if (options.n !== true) await refuseDroppedInput(plain.command, '--background');
 
   const submit = async (api: ApiClient): Promise<RunObject> => {
     const spec = options.split === true ? (await planSplitRun(api, asked, call, [])).spec : asked;

@@ -1,13 +1,18 @@
-// Finds a command that plainly reads the stdin of its line. With an empty input such a command
+// Finds a command that seems to need the stdin of its line. With an empty input such a command
 // passes, and has done harm or nothing: `cat > conf` empties the file, and `bash` runs no step.
 import type { Redirection, SyntaxNode } from 'unbash';
-import { itemsBefore } from '../../util/index.ts';
+import { byNames, itemsBefore } from '../../util/index.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
-import { type Invocation, type Step, walkCommand } from './shell/command-walk.ts';
+import { wordsWrittenBy } from './disk-writes.ts';
+import { type Invocation, type Step, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
 
-const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0'];
+const STDIN_FILES: readonly string[] = ['/dev/stdin', '/dev/fd/0', '/proc/self/fd/0'];
+/** Targets of output that are no files: descriptors, streams and `>(…)`. */
+const NO_FILE = /^(?:\d*-?|\/dev\/(?:null|stdout|stderr|tty|fd\/\d+)|>\(.*)$/s;
+/** These read stdin, unless they have more operands than this. */
+const FILTERS = byNames({ 'base64 gzip gunzip zcat xz sort': 0, 'sed awk jq grep': 1, tr: 2 });
 /** Long options alone count, since `cat -v` and `bash -h` read their input. */
 const ONLY_PRINTS: readonly string[] = ['--help', '--version', '-help', '-version'];
 /** With these options of its own, fish prints a text or runs a line. */
@@ -15,12 +20,44 @@ const FISH_READS_NOTHING = /^-[hv]$|^--command=/;
 /** No word of a command holds a NUL, so this text can't be the line after `-c`. */
 const NO_WORD = '\0';
 
-/**
- * The name of the first `tee`, `cat` without files or shell without a script whose stdin is that of
- * the whole command; null if there is none.
- */
+/** The first call that plainly reads the line's stdin, or that gets it in a line that writes a file. */
 export function readerOfInput(command: Command): string | null {
-  return callsWithOuterInput(walkCommand(command).course).find(readsInput)?.name ?? null;
+  const walk = walkCommand(command);
+  const calls = callsWithOuterInput(walk.course);
+  const namesStdin = walk.otherWords.some(({ word }) => STDIN_FILES.includes(word.text));
+  const ofWriter = namesStdin || writesFile(walk, calls) ? calls.at(-1) : undefined;
+  return (calls.find(readsInput) ?? ofWriter)?.name ?? null;
+}
+
+/** The first call that plainly reads the line's stdin in order to write a file. */
+export function writerOfInput(command: Command): string | null {
+  const walk = walkCommand(command);
+  const calls = callsWithOuterInput(walk.course);
+  const writes = (call: Invocation): boolean =>
+    writesFile(walk, calls) || wordsWrittenBy(call.name, call.args).length > 0;
+  return calls.find((call) => (readsInput(call) || isFilter(call)) && writes(call))?.name ?? null;
+}
+
+/** @param calls those that get the line's stdin */
+function writesFile({ invocations, otherWords }: Walk, calls: readonly Invocation[]): boolean {
+  // `echo one >> list` neither reads the input nor empties the file.
+  const mayAppendInput = calls.some(({ name }) => name !== 'echo' && name !== 'printf');
+  const redirected = otherWords
+    .filter(({ place }) => (place.endsWith('>>') ? mayAppendInput : /^&?>/.test(place)))
+    .map(({ word }) => word.text);
+  const ofDd = invocations.flatMap((call) => valuesOfDd(call, 'of='));
+  return [...redirected, ...ofDd].some((target) => !NO_FILE.test(target));
+}
+
+function valuesOfDd({ name, args }: Invocation, key: string): string[] {
+  const operands = name === 'dd' ? args.filter(({ text }) => text.startsWith(key)) : [];
+  return operands.map(({ text }) => text.slice(key.length));
+}
+
+function isFilter(call: Invocation): boolean {
+  if (call.name === 'dd') return valuesOfDd(call, 'if=').length === 0;
+  const operands = call.args.filter(({ text }) => !text.startsWith('-'));
+  return operands.length <= (FILTERS.get(call.name) ?? -1);
 }
 
 /** The calls within a step that get the step's own stdin. */
@@ -68,11 +105,12 @@ function readsInput(call: Invocation): boolean {
     return false;
 
   const name = canonicalName(call.name);
-  if (name === 'tee') return true;
+  const namesStdin = words.some((word) => STDIN_FILES.includes(word.replace(/^.*[=@]/, '')));
+  if (name === 'tee' || namesStdin) return true;
   if (name !== 'cat') return SHELLS.has(name) && isShellWithoutScript(call);
 
   const files = words.filter((word) => !/^-./.test(word));
-  return files.length === 0 || files.some((file) => file === '-' || STDIN_FILES.includes(file));
+  return files.length === 0 || files.includes('-');
 }
 
 /** Such a shell is the one that would run a here-document. */
@@ -81,6 +119,6 @@ function isShellWithoutScript({ name, args }: Invocation): boolean {
 
   // A lone `-` only ends the options, so a script may follow it.
   const words = args.filter(({ text }) => text !== '-');
-  const { argvs, lines } = seeThroughWrappers(name, words, { isPiped: false, hereDoc: NO_WORD });
-  return lines.includes(NO_WORD) || STDIN_FILES.includes(argvs[0]?.[0]?.text ?? '');
+  const { lines } = seeThroughWrappers(name, words, { isPiped: false, hereDoc: NO_WORD });
+  return lines.includes(NO_WORD);
 }

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { readerOfInput } from '../../../../src/commands/rules/input-readers.ts';
+import { readerOfInput, writerOfInput } from '../../../../src/commands/rules/input-readers.ts';
 
 it.each([
   ['cat > ~/conf', 'cat'],
@@ -31,6 +31,17 @@ it.each([
   ['exec 3< f; cat', 'cat'],
   ['exec > log; cat', 'cat'],
   ['sort < f; cat', 'cat'],
+  ['cd d && base64 -d > f', 'base64'],
+  ['gunzip | sed s/a/b/ >| f', 'gunzip'],
+  ['sed s/a/b/ >> f', 'sed'],
+  ['./decode &> "$FILE"', 'decode'],
+  ['read key; echo "$key" > f', 'echo'],
+  ["sudo sh -c 'tr a b > /etc/f'", 'tr'],
+  ['sudo dd of=f bs=1M', 'dd'],
+  ['gunzip | dd of=f', 'gunzip'],
+  ['install -m 600 /dev/stdin f', 'install'],
+  ['kubectl apply --filename=/dev/stdin', 'kubectl'],
+  ['wc < /dev/stdin', 'wc'],
 ])('`%s` reads the input of its line by %s', (line, reader) => {
   expect(readerOfInput({ kind: 'line', line })).toBe(reader);
 });
@@ -40,8 +51,16 @@ it.each([
   'echo cat tee bash',
   'echo x | tee f',
   'echo x | sudo tee f',
-  "echo x | sudo sh -c 'cat > f'",
-  'echo x | { cd d; cat > f; }',
+  "echo x | sudo sh -c 'cat -n'",
+  'echo x | { cd d; cat; }',
+  'make >/dev/null 2>&1',
+  'make &>/dev/null; echo done >&2 2>&-',
+  'echo failed > /dev/stderr',
+  'echo one >> list',
+  'echo "a > b"; [[ a > b ]]',
+  'sort < f > g',
+  'dd if=/dev/zero of=/dev/null count=1',
+  'echo x | cp /dev/stdin f',
   'make 2>&1 | tee log',
   'make > >(tee log)',
   'log() { tee -a f; }; make | log',
@@ -80,4 +99,20 @@ it.each([
 
 it('a program with its arguments reads the input as the same line does', () => {
   expect(readerOfInput({ kind: 'argv', argv: ['sudo', 'tee', 'f'] })).toBe('tee');
+});
+
+it.each([
+  ['cat > f', 'cat'],
+  ['tee f', 'tee'],
+  ['base64 -d > f', 'base64'],
+  ['sed s/a/b/ > f', 'sed'],
+  ['dd of=f', 'dd'],
+  ['cp /dev/stdin f', 'cp'],
+  ['cat', null],
+  ['make > log', null],
+  ['make | tee log', null],
+  ['sed s/a/b/ f > g', null],
+  ['dd if=f of=g', null],
+])('in `%s`, the call that plainly writes the input to a file is %s', (line, writer) => {
+  expect(writerOfInput({ kind: 'line', line })).toBe(writer);
 });
