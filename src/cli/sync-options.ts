@@ -37,7 +37,7 @@ export function addSyncOptions(program: Program): void {
       'send these files even if a rule leaves them out; may be repeated',
     )
     .option('--exclude <glob...>', 'do not send these files; may be repeated')
-    .option('--no-return', 'do not bring back files that the command changes')
+    .option('--no-return', 'run on a snapshot on another node, and bring back no changes')
     .option('--clean', 'run without git-ignored files');
   refuseSyncWithNoSync(program);
 }

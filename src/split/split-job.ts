@@ -131,7 +131,7 @@ async function whyNotFromHere(
   if (!hasDemands(spec)) return null;
 
   const [explained, status] = await Promise.all([
-    api.call('explain', { spec }),
+    api.call('explain', { spec: { ...spec, of_split: true } }),
     api.call('status', {}),
   ]);
   if (!rulesOutThisNode(spec, explained, status.local_node)) return null;

@@ -43,7 +43,9 @@ const OPTIONS_IN_PLACE: readonly string[] = [
 
 /** Whether `--auto` is given, and no option that only a job can have. */
 export const mayRunInPlace = (options: JobOptions): boolean =>
-  options.auto === true && Object.keys(options).every((name) => OPTIONS_IN_PLACE.includes(name));
+  options.auto === true &&
+  options.return !== false &&
+  Object.keys(options).every((name) => OPTIONS_IN_PLACE.includes(name));
 
 /**
  * Decides on `run --auto`: null to submit a job; else the reason to run the command directly, or ''

@@ -31,10 +31,12 @@ export async function planJob(
   splitFlags: readonly string[],
 ): Promise<PlannedJob> {
   const { options } = call;
-  const mayBeAutomatic = options.auto === true && optionAgainstSplit(options) === undefined;
+  const mayBeAutomatic = asked.target.kind === 'bash' && optionAgainstSplit(options) === undefined;
   const isSplit =
     options.split === true || (mayBeAutomatic && (await askSplitOffer(api, asked, null)).auto);
-  return isSplit ? planSplitRun(api, asked, call, splitFlags) : planWhole(asked, []);
+  return isSplit
+    ? planSplitRun(api, asked, call, splitFlags)
+    : { asked, spec: asked, splitId: null, notices: [] };
 }
 
 export async function planSplitRun(
@@ -51,11 +53,7 @@ export async function planSplitRun(
 
   const whyWhole =
     junit === undefined ? specOrWhyNot : `${specOrWhyNot}, and ${junit} is not written`;
-  return planWhole(asked, [whyWhole]);
-}
-
-function planWhole(asked: JobSpec, notices: readonly string[]): PlannedJob {
-  return { asked, spec: asked, splitId: null, notices };
+  return { asked, spec: { ...asked, of_split: true }, splitId: null, notices: [whyWhole] };
 }
 
 /** Waits for the job. If it ran whole, its result says why, or that `--split` would help. */

@@ -86,6 +86,8 @@ export interface PlacementRequest {
   readonly folderAdvice?: string;
   /** The job needs no files, so the home of any other node will do for it. */
   readonly spreadsToHomes?: true;
+  /** The job has `--no-return`. Unless this node is named, it runs only on a copy of its project. */
+  readonly needsSnapshot?: true;
   /** What keeps the job here in automatic routing. Absent: nothing. */
   readonly reasonToStay?: ReasonToStay;
 }

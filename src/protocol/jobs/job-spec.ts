@@ -301,7 +301,7 @@ export const jobSpecSchema = z.object({
   sole: z.literal(true).optional(),
   /** Its `batch` is a `map`, which outwaits a drain or an absence of its nodes once it has begun. */
   of_map: z.literal(true).optional(),
-  /** A split suite asks where its parts may go. It keeps those here that need a withheld variable. */
+  /** It is of a split run, which keeps the parts here that need a withheld variable. */
   of_split: z.literal(true).optional(),
   /**
    * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both

@@ -104,6 +104,15 @@ export function classListsWith(settings: Partial<ClassPatterns>): Result<Machine
   return table.ok ? ok({ settings: table.value }) : table;
 }
 
+/** These are bound only because they change the work tree, which on a snapshot is nobody's. */
+const GIT_IN_WORK_TREE = ['apply', 'checkout', 'clean', 'reset', 'restore', 'stash', 'switch'];
+
+export function listsOnSnapshot({ settings }: MachineLists): MachineLists {
+  const table = compilePatterns({ light: GIT_IN_WORK_TREE.map((verb) => `git ${verb}`) });
+  assert(table.ok, 'a built-in pattern is none');
+  return { settings: { get: (name) => settings.get(name) ?? table.value.get(name) } };
+}
+
 export interface ClassMatch {
   readonly class: CommandClass;
   /** The pattern that fits, without a closing `$`. */

@@ -17,7 +17,11 @@ import {
   type Classification,
   classify,
 } from '../../../commands/rules/classify.ts';
-import type { MachineLists, ProjectLists } from '../../../commands/rules/classes/class-lists.ts';
+import {
+  listsOnSnapshot,
+  type MachineLists,
+  type ProjectLists,
+} from '../../../commands/rules/classes/class-lists.ts';
 import { isContainerCall } from '../../../commands/rules/classes/containers.ts';
 import { isContainerServer } from '../../../commands/rules/classes/container-servers.ts';
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
@@ -74,7 +78,9 @@ export async function readCommand(
   const settings = root === null ? null : await checkProjectSettings(root);
   // Settings with a fault add nothing. No files are sent under them, and `locksOf` reports it.
   const classes = root !== null && settings?.ok ? { root, ...settings.value.classes } : null;
-  const projectLists = listsWithProject(machineLists, classes?.bound ?? []);
+  const isOnSnapshot = spec.sync?.returns === false && spec.target.kind === 'any' && !spec.of_split;
+  const lists = isOnSnapshot ? listsOnSnapshot(machineLists) : machineLists;
+  const projectLists = listsWithProject(lists, classes?.bound ?? []);
 
   const surroundings = {
     spec,

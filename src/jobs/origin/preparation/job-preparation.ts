@@ -185,10 +185,11 @@ async function whyRepeatStays(
 
 /** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
 async function requestForPlacement(
-  { command, project, reasonsToStay }: Findings,
+  findings: Findings,
   locks: readonly string[],
   context: PreparationContext,
 ): Promise<PlacementRequest> {
+  const { command, project, reasonsToStay } = findings;
   const { job, spec, routing } = command;
   const reasonToStay = firstReason(reasonsToStay);
 
@@ -213,8 +214,15 @@ async function requestForPlacement(
     ...(workspace !== null && { workspace }),
     ...(folderAdvice !== null && { folderAdvice }),
     ...(spreadsToHomes(spec) && { spreadsToHomes: true }),
+    ...(needsSnapshot(findings) && { needsSnapshot: true }),
     ...(reasonToStay !== null && { reasonToStay }),
   };
+}
+
+/** A split run begins in the user's folder anyway, and a question about a machine changes nothing. */
+function needsSnapshot(findings: Findings): boolean {
+  const { sync, of_split: isOfSplit } = findings.command.spec;
+  return sync?.returns === false && isOfSplit !== true && !mayStartInHome(findings);
 }
 
 /** Null if the folder is sent or not needed, or if the command would stay here in a project, too. */

@@ -64,6 +64,7 @@ export function assessNode(
   const exclusions = [
     ...barredReasons(node, request),
     ...stateReasons(node),
+    ...snapshotReasons(node, request),
     ...requirementReasons(request.requires, node.facts, node.load, hasTool),
   ];
   if (isAutomatic(request) && request.avoid?.includes(node.id) === true) {
@@ -115,6 +116,20 @@ function routingReasons(
   return why === null
     ? []
     : [reasonOf('other', `${why}, so what it builds could not be used here`)];
+}
+
+/** A node that is sent no files may share the user's folder. */
+function snapshotReasons({ isSelf, name }: Candidate, request: PlacementRequest): Reason[] {
+  const { needsSnapshot, target, folderAdvice } = request;
+  if (needsSnapshot !== true) return [];
+
+  if (isSelf) {
+    const text = `would change your folder despite --no-return (--on ${name} allows that)`;
+    return target.kind === 'node' ? [] : [predicateOf('other', text)];
+  }
+  return folderAdvice !== undefined
+    ? [predicateOf('other', 'gets no snapshot for --no-return outside a project (add --sync .)')]
+    : [];
 }
 
 /** The reasons against sending the project's files to the node. This node has them already. */
