@@ -71,7 +71,7 @@ export class UnknownItems {
         .catch(nullIfRefused);
       const isKnown = found?.state === 'finished' && found.reason !== 'unknown';
       this.#records.set(job, isKnown ? found : null);
-      if (isKnown) printError(lateText(found));
+      if (isKnown && found.reason !== 'refused') printError(lateText(found));
     }
     return this.#records.get(job) ?? null;
   }

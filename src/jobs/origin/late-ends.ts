@@ -116,6 +116,17 @@ export class LateEnds {
     if (this.#expected.delete(job)) this.#returns.finished(job);
   }
 
+  /** The start was lost in the gap, so the job's user may run it again without a doubt. */
+  onNeverStarted({ job, place }: UnresolvedAttempt): void {
+    const { store } = this.#shared;
+    const record = store.finished.get(job);
+    if (record?.reason !== 'unknown' || record.attempts > 1) return;
+
+    const message = `${place.name} went out of reach before it got the command; nothing was run`;
+    const error = { code: 'node_unreachable', message };
+    store.replaceRecord({ ...withoutApplyAdvice(record), late: true, reason: 'refused', error });
+  }
+
   /** If this daemon ends first, the attempt stays unresolved, and the next one gets its end anew. */
   async onEnded(end: LateEnd): Promise<void> {
     const { projects, isDaemonEnding } = this.#shared;

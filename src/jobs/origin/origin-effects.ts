@@ -59,6 +59,7 @@ export function carryOutEffect(shared: SharedStateWithEnds, effect: OriginEffect
     case 'late':
       return void shared.lateEnds.onEnded(effect);
     case 'given_up':
+      if (effect.neverStarted === true) shared.lateEnds.onNeverStarted(effect.unresolved);
       shared.lateEnds.stopExpecting(effect.unresolved.job);
       shared.store.noteResolved(effect.unresolved);
       return answerWaitsIfFinished(shared, effect.unresolved.job);

@@ -163,7 +163,11 @@ export class AttemptWatch {
    */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(message, from);
-    if (unresolved !== null) return this.#shared.emit({ kind: 'given_up', unresolved });
+    if (unresolved !== null) {
+      const neverStarted =
+        message.kind === 'not_started' && message.instance === unresolved.place.instance;
+      return this.#shared.emit({ kind: 'given_up', unresolved, neverStarted });
+    }
     const sent = this.#findSent(from, message);
     if (sent?.state.kind !== 'detached' || !sent.state.isAttachSent) return;
     const { place: at } = sent.state;

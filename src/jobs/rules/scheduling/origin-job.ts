@@ -296,8 +296,12 @@ export type OriginEffect =
   | { readonly kind: 'late'; readonly unresolved: UnresolvedAttempt; readonly ended: JobEnded }
   /** An unresolved attempt was known to be running, but its node is out of reach again. */
   | { readonly kind: 'lost_again'; readonly unresolved: UnresolvedAttempt }
-  /** The outcome of an unresolved attempt will never be known. Journal it. */
-  | { readonly kind: 'given_up'; readonly unresolved: UnresolvedAttempt }
+  /** The outcome of an unresolved attempt will never come. Journal it. */
+  | {
+      readonly kind: 'given_up';
+      readonly unresolved: UnresolvedAttempt;
+      readonly neverStarted?: boolean;
+    }
   | {
       readonly kind: 'state';
       readonly job: JobId;

@@ -23,6 +23,29 @@ test('a job that is cancelled in a short gap counts as abandoned', async () => {
   expect(noteAbandoned).toHaveBeenCalledWith(job, BETA);
 });
 
+test('a job of unknown outcome that its node has never started counts as refused', async () => {
+  const rig = new OriginRig(new MemoryJournalFile());
+  const { job } = rig.service.submit(
+    specOf({ durable: true }),
+    rig.front().streams,
+    () => undefined,
+  );
+  await rig.run(job);
+  const gone = { t: 'job.gone', job, attempt: 1, message: 'who?' } as const;
+  const reconnect = (): void => {
+    rig.cut();
+    rig.heal();
+  };
+  reconnect();
+  rig.receive({ ...gone, instance: 'other', kind: 'unknown' });
+  await rig.settle();
+
+  reconnect();
+  rig.receive({ ...gone, instance: 'i', kind: 'not_started' });
+  await rig.settle();
+  expect(rig.service.record(job)).toMatchObject({ reason: 'refused', late: true });
+});
+
 /** A job that has ended, and was closed without its changes since its link broke. */
 async function cutOff({ durable }: { readonly durable: boolean }) {
   vi.useFakeTimers({ toFake: ['Date'] });
