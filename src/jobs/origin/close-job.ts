@@ -124,7 +124,7 @@ function learnWhetherToStay(
   }
 
   // If the job failed there, `triesByHand.onFailedThere` was called when its changes came back.
-  if (isPass) triesByHand.onPassedThere(tracked);
+  if (isPass) triesByHand.forget(tracked);
   return [];
 }
 

@@ -116,7 +116,7 @@ export interface OriginServiceOptions extends ThisNode {
   >;
   readonly triesByHand: Pick<
     TriesByHand,
-    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'onPassedThere'
+    'onFailedThere' | 'onBeginsHere' | 'onEndedHere' | 'forget'
   >;
   readonly environments: Pick<EnvironmentFilter, 'forNode' | 'noteLogin'>;
   readonly ports: Pick<PortService, 'held' | 'servers'> & {

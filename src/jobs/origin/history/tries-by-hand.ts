@@ -67,10 +67,6 @@ export class TriesByHand {
     if (!this.#options.track.isRuleOn) return false;
 
     const fingerprint = await this.#options.projects.scanForStamp(spec, terms);
-    const earlier = this.#failures.get(this.#keyOf(spec));
-    const isRepeatDue = earlier?.isRepeatedHere === true && earlier.fingerprint === fingerprint;
-    if (isRepeatDue && !isRepeatedHere) return false;
-
     const failure = { node, name, spec, fingerprint, isRepeatedHere, lockfilesOfRetry: null };
     this.#failures.set(this.#keyOf(spec), failure);
     this.#writeFailedList();
@@ -115,7 +111,7 @@ export class TriesByHand {
     const { track } = this.#options;
     const failure = this.#failures.get(this.#keyOf(spec));
     if (failure === undefined) return [];
-    this.#forget(spec);
+    this.forget(spec);
 
     const { node, name, lockfilesOfRetry } = failure;
     const isRepeat = lockfilesOfRepeat !== undefined;
@@ -133,10 +129,6 @@ export class TriesByHand {
     return [leftOutByHandText(name)];
   }
 
-  onPassedThere(spec: JobSpec): void {
-    this.#forget(spec);
-  }
-
   /** The work trees of a repository share the ids of commands, but not their files. */
   #keyOf(spec: JobSpec): string {
     const { track, history } = this.#options;
@@ -148,7 +140,8 @@ export class TriesByHand {
     return fingerprint === (await this.#options.projects.scanForStamp(spec));
   }
 
-  #forget(spec: JobSpec): void {
+  /** Call this when the command has passed on another node. */
+  forget(spec: JobSpec): void {
     const key = this.#keyOf(spec);
     if (!this.#failures.has(key)) return;
 

@@ -54,13 +54,7 @@ it('the same check in another work tree is no repeat', async () => {
 
 it('a pass in another work tree does not keep a repeat from running here', async () => {
   const { tries, isRepeat } = await afterFailure();
-  tries.onPassedThere(IN_OTHER_TREE);
-  expect(await isRepeat()).toBe(true);
-});
-
-it('a failure that no repeat can follow does not keep the next repeat from running here', async () => {
-  const { tries, isRepeat } = await afterFailure();
-  await tries.onFailedThere(CHECK, TOWER, false);
+  tries.forget(IN_OTHER_TREE);
   expect(await isRepeat()).toBe(true);
 });
 
