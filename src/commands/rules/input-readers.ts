@@ -40,10 +40,11 @@ export function writerOfInput(command: Command): string | null {
 
 /** @param calls those that get the line's stdin */
 function writesFile({ invocations, otherWords }: Walk, calls: readonly Invocation[]): boolean {
-  // `echo one >> list` neither reads the input nor empties the file.
-  const mayAppendInput = calls.some(({ name }) => name !== 'echo' && name !== 'printf');
+  // Nothing in `echo one > list` can read the input.
+  if (calls.every(({ name }) => name === 'echo' || name === 'printf')) return false;
+
   const redirected = otherWords
-    .filter(({ place }) => (place.endsWith('>>') ? mayAppendInput : /^&?>/.test(place)))
+    .filter(({ place }) => /^&?>/.test(place))
     .map(({ word }) => word.text);
   const ofDd = invocations.flatMap((call) => valuesOfDd(call, 'of='));
   return [...redirected, ...ofDd].some((target) => !NO_FILE.test(target));
