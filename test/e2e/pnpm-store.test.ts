@@ -72,6 +72,12 @@ describe.each(['pnpm', 'pnpm-12'])('%s in a view', (name) => {
       },
     );
 
+    it('an install keeps the store in the project from which node_modules is linked', async () => {
+      const install = 'pnpm -C web install --offline >&2';
+      const line = `${install} --store-dir "$PWD/.pnpm-store"; ${install} && ${PRINT_STORE}`;
+      expect(await run(line)).toMatch(/storeDir.*\.pnpm-store/);
+    });
+
     it('a store that the user has set counts', async () => {
       const settings = '"$XDG_CONFIG_HOME/pnpm"';
       const line = `export XDG_CONFIG_HOME=$PWD/config; mkdir -p ${settings}

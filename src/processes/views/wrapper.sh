@@ -118,7 +118,7 @@ mw_translate_variables() {
   done
 }
 
-# Whether a store is set in the user's file $1, or in a file named $2 in or above the folders that follow.
+# Whether mw_store_line is in the user's file $1, or in a file named $2 in or above the folders that follow.
 mw_sets_store() {
   grep -qsE "$mw_store_line" "$1" && return
   mw_file=$2
@@ -138,6 +138,10 @@ mw_sets_store() {
 mw_choose_pnpm_store() {
   # The shim of a version manager would find this wrapper again.
   PATH=${PATH%%"${0%/*}":*}${PATH#*"${0%/*}":}
+
+  # pnpm refuses to install into a node_modules that is linked from another store.
+  mw_store_line='storeDir.*/\.pnpm-store/'
+  mw_sets_store /dev/null node_modules/.modules.yaml "$@" && return
 
   mw_store_line='^[^#;]*store(-d|D)ir'
   mw_store=${PNPM_HOME:-${XDG_DATA_HOME:-$HOME/.local/share}/pnpm}/store
