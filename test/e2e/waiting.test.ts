@@ -364,7 +364,7 @@ it('after Ctrl-C at a sleeping node, a check gets one SIGINT when the node is ba
 
 /** Commands that are no checks get Ctrl-C in a short stall of tower. Only the last is left. */
 const stalled = sharedRun(async () => {
-  const { mesh, tower, user } = await sceneWith(4);
+  const { mesh, tower, user } = await sceneWith(5);
   const start = (savesForS: number, pipe: string) => {
     const { cwd } = new HeldCheck(mesh);
     const trap = `trap 'sleep ${savesForS}; echo saved$?; exit 3' INT`;
@@ -375,7 +375,8 @@ const stalled = sharedRun(async () => {
   const atTerminal = start(beyondGraceS, '');
   const withPipe = start(1, "2>&1 | (trap '' INT; cat)");
   const leaving = start(1, '< /dev/null');
-  const typists = [atTerminal, withPipe, leaving];
+  const withoutReader = start(1, '> >(cat)');
+  const typists = [atTerminal, withPipe, leaving, withoutReader];
   for (const typist of typists) await untilShown(typist, /ready/);
 
   putToSleep(tower);
@@ -389,7 +390,12 @@ const stalled = sharedRun(async () => {
   wake(tower);
   await untilEach(typists, (typist) => typist.code() !== undefined);
   const seen = (typist: Typist) => ({ said: typist.said(), code: typist.code() });
-  return { atTerminal: seen(atTerminal), withPipe: seen(withPipe), leaving: seen(leaving) };
+  return {
+    atTerminal: seen(atTerminal),
+    withPipe: seen(withPipe),
+    leaving: seen(leaving),
+    withoutReader: seen(withoutReader),
+  };
 });
 
 it.each(['atTerminal', 'withPipe'] as const)(
@@ -401,6 +407,10 @@ it.each(['atTerminal', 'withPipe'] as const)(
 
 it('the exit code of such a command at a terminal is its own', async () => {
   expect((await stalled()).atTerminal.code).toBe(3);
+});
+
+it('such a command ends by Ctrl-C and not by a broken pipe, if that has ended its reader', async () => {
+  expect((await stalled()).withoutReader.code).toBe(130);
 });
 
 it('quick presses of Ctrl-C leave such a command that has pipes', async () => {

@@ -115,7 +115,8 @@ export class RelayedJob {
       this.#waitLine.clear();
       await (terminal === null ? write(output) : terminal.showOutput(output, write));
     } catch {
-      this.#closeOutput(name);
+      // Ctrl-C also ends a reader such as `tee`. SIGPIPE must not reach the command before it does.
+      if (this.#stopSignal() !== 'SIGINT') this.#closeOutput(name);
     }
   }
 

@@ -41,6 +41,8 @@ export function closeJob(
   shared.projects.finished(job, placeOfRun?.node ?? null);
   if (result.kind === 'ended') acknowledge(shared, active, result);
 
+  // Streams have a socket of their own, so their abort could reach the command before its Ctrl-C.
+  if (result.kind === 'unknown' && active.stopSignal === 'SIGINT') streams?.discardOutput();
   streams?.finish();
   client?.resolve(answerOf(shared, active, record, result));
   onRecorded(shared, active, record, placeOfRun ?? undefined);

@@ -90,6 +90,7 @@ export class OriginStreams {
   readonly #stdin: StdinBuffer | null;
   #onOutputsClosed: (() => void) | null = null;
   #keepsEndings = false;
+  #discardsOutput = false;
   onOutput: (bytes: Uint8Array, name: keyof OutputBytes) => void = () => undefined;
 
   constructor(
@@ -226,6 +227,7 @@ export class OriginStreams {
       widens: true,
       onData: (bytes) => {
         if (output.fromExecutor === stream) this.#relay(output, bytes);
+        else if (this.#discardsOutput) stream.consumed(bytes.byteLength);
       },
       onEnd: onClosed,
       onAbort: onClosed,
@@ -305,6 +307,12 @@ export class OriginStreams {
   /** Aborts the streams of an attempt that has ended, while those of the client stay open. */
   abortExecutorStreams(): void {
     this.#dropAttemptStreams('abort');
+  }
+
+  /** Takes the attempt's further output and drops it, so that its command meets no broken pipe. */
+  discardOutput(): void {
+    this.#discardsOutput = true;
+    this.releaseExecutorStreams();
   }
 
   /** Aborts the streams to the executor, and ends those of the client. */

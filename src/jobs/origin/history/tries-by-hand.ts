@@ -140,7 +140,7 @@ export class TriesByHand {
     return fingerprint === (await this.#options.projects.scanForStamp(spec));
   }
 
-  /** Call this when the command has passed on another node. */
+  /** Ends a counted failure, as when the command has passed on another node. */
   forget(spec: JobSpec): void {
     const key = this.#keyOf(spec);
     if (!this.#failures.has(key)) return;
