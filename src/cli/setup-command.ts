@@ -85,7 +85,8 @@ const loadSetup = () => import('../agents/setup/setup.ts');
 
 function printStepsByHand(context: CliContext, agent: AgentByHand, isRemoval: boolean): void {
   const { serverArgs } = setupOptions(context);
-  const steps = stepsByHand(agent, { serverArgs, shell: process.env['SHELL'], isRemoval });
+  const { cliPath } = context;
+  const steps = stepsByHand(agent, { cliPath, serverArgs, shell: process.env['SHELL'], isRemoval });
   printAnswer(context, { agent, changed: [], notices: steps }, steps);
 }
 

@@ -154,7 +154,7 @@ it.each([
     '/bin/sh',
     /~\/\.bashrc[^]*eval "\$\(meshwork shims bash\)"[^]*~\/\.gemini\/settings\.json/,
   ],
-  ['antigravity', '/bin/bash', /mcp_config\.json:\n.*"args":\["--home",".*\/node","mcp"\]/],
+  ['antigravity', '/bin/bash', /mcp_config\.json:\n.*cli\.js","--home",".*\/node","mcp"\]/],
   [
     'opencode',
     '/usr/bin/fish',

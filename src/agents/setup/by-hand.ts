@@ -1,5 +1,7 @@
 // What users add themselves: the settings of agents that `meshwork setup` does not change.
 import { basename } from 'node:path';
+import { lastingNode } from '../../platform/service/lasting-node.ts';
+import { stablePath } from '../../platform/service/lasting-path.ts';
 
 /**
  * The agents for which `setup` changes nothing and only prints instructions, with the place of
@@ -50,6 +52,7 @@ export function startLine(shell: string | undefined): {
 
 interface StepsOptions {
   readonly shell: string | undefined;
+  readonly cliPath: string;
   /** The arguments of `meshwork` that start the MCP server. */
   readonly serverArgs: readonly string[];
   readonly isRemoval: boolean;
@@ -61,10 +64,13 @@ interface StepsOptions {
  */
 export function stepsByHand(
   agent: AgentByHand,
-  { shell, serverArgs, isRemoval }: StepsOptions,
+  { shell, cliPath, serverArgs, isRemoval }: StepsOptions,
 ): string[] {
   const { name, file } = BY_HAND[agent];
   const start = startLine(shell);
+  // A desktop app's PATH may have neither `meshwork` nor `node`. These paths survive an upgrade.
+  const program = stablePath(cliPath);
+  const entry = serverLines(agent, [...lastingNode(program), program, ...serverArgs]);
   const introduction = `setup changes no settings of ${name}: please do this yourself.`;
 
   if (isRemoval)
@@ -73,7 +79,7 @@ export function stepsByHand(
       `Take this line out of ${start.file}, unless you want it for your own terminal:`,
       `  ${start.line}`,
       `Take this out of ${file}:`,
-      ...serverLines(agent, serverArgs),
+      ...entry,
     ];
 
   return [
@@ -81,18 +87,18 @@ export function stepsByHand(
     `To have heavy commands wait for a slot, end ${start.file} with this line, and start ${name} from a new terminal:`,
     `  ${start.line}`,
     `For the MCP tools, add this to ${file}:`,
-    ...serverLines(agent, serverArgs),
+    ...entry,
     ...(agent === 'gemini' ? [GEMINI_NOTE] : []),
     `Then have ${name} run \`meshwork doctor\`: it says whether the shims come first in its PATH.`,
   ];
 }
 
-function serverLines(agent: AgentByHand, serverArgs: readonly string[]): string[] {
+function serverLines(agent: AgentByHand, words: readonly string[]): string[] {
+  const [command, ...args] = words;
   const toCopy = (settings: object): string => `  ${JSON.stringify(settings)}`;
-  if (agent !== 'opencode')
-    return [toCopy({ mcpServers: { meshwork: { command: 'meshwork', args: serverArgs } } })];
+  if (agent !== 'opencode') return [toCopy({ mcpServers: { meshwork: { command, args } } })];
 
-  const servers = { meshwork: { type: 'local', command: ['meshwork', ...serverArgs] } };
+  const servers = { meshwork: { type: 'local', command: words } };
   return [
     toCopy({ mcp: { servers } }),
     'If your opencode does not know `servers`, it is:',
