@@ -12,7 +12,7 @@ import type { Facts, Load } from '../protocol/mesh/facts.ts';
 import type { LoadHistoryReport } from '../protocol/jobs/job-query.ts';
 import { SLEPT_MS } from '../protocol/timings.ts';
 import { formatHostPort } from '../settings/config-schema.ts';
-import { currentRouteOs, slotCount } from '../settings/load-config.ts';
+import { currentMcpRoots, currentRouteOs, slotCount } from '../settings/load-config.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import { LoadHistory } from './load-history.ts';
 import type { ThisNode } from '../mesh/index.ts';
@@ -166,7 +166,7 @@ export class OwnLoad {
   });
 
   settings(): Omit<SettingsReport, 'detached' | 'flags' | 'variables' | 'awaiting_restart'> {
-    const { config, name, home } = this.#options;
+    const { config, name, home, probe } = this.#options;
     return {
       name,
       listen: formatHostPort(config.listen),
@@ -176,7 +176,12 @@ export class OwnLoad {
       notify: config.notify,
       slots: this.facts().slots,
       labels: config.labels,
-      mcp: { ...config.mcp, output_max_bytes: config.jobs.output_max_bytes },
+      path_for_peers: probe.searchPath,
+      mcp: {
+        ...config.mcp,
+        roots: currentMcpRoots(home.config, config),
+        output_max_bytes: config.jobs.output_max_bytes,
+      },
     };
   }
 

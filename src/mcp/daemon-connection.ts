@@ -11,7 +11,7 @@ export type DaemonApi = Pick<
  * The section `[mcp]` of the daemon's settings. A `wait_s` of 0 selects a default that depends on
  * the MCP client.
  */
-export type DaemonSettings = SettingsReport['mcp'];
+export type DaemonSettings = Omit<SettingsReport['mcp'], 'roots'>;
 
 export interface Daemon {
   readonly api: DaemonApi;
@@ -33,6 +33,13 @@ const TRY_AGAIN_MS = 200;
  */
 const START_AFTER_MS = 9000;
 
+interface ConnectionOptions {
+  readonly warn?: (text: string) => void;
+  /** No call gets a new connection before this has ended. */
+  readonly prepare?: (settings: SettingsReport) => Promise<void>;
+  readonly startAfterMs?: number;
+}
+
 /**
  * The MCP server's only connection to the daemon, opened when first needed and again after it was
  * lost.
@@ -40,18 +47,17 @@ const START_AFTER_MS = 9000;
 export class DaemonConnection {
   readonly #open: () => Promise<DaemonApi>;
   readonly #warn: (text: string) => void;
+  readonly #prepare: ConnectionOptions['prepare'];
   readonly #startAfterMs: number;
   #daemon: Daemon | null = null;
   #connecting: Promise<Daemon> | null = null;
   #ended = false;
 
   /** @param open connects, and starts the daemon if none runs */
-  constructor(
-    open: () => Promise<DaemonApi>,
-    options: { readonly warn?: (text: string) => void; readonly startAfterMs?: number } = {},
-  ) {
+  constructor(open: () => Promise<DaemonApi>, options: ConnectionOptions = {}) {
     this.#open = open;
     this.#warn = options.warn ?? (() => undefined);
+    this.#prepare = options.prepare;
     this.#startAfterMs = options.startAfterMs ?? START_AFTER_MS;
   }
 
@@ -74,6 +80,11 @@ export class DaemonConnection {
       if (!hasCode(error, 'lost')) throw error;
       return question(await this.daemon(), true);
     }
+  }
+
+  /** The setting `[mcp] roots` as it is now, since a change needs no restart. */
+  roots(): Promise<readonly string[]> {
+    return this.ask(async ({ api }) => (await api.call('settings', {})).mcp.roots);
   }
 
   end(): void {
@@ -99,11 +110,12 @@ export class DaemonConnection {
       throw nothingRun('cancelled', 'the MCP server is ending');
     }
 
-    const { mcp, name } = await api.call('settings', {}).catch((error: unknown) => {
+    const report = await api.call('settings', {}).catch((error: unknown) => {
       api.close();
       throw error;
     });
-    this.#daemon = { api, settings: mcp, ownName: name };
+    await this.#prepare?.(report);
+    this.#daemon = { api, settings: report.mcp, ownName: report.name };
     void this.#restartIfLost(api);
     return this.#daemon;
   }

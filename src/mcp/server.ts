@@ -19,6 +19,7 @@ import { noteUnknown } from '../agents/hook-command.ts';
 import type { OwnProgram } from '../split/split-job.ts';
 import { Callers } from './callers/callers.ts';
 import { clientNamed } from './callers/clients.ts';
+import { completeBarePath } from './callers/login-path.ts';
 import { DaemonConnection, type DaemonApi } from './daemon-connection.ts';
 import { jobCancel } from './tools/cancel-tool.ts';
 import { jobList, jobOutput } from './tools/job-tools.ts';
@@ -94,9 +95,13 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
 const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
 
 function serverContextOf(program: OwnProgram, ownDirectory: string): ServerContext {
+  const connection = new DaemonConnection(() => connectOrStart(program), {
+    warn,
+    prepare: (settings) => completeBarePath(process.env, settings.path_for_peers),
+  });
   return {
-    connection: new DaemonConnection(() => connectOrStart(program), { warn }),
-    directory: new WorkingDirectory(ownDirectory),
+    connection,
+    directory: new WorkingDirectory(ownDirectory, () => connection.roots()),
     files: new OutputFiles(join(program.home.jobs, 'mcp-output')),
     program,
     env: process.env,
@@ -133,7 +138,7 @@ async function connectOrStart({ home, cliPath }: OwnProgram): Promise<DaemonApi>
   if (other === null) return (await ensureDaemon(home, { cliPath, flags: [] })).api;
   throw new MeshError(
     'already_running',
-    `your node has its home in ${other}, but this MCP server was started without MESHWORK_HOME: give it "args": ["--home", "${other}", "mcp"] in the client's settings. To begin a second node in ${home.path}, run \`meshwork up\` once`,
+    `your node has its home in ${other}, but this MCP server was started without MESHWORK_HOME: put "--home", "${other}" before "mcp" in the client's settings. To begin a second node in ${home.path}, run \`meshwork up\` once`,
   );
 }
 

@@ -1,6 +1,14 @@
 // How an MCP tool is declared, and how its arguments are checked.
 import { z } from 'zod';
-import { err, isTable, type MeshError, nothingRun, ok, type Result } from '../util/index.ts';
+import {
+  err,
+  isTable,
+  type MeshError,
+  nothingRun,
+  ok,
+  parseJson,
+  type Result,
+} from '../util/index.ts';
 import type { OwnProgram } from '../split/split-job.ts';
 import type { SeenEnds } from '../client/seen-ends.ts';
 import { refusalReport } from '../client/run-reports.ts';
@@ -12,6 +20,8 @@ import type { WithheldVariables } from './callers/withheld-variables.ts';
 import type { WorkingDirectory } from './callers/working-directory.ts';
 import type { JsonDocument } from './results/shown-text.ts';
 import { boundedRun } from './results/run-report.ts';
+import { ERROR_RESULT_CHARS_MAX, squeezed } from './results/short-errors.ts';
+import { formForModels } from './results/short-forms.ts';
 
 /** What one call has for itself. Only sdk-server.ts knows the MCP library. */
 export interface CallContext {
@@ -110,12 +120,18 @@ export function defineTool<S extends z.ZodType>({
 
       try {
         const answered = await answer(parsed.value, { ...server, ...context });
-        return { isError: false, ...answered };
+        return withShortError({ isError: false, ...answered }, context.client);
       } catch (error) {
         return errorResult(error, emptyResult);
       }
     },
   });
+}
+
+function withShortError(result: ToolResult, client: Client): ToolResult {
+  if (!result.isError) return result;
+  const shorten = client.showsResultsToModel ? formForModels : undefined;
+  return { ...result, document: squeezed(result.document, ERROR_RESULT_CHARS_MAX, shorten) };
 }
 
 function errorResult(error: unknown, emptyResult: JsonDocument | undefined): ToolResult {
@@ -146,6 +162,13 @@ function finishedJobsIn(document: JsonDocument): string[] {
     .map((job) => job['job_id'])
     .filter((id) => typeof id === 'string');
 }
+
+/** Copilot CLI sends a list or a table as JSON text if the argument's schema is a union. */
+export const orAsJsonText = <S extends z.ZodType>(union: S) =>
+  z.preprocess((given) => {
+    const parsed = typeof given === 'string' ? parseJson(given) : undefined;
+    return Array.isArray(parsed) || isTable(parsed) ? parsed : given;
+  }, union);
 
 const ISSUES_SHOWN_MAX = 5;
 

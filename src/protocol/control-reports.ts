@@ -345,6 +345,8 @@ export interface SettingsReport {
   readonly variables: Readonly<Record<string, string>>;
   /** The settings that have changed since its start, and that hold only after a restart. */
   readonly awaiting_restart: readonly string[];
+  /** The PATH that the jobs of peers get here. */
+  readonly path_for_peers: string;
   readonly mcp: {
     readonly timeout_s: number;
     readonly wait_s: number;

@@ -86,6 +86,11 @@ export function currentRouteOs(file: string, atStart: Config): Config['route']['
   return currentConfig(file, atStart).route.os;
 }
 
+/** `mcp.roots` as it is set now. It needs no restart, since a refused call advises it. */
+export function currentMcpRoots(file: string, atStart: Config): Config['mcp']['roots'] {
+  return currentConfig(file, atStart).mcp.roots;
+}
+
 /**
  * Whether `jobs.second_try` is "if_lacking". `setup` offers that in place of the default, so this
  * one change needs no restart.
@@ -100,6 +105,7 @@ export function awaitingRestart(file: string, atStart: Config, flags: ConfigFlag
   const next = currentConfig(file, atStart, flags);
   const holdsAtOnce = (key: string): boolean =>
     key === 'route.os' ||
+    key === 'mcp.roots' ||
     (key === 'jobs.second_try' && atStart.jobs.second_try === true && isIfLacking(file, atStart));
   return [...SETTINGS]
     .filter(([, { path }]) => !isDeepStrictEqual(valueAt(atStart, path), valueAt(next, path)))

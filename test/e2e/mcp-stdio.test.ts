@@ -243,7 +243,7 @@ describe('a server that was started without the MESHWORK_HOME of its user', () =
   it('a server without the MESHWORK_HOME of its user says how to name the node that runs', async () => {
     const { nodeHome, error } = await besideRunningNode();
     expect(error).toMatchObject({
-      message: expect.stringContaining(`["--home", "${nodeHome}", "mcp"]`),
+      message: expect.stringContaining(`"--home", "${nodeHome}" before "mcp"`),
     });
   });
 

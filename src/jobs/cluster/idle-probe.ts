@@ -14,6 +14,9 @@ const IDLE = {
 export function withoutOwnLoad(own: NodeProbe): NodeProbe {
   return {
     managers: own.managers,
+    get searchPath() {
+      return own.searchPath;
+    },
     facts: () => own.facts(),
     start: (onFacts) => own.start(onFacts),
     stop: () => own.stop(),

@@ -2,7 +2,8 @@ import { realpath, stat } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { isAbsolute, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { holdsPath, type MeshError, nothingRun } from '../../util/index.ts';
+import { cliCommand, holdsPath, nothingRun, quoteWord } from '../../util/index.ts';
+import { projectRootAround } from '../../client/project-root.ts';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import type { Caller, CallersPlace } from './callers.ts';
 import type { Client } from './clients.ts';
@@ -18,17 +19,26 @@ interface Asker {
 
 /**
  * Decides where commands may run: in the caller's project, the work trees of its repository, and
- * the folders of the setting `[mcp] roots`. This protects against the wrong checkout, and is no
- * security boundary.
+ * the folders of the setting `[mcp] roots`. A server that has none of these allows any project. This
+ * protects against the wrong checkout, and is no security boundary.
  */
 export class WorkingDirectory {
   readonly #serverDir: string;
+  readonly #readRoots: () => Promise<readonly string[]>;
   readonly #userHome: string;
   #clientRoots: Promise<readonly string[]> = Promise.resolve([]);
 
-  /** @param serverDir CLAUDE_PROJECT_DIR, else the directory that the server was started in */
-  constructor(serverDir: string, userHome: string = homedir()) {
+  /**
+   * @param serverDir CLAUDE_PROJECT_DIR, else the directory that the server was started in
+   * @param readRoots gives the setting `[mcp] roots`
+   */
+  constructor(
+    serverDir: string,
+    readRoots: () => Promise<readonly string[]>,
+    userHome: string = homedir(),
+  ) {
     this.#serverDir = resolve(serverDir);
+    this.#readRoots = readRoots;
     this.#userHome = userHome;
   }
 
@@ -46,14 +56,9 @@ export class WorkingDirectory {
 
   /**
    * Checks the `cwd` of a call, or finds the default one.
-   * @param configuredRoots the setting `[mcp] roots`
    * @throws MeshError
    */
-  async resolve(
-    cwd: string | undefined,
-    configuredRoots: readonly string[],
-    asker: Asker,
-  ): Promise<string> {
+  async resolve(cwd: string | undefined, asker: Asker): Promise<string> {
     const clientRoots = await this.#clientRoots;
     const project = await this.#project();
     const callersDir = await this.#directoryAt(asker.caller.place);
@@ -77,9 +82,28 @@ export class WorkingDirectory {
       ...(callersDir === null ? [] : [callersDir]),
     ]);
     if (ownFolders.includes(real)) return path;
-    const allowed = await this.#allowedFolders(ownFolders, clientRoots, configuredRoots);
-    if (allowed.some((folder) => holdsPath(folder, real))) return path;
-    throw outsideProject(path, project, allowed);
+    const ofCaller = await this.#foldersOfCaller(ownFolders, clientRoots);
+    if (!ofCaller.some((folder) => holdsPath(folder, real)))
+      await this.#checkElsewhere(path, real, ofCaller);
+    return path;
+  }
+
+  /** @throws MeshError unless commands may run in this folder, which lies in none of the caller's */
+  async #checkElsewhere(path: string, real: string, ofCaller: readonly string[]): Promise<void> {
+    const roots = await this.#readRoots();
+    const realRoots = await realFolders(roots);
+    if (realRoots.some((folder) => holdsPath(folder, real))) return;
+
+    const project = projectRootAround(real, this.#userHome);
+    const allowsAnyProject = ofCaller.length === 0 && roots.length === 0;
+    if (allowsAnyProject && project !== null) return;
+
+    const cause = allowsAnyProject
+      ? 'lies in no project, which would have .git or .meshwork.toml'
+      : `lies outside the project (commands run in ${[...ofCaller, ...roots].join(', ')})`;
+    const effect = allowsAnyProject ? 'allow it in place of all projects' : 'allow it';
+    const remedy = `to ${effect}, ask your user to run \`${commandForRoots([...roots, project ?? real])}\``;
+    throw nothingRun('cwd_not_allowed', `cwd ${path} ${cause}: ${remedy}`);
   }
 
   /** Where a call without `cwd` is expected, without asking whether it may run there. */
@@ -107,14 +131,13 @@ export class WorkingDirectory {
     return serversWorkTree === (await realFolderAt(place.path)) ? this.#serverDir : place.path;
   }
 
-  async #allowedFolders(
+  async #foldersOfCaller(
     ownFolders: readonly string[],
     clientRoots: readonly string[],
-    configuredRoots: readonly string[],
   ): Promise<string[]> {
-    const bases = [...ownFolders, ...(await realFolders(clientRoots))];
+    const roots = await realFolders(clientRoots);
+    const bases = [...ownFolders, ...roots];
     const projects = await Promise.all(bases.map((base) => this.#projectFoldersOf(base)));
-    const roots = await realFolders([...clientRoots, ...configuredRoots]);
     return [...new Set([...projects.flat(), ...roots])];
   }
 
@@ -131,16 +154,10 @@ export class WorkingDirectory {
   }
 }
 
-function outsideProject(path: string, project: string, allowed: readonly string[]): MeshError {
-  const where =
-    allowed.length === 0
-      ? `${project} is no project of its own`
-      : `commands run in ${allowed.join(', ')}`;
-  const remedy = 'ask your user to add a folder to `roots` under [mcp] in config.toml to allow it';
-  return nothingRun(
-    'cwd_not_allowed',
-    `cwd ${path} lies outside the project (${where}): ${remedy}`,
-  );
+function commandForRoots(roots: readonly string[]): string {
+  // `config set` would split a single word at its commas.
+  const words = roots.some((root) => root.includes(',')) ? [JSON.stringify(roots)] : roots;
+  return cliCommand(`config set mcp.roots ${words.map(quoteWord).join(' ')}`);
 }
 
 /** The project's folder, or a refusal if the caller may work in another of its work trees. */

@@ -1,6 +1,6 @@
 // Builds the MCP result of one command within the size that clients accept, cutting output where
 // necessary.
-import { countOf, formatSize } from '../../util/index.ts';
+import { countOf, formatSize, sumOf } from '../../util/index.ts';
 import { NO_CHANGES } from '../../protocol/sync/changes.ts';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import type { RunReport } from '../../client/run-reports.ts';
@@ -24,10 +24,13 @@ import {
   briefPath,
   ERROR_CHARS_MAX,
 } from './brief-fields.ts';
+import { squeezed } from './short-errors.ts';
 
 const LINE_CHARS_MAX = 2000;
 const PATH_CHARS_MAX = 5000;
 const TOOLS_MAX = 32;
+/** An error leaves this much for each output that needs it, with the notice on its rest. */
+const OUTPUT_CHARS_IN_ERROR = 2500;
 const FITTING_TRIES_MAX = 4;
 /**
  * Safety margin for the next try: an escape sequence is never split, so a cut may be off by this
@@ -95,7 +98,7 @@ export const lacksRedraws = (outcome: JobOutcome): boolean =>
  * The result of one command: the run object with as much output as fits, and how to read the rest.
  */
 export function runDocument(outcome: JobOutcome, terms: ResultTerms): JsonDocument {
-  const { charsMax, waitS, shorten = (whole) => whole } = terms;
+  const { charsMax, waitS, shorten = (document) => document } = terms;
   const { away, notices, job_id: job } = outcome.run;
   const ofRedraws = job !== null && lacksRedraws(outcome) ? [redrawsNotice(job)] : [];
   const run = boundedRun({
@@ -103,7 +106,11 @@ export function runDocument(outcome: JobOutcome, terms: ResultTerms): JsonDocume
     notices: [...awayNotices(away), ...notices, ...ofRedraws],
   });
   const next = nextStep(outcome.run, waitS);
-  const bare = next === null ? run : { ...run, next };
+  const whole = { ...run, ...(next !== null && { next }) };
+  const forOutputs = sumOf(STREAMS, (stream) =>
+    Math.min(outcome[stream].escapedChars(), OUTPUT_CHARS_IN_ERROR),
+  );
+  const bare = meshworkFailed(run) ? squeezed(whole, charsMax - forOutputs, shorten) : whole;
 
   let charsLeft = charsMax - jsonChars(shorten(bare));
   for (let tries = 1; ; tries++) {

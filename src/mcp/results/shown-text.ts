@@ -45,12 +45,15 @@ export const textChars = (text: string): number => jsonChars(escaped(text)) - 2;
 export const textCharsUpTo = (text: string, enough: number): number =>
   text.length > enough ? text.length : textChars(text);
 
-export function escapeDeep<T>(value: T): T {
-  if (typeof value === 'string') return escaped(value) as T;
-  if (Array.isArray(value)) return value.map(escapeDeep) as T;
+export const escapeDeep = <T>(value: T): T => mapTexts(value, escaped);
+
+/** Changes each text within a value of JSON, also the names of its fields. */
+export function mapTexts<T>(value: T, change: (text: string) => string): T {
+  if (typeof value === 'string') return change(value) as T;
+  if (Array.isArray(value)) return value.map((item) => mapTexts(item, change)) as T;
   if (typeof value !== 'object' || value === null) return value;
   return Object.fromEntries(
-    Object.entries(value).map(([key, item]) => [escaped(key), escapeDeep(item)]),
+    Object.entries(value).map(([key, item]) => [change(key), mapTexts(item, change)]),
   ) as T;
 }
 

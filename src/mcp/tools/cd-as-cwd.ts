@@ -8,7 +8,6 @@ import { leadingCdOf } from '../../commands/rules/shell/leading-cd.ts';
 import { parseWholeLine } from '../../commands/rules/shell/shell-line.ts';
 import { repositoryAround } from '../callers/work-trees.ts';
 import { realFolderAt } from '../callers/working-directory.ts';
-import type { DaemonSettings } from '../daemon-connection.ts';
 import type { ToolCall } from '../tool.ts';
 import type { PlacementArguments } from './run-arguments.ts';
 
@@ -24,14 +23,13 @@ const GOES_BACK = /OLDPWD|~-|\bcd\s+(?:--\s+)?["']?-(?![\w-])/;
 export async function withCdAsCwd<Arguments extends LineArguments>(
   args: Arguments,
   call: ToolCall,
-  { roots }: DaemonSettings,
 ): Promise<Arguments> {
   const script = parseWholeLine(args.command);
   const cd = script === null ? null : leadingCdOf(script);
   if (cd === null || GOES_BACK.test(args.command)) return args;
 
   const allowedFolder = (cwd: string | undefined): Promise<string | null> =>
-    call.directory.resolve(cwd, roots, call).catch(nullIfRefused);
+    call.directory.resolve(cwd, call).catch(nullIfRefused);
   const start = await allowedFolder(args.cwd);
   const isRelative = !isAbsolute(cd.directory);
   // A call that does not tell its work tree has no start, but an absolute path needs none.

@@ -7,6 +7,7 @@ import { bashArguments, noArguments } from './run-arguments.ts';
 import { defineTool } from '../tool.ts';
 import { withoutMinorTools } from '../results/minor-tools.ts';
 import { explainSchema, statusSchema } from '../results/result-schemas.ts';
+import { charsMaxOf } from '../results/short-errors.ts';
 import { asManyAsFit, briefNotices, ERROR_CHARS_MAX, briefError } from '../results/brief-fields.ts';
 import {
   withToolArgs,
@@ -69,13 +70,13 @@ export const explainRoute = defineTool({
       // The kind `bash` lets the daemon choose the node as for cluster_bash: commands that are not
       // heavy stay here.
       const target = { kind: auto_route ? 'bash' : 'local' } as const;
-      const { command: line, ...placement } = await withCdAsCwd(given, call, settings);
+      const { command: line, ...placement } = await withCdAsCwd(given, call);
       const template = await requestedJob(placement, target, call, settings);
       const command = allowedCommand(line, template, settings);
 
       const report = await api.call('explain', { spec: { command, ...template } });
-      const document = explainDocument(report, call.client.resultCharsMax);
-      return { document, isError: report.error !== undefined };
+      const isError = report.error !== undefined;
+      return { document: explainDocument(report, charsMaxOf(call.client, isError)), isError };
     });
   },
 });

@@ -82,7 +82,7 @@ export async function requestedJob(
   const place =
     args.cwd === HOME_THERE
       ? await placeInHome(target, call)
-      : { cwd: await call.directory.resolve(args.cwd, settings.roots, call) };
+      : { cwd: await call.directory.resolve(args.cwd, call) };
 
   return jobTemplateOf({
     ...place,

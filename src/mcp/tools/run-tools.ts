@@ -27,6 +27,7 @@ import {
   type ResultTerms,
   runDocument,
 } from '../results/run-report.ts';
+import { charsMaxOf } from '../results/short-errors.ts';
 import { entryForModels, formForModels } from '../results/short-forms.ts';
 import { shortSplitFactsOf } from '../results/split-facts.ts';
 import { defineTool, type ToolCall, type ToolResult } from '../tool.ts';
@@ -80,9 +81,8 @@ async function runOne(
   // Checked first, so that a bad command is refused before any directory is looked at.
   shellLineOf(given.command);
   const startedMs = performance.now();
-  const { settings } = await call.connection.daemon();
   // A named node may refuse another work tree, so the line of `offload_to` stays as it is.
-  const args = target.kind === 'node' ? given : await withCdAsCwd(given, call, settings);
+  const args = target.kind === 'node' ? given : await withCdAsCwd(given, call);
   const plan = await planCall(args, target, call, startedMs);
   const job = await splitOrWhole(plan.daemon.api, specOf(args.command, plan), args.split, call);
 
@@ -113,9 +113,11 @@ async function resultOfOne(
   const run = { ...reported, notices };
   const unfinishedJob = run.state === 'finished' ? null : run.job_id;
   const shorten = call.client.showsResultsToModel ? formForModels : undefined;
+  const isError = meshworkFailed(run);
+  const terms = { charsMax: charsMaxOf(call.client, isError), waitS: plan.waitS, shorten };
   return {
-    document: runDocument({ ...entry.outcome, run }, { ...plan.terms, shorten }),
-    isError: meshworkFailed(run),
+    document: runDocument({ ...entry.outcome, run }, terms),
+    isError,
     ...(unfinishedJob !== null && { job: unfinishedJob }),
   };
 }
@@ -146,17 +148,19 @@ async function runBatch(
 function resultOfBatch(
   entries: readonly BatchEntry[],
   notices: readonly string[],
-  { terms, startedMs }: PlannedCall,
+  { waitS, startedMs }: PlannedCall,
   { client, files }: ToolCall,
 ): ToolResult {
+  const isError = entries.every(({ outcome }) => meshworkFailed(outcome.run));
   const document = batchDocument(entries, {
-    ...terms,
+    charsMax: charsMaxOf(client, isError),
+    waitS,
     notices,
     wallMs: performance.now() - startedMs,
     shorten: client.showsResultsToModel ? entryForModels : undefined,
     openFile: () => files.create(newBatchFileName()),
   });
-  return { document, isError: entries.every(({ outcome }) => meshworkFailed(outcome.run)) };
+  return { document, isError };
 }
 
 let batchFileCount = 0;
@@ -168,7 +172,7 @@ function newBatchFileName(): string {
 }
 
 interface PlannedCall extends CallPlan {
-  readonly terms: ResultTerms;
+  readonly waitS: ResultTerms['waitS'];
 }
 
 async function planCall(
@@ -181,8 +185,7 @@ async function planCall(
   const template = await requestedJob(args, target, call, daemon.settings);
 
   const { waitMs, usualS } = waitOf(args, daemon.settings, call.client);
-  const terms = { charsMax: call.client.resultCharsMax, waitS: usualS };
-  return { daemon, template, startedMs, waitMs, terms };
+  return { daemon, template, startedMs, waitMs, waitS: usualS };
 }
 
 /** @throws MeshError if the command may not run */
@@ -294,7 +297,7 @@ async function splitOrWhole(
   const finish: SingleJob['finish'] = async (run) => {
     const facts =
       run.state === 'finished'
-        ? await shortSplitFactsOf(program, job.batch, client.resultCharsMax)
+        ? await shortSplitFactsOf(program, job.batch, charsMaxOf(client, meshworkFailed(run)))
         : null;
     // The tests stand right after the notices, where a model reads first.
     const { notices, tests, ...rest } = withSplitFacts(run, facts);

@@ -2,7 +2,6 @@
 import { z } from 'zod';
 import { cliCommand } from '../../util/index.ts';
 import type { DiffFile, DiffReport } from '../../client/types.ts';
-import type { Daemon } from '../daemon-connection.ts';
 import { jobDiffSchema, jobUndoSchema } from '../results/result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices } from '../results/brief-fields.ts';
 import { fitText, type JsonDocument } from '../results/shown-text.ts';
@@ -32,7 +31,7 @@ export const jobDiff = defineTool({
   emptyResult: { notices: [], job_id: null, git: [], files: [] },
   answer: ({ offset, ...args }, call) =>
     call.connection.ask(async (daemon) => {
-      const jobAndCwd = await jobInProject(args, daemon, call);
+      const jobAndCwd = await jobInProject(args, call);
       const report = await daemon.api.call('diff', { ...jobAndCwd, offset });
       return { document: diffDocument(report, offset, call.client.resultCharsMax) };
     }),
@@ -77,7 +76,7 @@ export const jobUndo = defineTool({
   answer: async (args, call) => {
     // A lost request is not repeated: without job_id, the second one could take back another job.
     const daemon = await call.connection.daemon();
-    const jobAndCwd = await jobInProject(args, daemon, call);
+    const jobAndCwd = await jobInProject(args, call);
     const { job, changes, notices } = await daemon.api.call('undo', jobAndCwd);
 
     const conflictNotices =
@@ -95,11 +94,7 @@ export const jobUndo = defineTool({
  * Resolves the job and directory of `job_diff` or `job_undo`.
  * @throws MeshError if commands may not run there
  */
-async function jobInProject(
-  args: z.output<typeof jobInProjectArguments>,
-  { settings }: Daemon,
-  call: ToolCall,
-) {
-  const cwd = await call.directory.resolve(args.cwd, settings.roots, call);
+async function jobInProject(args: z.output<typeof jobInProjectArguments>, call: ToolCall) {
+  const cwd = await call.directory.resolve(args.cwd, call);
   return { ...(args.job_id === undefined ? {} : { job: jobNameOf(args.job_id) }), cwd };
 }

@@ -162,10 +162,12 @@ export const recordOf = (fields: Partial<JobRecord> = {}): JobRecord => ({
 });
 export const FINISHED = { state: 'finished', return_code: 3, reason: 'exited' } as const;
 
+export const noRoots = (): Promise<string[]> => Promise.resolve([]);
+
 export function serverOpening(open: () => Promise<DaemonApi>): ServerContext {
   return {
     connection: new DaemonConnection(open),
-    directory: new WorkingDirectory(OUTSIDE_GIT, '/nobody'),
+    directory: new WorkingDirectory(OUTSIDE_GIT, noRoots, '/nobody'),
     // Not even root can make this folder.
     files: new OutputFiles('/dev/null/never'),
     program: { home: homeAt('/dev/null/never'), cliPath: '/nonexistent/cli.js' },

@@ -375,6 +375,20 @@ describe('job_cancel', () => {
     });
   });
 
+  it('job_cancel reads a list that is sent as JSON text', async () => {
+    const asked = { job_id: JSON.stringify(idsOf(40)) };
+    expect(await jobCancel(of(endingTogether(40))).run(asked, quiet())).toMatchObject({
+      document: { ended: 40 },
+    });
+  });
+
+  it('the schema of job_cancel requires an id or a list', () => {
+    expect(jobCancel(of(new FakeDaemon())).inputSchema).toMatchObject({
+      required: ['job_id'],
+      properties: { job_id: { anyOf: [{ type: 'string' }, { type: 'array' }] } },
+    });
+  });
+
   it('job_cancel ends the rest of a list with a bad id, and lists that id first', async () => {
     const asked = { job_id: ['JOB0', 'BAD'] };
     expect(await jobCancel(of(endingTogether(1))).run(asked, quiet())).toMatchObject({

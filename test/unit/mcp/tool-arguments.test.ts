@@ -48,6 +48,14 @@ describe('the arguments of a call', () => {
     });
   });
 
+  it.each([{ env: ['A=1', 'B'] }, { env: { A: '1' } }])(
+    'the variables $env are read from JSON text, and a command that looks like JSON is not',
+    ({ env }) => {
+      const args = { command: '[1]', env: JSON.stringify(env) };
+      expect(parseArguments(bashArguments, args)).toMatchObject({ value: { command: '[1]', env } });
+    },
+  );
+
   const repeated = (length: number): string[] => Array.from({ length }, () => 'ls');
 
   it.each([
@@ -124,7 +132,6 @@ describe('a job from the arguments', () => {
     requestedJob(args, { kind: 'bash' }, from, {
       timeout_s: 300,
       wait_s: 0,
-      roots: [],
       output_max_bytes: 0,
       allow_destructive: false,
     });

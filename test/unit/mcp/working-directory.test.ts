@@ -8,7 +8,7 @@ import { WorkingDirectory } from '../../../src/mcp/callers/working-directory.ts'
 import { repositoryAround } from '../../../src/mcp/callers/work-trees.ts';
 import { clusterBash, offloadTo } from '../../../src/mcp/tools/run-tools.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
-import { FakeDaemon, of, quiet } from './fake-daemon.ts';
+import { FakeDaemon, noRoots, of, quiet } from './fake-daemon.ts';
 
 const temporary = temporaryFolders();
 let root: string;
@@ -48,10 +48,10 @@ const resolved = async (
   base: string,
   cwd: string | undefined,
   roots: readonly string[] = [],
-  asker: Parameters<WorkingDirectory['resolve']>[2] = UNKNOWN,
+  asker: Parameters<WorkingDirectory['resolve']>[1] = UNKNOWN,
 ): Promise<string> => {
-  const result = await new WorkingDirectory(base, home)
-    .resolve(cwd, roots, asker)
+  const result = await new WorkingDirectory(base, async () => roots, home)
+    .resolve(cwd, asker)
     .then(ok, (error: MeshError) => err(error));
   return result.ok ? result.value : result.error.code;
 };
@@ -126,7 +126,7 @@ describe('the directory of a command', () => {
   });
 
   it.each(['/', 'the home', 'a folder above the home'])(
-    'a server that was started in %s allows that folder, but one below it only through the roots of the settings',
+    'a server that was started in %s allows that folder, but a plain one below it only through the roots of the settings',
     async (which) => {
       const base = { '/': '/', 'the home': home, 'a folder above the home': root }[which] ?? '';
       expect(await resolved(base, undefined)).toBe(base);
@@ -137,13 +137,51 @@ describe('the directory of a command', () => {
   );
 });
 
+describe.each(['/', 'the home'])('a server without a project, started in %s', (which) => {
+  let base: string;
+  beforeEach(() => {
+    base = which === '/' ? '/' : home;
+    repository(project, {});
+  });
+
+  it('a server without a project allows a folder in any project', async () => {
+    expect(await resolved(base, join(project, 'src'))).toBe(join(project, 'src'));
+  });
+
+  it("a server without a project takes no repository of the home's dotfiles for one", async () => {
+    repository(home, {});
+    mkdirSync(join(home, '.ssh'));
+    expect(await resolved(base, join(home, '.ssh'))).toBe('cwd_not_allowed');
+  });
+
+  it('a server without a project allows none if the settings have a root, even one that is gone', async () => {
+    expect(await resolved(base, project, [join(root, 'gone')])).toBe('cwd_not_allowed');
+  });
+
+  it('a server without a project allows no other than a root of its client', async () => {
+    const directory = new WorkingDirectory(base, noRoots, home);
+    directory.setClientRoots(Promise.resolve([pathToFileURL(join(root, 'elsewhere')).href]));
+    await expect(directory.resolve(project, UNKNOWN)).rejects.toThrow('outside the project');
+  });
+});
+
+it('a server in a project refuses another, and advises the command that adds it to the roots', async () => {
+  const other = join(home, 'other app');
+  for (const top of [project, other]) repository(top, {});
+  mkdirSync(join(other, 'src'));
+  const directory = new WorkingDirectory(project, async () => ['/earlier'], home);
+  await expect(directory.resolve(join(other, 'src'), UNKNOWN)).rejects.toThrow(
+    `config set mcp.roots /earlier '${other}'`,
+  );
+});
+
 describe('a repository with linked work trees', () => {
   it('a command without a cwd is refused with the list of the linked work trees', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
     for (const base of [project, linked, join(project, 'src')]) {
-      const result = await new WorkingDirectory(base, home)
-        .resolve(undefined, [], UNKNOWN)
+      const result = await new WorkingDirectory(base, noRoots, home)
+        .resolve(undefined, UNKNOWN)
         .then(ok, (error: MeshError) => err(error));
       expect(result).toMatchObject({ ok: false, error: { code: 'worktree_ambiguous' } });
       expect(result.ok ? '' : result.error.message).toContain(`${project}, ${linked}`);
@@ -161,26 +199,26 @@ describe('a repository with linked work trees', () => {
   function rootedByClient() {
     const linked = join(root, 'linked');
     repository(project, { linked });
-    const directory = new WorkingDirectory(home, home);
+    const directory = new WorkingDirectory(home, noRoots, home);
     directory.setClientRoots(Promise.resolve([pathToFileURL(project).href]));
     return { directory, linked };
   }
 
   it("a command needs a cwd where the client's root has linked work trees", async () => {
     const { directory } = rootedByClient();
-    await expect(directory.resolve(undefined, [], UNKNOWN)).rejects.toMatchObject({
+    await expect(directory.resolve(undefined, UNKNOWN)).rejects.toMatchObject({
       code: 'worktree_ambiguous',
     });
   });
 
   it("a command may run in a linked work tree of the client's root", async () => {
     const { directory, linked } = rootedByClient();
-    expect(await directory.resolve(linked, [], UNKNOWN)).toBe(linked);
+    expect(await directory.resolve(linked, UNKNOWN)).toBe(linked);
   });
 
   it("a command may not run outside the work trees of the client's root", async () => {
     const { directory } = rootedByClient();
-    await expect(directory.resolve(join(root, 'elsewhere'), [], UNKNOWN)).rejects.toMatchObject({
+    await expect(directory.resolve(join(root, 'elsewhere'), UNKNOWN)).rejects.toMatchObject({
       code: 'cwd_not_allowed',
     });
   });
@@ -250,7 +288,7 @@ describe('a line that begins with `cd`', () => {
   async function submitted(call: object, tool = clusterBash): Promise<object | undefined> {
     const text = JSON.stringify(call).replaceAll('MAIN', project).replaceAll('OTHER', other);
     const daemon = new FakeDaemon();
-    const server = { ...of(daemon), directory: new WorkingDirectory(project, home) };
+    const server = { ...of(daemon), directory: new WorkingDirectory(project, noRoots, home) };
     const { document } = await tool(server).run(JSON.parse(text), quiet());
 
     const [spec] = daemon.specs;

@@ -16,6 +16,7 @@ const OF_LIVE_DAEMON: SettingsReport = {
   mdns: true,
   slots: 4,
   labels: { room: 'office', empty: '' },
+  path_for_peers: '/usr/bin',
   mcp: { timeout_s: 300, wait_s: 0, roots: [], output_max_bytes: 0, allow_destructive: false },
   route_os: 'same',
   notify: true,
