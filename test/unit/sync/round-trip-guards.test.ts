@@ -206,6 +206,13 @@ describe('a job', () => {
     },
   );
 
+  it('a file that has no room here is not among those for which clients advise `--out`', async () => {
+    const { root, mesh } = setUp();
+    mesh.bytesMax = 100_000;
+    const { applied } = await mesh.run(root, 'head -c 200000 /dev/zero > large', { ignored });
+    expect(applied).toMatchObject({ missing: expect.any(String), changes: { left_there: [] } });
+  });
+
   it.runIf(thorough)(
     'a job of a project that was deleted puts nothing into a new one at its path',
     async () => {

@@ -166,7 +166,8 @@ async function writtenInDependencies(
 
 /**
  * The changed files there that a later round has to bring. Those that wait for a program here are
- * not among them, since the report has them as held back.
+ * not among them, since the report has them as held back. Nor are those that wait for room here:
+ * the job's error names `apply`, and clients would add the advice to run it again with `--out`.
  */
 function postponedWrites(
   syncState: SyncState,
@@ -174,6 +175,8 @@ function postponedWrites(
   { states }: Situation,
   { postponed }: Decided,
 ): LeftFiles[] {
+  if (report.whyNoRoom !== null) return [];
+
   const isChangedThere = (path: string): boolean => {
     const entry = states.there.get(path);
     return (
