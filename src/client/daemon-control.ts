@@ -12,11 +12,13 @@ import {
   cliCommand,
   parseJson,
   withoutShims,
+  withSequel,
 } from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, waitUntil } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
+import { PROTOCOL } from '../protocol/version.ts';
 import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
 import {
@@ -49,21 +51,21 @@ const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
 /**
- * Makes and checks the home and checks the settings, so that `restart` stops no daemon that it
- * can't replace.
+ * Makes the home and checks the settings as a start would, so that no daemon is stopped that can't be
+ * replaced. A daemon of another protocol does not tell its flags, so its address is not tried.
  */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
-  const { loadConfig } = await import('../settings/load-config.ts');
+  const { checkSuccessor, readStartSettings } = await import('./start-settings.ts');
+  const api = await connectDaemon(home.controlSocket).catch(nullOn('daemon_not_running'));
   try {
     ensureHome(home);
-    loadConfig(home.config, process.env, flags);
+    if (api?.daemon.protocol !== PROTOCOL) await readStartSettings(home, process.env, flags);
+    else await checkSuccessor(home, api, flags, daemonEnvironment);
   } catch (error) {
-    if (!(error instanceof MeshError)) throw error;
-    throw new MeshError(
-      error.code,
-      `${error.message}. The daemon was not restarted and goes on as it was`,
-      error,
-    );
+    if (!(error instanceof MeshError) || api === null) throw error;
+    throw withSequel(error, 'The daemon was not restarted and goes on as it was');
+  } finally {
+    api?.close();
   }
 }
 
@@ -254,7 +256,7 @@ async function startDetached(home: Home, options: LaunchOptions): Promise<Starti
     detached: true,
     stdio,
     cwd: '/',
-    env: daemonEnvironment(options),
+    env: daemonEnvironment(options.env),
   });
   closeSync(reportFd);
 
@@ -269,7 +271,7 @@ async function startDetached(home: Home, options: LaunchOptions): Promise<Starti
   };
 }
 
-function daemonEnvironment({ env: earlier }: LaunchOptions): NodeJS.ProcessEnv {
+function daemonEnvironment(earlier: LaunchOptions['env']): NodeJS.ProcessEnv {
   const isReplaced = (name: string): boolean =>
     earlier !== undefined && name.startsWith('MESHWORK_');
   const own = Object.entries(withoutShims(process.env)).filter(([name]) => !isReplaced(name));

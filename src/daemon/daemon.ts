@@ -12,7 +12,7 @@
 import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { LocalDirectories } from '../platform/machine/directory-proofs.ts';
-import { resolveExecUser } from '../platform/machine/exec-user.ts';
+import type { ExecUser } from '../platform/machine/exec-user.ts';
 import { captureLoginEnvironment } from '../platform/machine/login-environment.ts';
 import { MachineProbe } from '../platform/machine/system-probe.ts';
 import { leaveJobGroup } from '../processes/index.ts';
@@ -23,26 +23,20 @@ import {
   base32,
   errorCodeOf,
   hasCode,
-  MeshError,
   messageOf,
   seededRandom,
   tryOrWarn,
   VERSION,
 } from '../util/index.ts';
-import { classListsWith } from '../commands/rules/classes/class-lists.ts';
 import { fileFault } from '../platform/files/file-fault.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import { dieIfBlocked } from '../platform/files/held-threads.ts';
 import { connectDaemon } from '../client/api-client.ts';
+import { readStartSettings } from '../client/start-settings.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { type ControlServer, serveControl } from './control/server.ts';
 import { type Ending, LocalNode } from './local-node.ts';
-import {
-  awaitingRestart,
-  type ConfigFlags,
-  loadConfig,
-  nodeName,
-} from '../settings/load-config.ts';
+import { awaitingRestart, type ConfigFlags, nodeName } from '../settings/load-config.ts';
 import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, requireFreeNames } from '../settings/ensure-home.ts';
 import type { Home } from '../settings/home-paths.ts';
@@ -139,13 +133,7 @@ async function isAnotherAnswering(home: Home): Promise<boolean> {
 
 async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { home, flags } = options;
-  const { config, warnings } = loadConfig(home.config, process.env, flags);
-  const classLists = classListsWith(config.classes);
-  if (!classLists.ok)
-    throw new MeshError(
-      'bad_config',
-      `${home.config}: classes: ${classLists.error}; nothing was started`,
-    );
+  const { config, warnings, classLists, user } = await readStartSettings(home, process.env, flags);
 
   // The folder may be one of the user's, named by mistake. So no log is opened in it until its
   // names have proved free and its key has loaded.
@@ -168,7 +156,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   // On a Mac, reading the resource limits waits for all threads. So they are cached before any
   // starts.
   ownLimits();
-  const { user, login, probe: machineProbe } = await examineAccount(config, home, log);
+  const { login, probe: machineProbe } = await examineAccount(user, config, home, log);
 
   const history = new HistoryStore(home.history, identity.identity.nodeId, log);
   const hostName = ensureHostName(home);
@@ -178,7 +166,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const node = new LocalNode({
     ...options,
     config: restrictedConfig,
-    machineLists: classLists.value,
+    machineLists: classLists,
     log,
     audit,
     login,
@@ -211,9 +199,8 @@ function chooseName(config: Config, home: Home, hostName: string): string {
   return givenName(home) ?? nodeName(config, hostName);
 }
 
-/** Finds the account that runs commands, its login environment, and a probe for its tools. */
-async function examineAccount(config: Config, home: Home, log: Logger) {
-  const user = await resolveExecUser(config.exec.user, process.env);
+/** Finds the login environment of the account that runs commands, and a probe for its tools. */
+async function examineAccount(user: ExecUser, config: Config, home: Home, log: Logger) {
   const isForCluster = config.exec.launcher !== '';
   const captureLogin = () =>
     captureLoginEnvironment({ user, daemonEnv: process.env, isForCluster });
@@ -230,7 +217,7 @@ async function examineAccount(config: Config, home: Home, log: Logger) {
     coreSpeedFile: home.coreSpeed,
     log,
   });
-  return { user, login, probe };
+  return { login, probe };
 }
 
 async function serveUntilStopped(

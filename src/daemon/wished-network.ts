@@ -1,8 +1,7 @@
 // Keeps a daemon within the wish that `src/settings/network-wish.ts` has noted.
-import { createServer } from 'node:net';
-import type { DialAddress } from '../protocol/mesh/membership.ts';
 import { type Config, formatHostPort } from '../settings/config-schema.ts';
 import type { Home } from '../settings/home-paths.ts';
+import { obstacleAt } from '../settings/listen-address.ts';
 import { allowsAddress, ANY_PORT_ON_LOOPBACK, notedLimits } from '../settings/network-wish.ts';
 import type { Logger } from '../util/index.ts';
 
@@ -18,16 +17,7 @@ export async function withinWish(config: Config, home: Home, log: Logger): Promi
   const obstacle = await obstacleAt(limits.listen);
   log.info('the node keeps to the address that an earlier command has asked for, or to loopback', {
     address: formatHostPort(limits.listen),
-    obstacle,
+    obstacle: obstacle?.message,
   });
   return { ...config, mdns, listen: obstacle === null ? limits.listen : ANY_PORT_ON_LOOPBACK };
-}
-
-/** Why nothing can listen at this address; null if something can. */
-function obstacleAt({ host, port }: DialAddress): Promise<string | null> {
-  return new Promise((resolve) => {
-    const server = createServer((socket) => socket.destroy());
-    server.once('error', (error) => resolve(error.message));
-    server.listen({ host, port }, () => server.close(() => resolve(null)));
-  });
 }

@@ -29,6 +29,7 @@ export function pathOf(key: string): readonly string[] {
  */
 export function changesOf(key: string, words: readonly string[], labels: Table): Change[] {
   const change = { path: pathOf(key), value: valueOf(key, words) };
+  if (key === 'listen' || key === 'peers') refuseBarePort(key, [change.value].flat());
   if (change.value !== undefined) {
     const values = parseTexts(withValue({ labels }, change));
     const issues = configSchema.safeParse(values).error?.issues;
@@ -43,6 +44,15 @@ export function changesOf(key: string, words: readonly string[], labels: Table):
   const given = tableOf(change.value);
   const names = Object.keys({ ...labels, ...given });
   return names.map((name) => ({ path: [key, name], value: given[name] }));
+}
+
+/** The schema takes digits for a host. It has to, since a file with such a value must still open. */
+function refuseBarePort(key: string, values: readonly unknown[]): void {
+  const port = values.map((value) => String(value).trim()).find((text) => /^\d+$/.test(text));
+  if (port === undefined) return;
+  const example = `${key === 'listen' ? '0.0.0.0' : 'tower'}:${port}`;
+  const text = `${key}: ${port} is only a port. Give HOST:PORT, such as ${example}; nothing was changed`;
+  throw new MeshError('bad_argument', text);
 }
 
 /** Several words are a list. One word is read as its variable would be, or as a list of TOML. */

@@ -66,9 +66,10 @@ it('a failed `service install` says what it has noted, and how to take that back
   expect(said).toMatch(/"message":.*is damaged.*every start of this node is without mDNS.*--mdns/);
 });
 
-it('a `restart` that fails does not go back to all addresses, until it is asked to', async () => {
+it('after a `restart` has failed, no later one goes back to all addresses until it is asked to', async () => {
   await meshwork('up');
   await meshwork(`restart --no-mdns --listen ${TAKEN}`);
+  await meshwork('restart');
   expect(await settingsOfDaemon()).toEqual({ listen: ANY_ON_LOOPBACK, mdns: false });
 
   await meshwork(`restart --mdns --listen ${ALL_ADDRESSES}`);

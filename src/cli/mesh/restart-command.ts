@@ -1,5 +1,6 @@
 // `meshwork restart`: ends the daemon and starts the next one, which takes over its jobs.
-import { MeshError, cliCommand, countOf, MS_PER_SECOND } from '../../util/index.ts';
+import { utimesSync } from 'node:fs';
+import { MeshError, cliCommand, countOf, MS_PER_SECOND, withSequel } from '../../util/index.ts';
 import {
   checkSettings,
   ensureDaemon,
@@ -21,6 +22,8 @@ import { keepName } from '../../client/kept-name.ts';
 import { noteWishOfRestart } from '../../client/network-wish.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import { commandText } from '../argument-bytes.ts';
 import { pollFor } from '../../platform/pause.ts';
 import { PROTOCOL } from '../../protocol/version.ts';
 import { warnOfForegroundJobs } from './foreground-jobs.ts';
@@ -157,19 +160,31 @@ async function startAgain(
 ): Promise<ApiClient> {
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, { cliPath: context.cliPath, flags: words, env })).api;
+  const giveUp = async (error: unknown): Promise<never> => {
+    // A service has stored the flags.
+    const flags = (await installedService(context.home)) === null ? earlierFlags : [];
+    throw leftDown(context, error, `run \`${cliCommand(commandText(['up', ...flags]))}\``);
+  };
 
   try {
     return await start(withFlags(earlierFlags, options));
   } catch (error) {
-    if (!(error instanceof MeshError) || !changesFlags(options)) throw error;
+    if (!(error instanceof MeshError) || !changesFlags(options)) return giveUp(error);
     beforeFallback?.();
-    (await start(earlierFlags)).close();
-    throw new MeshError(
-      error.code,
-      `${error.message}. The daemon runs again with the flags it had`,
-      error,
-    );
+    (await start(earlierFlags).catch(giveUp)).close();
+    throw withSequel(error, 'The daemon runs again with the flags it had');
   }
+}
+
+/** Keeps commands from waiting for the next daemon, and adds to the error that none has come. */
+function leftDown({ home }: CliContext, error: unknown, howToStart: string): MeshError {
+  // The marker stays, since a start that fails without it ends the jobs.
+  ifThere(() => utimesSync(home.restarting, 0, 0));
+  const remedy = `Its settings are in ${home.config}. Mend the cause, and ${howToStart}`;
+  return withSequel(
+    error,
+    `This node is down now, and its jobs run on only for a while. ${remedy}`,
+  );
 }
 
 /**
@@ -183,6 +198,7 @@ async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
     SUPERVISOR_MS_MAX,
   );
   if (api !== null) return api;
-  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / MS_PER_SECOND} s. Its jobs run on for a while. Start it as before, or run \`${cliCommand('up')}\``;
-  throw new MeshError('daemon_not_running', text);
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / MS_PER_SECOND} s`;
+  const howToStart = `start it as before, or run \`${cliCommand('up')}\``;
+  throw leftDown(context, new MeshError('daemon_not_running', text), howToStart);
 }

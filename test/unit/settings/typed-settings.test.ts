@@ -24,6 +24,8 @@ it.each([
   ['log', ['debug'], 'it has log.level, log.bytes_max'],
   ['route.os', ['linux'], 'must be one of "same", "any"; nothing was changed'],
   ['slots', ['1', '2'], 'must be "auto"'],
+  ['listen', ['47471'], 'such as 0.0.0.0:47471'],
+  ['peers', ['tower', '47471'], '47471 is only a port'],
 ])('`config set %s` with %j is refused with: %s', (key, words, message) => {
   expect(() => changesOf(key, words, {})).toThrow(message);
 });

@@ -1,0 +1,90 @@
+/** `restart` ends no daemon whose settings would keep the next one from starting. */
+import { once } from 'node:events';
+import { rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { CLI, prepareHome, type StatusJson } from '../fixtures/nodes.ts';
+import { ownPort } from '../fixtures/own-port.ts';
+import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
+
+/** RFC 5737 keeps it for examples, so no machine has it. */
+const FOREIGN_HOST = '192.0.2.77';
+
+describe.each([
+  { kind: 'without a service', start: ['up'] },
+  { kind: 'under a service', start: ['service', 'install'] },
+])('a node $kind', ({ start }) => {
+  let account: ServiceAccount;
+  let port: number;
+
+  const path = (name: string): string => join(account.home, name);
+  const writeSettings = (more = '', listen = `127.0.0.1:${port}`): void =>
+    writeFileSync(path('node/config.toml'), `mdns = false\nlisten = "${listen}"\n${more}`);
+  const writeFacts = (): void => writeFileSync(path('facts.json'), '{ "tools": {} }');
+
+  async function meshwork(words: readonly string[], env: Record<string, string> = {}) {
+    const { code, stdout, stderr } = await account.run(
+      [process.execPath, CLI, '--home', path('node'), ...words],
+      { MESHWORK_FACTS_FILE: path('facts.json'), ...env },
+    );
+    return { code, stdout: stdout.toString(), stderr: stderr.toString() };
+  }
+  const pid = async (): Promise<number> =>
+    (JSON.parse((await meshwork(['--json', 'status'])).stdout) as StatusJson).daemon_pid;
+
+  async function expectRefusal(cause: string): Promise<void> {
+    const pidBefore = await pid();
+    const { code, stderr } = await meshwork(['restart']);
+    expect(stderr).toContain(cause);
+    expect(stderr).toContain('goes on as it was');
+    expect({ code, pid: await pid() }).toEqual({ code: 125, pid: pidBefore });
+  }
+
+  beforeAll(async () => {
+    [account, port] = await Promise.all([mockedAccount(), ownPort()]);
+    await prepareHome(path('node'));
+    writeSettings();
+    writeFacts();
+    expect(await meshwork(start)).toMatchObject({ code: 0 });
+  });
+  afterEach(async () => {
+    writeSettings();
+    writeFacts();
+    await meshwork(['up']);
+  });
+  afterAll(async () => {
+    await meshwork(['down']);
+    await account.close();
+  });
+
+  it('`restart` leaves the daemon alone if `listen` is an address of another machine', async () => {
+    writeSettings('', `${FOREIGN_HOST}:${port}`);
+    await expectRefusal(`cannot listen at ${FOREIGN_HOST}`);
+  });
+
+  it('`restart` leaves the daemon alone if another program has the new port', async () => {
+    const holder = createServer().listen(0, '127.0.0.1');
+    onTestFinished(() => void holder.close());
+    await once(holder, 'listening');
+    writeSettings('', `127.0.0.1:${(holder.address() as AddressInfo).port}`);
+    await expectRefusal('is in use by another program');
+  });
+
+  it('`restart` leaves the daemon alone if `exec.user` names no account', async () => {
+    writeSettings('[exec]\nuser = "no-such-account"\n');
+    await expectRefusal('exec.user "no-such-account"');
+  });
+
+  it("`restart` works on the daemon's own port, whatever variables its shell has", async () => {
+    const ofShell = { MESHWORK_EXEC_USER: 'no-such-account' };
+    expect(await meshwork(['restart'], ofShell)).toMatchObject({ code: 0 });
+  });
+
+  it('`restart` says that the node is down, and names the file, if the new daemon fails all the same', async () => {
+    rmSync(path('facts.json'));
+    const { stderr } = await meshwork(['restart']);
+    expect(stderr).toContain('This node is down');
+    expect(stderr).toContain(path('node/config.toml'));
+  });
+});
