@@ -17,6 +17,7 @@ import type { InviteReport, JoinReport, LeaveReport } from '../protocol/control-
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { Facts } from '../protocol/mesh/facts.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
+import { isLoopback } from './discovery/interfaces.ts';
 import { secondAdminAdvice } from './require-admin.ts';
 import type { Mesh, MeshOptions } from './mesh.ts';
 import { expiryText } from './mesh-notices.ts';
@@ -140,6 +141,7 @@ export class JoinAndLeave {
       );
     }
 
+    this.mesh.checkAddresses();
     const token = this.#inviter.invite(ttlMs, admin, termMs);
     this.#options.audit.append({
       event: 'trust',
@@ -147,10 +149,20 @@ export class JoinAndLeave {
       outcome: admin ? 'invited an admin' : 'invited',
     });
 
-    const notices = admin
+    const ofRights = admin
       ? ['the newcomer will be able to invite and revoke']
       : this.#onlyAdminNotices();
+    const notices = [...this.#noAddressNotices(), ...ofRights];
     return { token, expires_in_s: Math.round(ttlMs / MS_PER_SECOND), notices };
+  }
+
+  /** Whoever has asked for loopback knows that. */
+  #noAddressNotices(): string[] {
+    const { addresses, listening } = this.mesh;
+    if (isLoopback(listening.host) || !addresses.every(({ host }) => isLoopback(host))) return [];
+    return [
+      'this machine has no address that another machine can dial, so the token holds only 127.0.0.1. Give it an IPv4 address, or an IPv6 one that is not link-local, and invite again',
+    ];
   }
 
   #onlyAdminNotices(): string[] {

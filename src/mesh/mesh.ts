@@ -40,7 +40,13 @@ import { LinkObstacles } from './link-obstacles.ts';
 import { LinkTable, type Peer, violationText } from './link-table.ts';
 import { MissingLinks } from './missing-links/missing-links.ts';
 import { NearbyMachines } from './nearby.ts';
-import { advertisedAddresses, dialableHosts, OwnNetwork, lanTest } from './own-addresses.ts';
+import {
+  advertisedAddresses,
+  dialableHosts,
+  needsIpv6,
+  OwnNetwork,
+  lanTest,
+} from './own-addresses.ts';
 import { OtherProtocols } from './other-protocols.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
@@ -124,6 +130,7 @@ export class Mesh {
   readonly #membershipLoop: RunningMachine<MembershipInput>;
   readonly #addressSaver: AddressSaver;
   #port: number;
+  #isAlsoOnIpv6 = false;
   #discoveryState: DiscoveryState = { kind: 'off' };
   #facts: Facts | null = null;
   /** The addresses of this machine at the last check. */
@@ -245,6 +252,7 @@ export class Mesh {
         onRefused: (refusal) => mesh.#helloRefused(refusal),
       });
 
+      mesh.#openOrCloseIpv6();
       mesh.#begin(facts, load);
       return mesh;
     } catch (error) {
@@ -271,7 +279,7 @@ export class Mesh {
   }
 
   get addresses(): Address[] {
-    return advertisedAddresses(this.#options.listen.host, this.port);
+    return advertisedAddresses(this.listening.host, this.port);
   }
 
   get members(): readonly Member[] {
@@ -305,7 +313,7 @@ export class Mesh {
   }
 
   get listening(): Address {
-    return { host: this.#options.listen.host, port: this.port };
+    return { host: this.#isAlsoOnIpv6 ? '::' : this.#options.listen.host, port: this.port };
   }
 
   member(id: NodeId): Member | null {
@@ -363,9 +371,15 @@ export class Mesh {
     this.#ownHosts = dialableHosts() ?? before;
     if (this.#ownHosts.join() === before.join()) return;
 
+    this.#openOrCloseIpv6();
     this.ownNetwork.onAddressesChanged(nowMs());
     this.links.closeAt(before.filter((host) => !this.#ownHosts.includes(host)));
     this.#networkChanged();
+  }
+
+  #openOrCloseIpv6(): void {
+    this.#isAlsoOnIpv6 = needsIpv6(this.#options.listen.host);
+    this.transport.setAlsoIpv6(this.#isAlsoOnIpv6);
   }
 
   /** Call this each second. After a move, a dial may hang on a route that is gone by now. */

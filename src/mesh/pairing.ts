@@ -21,6 +21,7 @@ import {
 } from '../protocol/mesh/pairing.ts';
 import { ROLES, statementSchema, type Role } from '../protocol/mesh/trust.ts';
 import { PROTOCOL } from '../protocol/version.ts';
+import { isLoopback } from './discovery/interfaces.ts';
 import { freeNameIn } from './same-names.ts';
 import { requireAdmin } from './require-admin.ts';
 import type { Mesh } from './mesh.ts';
@@ -235,7 +236,7 @@ export async function joinMesh(
       throw new MeshError('protocol_mismatch', `${answered.error.message}; nothing was changed`);
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
-  throw inviterUnreachable(failures, token);
+  throw inviterUnreachable(failures, [...addresses, ...token.addresses]);
 }
 
 function keyRevoked(): MeshError {
@@ -244,10 +245,13 @@ function keyRevoked(): MeshError {
   return new MeshError('not_permitted', text);
 }
 
-function inviterUnreachable(failures: readonly string[], { addresses }: InviteToken): MeshError {
+function inviterUnreachable(failures: readonly string[], addresses: readonly Address[]): MeshError {
   const tried = failures.length > 0 ? failures.join('; ') : 'the token names no address';
-  const opening = openPortAdvice(addresses[0]?.port ?? DEFAULT_PORT);
-  const remedy = `Is it up, and is its port open? There, ${opening}. Another address can be given with --peer HOST:PORT`;
+  const opening = openPortAdvice(addresses.at(-1)?.port ?? DEFAULT_PORT);
+  const question = addresses.every(({ host }) => isLoopback(host))
+    ? 'Is it up, and on this machine? The token holds only a loopback address. For another machine, invite again once that node listens on a network'
+    : `Is it up, and is its port open? There, ${opening}`;
+  const remedy = `${question}. Another address can be given with --peer HOST:PORT`;
   const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
   return new MeshError('node_unreachable', text);
 }

@@ -316,7 +316,7 @@ it("a machine whose VPN takes the LAN's route links again by the advised route",
   await mesh.whole();
 });
 
-it('nodes on a network that has only IPv6 link again by the two advised commands', async () => {
+it('nodes on a network that has only IPv6 link again by the advised command', async () => {
   const { mesh, machine, follow } = await startRoom(['desk', 'laptop']);
   const desk = machine('desk');
   for (const one of [desk, machine('laptop')])
@@ -325,7 +325,6 @@ it('nodes on a network that has only IPv6 link again by the two advised commands
     );
 
   await desk.notice(/^no link to laptop\. This network has only IPv6/);
-  await follow(await desk.check('laptop', 'link'), desk);
   await follow(await desk.check('laptop', 'link'), desk);
 
   await mesh.whole();

@@ -1,10 +1,14 @@
-import { once } from 'node:events';
 import { createServer as createHttpServer, type IncomingMessage, STATUS_CODES } from 'node:http';
-import { type AddressInfo, createServer as createNetServer, type Socket } from 'node:net';
+import {
+  type AddressInfo,
+  createServer as createNetServer,
+  type Server,
+  type Socket,
+} from 'node:net';
 import type { Duplex } from 'node:stream';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { KIB, type LogFields, MeshError, messageOf, systemCodeOf } from '../../util/index.ts';
+import { KIB, type LogFields, messageOf } from '../../util/index.ts';
 import type { ListenOptions } from './link-interface.ts';
 import { LINK_PATH, PAIR_REQUEST_BYTES_MAX, REVOKED_TEXT } from '../../protocol/mesh/hello.ts';
 import {
@@ -14,7 +18,7 @@ import {
   protocolsOf,
   protocolsText,
 } from '../../protocol/version.ts';
-import { formatHostPort } from '../../settings/config-schema.ts';
+import { listenAt } from '../../settings/listen-address.ts';
 import { AdmissionGate, type Ticket } from './admission-gate.ts';
 import { HalfLinks, type HalfLinksOptions } from './half-links.ts';
 import { InboundConnection } from './inbound-connection.ts';
@@ -40,7 +44,8 @@ export class LinkListener {
   readonly #options: LinkListenerOptions;
   readonly #halfLinks: HalfLinks;
   readonly #gate = new AdmissionGate();
-  readonly #tcpServer = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
+  readonly #tcpServer = this.#newServer();
+  #ipv6Server: Server | null = null;
   readonly #tls;
   // Limits the size of headers, not their number (`maxHeadersCount`): Node.js would drop further
   // ones unchecked.
@@ -65,6 +70,14 @@ export class LinkListener {
     });
     this.#serveTls();
     this.#serveHttp();
+  }
+
+  #newServer(): Server {
+    const server = createNetServer({ noDelay: true }, (raw) => this.#accept(raw));
+    // An error such as EMFILE on accept costs only that connection.
+    return server.on('error', (error) =>
+      this.#logRefusal('server_error', undefined, { detail: messageOf(error) }),
+    );
   }
 
   #serveTls(): void {
@@ -105,22 +118,27 @@ export class LinkListener {
    * @throws MeshError `port_in_use` or `io`
    */
   async listen(host: string, port: number): Promise<number> {
-    try {
-      await once(this.#tcpServer.listen({ host, port }), 'listening');
-    } catch (error) {
-      throw bindError(error, formatHostPort({ host, port }));
-    }
-    // An error such as EMFILE on accept costs only that connection.
-    this.#tcpServer.on('error', (error) =>
-      this.#logRefusal('flood', undefined, { detail: messageOf(error) }),
-    );
+    const obstacle = await listenAt(this.#tcpServer, { host, port });
+    if (obstacle !== null) throw obstacle;
     return (this.#tcpServer.address() as AddressInfo).port;
+  }
+
+  /** Begins or stops to listen on all IPv6 addresses as well, at the same port. Links stay. */
+  setAlsoIpv6(isWanted: boolean): void {
+    if (!isWanted || !this.#tcpServer.listening) {
+      this.#ipv6Server?.close();
+      this.#ipv6Server = null;
+      return;
+    }
+    const { port } = this.#tcpServer.address() as AddressInfo;
+    this.#ipv6Server ??= this.#newServer().listen({ host: '::', port, ipv6Only: true });
   }
 
   /** Frees the port. Links that are up stay. */
   async close(): Promise<void> {
     // The port is free at once. The callback of `close` would wait for all links, which live on.
     this.#tcpServer.close();
+    this.setAlsoIpv6(false);
     this.#halfLinks.close('this node stops listening');
     this.#knocks.close();
     for (const inbound of this.#inbound.values()) inbound.drop();
@@ -250,11 +268,3 @@ export class LinkListener {
 /** Identifies a connection by either its TCP or its TLS socket. */
 const endpointsOf = (socket: Socket): string =>
   `${socket.remoteAddress}|${socket.remotePort}|${socket.localAddress}`;
-
-function bindError(error: unknown, at: string): MeshError {
-  const remedy = 'Choose another with --listen HOST:PORT';
-  if (systemCodeOf(error) !== 'EADDRINUSE')
-    return new MeshError('io', `cannot listen at ${at}: ${messageOf(error)}. ${remedy}`, error);
-  const text = `${at} is in use by another program, so no peer could connect. ${remedy}, or stop what listens there`;
-  return new MeshError('port_in_use', text, error);
-}

@@ -79,6 +79,10 @@ export class WebSocketTransport {
     return port;
   }
 
+  setAlsoIpv6(isWanted: boolean): void {
+    this.#listener?.setAlsoIpv6(isWanted);
+  }
+
   /**
    * Makes a link to a peer, directly or through ssh. An ssh address that refused a login is left
    * alone for a while.

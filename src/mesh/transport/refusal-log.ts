@@ -3,6 +3,7 @@ import type { LogFields, Logger } from '../../util/index.ts';
 export const REFUSAL_LOG_INTERVAL_MS = 10_000;
 
 export type RefusalKind =
+  | 'server_error'
   | 'flood'
   | 'evicted'
   | 'handshake_timeout'

@@ -176,7 +176,7 @@ function isOffline({ addresses }: OwnNetwork, dials: readonly FailedDial[]): boo
 }
 
 /** What a machine gives itself where no IPv4 address is handed out (RFC 3927, RFC 7335). */
-const SELF_ASSIGNED = /^(169\.254|192\.0\.0)\./;
+export const SELF_ASSIGNED = /^(169\.254|192\.0\.0)\./;
 
 function hasOnlyIpv6({ addresses }: OwnNetwork): boolean {
   const handedOut = addresses.filter(
