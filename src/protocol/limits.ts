@@ -9,6 +9,8 @@ export const SUBMITTER_CHARS_MAX = 128;
 export const OUTPUT_GLOBS_MAX = 64;
 export const GLOB_CHARS_MAX = 1024;
 export const INVITE_TTL_MS_MAX = DAY_MS;
+/** The records in one answer. */
+export const JOBS_LISTED_MAX = 500;
 export const LOCKS_MAX = 32;
 /** The entries in each list of a project's `[classes]`. */
 export const PROJECT_CLASSES_MAX = 100;

@@ -1,5 +1,6 @@
 // Lists the jobs of the mesh, or waits for the end of one, from any node.
 import { MeshError } from '../../util/index.ts';
+import { allJobs } from '../../client/all-jobs.ts';
 import { requireNode } from '../../client/nodes.ts';
 import { runObjectOf, shownError, shownRun } from '../../jobs/rules/run-object.ts';
 import type { ApiClient, JobsReport, RunObject, ListedJob } from '../../client/types.ts';
@@ -29,9 +30,10 @@ export async function jobsCommand(
   { connect, json }: CliContext,
   { all = false, on }: JobsOptions,
 ): Promise<void> {
-  const report = await withApi(connect, (api) =>
-    on === undefined ? api.call('jobs', { all }) : jobsOn(api, on, all),
-  );
+  const report = await withApi(connect, (api) => {
+    if (on !== undefined) return jobsOn(api, on, all);
+    return all ? allJobs(api) : api.call('jobs', { all });
+  });
   if (json) printJson({ ...report, jobs: report.jobs.map(jobAsJson) });
   else printLine(jobsView(report, Date.now(), terminalColumns(), colourWanted()));
 }
@@ -55,7 +57,7 @@ function jobAsJson({ job, ...fields }: ListedJob): object {
  */
 async function jobsOn(api: ApiClient, nodeName: string, all: boolean): Promise<JobsReport> {
   const { id } = requireNode(nodeName, await api.call('status', {}));
-  const report = await api.call('jobs', { all: true });
+  const report = await (all ? allJobs(api) : api.call('jobs', { all: true }));
   const jobs = report.jobs.filter(
     (job) => job.executed_on_id === id || job.waits_at?.some((node) => node === id),
   );

@@ -1,11 +1,8 @@
 // Merges, checks, sorts and limits the job records that the nodes of the mesh report.
 import type { ListedJob } from '../../protocol/control-reports.ts';
-import {
-  JOBS_LISTED_MAX,
-  type PlainQuestion,
-  type WatchQuestion,
-} from '../../protocol/jobs/job-query.ts';
+import type { PlainQuestion, WatchQuestion } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
+import { JOBS_LISTED_MAX } from '../../protocol/limits.ts';
 import { append, compareTexts, firstThatFit, type JobId, type NodeId } from '../../util/index.ts';
 
 /**

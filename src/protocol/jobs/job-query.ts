@@ -6,6 +6,7 @@ import { projectKeySchema } from '../sync/tree-session.ts';
 import { CONTAINERS_MAX, containerSearchSchema, foundContainerSchema } from './containers.ts';
 import { PATH_CHARS_MAX } from './job-spec.ts';
 import { jobRecordSchema, wallMsSchema } from './job-record.ts';
+import { JOBS_LISTED_MAX } from '../limits.ts';
 import { factsSchema } from '../mesh/facts.ts';
 import {
   attemptShape,
@@ -20,7 +21,6 @@ import { nodeIdSchema } from '../mesh/trust.ts';
 import { upgradeAnswerSchema, upgradeStepSchema } from '../mesh/upgrade.ts';
 import { upkeepSchema } from '../mesh/upkeep.ts';
 
-export const JOBS_LISTED_MAX = 500;
 const prefix = z.string().regex(/^[0-9A-HJKMNP-TV-Z]{4,26}$/);
 /** `merged`: both, in the order in which they were read from the pipes. */
 export const LOG_STREAMS = ['stdout', 'stderr', 'merged'] as const;
