@@ -32,6 +32,11 @@ export const ANY_ENV_NAME = /^[^=\0]{1,255}$/;
 
 const noNul = (text: string): boolean => !text.includes('\0');
 const NO_NUL = { message: 'holds a NUL byte, which no command can' };
+const textUpTo = (charsMax: number, place: 'script' | 'file') =>
+  z
+    .string()
+    .max(charsMax, `is longer than ${charsMax} characters: put it in a ${place}`)
+    .refine(noNul, NO_NUL);
 const path = z.string().min(1).max(PATH_CHARS_MAX).refine(noNul, NO_NUL);
 
 /**
@@ -40,11 +45,14 @@ const path = z.string().min(1).max(PATH_CHARS_MAX).refine(noNul, NO_NUL);
 export const commandSchema = z.discriminatedUnion('kind', [
   z.object({
     kind: z.literal('line'),
-    line: z.string().min(1).max(COMMAND_CHARS_MAX).refine(noNul, NO_NUL),
+    line: textUpTo(COMMAND_CHARS_MAX, 'script').min(1),
   }),
   z.object({
     kind: z.literal('argv'),
-    argv: z.array(z.string().max(COMMAND_CHARS_MAX).refine(noNul, NO_NUL)).min(1).max(ARGV_MAX),
+    argv: z
+      .array(textUpTo(COMMAND_CHARS_MAX, 'file'))
+      .min(1)
+      .max(ARGV_MAX, `has more than ${ARGV_MAX} words: put them in a file`),
   }),
 ]);
 export type Command = z.infer<typeof commandSchema>;
@@ -91,7 +99,7 @@ export type Target = z.infer<typeof targetSchema>;
 
 const variablesSchema = (name: RegExp) =>
   z
-    .record(z.string().regex(name), z.string().max(ENV_VALUE_CHARS_MAX).refine(noNul, NO_NUL))
+    .record(z.string().regex(name), textUpTo(ENV_VALUE_CHARS_MAX, 'file'))
     .refine((env) => Object.keys(env).length <= ENV_NAMES_MAX, {
       message: `more than ${ENV_NAMES_MAX} variables`,
     });

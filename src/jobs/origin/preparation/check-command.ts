@@ -1,5 +1,5 @@
 // Refuses commands that no shell could run.
-import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import type { ClientEnvironment, JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { nothingRun } from '../../../util/index.ts';
 
 /**
@@ -7,12 +7,19 @@ import { nothingRun } from '../../../util/index.ts';
  * NUL.
  */
 const COMMAND_BYTES_MAX = 131_071;
+/** As JSON. A message to a node or to the runner holds 1 MiB, and has some fields besides. */
+const REQUEST_BYTES_MAX = 1_000_000;
 const SHOWN_START_CHARS_MAX = 40;
 
 /** @throws MeshError `bad_command` if the command is empty, looks like an option or is too long */
-export function checkCommand({ command }: JobSpec): void {
+export function checkCommand(spec: JobSpec, environment: ClientEnvironment | null): void {
+  const { command } = spec;
   const fault = command.kind === 'line' ? faultOfLine(command.line) : faultOfWords(command.argv);
   if (fault !== null) throw nothingRun('bad_command', fault);
+
+  if (Buffer.byteLength(JSON.stringify([spec, environment])) <= REQUEST_BYTES_MAX) return;
+  const tooLarge = `the command and its variables have more than ${REQUEST_BYTES_MAX} bytes: put what is large in a file`;
+  throw nothingRun('bad_command', tooLarge);
 }
 
 function faultOfLine(line: string): string | null {

@@ -100,7 +100,7 @@ export async function prepareJob(
   environment: ClientEnvironment | null = null,
 ): Promise<PreparedJob> {
   const { group } = spec;
-  checkCommand(spec);
+  checkCommand(spec, environment);
 
   const command = await examineCommand({ job, spec, environment }, context);
   const project = await examineProject(command, context);

@@ -73,7 +73,7 @@ describe('a command', () => {
     ['has an option for a program', argv('-c', 'x')],
     ['has an argument that is too long', argv('echo', 'x'.repeat(131_072))],
   ])('a command that %s is refused before anything runs', (_what, command) => {
-    expect(() => checkCommand(specOf(command))).toThrow(
+    expect(() => checkCommand(specOf(command), null)).toThrow(
       expect.objectContaining({ code: 'bad_command' }),
     );
   });
@@ -85,7 +85,7 @@ describe('a command', () => {
     ['has an empty argument', argv('echo', '-n', '')],
     ['has a blank in its program', argv('./a b')],
   ])('a command that %s is taken', (_what, command) => {
-    expect(() => checkCommand(specOf(command))).not.toThrow();
+    expect(() => checkCommand(specOf(command), null)).not.toThrow();
   });
 
   test('a command names the tools that it requires', () => {
