@@ -22,7 +22,7 @@ export async function portFinding({
   listen: { host, port },
   peers,
 }: DoctorReport): Promise<Finding> {
-  const at = `${host}:${port}`;
+  const at = formatHostPort({ host, port });
   const target = ANY_HOST.test(host) ? '127.0.0.1' : host;
   if ((await tryConnect({ host: target, port }, ANSWER_MS_MAX)) !== null) {
     const found = `nobody answers at ${target}:${port}, where the daemon listens: a firewall of this machine may be in the way`;
