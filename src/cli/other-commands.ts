@@ -13,6 +13,7 @@ import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
 import { addProjectCommands } from './project/project-commands.ts';
+import { addPruneCommand } from './project/prune-command.ts';
 import { addShelfCommands } from './project/shelf-commands.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
 import { addSetupCommand } from './setup-command.ts';
@@ -42,6 +43,7 @@ export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints):
   addPortsCommand(program);
   addCopyCommand(program);
   addProjectCommands(program);
+  addPruneCommand(program);
   addShelfCommands(program);
   addServiceCommand(program);
   addConfigCommand(program);

@@ -145,7 +145,7 @@ function lowDiskNotices({ facts: { name }, load }: Pick<NodeView, 'facts' | 'loa
   const roomBytes = load?.low_disk_bytes;
   if (roomBytes === undefined) return [];
   return [
-    `the disk of ${name} has only ${formatSize(roomBytes)} free, so commands may fail there: make room, as by \`meshwork workspaces rm\` on ${name}`,
+    `the disk of ${name} has only ${formatSize(roomBytes)} free, so commands may fail there: make room, as by \`meshwork prune --yes\` on ${name}`,
   ];
 }
 

@@ -1,5 +1,5 @@
 import { WakeLock } from '../platform/machine/wake-lock.ts';
-import { MeshError, GIB, settingRemedy, VERSION } from '../util/index.ts';
+import { cliCommand, MeshError, GIB, VERSION } from '../util/index.ts';
 import { freeDiskSpace } from '../platform/files/disk-space.ts';
 import { every } from '../platform/intervals.ts';
 import { ifThere, UNREADABLE } from '../platform/files/if-there.ts';
@@ -95,7 +95,7 @@ export class OwnLoad {
   /** Warns if the disk for the output of commands is full; else null. */
   get notice(): string | null {
     if (this.#hasDiskSpace()) return null;
-    const remedy = `make room, or keep less output with ${settingRemedy('jobs.keep_max_bytes SIZE')}`;
+    const remedy = `make room, as by \`${cliCommand('prune --yes')}\``;
     return `the disk of ${this.#options.home.jobs} is full: output of commands is not kept, and commands go to other nodes: ${remedy}`;
   }
 

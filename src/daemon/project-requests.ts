@@ -17,7 +17,7 @@ import { writeLogHandlers } from './write-log-requests.ts';
 
 export interface ProjectRequestsOptions extends ThisNode, ShelfRequestsOptions {
   readonly files: ProjectFiles &
-    Pick<ExecutorFiles, 'list' | 'remove' | 'onlyCopies' | 'leftovers'>;
+    Pick<ExecutorFiles, 'list' | 'remove' | 'pruneTrees' | 'onlyCopies' | 'leftovers'>;
   readonly jobs: OnlyCopiesOptions['jobs'] & TreeRootOptions['jobs'];
   readonly environments: SecretRequestsOptions['environments'];
   readonly triesByHand: TriesByHand;
@@ -34,6 +34,7 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     diff: (params) => shelf.diff(params),
     workspaces: (params) => listWorkspaces(options, params),
     workspaces_rm: (params) => removeWorkspaces(options, params),
+    prune_trees: async ({ removes }) => ({ trees: await options.files.pruneTrees(removes) }),
     workspaces_check: (params) => checkWorkspaces(options, params),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),

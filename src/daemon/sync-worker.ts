@@ -1,9 +1,11 @@
 // Entry point of the worker thread that reads and writes projects' files. It is built as a bundle
 // of its own.
+import { dirname } from 'node:path';
 import { inspect } from 'node:util';
 import { parentPort, workerData } from 'node:worker_threads';
 import { assert, setCommandHome } from '../util/index.ts';
 import { fullDiskFault } from '../platform/files/file-fault.ts';
+import { setHomeOfOutput } from '../platform/storage/room.ts';
 import { syncThreadPosition } from '../platform/thread-position.ts';
 import { ExecutorOperations } from '../sync/thread/executor-operations.ts';
 import { OriginOperations } from '../sync/thread/origin-operations.ts';
@@ -21,6 +23,7 @@ const port = parentPort;
 const settings = workerData as ThreadSettings;
 setCommandHome(settings.namedHome ?? null);
 syncThreadPosition.renew(settings.trail);
+setHomeOfOutput(dirname(settings.folder));
 setLeftoversFolder(settings.folder);
 removeLeftovers();
 process.on('exit', removeLeftovers);

@@ -9,6 +9,7 @@ import type { WakeLock } from '../platform/machine/wake-lock.ts';
 import { ownAccount } from '../platform/own-account.ts';
 import { system } from '../platform/system/this-system.ts';
 import { MISSING_GROUPS_MAX, type Upkeep, UPKEEP_TEXT_CHARS_MAX } from '../protocol/mesh/upkeep.ts';
+import { diskFindings } from './doctor/disks.ts';
 
 interface CheckedNode extends ThisNode {
   readonly runnerHost: { readonly pid: number | null };
@@ -25,7 +26,16 @@ export async function upkeepOf(services: CheckedNode): Promise<Upkeep> {
   ]);
   const { config, login, probe } = services;
   const locales = config.exec.mode === 'off' ? [] : [...(login.locales ?? [])];
-  return { account, life, ...groups, sleep_refusal: sleepRefusal, os: probe.facts().os, locales };
+  const fullDisk = diskFindings(services.home).find(({ ok }) => !ok);
+  return {
+    account,
+    life,
+    ...groups,
+    sleep_refusal: sleepRefusal,
+    ...(fullDisk && { full_disk: fullDisk.found.slice(0, UPKEEP_TEXT_CHARS_MAX) }),
+    os: probe.facts().os,
+    locales,
+  };
 }
 
 async function lifeOf(

@@ -27,6 +27,8 @@ import { jobDiff, jobUndo } from './tools/shelf-tools.ts';
 import { JobResources } from './job-resources.ts';
 import { clusterStatus, explainRoute } from './tools/mesh-tools.ts';
 import { markingSeenEnds, type ServerContext, type Tool } from './tool.ts';
+import { COPIES_FOLDER } from '../platform/storage/kept-output.ts';
+import { setHomeOfOutput } from '../platform/storage/room.ts';
 import { OutputFiles } from './output/output-files.ts';
 import { clusterBash, offloadTo, parallelExecute } from './tools/run-tools.ts';
 import { type ServeOptions, serveTools } from './sdk-server.ts';
@@ -95,6 +97,7 @@ export async function runMcpServer(program: OwnProgram): Promise<number> {
 const warn = (text: string): void => void process.stderr.write(`meshwork: ${text}\n`);
 
 function serverContextOf(program: OwnProgram, ownDirectory: string): ServerContext {
+  setHomeOfOutput(program.home.path);
   const connection = new DaemonConnection(() => connectOrStart(program), {
     warn,
     prepare: (settings) => completeBarePath(process.env, settings.path_for_peers),
@@ -102,7 +105,7 @@ function serverContextOf(program: OwnProgram, ownDirectory: string): ServerConte
   return {
     connection,
     directory: new WorkingDirectory(ownDirectory, () => connection.roots()),
-    files: new OutputFiles(join(program.home.jobs, 'mcp-output')),
+    files: new OutputFiles(join(program.home.jobs, COPIES_FOLDER)),
     program,
     env: process.env,
     withheld: new WithheldVariables(process.env),

@@ -9,6 +9,7 @@ import {
 } from 'node:fs';
 import { Script } from 'node:vm';
 import { crc32 } from 'node:zlib';
+import { freeDiskSpace } from './files/disk-space.ts';
 
 // Keeps what V8 compiles of a bundle for the next start, which saves an eighth of a short command's
 // processor time. `module.enableCompileCache` does the same, but Node.js 20 lacks it.
@@ -65,6 +66,7 @@ function pruneAndWrite(folder: string, name: string, code: Buffer): void {
     .map((file) => ({ file, ms: lstatSync(file).mtimeMs }))
     .sort((a, b) => b.ms - a.ms);
   for (const { file } of newestFirst.slice(FILES_MAX - 1)) rmSync(file, { force: true });
+  if (freeDiskSpace(folder).bytes < code.length) return;
   const unfinished = `${folder}/${name}.${process.pid}`;
   writeFileSync(unfinished, Buffer.concat([checksum, code]), { mode: 0o600 });
   renameSync(unfinished, `${folder}/${name}`);

@@ -447,6 +447,13 @@ export interface DiffReport {
   readonly more: number;
 }
 
+/** A tree as `prune` has found it. `name` is that of its project in `workspaces`. */
+export interface PrunedTree {
+  readonly name: string;
+  readonly bytes: number;
+  readonly state: 'spare' | 'in use' | 'unsettled' | 'only copies';
+}
+
 export interface ApiResults {
   readonly status: StatusReport;
   readonly settings: SettingsReport;
@@ -542,6 +549,7 @@ export interface ApiResults {
     readonly bytes: number;
     readonly notices: readonly string[];
   };
+  readonly prune_trees: { readonly trees: readonly PrunedTree[] };
   readonly workspaces_check: CheckReport;
   /**
    * The real paths of the project and of its tree. Null without a project or a tree, or if the node

@@ -2,7 +2,7 @@
 // files.
 import { accessSync, constants, existsSync, mkdirSync, statfsSync, statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { explainingFaults } from '../platform/files/file-fault.ts';
+import { explainingFaults, fullDiskText } from '../platform/files/file-fault.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 import { KIB, MeshError, messageOf, namesOf, systemCodeOf } from '../util/index.ts';
 import { takenPaths, topNamesInUse } from './home-contents.ts';
@@ -66,7 +66,7 @@ export function requireDiskSpace({ path }: Home): void {
   const { bavail, bsize, blocks } = statfsSync(path);
   const reportsNoSize = blocks === 0;
   if (reportsNoSize || bavail * bsize >= FREE_BYTES_MIN) return;
-  throw new MeshError('io', `${path}: its disk is full: make room there. Nothing was changed`);
+  throw new MeshError('io', `${path}: ${fullDiskText()}. Nothing was changed`);
 }
 
 /**

@@ -98,10 +98,10 @@ describe('a node whose disk is full', () => {
     execFileSync('nsenter', [`--target=${pid}`, '--mount', 'rm', `${home}/jobs/large`]);
   });
 
-  it('`status` names a node whose disk is nearly full, and `workspaces rm`', async () => {
+  it('`status` names a node whose disk is nearly full, and `prune`', async () => {
     expect(await mesh.node('here').json(['status'])).toMatchObject({
       notices: expect.arrayContaining([
-        expect.stringMatching(/^the disk of there has only .* free.*`meshwork workspaces rm`/),
+        expect.stringMatching(/^the disk of there has only .* free.*`meshwork prune --yes`/),
       ]),
     });
   });

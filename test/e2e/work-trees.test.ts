@@ -329,7 +329,7 @@ describe('work trees that git still lists', { timeout: LONG_MS }, () => {
 });
 
 describe('a full quota', { timeout: LONG_MS }, () => {
-  const NOTICE = /tower had no room .*`meshwork workspaces rm` on tower/;
+  const NOTICE = /tower had no room .*`meshwork prune --yes` on tower/;
   const told = sharedRun(async () => {
     const desk = await Desk.start({ facts: { desk: { cpu_percent: 99, cores: 16, load_1m: 64 } } });
     const inCheckout = { cwd: desk.checkout };
@@ -368,7 +368,7 @@ describe('a full quota', { timeout: LONG_MS }, () => {
 
   it('doctor finds a full quota, until the node takes files again', async () => {
     expect(await told()).toMatchObject({
-      whileFull: [{ node: 'tower', ok: false, remedy: 'on tower: meshwork workspaces rm' }],
+      whileFull: [{ node: 'tower', ok: false, remedy: 'on tower: meshwork prune --yes' }],
       afterwards: [],
     });
   });

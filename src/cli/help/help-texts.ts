@@ -40,7 +40,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'audit',
     'link',
   ],
-  'Files:': ['cp', 'diff', 'undo', 'apply', 'secrets', 'workspaces'],
+  'Files:': ['cp', 'diff', 'undo', 'apply', 'secrets', 'workspaces', 'prune'],
   'Agents:': ['setup', 'shims', 'unmark', 'mcp', 'hook'],
 };
 const REST = 'Other:';

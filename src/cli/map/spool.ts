@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { GIB, HeadAndTail, KIB, MeshError, MIB, systemCodeOf } from '../../util/index.ts';
 import { writeWhole } from '../../platform/files/descriptors.ts';
+import { makeRoom } from '../../platform/storage/room.ts';
 import type { JobEvent, OutputHandler } from '../../client/types.ts';
 import type { JobOutput } from '../../client/batch/batch-job.ts';
 import type { LinkReporter } from '../run/live-notices.ts';
@@ -102,6 +103,10 @@ export class Spool {
 
     try {
       this.#file ??= openFile();
+      if (block === this.#blocksInFile && !makeRoom(this.#file.folder, BLOCK_BYTES)) {
+        this.#blocksOnFullDisk = this.#blocksInFile;
+        return null;
+      }
       writeWhole(this.#file.fd, bytes, block * BLOCK_BYTES);
     } catch (error) {
       const wasReused = block < this.#blocksInFile;

@@ -27,6 +27,7 @@ import {
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
 import { costlyFindings, secondTriesFinding } from './costly-commands.ts';
+import { diskFindings } from './disks.ts';
 import { groupedByNode, nameFindings } from './namesakes.ts';
 import {
   localNetworkFinding,
@@ -35,13 +36,7 @@ import {
   unansweredFindings,
 } from './network.ts';
 import { peerChecks } from './peers.ts';
-import {
-  auditFinding,
-  diskFindings,
-  homeFindings,
-  limitsFinding,
-  settingsFindings,
-} from './stored-files.ts';
+import { auditFinding, homeFindings, limitsFinding, settingsFindings } from './stored-files.ts';
 import { TRIAL, trialChecks } from './trial.ts';
 import { unprovenScriptsFinding } from './unproven-scripts.ts';
 import { upkeepChecks } from './upkeep.ts';
@@ -174,7 +169,7 @@ const doubleChecks = ({ doubles }: DoctorReport): readonly Check[] =>
 function fullQuotaCheck(node: string): Check {
   const found =
     'had no room for the last files from here (workspaces.quota_bytes), so commands run elsewhere. The next command that gets there clears this';
-  return checkOf({ name: node }, fault('quota', found, `on ${node}: meshwork workspaces rm`));
+  return checkOf({ name: node }, fault('quota', found, `on ${node}: meshwork prune --yes`));
 }
 
 /** A mesh without an admin is a fault. A single admin is not, since every mesh begins with one. */

@@ -1,16 +1,7 @@
-// `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log, free disk space and
-// limits.
-import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from 'node:fs';
-import { dirname, join } from 'node:path';
-import {
-  countOf,
-  formatSize,
-  messageOf,
-  MIB,
-  cliCommand,
-  quoteWord,
-  UNLIMITED,
-} from '../../util/index.ts';
+// `doctor`'s checks of the settings files, MESHWORK_HOME, the audit log and limits.
+import { accessSync, constants, statSync } from 'node:fs';
+import { join } from 'node:path';
+import { countOf, messageOf, cliCommand, quoteWord, UNLIMITED } from '../../util/index.ts';
 import { findProject, homeFolders } from '../../sync/scan/project-root.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import { ifThere, MISSING } from '../../platform/files/if-there.ts';
@@ -115,50 +106,12 @@ export async function auditFinding(home: Home, report: DoctorReport | null): Pro
   return fault('audit log', found, remedy);
 }
 
-/**
- * The free space that commands and their output should find. On a small disk, a share of the disk
- * suffices.
- */
-const FREE_BYTES_MIN = 64 * MIB;
-const FREE_SHARE_MIN = 1 / 8;
-const FREE_FILES_MIN = 1000;
 /** Each link needs two file descriptors, each command about ten, and a sync of a project more. */
 const OPEN_FILES_MIN = 1024;
 /** The system counts all processes and threads of the account. */
 const PROCESSES_MIN = 512;
 const OPEN_FILES_ADVISED = OPEN_FILES_MIN * 4;
 const PROCESSES_ADVISED = PROCESSES_MIN * 8;
-
-/**
- * Checks the free space on the disks of MESHWORK_HOME and of other nodes' project trees, which may
- * differ.
- */
-export function diskFindings({ path, trees }: Home): Finding[] {
-  const places = [path, trees].map(nearestExisting);
-  const areOnTwoDisks = statSync(places[0] ?? '/').dev !== statSync(places[1] ?? '/').dev;
-  return places.slice(0, areOnTwoDisks ? 2 : 1).map(diskFinding);
-}
-
-function nearestExisting(path: string): string {
-  return existsSync(path) ? realpathSync(path) : nearestExisting(dirname(path));
-}
-
-function diskFinding(place: string): Finding {
-  const { bavail, blocks, bsize, ffree, files } = statfsSync(place);
-  const free = bavail * bsize;
-  const needed = Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
-  const remedy = cliCommand('workspaces rm');
-  if (free < needed) {
-    const found = `is nearly full: ${formatSize(free)} free at ${place}, ${formatSize(needed)} should be. Commands go to other nodes, and output is lost`;
-    return fault('disk', found, remedy);
-  }
-  // File systems without a limit on inodes report a total of 0.
-  if (files > 0 && ffree < FREE_FILES_MIN) {
-    const found = `can take only ${ffree} more files at ${place} (inodes), ${FREE_FILES_MIN} should be free, though ${formatSize(free)} are`;
-    return fault('disk', found, remedy);
-  }
-  return pass('disk', `${formatSize(free)} free at ${place}`);
-}
 
 /**
  * Whether the process may have enough open files and processes. No fault if the system does not

@@ -1,5 +1,5 @@
 // `doctor`'s checks of what each node needs when nobody attends to it: its service, its groups, and
-// the lock against sleep. A peer also needs the caller's locale.
+// the lock against sleep. A peer also needs room on its disk, and the caller's locale.
 import type { ApiClient } from '../../client/api-client.ts';
 import { missingLocales } from '../../commands/rules/environment/locales.ts';
 import { explainMissingGroups } from '../../jobs/rules/missing-groups.ts';
@@ -49,6 +49,7 @@ function untoldFinding(error: unknown): Finding {
 const peerFindings = (upkeep: Upkeep, name: string): Finding[] =>
   [
     ...upkeepFindings(upkeep, (words) => `meshwork ${words}`),
+    ...(upkeep.full_disk ? [fault('disk', upkeep.full_disk, 'meshwork prune --yes')] : []),
     ...localeFindings(upkeep, inheritedVariables(process.env)),
   ].map((finding) =>
     finding.remedy === null ? finding : { ...finding, remedy: `on ${name}: ${finding.remedy}` },

@@ -1,5 +1,6 @@
 // A restarted daemon must know which attempts it gave to the runner, so that it never starts one
 // twice. So the executor writes each start and end to a journal.
+import { dirname } from 'node:path';
 import { z } from 'zod';
 import { countOf, type Logger, type MeshId, MIB } from '../../util/index.ts';
 import { AttemptRecords, type RetentionLimits } from '../rules/executor/attempt-records.ts';
@@ -10,6 +11,7 @@ import {
   gapEntrySchema,
 } from '../../protocol/jobs/journal-entries.ts';
 import { tryOpenJournal, StateJournal } from '../../platform/storage/state-journal.ts';
+import { markLog } from '../../platform/storage/kept-output.ts';
 import type { OpenedJournal } from '../../platform/storage/journal.ts';
 
 /**
@@ -20,6 +22,8 @@ export class AttemptJournal {
   readonly records: AttemptRecords;
   /** A notice for `status` if part of the journal could not be read; otherwise null. */
   readonly notice: string | null;
+  /** The logs of the attempts lie beside the journal. */
+  readonly #folder: string;
   readonly #journal: StateJournal<AttemptEntry | GapEntry>;
   /**
    * Says that the file was damaged, so that attempts of one runner process may be missing. It holds
@@ -42,6 +46,10 @@ export class AttemptJournal {
       entries: () => this.#entries(),
       rewriteBytesMin: MIB,
     });
+
+    this.#folder = dirname(path);
+    for (const attempt of this.records.find(''))
+      if (attempt.end?.acked === false) markLog(this.#folder, attempt, 'unfetched');
 
     const { skippedCount } = this.#journal;
     const hasFailedToOpen = typeof opened === 'string';
@@ -77,6 +85,8 @@ export class AttemptJournal {
    */
   record(entry: AttemptEntry): boolean {
     this.records.apply(entry);
+    if (entry.e === 'ended') markLog(this.#folder, entry, 'unfetched');
+    if (entry.e === 'acked') markLog(this.#folder, entry, 'fetched');
     return this.#journal.append(entry);
   }
 

@@ -19,10 +19,7 @@ interface KeptText {
  * file.
  */
 export class OutputCapture {
-  /**
-   * The message of the system error that left the output file missing or incomplete; null if there
-   * was none.
-   */
+  /** Why the output has no file; null if nothing has failed. */
   fileError: string | null = null;
   readonly #kept: HeadAndTail;
   /** What a result shows of the output. Without a filter, this is `#kept` itself. */
@@ -141,15 +138,12 @@ export class OutputCapture {
     this.#write(this.#kept.kept().head);
   }
 
-  /**
-   * Keeps an error in `fileError`: the command goes on, and its result says that the file is
-   * incomplete.
-   */
+  /** Keeps an error in `fileError`: the command goes on, and its result says why it has no file. */
   #write(bytes: Uint8Array): void {
-    if (this.fileError !== null) return;
     try {
       this.#file?.write(bytes);
     } catch (error) {
+      this.#file = null;
       this.fileError = messageOf(error);
     }
   }

@@ -1,9 +1,12 @@
 // The files on this machine that hold a whole output, of which a result shows only the ends.
-import { closeSync, mkdirSync, openSync, readdirSync, rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
-import { MIB, sumOf } from '../../util/index.ts';
+import { closeSync, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { MeshError, MIB, sumOf } from '../../util/index.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { writeWhole } from '../../platform/files/descriptors.ts';
+import { fullDiskText } from '../../platform/files/file-fault.ts';
+import { draftOf } from '../../platform/storage/kept-output.ts';
+import { RoomAhead } from '../../platform/storage/room.ts';
 
 /** Size limit of one file. The result still shows the end of a longer output. */
 export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
@@ -11,37 +14,48 @@ export const OUTPUT_FILE_BYTES_MAX = 64 * MIB;
 export const OUTPUT_FILES_MAX = 100;
 export const OUTPUT_FOLDER_BYTES_MAX = 512 * MIB;
 
-/** A file of one whole output, or of a batch's results, up to `bytesMax`. */
+/** A file of one whole output, or of a batch's results, up to `bytesMax`. `close` puts it at `path`. */
 export class OutputFile {
   readonly path: string;
   readonly bytesMax: number;
   truncated = false;
-  readonly #descriptor: number;
+  readonly #room: RoomAhead;
+  #descriptor: number | null;
   #bytes = 0;
 
   constructor(path: string, bytesMax: number) {
     this.path = path;
     this.bytesMax = bytesMax;
-    this.#descriptor = openSync(path, 'wx', 0o600);
+    this.#room = new RoomAhead(dirname(path));
+    this.#descriptor = openSync(draftOf(path), 'wx', 0o600);
   }
 
   /**
    * Leaves out bytes beyond the limit, see `truncated`.
-   * @throws system errors such as ENOSPC
+   * @throws if the disk has no room, or fails. The file is gone then
    */
   write(bytes: Uint8Array): void {
+    if (this.#descriptor === null) return;
     const kept = bytes.subarray(0, this.bytesMax - this.#bytes);
     this.truncated ||= kept.byteLength < bytes.byteLength;
-    this.#bytes += writeWhole(this.#descriptor, kept);
+    try {
+      if (!this.#room.take(kept.byteLength)) throw new MeshError('io', fullDiskText());
+      this.#bytes += writeWhole(this.#descriptor, kept);
+    } catch (error) {
+      this.remove();
+      throw error;
+    }
   }
 
   close(): void {
-    closeSync(this.#descriptor);
+    if (this.#descriptor !== null) closeSync(this.#descriptor);
+    this.#descriptor = null;
+    ifThere(() => renameSync(draftOf(this.path), this.path));
   }
 
   remove(): void {
+    rmSync(draftOf(this.path), { force: true });
     this.close();
-    rmSync(this.path, { force: true });
   }
 }
 

@@ -1,9 +1,7 @@
 import { statfsSync } from 'node:fs';
 import { MIB } from '../../util/index.ts';
 
-/**
- * Part of the disk that long output of commands may not fill, because journals and results need it.
- */
+/** Part of the disk that meshwork leaves to journals, results and the user: see `makeRoom`. */
 const RESERVE_BYTES_MAX = 16 * MIB;
 const RESERVE_SHARE = 1 / 16;
 
@@ -17,5 +15,6 @@ export function freeDiskSpace(folder: string): {
 } {
   const { bavail, blocks, bsize } = statfsSync(folder);
   const reserveBytes = Math.min(RESERVE_BYTES_MAX, blocks * bsize * RESERVE_SHARE);
-  return { bytes: bavail * bsize - reserveBytes, reserveBytes };
+  const reportsNoSize = blocks === 0;
+  return { bytes: reportsNoSize ? Infinity : bavail * bsize - reserveBytes, reserveBytes };
 }

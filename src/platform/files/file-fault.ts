@@ -1,12 +1,15 @@
 // Turns file system errors into messages that tell the user the cause and the remedy.
 import { statfsSync, statSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { MeshError, MIB, systemCodeOf, quoted } from '../../util/index.ts';
-import { ifThere, NO_ACCESS } from './if-there.ts';
+import { cliCommand, MeshError, MIB, systemCodeOf, quoted } from '../../util/index.ts';
+import { ifThere, NO_ACCESS, NO_ROOM } from './if-there.ts';
+
+export function fullDiskText(code = 'ENOSPC'): string {
+  const cause = code === 'EDQUOT' ? 'the quota of this account is used up' : 'its disk is full';
+  return `${cause}: make room there, as by \`${cliCommand('prune --yes')}\``;
+}
 
 const REMEDIES: Readonly<Record<string, string>> = {
-  ENOSPC: 'its disk is full: make room there',
-  EDQUOT: 'the quota of this account is used up: make room there',
   EROFS: 'it can only be read: make it writable, or name another MESHWORK_HOME with --home',
   EACCES: 'this account may not use it, as after a start with sudo: give it back with chown',
   EPERM: 'this account may not change it: give it back with chown',
@@ -42,7 +45,7 @@ function sandboxText(error: Error, code: string): string | null {
  */
 export function fileFault(error: unknown, place: string): MeshError | null {
   const code = systemCodeOf(error);
-  const remedy = REMEDIES[code];
+  const remedy = NO_ROOM.includes(code) ? fullDiskText(code) : REMEDIES[code];
   if (!(error instanceof Error) || error instanceof MeshError || remedy === undefined) return null;
   const ofSandbox = sandboxText(error, code);
   if (ofSandbox !== null) return new MeshError('io', `${ofSandbox} (${code})`, error);
@@ -74,11 +77,11 @@ const FULL_DISK_FREE_BYTES_MAX = MIB;
  */
 export function fullDiskFault(error: unknown, folder: string): MeshError | null {
   const code = systemCodeOf(error);
-  if (code !== 'ENOSPC' && code !== 'EDQUOT') return null;
+  if (!NO_ROOM.includes(code)) return null;
   const disk = ifThere(() => statfsSync(folder), NO_ACCESS);
   const isFull = disk !== null && disk.bavail * disk.bsize <= FULL_DISK_FREE_BYTES_MAX;
   const place = isFull ? folder : `${folder}, or the project's folder`;
-  return new MeshError('io', `${place}: ${REMEDIES[code]} (${code})`, error);
+  return new MeshError('io', `${place}: ${fullDiskText(code)} (${code})`, error);
 }
 
 const FOLDER_RIGHTS = 0o700;

@@ -1,5 +1,6 @@
 import { mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import path from 'node:path';
+import { RUNNER_JOBS_FOLDER } from '../../platform/storage/kept-output.ts';
 import type { ControlGroup } from '../control-group.ts';
 import { killTrees } from '../process-tree.ts';
 import {
@@ -57,7 +58,7 @@ export class Attempts {
 
   constructor(options: AttemptsOptions) {
     this.#options = options;
-    this.#journalFolder = path.join(options.home, 'runner-jobs');
+    this.#journalFolder = path.join(options.home, RUNNER_JOBS_FOLDER);
     mkdirSync(this.#journalFolder, { recursive: true, mode: 0o700 });
   }
 

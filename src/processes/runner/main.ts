@@ -7,6 +7,7 @@ import { closeSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:f
 import path from 'node:path';
 import { ControlGroups, leftoverGroups } from '../control-groups.ts';
 import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
+import { setHomeOfOutput } from '../../platform/storage/room.ts';
 import { PipePool } from '../pipe-pool.ts';
 import { BUILD, type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -100,6 +101,7 @@ async function main(log: Logger): Promise<void> {
   closeInherited(log);
 
   const home = path.dirname(socketPath);
+  setHomeOfOutput(home);
   const lock = await waitForLock(path.join(home, 'runner.lock'));
   const keyFile = path.join(home, 'runner.key');
   const pool = new PipePool(log);

@@ -10,8 +10,8 @@ import {
 } from 'node:fs';
 import path from 'node:path';
 import { assert, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
-import { freeDiskSpace } from '../../platform/files/disk-space.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
+import { makeRoom, RoomAhead } from '../../platform/storage/room.ts';
 import type { LogStream } from '../../protocol/jobs/job-query.ts';
 import {
   encodeRecordHeader,
@@ -42,13 +42,8 @@ const SEGMENT_BYTES_USUAL = 4 * 1024 * 1024;
 const SEGMENTS_MIN = 16;
 const SEGMENTS_MAX = 1024;
 
-/** The first bytes of each log may use the reserve that is otherwise left free on the disk. */
-const FIRST_BYTES_UNCHECKED = 64 * 1024;
-/**
- * How much is written between two checks of the disk's free space; half of the reserve if that is
- * less.
- */
-const CHECK_EVERY_BYTES_MAX = 256 * 1024;
+/** The first bytes of each log may use the disk's reserve, if no old output can make room. */
+const FIRST_BYTES = 64 * 1024;
 
 export type OutputStream = 'stdout' | 'stderr';
 
@@ -84,12 +79,11 @@ export class OutputLog {
   readonly #segmentBytes: number;
   readonly #log: Logger;
   readonly #mayDrop: MayDrop;
+  readonly #room: RoomAhead;
   readonly segments: Segment[] = [];
   /** How many bytes of stdout and of stderr have been appended, also those that were dropped since. */
   ends: Offsets = { stdout: 0, stderr: 0 };
   #diskBytes = 0;
-  #uncheckedBytes = CHECK_EVERY_BYTES_MAX;
-  #checkEveryBytes = CHECK_EVERY_BYTES_MAX;
   /** The open file of the newest segment. */
   #fd: number | null = null;
   isEnded = false;
@@ -110,6 +104,7 @@ export class OutputLog {
     const usual = Math.min(SEGMENT_BYTES_USUAL, Math.floor(bytesMax / SEGMENTS_MIN));
     this.#segmentBytes = Math.max(SEGMENT_BYTES_MIN, usual, Math.floor(bytesMax / SEGMENTS_MAX));
     this.#mayDrop = mayDrop;
+    this.#room = new RoomAhead(path.dirname(folder));
     this.#log = log;
   }
 
@@ -259,25 +254,19 @@ export class OutputLog {
     }
   }
 
-  /**
-   * Throws if only the disk's reserve is left. Checks only now and then, and not at all for a log's
-   * first bytes.
-   */
   #checkDiskSpace(bytes: number): void {
-    if (this.#diskBytes + bytes <= FIRST_BYTES_UNCHECKED) return;
-    this.#uncheckedBytes += bytes;
-    if (this.#uncheckedBytes < this.#checkEveryBytes) return;
-    this.#uncheckedBytes = bytes;
-    const space = freeDiskSpace(path.dirname(this.folder));
-    this.#checkEveryBytes = Math.min(CHECK_EVERY_BYTES_MAX, space.reserveBytes / 2);
-    if (space.bytes < bytes) throw new Error('the disk has only its reserve left');
+    const fits = this.#diskBytes + bytes <= FIRST_BYTES || this.#room.take(bytes);
+    if (!fits) throw new Error('the disk has only its reserve left');
   }
 
   #startSegment(): Segment {
     const number = (this.segments.at(-1)?.number ?? -1) + 1;
     this.#closeFile();
     const isFirstFile = this.#diskBytes === 0;
-    if (isFirstFile) mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+    if (isFirstFile) {
+      mkdirSync(this.folder, { recursive: true, mode: 0o700 });
+      makeRoom(this.folder, FIRST_BYTES);
+    }
     const file = path.join(this.folder, segmentName(number));
     this.#fd = createSegmentFile(file, this.ends);
 

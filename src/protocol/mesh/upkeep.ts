@@ -26,6 +26,8 @@ export const upkeepSchema = z.object({
   outdated_manager: z.int().nonnegative().nullable(),
   /** Why the lock against sleep is refused; null unless the machine may then fall asleep. */
   sleep_refusal: text.nullable(),
+  /** What the node's own `doctor` finds, if one of its disks is nearly full. */
+  full_disk: text.optional(),
   os: z.enum(OS_NAMES),
   /** Empty if they are not known, or if the node runs no commands of others. */
   locales: localesSchema,

@@ -1,8 +1,9 @@
 import { rmSync, statSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { z } from 'zod';
 import { ifThere, namesIn, NO_ROOM } from '../../platform/files/if-there.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import { makeRoom } from '../../platform/storage/room.ts';
 import { TREE_ANSWERS } from '../../protocol/sync/tree-calls.ts';
 import type { ListedChunk } from './chunker.ts';
 
@@ -11,6 +12,7 @@ const listSchema = z.array(chunkSchema.extend({ crc: z.uint32().optional() }));
 
 /** A list takes about 350 KiB for each GiB of its file. */
 const LISTS_MAX = 64;
+const CHUNK_TEXT_BYTES = 128;
 
 /**
  * Caches the chunk lists of the large files that were sent last, by file hash, so that no node has
@@ -35,6 +37,7 @@ export class ChunkLists {
   /** On a full disk nothing is kept. */
   keep(hash: string, chunks: readonly ListedChunk[]): void {
     this.#makeRoomForOne();
+    if (!makeRoom(dirname(this.#folder), chunks.length * CHUNK_TEXT_BYTES)) return;
     const write = (): void =>
       writeJsonFile(join(this.#folder, hash), chunks, { makesFolder: true });
     ifThere(write, NO_ROOM);

@@ -25,4 +25,4 @@ export class FullQuotas {
 }
 
 export const fullQuotaNotice = (node: string): string =>
-  `${node} had no room for the last files from here (workspaces.quota_bytes): \`meshwork workspaces rm\` on ${node} frees room, and says why each tree stays`;
+  `${node} had no room for the last files from here (workspaces.quota_bytes): \`meshwork prune --yes\` on ${node} removes the spare trees, and \`meshwork workspaces rm NAME\` any other`;

@@ -1,6 +1,6 @@
 import { constants, mkdirSync, openSync, readdirSync, renameSync, rmSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { addCount, MIB, totalOf } from '../../util/index.ts';
+import { addCount, MIB, sumOf, totalOf } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import type { Chunk } from '../../protocol/sync/manifest.ts';
@@ -9,6 +9,7 @@ import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';
 import { StoredMap } from '../files/stored-map.ts';
 import { flushPath } from '../../platform/files/replace-file.ts';
+import { makeRoom } from '../../platform/storage/room.ts';
 import { fileOf, type MaybeEntry } from '../rules/round/path-states.ts';
 import { applyDifference, writeDifference } from './difference.ts';
 
@@ -42,6 +43,8 @@ export class ContentStore {
   #newestPack = 0;
   /** The contents that the next `flush` appends to the newest pack, by their hash. */
   #unwritten = new Map<string, Uint8Array>();
+  /** Those that it appends only if the disk has room. */
+  readonly #unwrittenTexts = new Map<string, Uint8Array>();
   /**
    * Packs that have not been fsynced since they were written, so that a power cut might still
    * truncate them.
@@ -112,9 +115,10 @@ export class ContentStore {
     if (!this.#unwritten.has(hash)) this.#unwritten.set(hash, bytes);
   }
 
-  /** Whether there is room for texts that nothing but a later merge needs. */
-  get acceptsTexts(): boolean {
-    return this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX;
+  /** Like `keep`, for a text that nothing but a later merge needs. It is kept only if there is room. */
+  keepForMerges(hash: string, bytes: Uint8Array): void {
+    const isWanted = this.#packBytes.size * PACK_BYTES_MAX < TEXTS_BYTES_MAX && isText(bytes);
+    if (isWanted && !this.#index.all.has(hash)) this.#unwrittenTexts.set(hash, bytes);
   }
 
   /**
@@ -179,6 +183,12 @@ export class ContentStore {
    * @param mustSync also fsync them, since one may be the user's only copy
    */
   flush(mustSync = false): void {
+    const texts = [...this.#unwrittenTexts];
+    this.#unwrittenTexts.clear();
+    const textBytes = sumOf(texts, ([, bytes]) => bytes.length);
+    if (texts.length > 0 && makeRoom(this.#folder, textBytes))
+      for (const [hash, bytes] of texts) this.#add(hash, bytes);
+
     const contents = this.#unwritten;
     this.#unwritten = new Map();
     if (contents.size > 0) this.#write(contents);

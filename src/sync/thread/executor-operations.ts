@@ -22,6 +22,7 @@ import type {
   SiblingTree,
   TreeRefusal,
 } from './executor-interface.ts';
+import type { PrunedTree } from '../../protocol/control-reports.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { SpareTrees } from '../trees/spare-trees.ts';
 import {
@@ -32,12 +33,13 @@ import {
 import { type ScanAheadRequest, SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import type { Writer } from '../files/change-list.ts';
 import { isDiskFull } from '../files/file-content.ts';
+import { SECTOR_BYTES } from '../files/sparse-files.ts';
 import { readInstall } from '../packages/read-install.ts';
 import { decodeCallFrame, encodeCallFrame, NO_BYTES } from '../endpoint/call-frame.ts';
 import type { LoadedProject } from './projects-in-use.ts';
 import type { ThreadSettings } from './thread-messages.ts';
 import { digestsOf } from '../trees/digests.ts';
-import { TreeQuota } from '../trees/tree-quota.ts';
+import { DISK_FULL, folderBytes, TreeQuota } from '../trees/tree-quota.ts';
 import { type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Removal, Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
@@ -48,11 +50,10 @@ export const KEY_CHARS_SHOWN = 8;
  * watched.
  */
 const IDLE_SERVED_MAX = 8;
-const DISK_FULL = { code: 'no_space', message: 'the disk there is full' } as const;
 const TOO_MANY_PROJECTS: TreeRefusal = {
   code: 'refused',
   message:
-    'there are too many of your projects there: `meshwork workspaces rm` on that node removes the spare ones',
+    'there are too many of your projects there: `meshwork prune --yes` on that node removes the spare ones',
 };
 const TOO_MANY_TREES: TreeRefusal = {
   code: 'busy',
@@ -360,6 +361,30 @@ export class ExecutorOperations {
       return this.#removeEach(this.#projects(), (tree) => this.#removeIfIdle(tree));
     const named = this.#projects().filter(({ name }) => names.includes(name));
     return this.#removeEach(named, (tree) => this.#spare.giveUp(tree));
+  }
+
+  /** Measures each tree, and proves afresh whether it is spare. If it `removes`, such a tree goes. */
+  async pruneTrees(removes: boolean): Promise<PrunedTree[]> {
+    if (removes) await this.#trees.emptyTrash();
+    const pruned: PrunedTree[] = [];
+    for (const { name, trees } of this.#projects()) {
+      await this.#waitForCalls(trees);
+      for (const tree of trees) {
+        let bytes = 0;
+        // Half-sent files lie among the records.
+        for (const folder of [tree.parentFolder, tree.meta])
+          bytes += await folderBytes(folder, ({ blocks }) => blocks * SECTOR_BYTES);
+        pruned.push({ name, bytes, state: await this.#pruneTree(tree, removes) });
+      }
+    }
+    return pruned;
+  }
+
+  async #pruneTree(tree: Tree, removes: boolean): Promise<PrunedTree['state']> {
+    if (!tree.isIdle) return tree.leases.size > 0 ? 'in use' : 'unsettled';
+    if (await (removes ? this.#spare.removeIfProved(tree) : this.#spare.prove(tree)))
+      return 'spare';
+    return tree.record.kept === undefined ? 'in use' : 'only copies';
   }
 
   /** The folders that still hold something of removed trees, after one more try to delete it. */

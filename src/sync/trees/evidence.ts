@@ -46,8 +46,22 @@ export async function evidenceOf(tree: Tree, env: Variables): Promise<Evidence> 
   });
   if (record.version !== null)
     return evidenceOfRecord(record, new DependencyRecord(tree), repositories);
+  const { sentUntilMs } = tree.firstCopy;
+  if (sentUntilMs !== null) return evidenceOfFirstCopy(sentUntilMs);
   if (tree.removal !== null && tree.isUnsettled) return evidenceAfterFirstJob(tree, repositories);
   return evidenceOfHashCache(tree);
+}
+
+/** The round was cut off, so even a repository may be only half there. */
+function evidenceOfFirstCopy(sentUntilMs: number): Evidence {
+  const wasSent = ({ stat }: FoundContent): Promise<boolean> =>
+    Promise.resolve(stat.ctimeMs <= sentUntilMs);
+  return {
+    isRemakeable: () => false,
+    isCopy: wasSent,
+    isCopiedRepository: () => Promise.resolve(true),
+    isCopiedRef: wasSent,
+  };
 }
 
 /**

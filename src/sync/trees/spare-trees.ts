@@ -77,8 +77,8 @@ export class SpareTrees {
    * Removes an unused tree without only copies, even if a round had yet to fetch something, such as
    * a deletion.
    */
-  async removeIfProved(tree: Tree): Promise<void> {
-    await this.#ifProved(tree, () => this.giveUp(tree));
+  async removeIfProved(tree: Tree): Promise<boolean> {
+    return (await this.#ifProved(tree, () => this.giveUp(tree))) ?? false;
   }
 
   /**

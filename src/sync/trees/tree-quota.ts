@@ -1,19 +1,21 @@
-import { statfsSync } from 'node:fs';
-import { DAY_MS, formatSize, MIB, type NodeId } from '../../util/index.ts';
+import type { Stats } from 'node:fs';
+import { DAY_MS, formatSize, KIB, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
+import { freeDiskSpace } from '../../platform/files/disk-space.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
+import { makeRoom } from '../../platform/storage/room.ts';
 import type { TreeFault } from '../../protocol/sync/tree-calls.ts';
 import { walkAfresh } from '../check/fresh-walk.ts';
 import type { SpareTrees } from './spare-trees.ts';
 import type { Tree } from './tree.ts';
 import type { TreeRegistry } from './tree-registry.ts';
 
-/**
- * Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is
- * less.
- */
-const FREE_BYTES_MIN = 64 * MIB;
-const FREE_SHARE_MIN = 1 / 16;
+export const DISK_FULL = {
+  code: 'no_space',
+  message: 'the disk there is full: `meshwork prune --yes` on that node makes room',
+} as const;
+/** Even the smallest file or folder takes this much of a usual disk. */
+const BLOCK_BYTES = 4 * KIB;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
 const PROJECTS_MAX = 1024;
 /** An origin's trees are summed up again after this many bytes, not for each call. */
@@ -37,10 +39,11 @@ export class TreeQuota {
   }
 
   /**
-   * Makes room for `bytes` in a tree, by removing its origin's spare trees.
+   * Makes room for `bytes` in a tree, by removing old output and its origin's spare trees.
+   * @param entries how many files and folders they make up
    * @returns null, or why there is no room
    */
-  async reserve(tree: Tree, bytes: number): Promise<TreeFault | null> {
+  async reserve(tree: Tree, bytes: number, entries = 0): Promise<TreeFault | null> {
     const { origin } = tree;
     let granted = this.#granted.get(origin) ?? 0;
     if (granted < bytes) {
@@ -53,9 +56,9 @@ export class TreeQuota {
     }
 
     // On a full disk, all spare trees of the origin go.
-    const isDiskFull = (): boolean => !hasFreeSpace(tree, bytes);
+    const isDiskFull = (): boolean => !makeRoom(tree.meta, bytes + entries * BLOCK_BYTES);
     if (isDiskFull()) await this.#shrink(origin, 0, tree, isDiskFull);
-    if (isDiskFull()) return { code: 'no_space', message: 'the disk there is full' };
+    if (isDiskFull()) return DISK_FULL;
 
     this.#granted.set(origin, granted - bytes);
     tree.update({ bytes: tree.record.bytes + bytes, measuredMs: 0 });
@@ -72,7 +75,7 @@ export class TreeQuota {
     for (const project of others) {
       for (const tree of this.#trees.of(origin, project)) {
         const hasRoomFor = (bytes: number): boolean =>
-          ifThere(() => hasFreeSpace(tree, bytes)) ?? true;
+          ifThere(() => freeDiskSpace(tree.meta).bytes >= bytes) ?? true;
         if (hasRoomFor(this.#quotaBytes)) return;
         if (tree.removal !== null && !hasRoomFor(await this.bytesOf(tree)))
           await this.#spare.removeForRoom(tree);
@@ -150,17 +153,14 @@ export class TreeQuota {
   }
 }
 
-function hasFreeSpace({ meta }: Tree, bytes: number): boolean {
-  const { bavail, blocks, bsize } = statfsSync(meta);
-  const freeAfterWriting = bavail * bsize - bytes;
-  return freeAfterWriting >= Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
-}
-
 /** What can't be read counts as empty, and so does a link that a job has put in the root's place. */
-export async function folderBytes(root: string): Promise<number> {
+export async function folderBytes(
+  root: string,
+  sizeOf = ({ size }: Stats) => size,
+): Promise<number> {
   let bytes = 0;
   await walkAfresh(root, 'tree', (found) => {
-    if (found.kind !== 'folder' && found.kind !== 'unreadable') bytes += found.stat.size;
+    if (found.kind !== 'folder' && found.kind !== 'unreadable') bytes += sizeOf(found.stat);
     return 'go on';
   });
   return bytes;

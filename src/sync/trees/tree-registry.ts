@@ -1,4 +1,13 @@
-import { chmodSync, chownSync, existsSync, lstatSync, mkdirSync, rmSync, statSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  renameSync,
+  rmSync,
+  statSync,
+} from 'node:fs';
 import { join, relative } from 'node:path';
 import { z } from 'zod';
 import { attemptName, bytesOfText, isNodeId, KeyedQueue, type NodeId } from '../../util/index.ts';
@@ -13,7 +22,7 @@ import { chownAll, ownerFor, type TreeOwner } from '../files/tree-folders.ts';
 import { ProjectFolders, TRAVERSABLE_FOLDER_MODE } from './project-folders.ts';
 import { PRIVATE_FOLDER_MODE, readRecord, replaceRecord, Tree } from './tree.ts';
 import type { EngineAccount } from '../../platform/container-engines.ts';
-import { ifThere, namesIn, NO_ACCESS, textIn } from '../../platform/files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, NO_ROOM, textIn } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 
 /** This is more than any machine has job slots. */
@@ -200,6 +209,7 @@ export class TreeRegistry {
     const tree = new Tree(projectFolder, { origin, project, name }, record);
     tree.isUnscanned = true;
     tree.save();
+    tree.firstCopy.begin();
     this.#loaded.set(tree.id, tree);
     return tree;
   }
@@ -346,9 +356,15 @@ function ensureUsableFolder(folder: string): void {
 function moveToTrash(projectFolder: string, names: readonly string[]): void {
   // The files go first. Without its records, a tree could never be proved to be spare.
   const entries = names.flatMap((name) => [name, `${name}.slot`]);
-  if (entries.length === 0) return;
+  const records = entries[1];
+  if (records === undefined) return;
 
-  const remover = new Remover(join(projectFolder, 'trash'));
+  // A full disk may have no room for a new folder. Then that of the records becomes the trash.
+  const trash = join(projectFolder, 'trash');
+  if (ifThere(() => new Remover(trash), NO_ROOM) === null)
+    ifThere(() => renameSync(join(projectFolder, records), trash));
+
+  const remover = new Remover(trash);
   remover.moveAway(bytesOfText(`${projectFolder}/`), entries);
 }
 

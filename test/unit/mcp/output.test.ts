@@ -154,9 +154,9 @@ describe('the folder of outputs', () => {
     expect(readdirSync(folder).sort()).toEqual(['new', 'old-1', 'old-2']);
   });
 
-  it('the folder of outputs never writes over a file', () => {
+  it('the folder of outputs never gives two writers one file', () => {
     const files = new OutputFiles(temporary());
-    files.create('same').close();
+    files.create('same');
     expect(() => files.create('same')).toThrow(/EEXIST/);
   });
 });

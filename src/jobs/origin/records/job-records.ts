@@ -316,7 +316,7 @@ const incompleteError = (message: string): JobError => ({
 });
 
 function diskLossError({ lost }: JobEnded, { name }: AttemptPlace): JobError | null {
-  const text = `part of the output was lost: the disk of ${name} could not keep it`;
+  const text = `part of the output was lost: the disk of ${name} could not keep it. \`meshwork prune --yes\` there makes room`;
   return lost === true ? incompleteError(text) : null;
 }
 

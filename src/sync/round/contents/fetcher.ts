@@ -3,11 +3,12 @@
 import { readFileSync, rmSync, statfsSync } from 'node:fs';
 import { type Entries, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import type { Piece, Placing } from '../../../protocol/sync/tree-calls.ts';
-import { formatSize, sumOf } from '../../../util/index.ts';
+import { cliCommand, formatSize, sumOf } from '../../../util/index.ts';
+import { makeRoom } from '../../../platform/storage/room.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { writeFileWithHoles } from '../../files/sparse-files.ts';
-import { isText, TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
+import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import type { FileAt } from '../../rules/round/path-states.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Report } from '../notices/report.ts';
@@ -80,8 +81,7 @@ export class Fetcher {
     this.#staged.set(path, isAppend ? { content: name, appends: true } : { content: name });
 
     const isWholeSource = !isProductEntry(entry) && !isAppend;
-    if (isWholeSource && contents.acceptsTexts && entry.hash !== null && isText(bytes))
-      contents.keep(entry.hash, bytes);
+    if (isWholeSource && entry.hash !== null) contents.keepForMerges(entry.hash, bytes);
   }
 
   /** What a placing needs to take the staged content. It is empty if none was fetched. */
@@ -201,12 +201,15 @@ export class Fetcher {
     }
 
     for (const folder of [this.#store.folder, this.#store.project.root]) {
+      if (makeRoom(folder, bytes)) continue;
+      // The user's own files may take the reserve.
       const { bavail, bsize } = statfsSync(folder);
       const freeBytes = bavail * bsize;
       if (bytes <= freeBytes) continue;
       return (
         `it needs ${formatSize(bytes)}, ` +
-        `and the disk of ${folder} has ${formatSize(freeBytes)} free: make room there`
+        `and the disk of ${folder} has ${formatSize(freeBytes)} free: ` +
+        `make room there, as by \`${cliCommand('prune --yes')}\``
       );
     }
     return null;

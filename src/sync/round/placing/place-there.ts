@@ -15,7 +15,6 @@ import { type FileOpener, isUnchanged, type OpenFile } from '../../endpoint/file
 import { placeOn, type WhyExpendable } from '../../endpoint/only-copy.ts';
 import { hashOf } from '../../files/file-content.ts';
 import { asCopy } from '../../rules/round/hard-links.ts';
-import { isText } from '../../rules/round/merge-kinds.ts';
 import {
   entryAfter,
   fileOf,
@@ -418,8 +417,7 @@ export class Sender {
 
     if (isSteady) this.#store.scanner.noteHash(path, entry, file.stat);
     const isSource = !isProductEntry(entry);
-    if (isSource && this.#store.contents.acceptsTexts && isText(bytes))
-      this.#store.contents.keep(entry.hash, bytes);
+    if (isSource) this.#store.contents.keepForMerges(entry.hash, bytes);
 
     return { path, seen, entry, content: bytes.length };
   }
