@@ -7,7 +7,7 @@ import { dirname } from 'node:path';
 const BASICS = {
   system: ['git', 'bash', 'procps', 'util-linux', 'tzdata', 'acl', 'systemd', 'shellcheck'],
   networks: ['iproute2', 'nftables'],
-  terminals: ['zsh', 'fish', 'busybox', 'tmux', 'vim-tiny', 'direnv'],
+  terminals: ['zsh', 'fish', 'tcsh', 'busybox', 'tmux', 'vim-tiny', 'direnv'],
   builds: ['gcc', 'g++', 'libc6-dev', 'make', 'cmake', 'ninja-build'],
   python: [
     'python3-venv',

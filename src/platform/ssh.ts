@@ -1,7 +1,9 @@
 // Parses ssh destinations, builds ssh's command line, and explains its failures.
 import { existsSync } from 'node:fs';
 import { isIPv6 } from 'node:net';
+import { stripVTControlCharacters } from 'node:util';
 import { err, ok, PORT_MAX, type Result } from '../util/index.ts';
+import { RUN_AT_LOGIN } from './at-login.ts';
 
 export interface SshDestination {
   /** `[USER@]HOST`, as ssh takes it. HOST may be an alias from the user's ssh config. */
@@ -110,13 +112,22 @@ export function sshFaultOf(stderr: string): SshFault {
   return UNREACHABLE.test(stderr) ? 'unreachable' : 'other';
 }
 
+/** How much of what another machine has printed is kept for a message. */
+export const PRINTED_CHARS_MAX = 2000;
+
+/** The end of what another machine has printed, without colours. */
+export const shownOutput = (printed: string): string =>
+  stripVTControlCharacters(printed).replaceAll('\r', '').trim().slice(-PRINTED_CHARS_MAX);
+
 /**
- * The command that ssh runs on the other machine, in any shell. `meshwork add` installs meshwork in
- * ~/.local/bin. If only a login shell finds it, the profile's output is discarded, as it would
- * corrupt the link's byte stream.
+ * The command that ssh runs on the other machine. Its login shell may be fish or tcsh, so the quotes
+ * hold no quote, backslash, newline or `!`. `meshwork add` installs meshwork in ~/.local/bin. If only
+ * a login finds it, the link's bytes pass the profile by descriptors of their own.
  */
 export const REMOTE_LINK = [
   `sh -c 'PATH="$HOME/.local/bin:$PATH:/usr/local/bin:/opt/homebrew/bin"`,
   'command -v meshwork >/dev/null && exec meshwork link',
-  `exec "\${SHELL:-sh}" -lc "exec meshwork link >&3 3>&-" 3>&1 >/dev/null'`,
+  'LOGIN_SCRIPT="exec meshwork link <&3 >&4"',
+  'exec 3<&0 4>&1 >/dev/null',
+  `${RUN_AT_LOGIN}'`,
 ].join('; ');

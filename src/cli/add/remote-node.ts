@@ -2,13 +2,14 @@
 import { dirname, join } from 'node:path';
 import { execa } from 'execa';
 import { type ErrorCode, fillScript, MeshError, parseJson } from '../../util/index.ts';
+import { atLogin } from '../../platform/at-login.ts';
 import type { StatusReport } from '../../client/types.ts';
 import { quote } from '../argument-bytes.ts';
 import INSTALL from './install.sh' with { type: 'text' };
 import { copyPackage, requireWholePackage } from '../../client/program-folder.ts';
 import { homeAt } from '../../client/home-paths.ts';
 import { launcherOf } from './launcher.ts';
-import type { SshSession } from './ssh-session.ts';
+import { type SshSession, whyScriptFailed } from './ssh-session.ts';
 import type { MachineSurvey } from './survey/machine-survey.ts';
 
 export type RemoteNode = ReturnType<typeof remoteNode>;
@@ -38,12 +39,12 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     const { meshworkHome } = survey;
     const setHome = meshworkHome === '' ? '' : `export MESHWORK_HOME=${quote(meshworkHome)}; `;
     const script = `${setHome}exec ${[node, cli, '--json', ...words].map(quote).join(' ')}`;
-    const { code, stdout, stderr } = await ssh.run(script, { input });
-    const answer = parseJson(stdout) ?? null;
-    if (code === 0 && answer !== null) return answer;
+    const end = await ssh.run(script, { input });
+    const answer = parseJson(end.stdout) ?? null;
+    if (end.code === 0 && answer !== null) return answer;
 
     const error = (answer as { error?: { code: ErrorCode; message: string } } | null)?.error;
-    const text = error?.message ?? (stderr.trim() || `meshwork ended with ${code}`);
+    const text = error?.message ?? whyScriptFailed(end);
     throw new MeshError(error?.code ?? 'io', `${host}: ${text}`);
   }
 
@@ -97,7 +98,6 @@ export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey)
     /** Restarts the daemon with the earlier version of meshwork, wherever that is installed. */
     async restartOld(name: string | undefined): Promise<void> {
       const restart = 'env PATH="$HOME/.local/bin:$PATH" meshwork restart';
-      const atLogin = (line: string): string => `exec "\${SHELL:-sh}" -lc ${quote(line)}`;
       await ssh.mustRun('restarting its node', atLogin(restart));
       // Only a daemon of the program's own protocol takes flags. One that something else has
       // started, such as systemd, refuses them, and has kept its name.

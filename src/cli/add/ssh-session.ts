@@ -1,17 +1,18 @@
 // The calls of ssh and ssh-keygen that `meshwork add` makes.
 import { spawnSync, type ChildProcess } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
 import { existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import type { Readable } from 'node:stream';
+import { PassThrough, type Readable } from 'node:stream';
 import { execa } from 'execa';
 import { MeshError, systemCodeOf } from '../../util/index.ts';
-import { quote } from '../argument-bytes.ts';
 import {
   destinationWords,
   keyWords,
   BASE_SSH_OPTIONS,
   REMOTE_LINK,
+  shownOutput,
   sshFaultOf,
   sshOptions,
   UNATTENDED_OPTIONS,
@@ -32,6 +33,37 @@ const STEP_S_MAX = 60;
 const OUTPUT_CHARS_MAX = 1024 * 1024;
 /** Once it has logged in, ssh catches signals, and exits as it does after a fault of its own. */
 const EXIT_SSH_FAILED = 255;
+
+/**
+ * All that the login shell there has to parse, which may be fish or tcsh. The script comes as the
+ * first line of stdin, and `read` leaves the rest to it.
+ */
+const READ_SCRIPT = `sh -c 'read -r colon script; eval "$(printf %b "$script")"'`;
+
+/** A script as the line for READ_SCRIPT. A shell that takes this line for a command does nothing. */
+function scriptLine(script: string): string {
+  const octal = (byte: string): string => `\\0${byte.charCodeAt(0).toString(8).padStart(3, '0')}`;
+  return `: ${Buffer.from(script).toString('latin1').replaceAll(/\W/g, octal)}\n`;
+}
+
+export interface ScriptEnd {
+  /** Never 0 if the script has not run. */
+  readonly code: number;
+  /** The script's own output, without that of the shell's start files. */
+  readonly stdout: string;
+  readonly stderr: string;
+  /** The output of ssh, the start files and the script, for a message. */
+  readonly printed: string;
+  readonly timedOut: boolean;
+}
+
+/** The last sentence of a message about the other machine. */
+export const printedThere = (printed: string): string =>
+  printed === '' ? 'It printed nothing' : `It printed: ${printed}`;
+
+/** Why a script has failed: in its own words, if it has written any to stderr. */
+export const whyScriptFailed = ({ code, stderr, printed }: ScriptEnd): string =>
+  stderr || `the command through ssh ended with ${code}. ${printedThere(printed)}`;
 
 /**
  * Whether a link through ssh works without an ssh agent, which a daemon that starts with the
@@ -131,26 +163,45 @@ export class SshSession {
   async run(
     script: string,
     { input = '', msMax = 0 }: { readonly input?: string | Readable; readonly msMax?: number } = {},
-  ): Promise<{ code: number; stdout: string; stderr: string; timedOut: boolean }> {
-    const withRunningFile = `touch ${this.#runningFile}; (${script}\n); code=$?; rm -f ${this.#runningFile}; exit $code`;
-    const ran = await execa(
-      'ssh',
-      [...BASE_SSH_OPTIONS, ...this.#connectionWords, `sh -c ${quote(withRunningFile)}`],
-      {
-        input,
-        reject: false,
-        maxBuffer: OUTPUT_CHARS_MAX,
-        timeout: msMax,
-        ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
-      },
+  ): Promise<ScriptEnd> {
+    // Start files may print before the script, and their traps after it.
+    const marker = randomUUID();
+    const ran = await this.#send(
+      [
+        `printf ${marker}; printf ${marker} >&2; touch ${this.#runningFile}`,
+        `(${script}\n); code=$?`,
+        `rm -f ${this.#runningFile}; printf ${marker}; exit $code`,
+      ].join('\n'),
+      input,
+      msMax,
     );
     await throwIfInterrupted(ran, this.#stop, EXIT_SSH_FAILED);
+
+    const [, stdout] = ran.stdout.split(marker);
+    const [, stderr = ''] = ran.stderr.split(marker);
+    const code = ran.exitCode ?? 1;
     return {
-      code: ran.exitCode ?? 1,
-      stdout: ran.stdout,
-      stderr: plain(ran.stderr),
+      code: stdout === undefined && code === 0 ? 1 : code,
+      stdout: stdout ?? '',
+      stderr: plain(stderr),
+      printed: shownOutput(`${ran.stdout}\n${ran.stderr}`.replaceAll(marker, '')),
       timedOut: ran.timedOut,
     };
+  }
+
+  #send(script: string, input: string | Readable = '', msMax = 0) {
+    const stdin = new PassThrough();
+    stdin.write(scriptLine(script));
+    if (typeof input === 'string') stdin.end(input);
+    else input.pipe(stdin);
+
+    return execa('ssh', [...BASE_SSH_OPTIONS, ...this.#connectionWords, READ_SCRIPT], {
+      input: stdin,
+      reject: false,
+      maxBuffer: OUTPUT_CHARS_MAX,
+      timeout: msMax,
+      ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
+    });
   }
 
   /** Stops obeying the abort signal `stop`, so that cleanup scripts can still run after Ctrl-C. */
@@ -166,20 +217,14 @@ export class SshSession {
     // Ctrl-C also ends the ssh to a jump host. The shared connection then breaks within 1 s; later
     // scripts reconnect.
     const wait = `n=0; while sleep 1; [ -e ${this.#runningFile} ] && [ $n -lt ${STEP_S_MAX} ]; do n=$((n + 1)); done`;
-    await execa('ssh', [...BASE_SSH_OPTIONS, ...this.#connectionWords, `sh -c ${quote(wait)}`], {
-      input: '',
-      reject: false,
-    });
+    await this.#send(wait);
   }
 
   /** @throws MeshError `io` if the script fails */
   async mustRun(what: string, script: string, input: string | Readable = ''): Promise<string> {
-    const { code, stdout, stderr } = await this.run(script, { input });
-    if (code === 0) return stdout;
-    throw new MeshError(
-      'io',
-      `${what} at ${this.#host} failed: ${stderr.trim() || `exit code ${code}`}`,
-    );
+    const end = await this.run(script, { input });
+    if (end.code === 0) return end.stdout;
+    throw new MeshError('io', `${what} at ${this.#host} failed: ${whyScriptFailed(end)}`);
   }
 
   /**

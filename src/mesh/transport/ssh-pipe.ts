@@ -1,6 +1,6 @@
 // Opens a connection to another node through ssh, and explains why one has failed.
 import { spawn } from 'node:child_process';
-import { Duplex } from 'node:stream';
+import { Duplex, Transform } from 'node:stream';
 import { escapeControls, messageOf, systemCodeOf } from '../../util/index.ts';
 import type { Address, DialFailure } from './link-interface.ts';
 import { LINGER_MS } from './web-socket.ts';
@@ -8,13 +8,16 @@ import {
   destinationWords,
   formatSshUrl,
   keyWords,
+  PRINTED_CHARS_MAX,
   REMOTE_LINK,
+  shownOutput,
   SSH_FAILED,
   sshFaultOf,
   UNATTENDED_OPTIONS,
 } from '../../platform/ssh.ts';
 
-const STDERR_CHARS_MAX = 1000;
+/** A server's first record is a handshake or an alert, whose version begins with 3 (RFC 8446 §5.1). */
+const TLS_BEGINNINGS = [Buffer.of(22, 3), Buffer.of(21, 3)];
 
 /**
  * Opens a tunnel to another node's port by running `meshwork link` there through the user's ssh,
@@ -40,16 +43,42 @@ export function openSshPipe(
   let stderrText = '';
   child.stderr
     .setEncoding('utf8')
-    .on('data', (text: string) => (stderrText = `${stderrText}${text}`.slice(-STDERR_CHARS_MAX)));
-  const stream = Duplex.from({ readable: child.stdout, writable: child.stdin });
+    .on('data', (text: string) => (stderrText = `${stderrText}${text}`.slice(-PRINTED_CHARS_MAX)));
+  const { tls, greeting } = skipGreeting();
+  child.stdout.on('error', (error) => tls.destroy(error)).pipe(tls);
+  tls.once('close', () => child.stdout.destroy());
+
+  const stream = Duplex.from({ readable: tls, writable: child.stdin });
   child.once('error', (error) => onEnd(notStarted(error, at)));
-  child.once('close', (code) => onEnd(failureOfSsh(code, stderrText, at)));
+  child.once('close', (code) => onEnd(failureOfSsh(code, greeting(), stderrText, at)));
 
   const end = (): void => {
     const timer = setTimeout(() => child.kill(), LINGER_MS);
     child.once('close', () => clearTimeout(timer));
   };
   return { stream, end };
+}
+
+/**
+ * The start files of the other machine's shell may print before `meshwork link` runs.
+ * @returns a stream that passes on all from the first record of TLS, and the end of what came before
+ */
+function skipGreeting(): { readonly tls: Transform; readonly greeting: () => string } {
+  let skipped: Buffer = Buffer.alloc(0);
+  let hasBegun = false;
+  const tls = new Transform({
+    transform(chunk: Buffer, _encoding, passOn) {
+      if (hasBegun) return passOn(null, chunk);
+
+      const bytes = Buffer.concat([skipped, chunk]);
+      const found = TLS_BEGINNINGS.map((first) => bytes.indexOf(first)).filter((at) => at >= 0);
+      const start = Math.min(bytes.length, ...found);
+      skipped = bytes.subarray(0, start).subarray(-PRINTED_CHARS_MAX);
+      hasBegun = found.length > 0;
+      passOn(null, hasBegun ? bytes.subarray(start) : undefined);
+    },
+  });
+  return { tls, greeting: () => skipped.toString() };
 }
 
 function notStarted(error: Error, at: string): DialFailure {
@@ -60,8 +89,13 @@ function notStarted(error: Error, at: string): DialFailure {
   return { kind: 'other', message: `${at} cannot be reached: ${why}` };
 }
 
-function failureOfSsh(code: number | null, stderrText: string, at: string): DialFailure {
-  const why = escapeControls(stderrText.trim().replaceAll(/\s+/g, ' '));
+function failureOfSsh(
+  code: number | null,
+  greeting: string,
+  stderrText: string,
+  at: string,
+): DialFailure {
+  const why = escapeControls(shownOutput(`${greeting} ${stderrText}`).replaceAll(/\s+/g, ' '));
   const fault = code === SSH_FAILED ? sshFaultOf(stderrText) : 'other';
   const message = `${at} cannot be reached: ${why === '' ? `ssh ended with ${code ?? 'a signal'}` : why}`;
   if (fault === 'refused_login' || fault === 'host_unknown')

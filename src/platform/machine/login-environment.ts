@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { constants } from 'node:fs';
 import { access, stat } from 'node:fs/promises';
 import { basename, join } from 'node:path';
+import { atLogin } from '../at-login.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { LOCALE_CHARS_MAX, LOCALES_MAX } from '../../protocol/limits.ts';
 import { outputOf, type ProgramEnd, runProgram } from '../run-program.ts';
@@ -112,20 +113,28 @@ async function runLoginShell(
   // As in login(1), a leading `-` asks for a login shell. So does `-l`. Both are used, since csh
   // and Elvish don't know `-l`, and shells that are scripts don't see their argv[0].
   const loginOption = /^(?:t?csh|elvish)$/.test(basename(shell)) ? [] : ['-l'];
-  const end = await runProgram({
-    file: shell,
-    argv0: `-${basename(shell)}`,
-    args: [...loginOption, '-c', printCommand(marker)],
+  const command = printCommand(marker);
+  const surroundings = {
     env,
     cwd: hasHome ? user.home : '/',
     timeoutMs,
     outputBytesMax: LOGIN_OUTPUT_BYTES_MAX,
     isUrgent: true,
     user: user.own ? null : user,
+  };
+  const end = await runProgram({
+    ...surroundings,
+    file: shell,
+    argv0: `-${basename(shell)}`,
+    args: [...loginOption, '-c', command],
   });
 
-  const output = end.kind === 'exited' ? end.stdout.toString('utf8') : '';
-  const found = betweenMarkers(output, marker);
+  let found = betweenMarkers(end, marker);
+  if (found === null && end.kind === 'exited') {
+    // The profile may have ended by starting another shell, which has not got the command.
+    const args = ['-c', atLogin(command)];
+    found = betweenMarkers(await runProgram({ ...surroundings, file: '/bin/sh', args }), marker);
+  }
   if (found !== null) return { env: parseEnvironment(found), warning: null };
 
   const remedy = `jobs here get a minimal environment. Check what ${shell} runs at login, then start the daemon again`;
@@ -158,7 +167,8 @@ const PRINT_ENVIRONMENT = PRINT_ENVIRONMENT_PROGRAM.replaceAll(/^\/\/.*$/gm, '')
   .replaceAll(/\s+/g, ' ')
   .trim();
 
-function betweenMarkers(output: string, marker: string): string | null {
+function betweenMarkers(ran: ProgramEnd, marker: string): string | null {
+  const output = ran.kind === 'exited' ? ran.stdout.toString('utf8') : '';
   const start = output.indexOf(`${marker}\n`);
   const end = output.lastIndexOf(`\n${marker}`);
   return start < 0 || end <= start + marker.length

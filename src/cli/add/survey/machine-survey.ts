@@ -1,7 +1,7 @@
 // Finds out whether the other machine of `meshwork add` can become a node, and what it has already.
 import { KIB, MeshError, MIB, splitAtEquals } from '../../../util/index.ts';
 import type { Build } from '../../../client/program-folder.ts';
-import type { SshSession } from '../ssh-session.ts';
+import { printedThere, type SshSession } from '../ssh-session.ts';
 import { surveyCommand } from './survey-command.ts';
 
 export interface MachineSurvey {
@@ -49,10 +49,15 @@ const LINE_PREFIX = 'meshwork:';
 
 /** @throws MeshError if the machine does not answer, or can't be a node */
 export async function surveyMachine(ssh: SshSession, host: string): Promise<MachineSurvey> {
-  const { stdout, timedOut } = await ssh.run(surveyCommand(), { msMax: SURVEY_MS_MAX });
+  const { stdout, printed, timedOut } = await ssh.run(surveyCommand(), { msMax: SURVEY_MS_MAX });
+  const noAnswer = `the login shell of ${host} gave no answer`;
   if (timedOut) {
-    const text = `the login shell of ${host} gave no answer within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
-    throw new MeshError('timeout', text);
+    const text = `${noAnswer} within ${SURVEY_MS_MAX / 1000} s; nothing was changed there. See where \`ssh ${host}\` hangs: a profile there, such as ~/.profile, may wait for something`;
+    throw new MeshError('timeout', `${text}. ${printedThere(printed)}`);
+  }
+  if (!stdout.includes(`${LINE_PREFIX}home=`)) {
+    const text = `${noAnswer}; nothing was changed there. Its start files, such as ~/.bashrc and ~/.profile, must let a command run without a terminal`;
+    throw new MeshError('refused', `${text}. ${printedThere(printed)}`);
   }
   return readSurvey(stdout, host);
 }
@@ -104,7 +109,6 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
     throw new MeshError('refused', `${host} ${text}; nothing was changed there`);
   };
 
-  if (survey.home === '') refuse('gave no answer from its login shell: see what `ssh HOST` shows');
   if (!['linux', 'darwin'].includes(survey.platform))
     refuse(`runs ${survey.platform}, and a node needs Linux or macOS`);
 

@@ -2,17 +2,14 @@
 // of meshwork yet.
 import { fillScript, NODE_VERSION_MIN, quoted } from '../../../util/index.ts';
 import FIND_NODE from '../../../platform/service/find-node.sh' with { type: 'text' };
-import { quote } from '../../argument-bytes.ts';
+import { atLogin } from '../../../platform/at-login.ts';
 import IS_NEW_ENOUGH from './is-new-enough.program.cjs' with { type: 'text' };
 import IS_PACKAGE from './is-package.program.cjs' with { type: 'text' };
 import READ_BUILD from './read-build.program.cjs' with { type: 'text' };
 import READ_TRUST from './read-trust.program.cjs' with { type: 'text' };
 import SURVEY_SCRIPT from './survey.sh' with { type: 'text' };
 
-/**
- * Makes the command that prints what `readSurvey` reads. A login shell only starts `sh`, which runs
- * the script.
- */
+/** Makes the command that prints what `readSurvey` reads. */
 export function surveyCommand(): string {
   const script = fillScript(SURVEY_SCRIPT, {
     findNode: quoted(fillScript(FIND_NODE)),
@@ -22,6 +19,5 @@ export function surveyCommand(): string {
     readTrust: quoted(READ_TRUST),
     nodeVersionMin: NODE_VERSION_MIN,
   });
-  const runInLoginShell = `exec "\${SHELL:-sh}" -lc 'sh -c "$MESHWORK_LOOK"' </dev/null`;
-  return `MESHWORK_LOOK=${quote(script)}; export MESHWORK_LOOK; ${runInLoginShell}`;
+  return atLogin(script);
 }

@@ -6,6 +6,8 @@ is_package=@isPackage@
 read_build=@readBuild@
 read_trust=@readTrust@
 say() { printf 'meshwork:%s=%s\n' "$1" "$2"; }
+# A greeting may lack its last newline.
+echo
 say system "$(uname -s)"
 say machine "$(uname -m)"
 say home "$HOME"

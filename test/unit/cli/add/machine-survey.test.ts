@@ -129,7 +129,6 @@ describe('a machine that can be no node', () => {
     ],
     [{ free: '1024' }, /has 1 MiB free in \/home\/ada/],
     [{ system: 'FreeBSD' }, /runs freebsd/],
-    [{ home: '' }, /gave no answer/],
   ])('a machine that can be no node is refused: %j', (other, says) => {
     const output = Object.entries({ ...SAID, ...other }).map(
       ([name, value]) => `meshwork:${name}=${value}\n`,

@@ -119,6 +119,27 @@ describe('the login environment', () => {
     },
   );
 
+  it.for(['zsh', 'fish', 'tcsh'])(
+    'the login environment is that of %s where the profile ends by starting that shell',
+    async (name, { skip }) => {
+      if (lacks(name)) return skip(`${name} is not installed`);
+      const home = folder();
+      writeTree(home, {
+        '.profile': `exec ${name} -l\n`,
+        '.zprofile': 'export SEEN=zsh\n',
+        '.config/fish/config.fish': 'set -gx SEEN fish\n',
+        '.login': 'setenv SEEN tcsh\n',
+      });
+      const login = await captureLoginEnvironment({
+        user: userWith(home, '/bin/bash'),
+        root: folder(),
+        daemonEnv: {},
+        timeoutMs: 60_000,
+      });
+      expect(login).toMatchObject({ warning: null, env: { SEEN: name } });
+    },
+  );
+
   it.each([
     ['hangs', 'sleep 96', 'did not end within', 400],
     ['fails', 'exit 7', 'ended with 7', 60_000],
