@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { ifThere } from '../platform/files/if-there.ts';
 import { ADDRESSES_MAX } from '../protocol/mesh/membership.ts';
 import { isLoopback, kindOfInterface, rankOfKind, subnetTest } from './discovery/interfaces.ts';
-import { SELF_ASSIGNED } from './rules/missing-links/cause.ts';
+import { areOnlyIpv6 } from './rules/missing-links/cause.ts';
 import type { Address } from './transport/link-interface.ts';
 
 const ANY_HOSTS = new Set(['0.0.0.0', '::', '*', '']);
@@ -69,21 +69,12 @@ export const isAnyHost = (host: string): boolean => ANY_HOSTS.has(host);
 export const isOwnHost = (host: string): boolean =>
   isLoopback(host) || localAddresses().some(({ address }) => address === host);
 
-/** Physical interfaces come first, and among equals IPv4 comes before IPv6. */
-const rankedAddresses = () =>
-  dialableAddresses().sort(
-    (a, b) => rankOfKind(a.kind) - rankOfKind(b.kind) || a.family.localeCompare(b.family),
-  );
-
 /**
- * Whether a node that listens on all IPv4 addresses needs IPv6 as well, since its network hands out
- * nothing else. Otherwise IPv6 stays closed: no NAT keeps the internet from such an address.
+ * Whether a node that listens on all IPv4 addresses needs IPv6 as well, since it has no other address.
+ * Otherwise IPv6 stays closed: no NAT keeps the internet from such an address.
  */
-export function needsIpv6(listenHost: string): boolean {
-  if (listenHost !== '0.0.0.0') return false;
-  const ranked = ifThere(rankedAddresses, ['ERR_SYSTEM_ERROR']);
-  return ranked?.find(({ address }) => !SELF_ASSIGNED.test(address))?.family === 'IPv6';
-}
+export const needsIpv6 = (listenHost: string): boolean =>
+  listenHost === '0.0.0.0' && areOnlyIpv6(networkHosts());
 
 /**
  * The addresses to announce, best first. `0.0.0.0` and `::` mean all interfaces or, without a
@@ -91,8 +82,10 @@ export function needsIpv6(listenHost: string): boolean {
  */
 export function advertisedAddresses(listenHost: string, port: number): Address[] {
   if (!isAnyHost(listenHost)) return [{ host: listenHost, port }];
-  const hosts = rankedAddresses()
+  const hosts = dialableAddresses()
     .filter(({ family }) => family === 'IPv4' || listenHost !== '0.0.0.0')
+    // Physical interfaces come first, and among equals IPv4 comes before IPv6.
+    .sort((a, b) => rankOfKind(a.kind) - rankOfKind(b.kind) || a.family.localeCompare(b.family))
     .map(({ address }) => address);
   return (hosts.length > 0 ? hosts : ['127.0.0.1'])
     .slice(0, ADDRESSES_MAX)

@@ -72,6 +72,20 @@ it('nodes that have only IPv6 link again after their restarts', async () => {
   expect(await restarted()).toBe('linked\n');
 });
 
+const withVpn = step(async () => {
+  await ip(0, 'link add zt0 type veth peer name veth-zt');
+  await ip(0, 'addr add 10.147.0.5/24 dev zt0');
+  for (const device of ['zt0', 'veth-zt']) await ip(0, `link set ${device} up`);
+  await mesh.node('desk').must(['invite']);
+  const listening = await listeningAtDesk();
+  await ip(0, 'link del zt0');
+  return listening;
+});
+
+it("a machine that has IPv4 through a VPN does not listen at its network's IPv6 address", async () => {
+  expect(await withVpn()).not.toContain(`[::]:${PORT}`);
+});
+
 const withIpv4 = step(async () => {
   await ip(0, `addr add ${lan.host(0).address}/24 dev eth0`);
   const { addresses } = readToken(await mesh.node('desk').must(['invite']));

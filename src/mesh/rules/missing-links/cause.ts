@@ -176,14 +176,15 @@ function isOffline({ addresses }: OwnNetwork, dials: readonly FailedDial[]): boo
 }
 
 /** What a machine gives itself where no IPv4 address is handed out (RFC 3927, RFC 7335). */
-export const SELF_ASSIGNED = /^(169\.254|192\.0\.0)\./;
+const SELF_ASSIGNED = /^(169\.254|192\.0\.0)\./;
 
-function hasOnlyIpv6({ addresses }: OwnNetwork): boolean {
-  const handedOut = addresses.filter(
-    ({ host, isVirtual }) => !isVirtual && !SELF_ASSIGNED.test(host),
-  );
-  return handedOut.length > 0 && handedOut.every(({ host }) => isIpv6(host));
+export function areOnlyIpv6(hosts: readonly string[]): boolean {
+  const handedOut = hosts.filter((host) => !SELF_ASSIGNED.test(host));
+  return handedOut.length > 0 && handedOut.every(isIpv6);
 }
+
+const hasOnlyIpv6 = ({ addresses }: OwnNetwork): boolean =>
+  areOnlyIpv6(addresses.filter(({ isVirtual }) => !isVirtual).map(({ host }) => host));
 
 const IPV4 = /^\d+(\.\d+){3}$/;
 
