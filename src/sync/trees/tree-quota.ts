@@ -1,4 +1,4 @@
-import type { Stats } from 'node:fs';
+import { statfsSync, type Stats } from 'node:fs';
 import { DAY_MS, formatSize, KIB, MIB, type NodeId } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { freeDiskSpace } from '../../platform/files/disk-space.ts';
@@ -14,6 +14,13 @@ export const DISK_FULL = {
   code: 'no_space',
   message: 'the disk there is full: `meshwork prune --yes` on that node makes room',
 } as const;
+/**
+ * Writing into trees must leave this much of the disk free, or a sixteenth of the disk if that is
+ * less. It includes the reserve. The rest is for what the command builds and prints, which can't
+ * remove spare trees.
+ */
+const FREE_BYTES_MIN = 64 * MIB;
+const FREE_SHARE_MIN = 1 / 16;
 /** Even the smallest file or folder takes this much of a usual disk. */
 const BLOCK_BYTES = 4 * KIB;
 /** The projects of one origin are limited, since even a small project needs folders and records. */
@@ -56,7 +63,8 @@ export class TreeQuota {
     }
 
     // On a full disk, all spare trees of the origin go.
-    const isDiskFull = (): boolean => !makeRoom(tree.meta, bytes + entries * BLOCK_BYTES);
+    const neededBytes = bytes + entries * BLOCK_BYTES + roomForCommand(tree);
+    const isDiskFull = (): boolean => !makeRoom(tree.meta, neededBytes);
     if (isDiskFull()) await this.#shrink(origin, 0, tree, isDiskFull);
     if (isDiskFull()) return DISK_FULL;
 
@@ -75,7 +83,7 @@ export class TreeQuota {
     for (const project of others) {
       for (const tree of this.#trees.of(origin, project)) {
         const hasRoomFor = (bytes: number): boolean =>
-          ifThere(() => freeDiskSpace(tree.meta).bytes >= bytes) ?? true;
+          ifThere(() => freeDiskSpace(tree.meta).bytes >= bytes + roomForCommand(tree)) ?? true;
         if (hasRoomFor(this.#quotaBytes)) return;
         if (tree.removal !== null && !hasRoomFor(await this.bytesOf(tree)))
           await this.#spare.removeForRoom(tree);
@@ -151,6 +159,12 @@ export class TreeQuota {
     const missing = oldestFirst.filter(({ removal }) => removal?.isCertain === false);
     return new Set([...removed, ...missing, ...oldestFirst]);
   }
+}
+
+function roomForCommand({ meta }: Tree): number {
+  const { blocks, bsize } = statfsSync(meta);
+  const freeBytesMin = Math.min(FREE_BYTES_MIN, blocks * bsize * FREE_SHARE_MIN);
+  return freeBytesMin - freeDiskSpace(meta).reserveBytes;
 }
 
 /** What can't be read counts as empty, and so does a link that a job has put in the root's place. */
