@@ -2,7 +2,7 @@
 // files are copies.
 import { z } from 'zod';
 import { type Entry, filePathSchema } from './file-entry.ts';
-import { MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { MANIFEST_ENTRIES_MAX, TREE_PATH_BYTES_MAX } from './file-limits.ts';
 
 const LINK = 'link ';
 

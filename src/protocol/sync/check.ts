@@ -2,7 +2,7 @@
 import { z } from 'zod';
 import type { NodeId } from '../../util/index.ts';
 import { contentHashSchema, type ExclusionReason } from './file-entry.ts';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 
 const permissions = z.int().min(0).max(0o7777);
 

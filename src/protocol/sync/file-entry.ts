@@ -1,7 +1,7 @@
 // How a scan lists a file, symbolic link or folder. Paths and link targets have one character per
 // byte (TreePath).
 import { z } from 'zod';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 import { filePathProblem } from './tree-path.ts';
 
 /**

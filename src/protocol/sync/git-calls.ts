@@ -1,7 +1,7 @@
 // The calls by which an origin reads and updates the git repositories of a tree on an executor, and
 // their answers.
 import { z } from 'zod';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 import { filePathProblem } from './tree-path.ts';
 
 const REPOSITORIES_MAX = 4096;

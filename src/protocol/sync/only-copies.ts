@@ -3,7 +3,7 @@
 import { z } from 'zod';
 import { cliCommand, escapeControls, namesOf, quoteWord } from '../../util/index.ts';
 import { leftThereSchema } from './changes.ts';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 
 export const ONLY_COPY_PATHS_MAX = 20;
 export const TREES_REPORTED_MAX = 16;

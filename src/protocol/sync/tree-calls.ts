@@ -8,7 +8,7 @@ import { diskStateSchema, installStateSchema } from './check.ts';
 import { contentHashSchema, entrySchema, filePathSchema, EXCLUSION_REASONS } from './file-entry.ts';
 import { gitFingerprintsSchema } from './git-calls.ts';
 import { jobIdSchema } from '../jobs/jobs.ts';
-import { CHUNKS_PER_FILE_MAX } from './manifest.ts';
+import { CHUNKS_PER_FILE_MAX } from './chunks.ts';
 import { treeRulesSchema } from './tree-rules.ts';
 import {
   outputGlobsSchema,

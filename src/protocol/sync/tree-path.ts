@@ -1,7 +1,15 @@
 // Validates the paths that other nodes send, and has the helpers for such paths. Only this file
 // makes a TreePath.
 import { err, escapeControls, isUtf8, ok, type Result, textOfBytes } from '../../util/index.ts';
-import { TREE_PATH_BYTES_MAX, type TreePath } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
+
+declare const brand: unique symbol;
+/**
+ * A path below a root. It holds bytes as the file system has them, one character (U+0000 to U+00FF)
+ * per byte. Its parts are separated by '/', and none is empty, '.' or '..'. `textOfBytes` makes
+ * text for people.
+ */
+export type TreePath = string & { readonly [brand]: 'TreePath' };
 
 const SHOWN_BYTES_MAX = 200;
 const NUL_OR_NO_BYTE = /[\0\u0100-\uffff]/;

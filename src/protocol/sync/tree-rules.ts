@@ -1,5 +1,5 @@
 import { z } from 'zod';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 
 /** Limit for all ignore rules of a project together. */
 export const RULES_CHARS_MAX = 256 * 1024;

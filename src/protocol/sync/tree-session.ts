@@ -7,7 +7,7 @@ import {
   REASON_CHARS_MAX,
   streamIdSchema,
 } from '../jobs/jobs.ts';
-import { TREE_PATH_BYTES_MAX } from './manifest.ts';
+import { TREE_PATH_BYTES_MAX } from './file-limits.ts';
 import { envSchema, PATH_CHARS_MAX } from '../jobs/job-spec.ts';
 
 /**

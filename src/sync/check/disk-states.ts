@@ -3,7 +3,7 @@
 import { MeshError } from '../../util/index.ts';
 import type { DiskState } from '../../protocol/sync/check.ts';
 import { FOLDER_MODE_BITS } from '../../protocol/sync/file-entry.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/file-limits.ts';
 import type { TreeCallOf } from '../../protocol/sync/tree-calls.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { foldersAboveAll } from '../rules/round/path-states.ts';

@@ -2,9 +2,14 @@
 // heads of built files anew, and takes the terms of the last round from their record.
 import { posix } from 'node:path';
 import { bytesOfText, holdsPath, normalisedText, sumOf } from '../../util/index.ts';
-import type { TreePath } from '../../protocol/sync/manifest.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
-import { childPath, folderOf, isPortableLink, nameOf } from '../../protocol/sync/tree-path.ts';
+import {
+  childPath,
+  folderOf,
+  isPortableLink,
+  nameOf,
+  type TreePath,
+} from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';
 import type { Endpoint } from '../endpoint/folder-endpoint.ts';
 import { readIgnoreFile } from '../files/byte-files.ts';

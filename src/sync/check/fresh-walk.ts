@@ -4,7 +4,7 @@ import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { closingAsync } from '../../platform/files/descriptors.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { childPath } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, isClosedFile } from '../files/file-content.ts';
 import { freshStat } from '../files/fresh-stat.ts';

@@ -2,7 +2,7 @@
 import { fstatSync, lstatSync, type Stats } from 'node:fs';
 import { closing, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
-import type { Chunk } from '../../protocol/sync/manifest.ts';
+import type { Chunk } from '../../protocol/sync/chunks.ts';
 import type { Piece } from '../../protocol/sync/tree-calls.ts';
 import { MIB } from '../../util/index.ts';
 import { Chunker } from '../files/chunker.ts';

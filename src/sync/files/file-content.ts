@@ -10,7 +10,7 @@ import {
   type Stats,
 } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
-import type { ObjectHash } from '../../protocol/sync/manifest.ts';
+import type { ObjectHash } from '../../protocol/sync/chunks.ts';
 import { closing, closingAsync, readAt } from '../../platform/files/descriptors.ts';
 import { ifThere, NO_ROOM } from '../../platform/files/if-there.ts';
 import type { TimeSlice } from './time-slice.ts';

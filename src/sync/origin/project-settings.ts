@@ -11,7 +11,7 @@ import {
   OUTPUT_GLOBS_MAX,
   PROJECT_CLASSES_MAX,
 } from '../../protocol/limits.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { PREPARE_INPUTS_MAX } from '../../protocol/sync/tree-session.ts';
 import { patternFaults } from '../../settings/rules/command-pattern.ts';
 import { describeFault, type KnownSettings, shownValue } from '../../settings/setting-faults.ts';

@@ -8,7 +8,7 @@ import { fileFault } from '../../platform/files/file-fault.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { type CommitNote, commitNotesSchema, FirstCommits } from './secret-commits.ts';
 import type { WorkTrees } from './work-trees.ts';
 

@@ -9,7 +9,8 @@ import type {
   RoundRequest,
 } from '../thread/origin-interface.ts';
 import type { Entries, ExclusionReason } from '../../protocol/sync/file-entry.ts';
-import { type Chunk, MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import type { Chunk } from '../../protocol/sync/chunks.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/file-limits.ts';
 import {
   answerSchema,
   type RoundCounts,

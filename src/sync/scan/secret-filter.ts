@@ -15,8 +15,12 @@ import {
 } from '../../commands/rules/secret-files.ts';
 import { editableFolderOf, storeEntryOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
-import type { TreePath } from '../../protocol/sync/manifest.ts';
-import { folderOf, isPortableLink, shownPath } from '../../protocol/sync/tree-path.ts';
+import {
+  folderOf,
+  isPortableLink,
+  shownPath,
+  type TreePath,
+} from '../../protocol/sync/tree-path.ts';
 import { readByteText } from '../files/byte-files.ts';
 import type { Patterns } from '../patterns/ignore-matcher.ts';
 import { type PathClassifier, patternsOf } from './path-classifier.ts';

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { addCount, MIB, sumOf, totalOf } from '../../util/index.ts';
 import { isText, TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-import type { Chunk } from '../../protocol/sync/manifest.ts';
+import type { Chunk } from '../../protocol/sync/chunks.ts';
 import { hashOf } from '../files/file-content.ts';
 import { closing, readAt, writeWhole } from '../../platform/files/descriptors.ts';
 import { copyWithHoles, SECTOR_BYTES, writeFileWithHoles } from '../files/sparse-files.ts';

@@ -2,7 +2,7 @@
 // record for each chunk: the chunk's size, its offset in the base or else -1, and in that case its
 // bytes.
 import { fstatSync, fsyncSync, openSync } from 'node:fs';
-import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/manifest.ts';
+import { CHUNK_BYTES_MAX, type Chunk } from '../../protocol/sync/chunks.ts';
 import { Chunker, offsetsOf } from '../files/chunker.ts';
 import { hashSteps } from '../files/file-content.ts';
 import { closingAsync, readAt, writeWhole } from '../../platform/files/descriptors.ts';

@@ -1,7 +1,7 @@
 // A build that is over the budget never comes home, and so counts as an only copy. But once its work
 // tree is removed, nobody needs it. Size and machine code prove no build, since results have both.
 import { type Entries, isProductEntry } from '../../protocol/sync/file-entry.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/file-limits.ts';
 import { folderOf, isWithin, nameOf } from '../../protocol/sync/tree-path.ts';
 import { isBuildFolder, isDependencyFolder } from '../rules/dependency-recipes.ts';
 import { isBuildState } from '../rules/machine-code.ts';

@@ -3,7 +3,7 @@
 // has changed in that state.
 import { join } from 'node:path';
 import { ifThere, NO_ROOM } from '../../platform/files/if-there.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/file-limits.ts';
 import type { AgreedRepository, AgreedUpdate } from '../../protocol/sync/agreed-update.ts';
 import { StoredMap } from '../files/stored-map.ts';
 

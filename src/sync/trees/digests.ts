@@ -1,7 +1,7 @@
 import { lstatSync, readlinkSync } from 'node:fs';
 import { withOnlyInstallScripts } from '../rules/package-json.ts';
 import { ifThere, whenThere } from '../../platform/files/if-there.ts';
-import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/manifest.ts';
+import { WHOLE_FILE_BYTES_MAX } from '../../protocol/sync/chunks.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { hashFileInSlices, hashOf, readRegular, withReadable } from '../files/file-content.ts';
 import { TreeFolders } from '../files/tree-folders.ts';

@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { bytesOfText, type Variables } from '../../util/index.ts';
 import { type AgreedRepository, contentOfLink } from '../../protocol/sync/agreed-update.ts';
-import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/manifest.ts';
+import { MANIFEST_ENTRIES_MAX } from '../../protocol/sync/file-limits.ts';
 import { AHEAD_FILE_BYTES_MAX } from '../../protocol/sync/tree-calls.ts';
 import { isWithin } from '../../protocol/sync/tree-path.ts';
 import type { TreeRules } from '../../protocol/sync/tree-rules.ts';

@@ -5,7 +5,7 @@ import type * as Fs from 'node:fs';
 import { mkdirSync, readdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, vi } from 'vitest';
-import type { Chunk } from '../../../src/protocol/sync/manifest.ts';
+import type { Chunk } from '../../../src/protocol/sync/chunks.ts';
 import { MIB } from '../../../src/util/units.ts';
 import { RoundTrips } from '../../fixtures/round-trips.ts';
 import { firstOf } from '../../fixtures/short-run.ts';

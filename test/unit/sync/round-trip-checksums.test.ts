@@ -3,7 +3,7 @@ import { readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
-import { CHUNK_BYTES_MAX } from '../../../src/protocol/sync/manifest.ts';
+import { CHUNK_BYTES_MAX } from '../../../src/protocol/sync/chunks.ts';
 import { TREE_ANSWERS, type TreeCall } from '../../../src/protocol/sync/tree-calls.ts';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { Chunker } from '../../../src/sync/files/chunker.ts';

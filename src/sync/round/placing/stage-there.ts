@@ -1,7 +1,7 @@
 // Copies a large file to a staged file on the tree's node, from which a later call places it. What
 // the node has already, in an older version or from an interrupted round, is not sent again.
 import { type FileEntry, ignoredRootOfEntry } from '../../../protocol/sync/file-entry.ts';
-import type { Chunk } from '../../../protocol/sync/manifest.ts';
+import type { Chunk } from '../../../protocol/sync/chunks.ts';
 import type { Placing } from '../../../protocol/sync/tree-calls.ts';
 import { isUnchanged, type OpenFile } from '../../endpoint/file-reading.ts';
 import { resumableName } from '../../endpoint/folder-endpoint.ts';

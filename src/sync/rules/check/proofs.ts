@@ -2,7 +2,7 @@
 // and this file has, for each reason, what the disks or a record must show before the claim counts.
 import { holdsPath } from '../../../util/index.ts';
 import type { DiskState, LastingReason } from '../../../protocol/sync/check.ts';
-import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/manifest.ts';
+import { TREE_PATH_BYTES_MAX } from '../../../protocol/sync/file-limits.ts';
 import {
   childPath,
   filePathProblem,

@@ -6,8 +6,8 @@ import {
   isProtected,
   parseChangedPath,
   parseTreePath,
+  type TreePath,
 } from '../../../../src/protocol/sync/tree-path.ts';
-import type { TreePath } from '../../../../src/protocol/sync/manifest.ts';
 
 const path = (text: string): TreePath => {
   const parsed = parseChangedPath(bytesOfText(text));

@@ -6,7 +6,7 @@ import {
   chunkEnd,
   Chunker,
 } from '../../../../src/sync/files/chunker.ts';
-import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/manifest.ts';
+import { CHUNK_BYTES_MAX } from '../../../../src/protocol/sync/chunks.ts';
 import { thorough } from '../../../fixtures/soak.ts';
 
 const MIB = 1024 * 1024;

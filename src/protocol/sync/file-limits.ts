@@ -1,0 +1,4 @@
+// Fixed limits on a project's files. Settings can only lower them.
+
+export const MANIFEST_ENTRIES_MAX = 1_000_000;
+export const TREE_PATH_BYTES_MAX = 4096;
