@@ -23,10 +23,7 @@ type Answer = (
   onUnknown: (field: string) => void,
 ) => string;
 
-/**
- * Answers a hook of an agent on stdin and stdout.
- * @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON
- */
+/** @returns the exit code; EXIT_UNREADABLE if stdin holds no JSON */
 export async function hookCommand(agent: HookedAgent, answerTo: Answer): Promise<number> {
   let event: unknown;
   try {

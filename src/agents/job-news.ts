@@ -130,7 +130,6 @@ async function unreportedJobsByCall(
   return [...byCall.values()];
 }
 
-/** The ends that the session of this job knows of. */
 const endsSeenBy = (home: Home, { session = '' }: JobRecord): SeenEnds =>
   new SeenEnds(home, withoutSubagent(session));
 

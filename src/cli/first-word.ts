@@ -18,7 +18,6 @@ export const QUICK = [
   '--version',
 ];
 
-/** Whether the words run the daemon in this process. */
 export const runsDaemon = (words: readonly string[]): boolean =>
   firstWord(words) === 'up' && words.includes('--foreground');
 

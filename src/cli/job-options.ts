@@ -51,7 +51,6 @@ export interface JobCall extends CliContext {
   readonly options: JobOptions;
 }
 
-/** Adds the options that `run`, `map` and `explain` share, and for `run` those that `map` lacks. */
 export function addJobOptions<P extends Program>(program: P, kind: 'run' | 'map'): P {
   addSharedOptions(program);
   addSyncOptions(program);

@@ -22,10 +22,7 @@ import { badArgument, badCommand, clash, wholeNumber } from './bad-arguments.ts'
 import { syncSpecOf } from './sync-options.ts';
 import type { JobOptions } from './job-options.ts';
 
-/**
- * Makes a job of the options and the user's command.
- * @param stdin whether the client will send stdin; otherwise the command reads an empty one
- */
+/** @param stdin whether the client will send stdin; otherwise the command reads an empty one */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin = false): JobSpec {
   const variables = (options.env ?? []).map(wellFormed);
   const command = jobCommandOf(words, options);
@@ -73,10 +70,7 @@ export const helperJobSpec = (
   serves,
 });
 
-/**
- * Makes a job's command. If a word or variable is not UTF-8, the command is a shell line that
- * recreates the bytes.
- */
+/** If a word or variable is not UTF-8, the command is a shell line that recreates the bytes. */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
   // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
   const nonUtf8Variables = (options.env ?? []).filter((item) => !isUtf8(item));

@@ -90,7 +90,6 @@ function printStepsByHand(context: CliContext, agent: AgentByHand, isRemoval: bo
   printAnswer(context, { agent, changed: [], notices: steps }, steps);
 }
 
-/** Makes the changes that the user agrees to, and then tests the agent's hook. */
 async function setUp(
   context: CliContext,
   agent: Agent,

@@ -89,7 +89,6 @@ function refuseClashes(options: SyncOptions): void {
   if (options.return === false && options.out !== undefined) throw clash('--no-return', '--out');
 }
 
-/** Names those of the given options that work only if files are synced. */
 function flagsThatNeedSync(options: SyncOptions): string[] {
   const flags: string[] = [];
   if (options.out !== undefined) flags.push('--out');

@@ -310,7 +310,6 @@ function progressSender(
   };
 }
 
-/** Runs a tool. Until it has ended, sends progress messages if the client wants them. */
 async function runWithProgress(
   tool: Tool,
   args: unknown,

@@ -258,7 +258,6 @@ export class JoinAndLeave {
     requireDiskSpace(this.#options.home);
   }
 
-  /** Stores the joined mesh, and enters it in place of the present one. */
   async #moveTo(joined: MeshToEnter): Promise<void> {
     const statements = joined.statements.map(({ statement }) => statement);
     saveRoster(this.#options.home.trust, joined.meshId, statements, joined.submitOnly);
@@ -492,10 +491,6 @@ export class JoinAndLeave {
 
 const refused = (text: string): MeshError => new MeshError('refused', text);
 
-/**
- * Names of the members that would have no admin without this node: all others if it is the only
- * one, else none.
- */
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {
   const admins = adminsOf(mesh.trust);
   if (admins.length !== 1 || admins[0] !== self) return [];

@@ -16,7 +16,6 @@ import { waitUpTo } from '../platform/pause.ts';
 const ANSWER_MS = 500;
 const REPLACED = 'replaced by another link of the same node';
 
-/** A linked peer. */
 export interface Peer {
   readonly id: NodeId;
   /** Identifies this link; each link of this daemon has another number. */
@@ -128,7 +127,6 @@ export class LinkTable {
     return this.#links.get(id)?.peer ?? null;
   }
 
-  /** Whether the node has no link, and is dialled until it has one. */
   isDialling(id: NodeId): boolean {
     return this.#schedule.has(id) && !this.#links.has(id);
   }

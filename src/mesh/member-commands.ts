@@ -37,7 +37,6 @@ export function revokeMember(here: ActingNode, nameOrId: string, nodes: Nodes): 
   return { node, name, notices: keptGrantNotices(revocation.statement) };
 }
 
-/** Signs a revocation that keeps the grants by which the node has let others in. */
 export function signRevocationOf(node: NodeId, mesh: Mesh): VerifiedStatement<Revoke> {
   return signRevoke(mesh.identity, {
     kind: 'revoke',
@@ -102,10 +101,7 @@ function adminGrantFor(
   };
 }
 
-/**
- * Reconnects to a member at these addresses.
- * @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable`
- */
+/** @throws MeshError `unknown_node`, `bad_argument`, `node_unreachable` */
 export async function reachMember(
   mesh: Mesh,
   node: NodeId,

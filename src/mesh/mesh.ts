@@ -355,7 +355,6 @@ export class Mesh {
     return null;
   }
 
-  /** Tells the members this node's new facts, and its present addresses. */
   factsChanged(facts: Facts): void {
     this.#facts = facts;
     this.doubles.noteAddresses(this.addresses);
@@ -416,7 +415,6 @@ export class Mesh {
     this.#options.onChanged();
   }
 
-  /** Tells the linked peers that this node leaves the mesh. */
   sayGoodbye(): void {
     this.#membershipLoop.post({ kind: 'leave' });
   }

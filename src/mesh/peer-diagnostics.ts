@@ -36,7 +36,6 @@ export class PeerDiagnostics {
   readonly #stopped = new RecentMap<NodeId, string>(PEERS_MAX);
 
   /**
-   * Records a dial.
    * @param target the peer's id, or `targetOf` a `--peer` address
    * @param failure null on success
    */

@@ -23,10 +23,7 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
   throw new MeshError('not_permitted', `only an admin can ${action}${who}; nothing was changed`);
 }
 
-/**
- * Advice for the user on how to add a second admin.
- * @param members the names of the members that are no admins
- */
+/** @param members the names of the members that are no admins */
 export function secondAdminAdvice([member]: readonly string[]): string {
   if (member === undefined) return `\`${cliCommand('invite --admin')}\` lets another one in`;
   return `\`${cliCommand(`promote ${member}`)}\` makes ${member} an admin, too`;

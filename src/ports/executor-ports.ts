@@ -161,7 +161,6 @@ export class ExecutorPorts {
     this.#closeUnused();
   }
 
-  /** The ports that lead back from here to origins, each with the first of its jobs. */
   held(nameOf: (node: NodeId) => string): HeldPort[] {
     return [...this.#backPorts].flatMap(([port, { origin, jobs }]) =>
       [...jobs].slice(0, 1).map((job) => ({ port, job, leadsTo: nameOf(origin), isOwn: false })),
@@ -241,7 +240,6 @@ export class ExecutorPorts {
     return wanted.filter((port) => this.#backPorts.get(port)?.jobs.has(job) === true);
   }
 
-  /** The one port that a job of `ports open` forwards, or else those of the job's servers. */
   #reachablePortsOf(origin: NodeId, asked: AskedJob): number[] {
     const forwarded = this.#forwardOf(origin, asked.job);
     if (forwarded !== undefined) return [forwarded];

@@ -33,9 +33,6 @@ const REACHED_AT: Readonly<Record<Listener['on'], readonly LoopbackHost[]>> = {
 
 type Ports = ReadonlyMap<number, readonly LoopbackHost[]>;
 
-/**
- * Finds the localhost ports on which commands listen.
- */
 export class JobListeners {
   readonly #running: () => readonly JobTree[];
   #found = new Map<string, Ports>();
@@ -84,7 +81,6 @@ export class JobListeners {
   }
 }
 
-/** Reads all processes, and finds what those of each attempt listen on now. */
 export async function searchListeners(
   trees: readonly JobTree[],
 ): Promise<{ readonly tree: JobTree; readonly listeners: readonly Listener[] }[]> {

@@ -25,7 +25,6 @@ const ADDRESS_MS_MAX = 10_000;
 const NOT_FREE = ['EADDRINUSE', 'EACCES'];
 const NO_SUCH_ADDRESS = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 
-/** Connects to the first of the addresses at which something listens. */
 export function dialLoopback(hosts: readonly LoopbackHost[], port: number): Socket {
   const addresses = hosts.map((address) => ({ address, family: isIP(address) }));
   const lookup: LookupFunction = (_name, _options, answer) =>

@@ -197,10 +197,7 @@ export class OriginPorts {
     );
   }
 
-  /**
-   * Answers the request `ports`.
-   * @throws MeshError `bad_argument` if the port to close is not open
-   */
+  /** @throws MeshError `bad_argument` if the port to close is not open */
   report(portToClose: number | undefined, commandOf: (job: JobId) => string): ApiResults['ports'] {
     const ofOthers = { held_by_others: this.#heldByOthers() };
     if (portToClose === undefined) return { ports: this.#list(commandOf), ...ofOthers };
@@ -233,7 +230,6 @@ export class OriginPorts {
     return `port ${port} is held by job ${job} of ${holder.node}; nothing was closed. It is free when that job has ended`;
   }
 
-  /** Closes a port of this machine for all jobs that have it, and resets its connections. */
   #close(port: number, found: readonly PortOfJob[]): void {
     if (found.length === 0) throw new MeshError('bad_argument', this.#whyNotClosed(port));
     for (const { job, port_there: there, leads } of found) {
@@ -311,7 +307,6 @@ export class OriginPorts {
     }
   }
 
-  /** Opens the first free one of the ports that may stand for the job's port `there`. */
   async #open(
     { node, job, forward }: Watched,
     there: number,

@@ -122,7 +122,6 @@ export class Tunnels {
       if (entry.port === port && (entry.offeredFor !== null) === wereOffered) entry.tunnel.reset();
   }
 
-  /** Resets all connections, except those with the nodes for which `keeps` returns true. */
   resetAll(keeps: (node: NodeId) => boolean = () => false): void {
     for (const [node, entries] of this.#byNode)
       if (!keeps(node)) for (const { tunnel } of entries.values()) tunnel.reset();

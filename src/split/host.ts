@@ -139,10 +139,7 @@ async function runToEnd(
   return { exitCode, tookMs, isCancelled: isCancelled(), suites, build, ctestNotice };
 }
 
-/**
- * Installs the catchers, and puts them into the command's variables.
- * @param buildCatchers the folders of those for compilers and build tools
- */
+/** @param buildCatchers the folders of those for compilers and build tools */
 function withCatchers(
   { home, cliPath, spec }: HostedCommand,
   session: Session,

@@ -5,7 +5,6 @@ import { quoteWord } from '../util/index.ts';
 
 export const REPORT = '"$mw/out/report"';
 
-/** Joins pieces of shell text, and leaves out the empty ones. */
 export const line = (...texts: readonly string[]): string =>
   texts.filter((text) => text !== '').join(' ');
 

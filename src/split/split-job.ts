@@ -21,7 +21,6 @@ type ApiCaller = Pick<ApiClient, 'call'>;
 export type SplitJob = JobSpec & { readonly batch: string };
 
 /**
- * Makes the job that runs this one with `--split`.
  * @param moreOptions further options of `run`
  * @returns instead, if the command has to run whole and where the user's options say, the notice
  *   about that
@@ -56,7 +55,6 @@ export async function splitJobOf(
   };
 }
 
-/** The shell line that starts the job's first process. */
 function hostLineOf(
   command: Command,
   { home, cliPath }: OwnProgram,

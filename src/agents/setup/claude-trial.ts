@@ -80,7 +80,6 @@ function shellOfClaude(env: NodeJS.ProcessEnv): string {
   return wished.find((path) => /(?:ba|z)sh$/.test(path ?? '')) ?? 'bash';
 }
 
-/** Prepares the shell as Claude Code does, prints its variables, and runs the command. */
 function sessionScript(
   shell: string,
   command: string,

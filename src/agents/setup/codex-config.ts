@@ -45,7 +45,6 @@ export function codexSettings(text: string): CodexSettings {
   return read.ok ? read.value : {};
 }
 
-/** Those of the names that the server's `env_vars` lacks. */
 export function unlistedNames(settings: CodexSettings, names: readonly string[]): string[] {
   const list = settings.mcp_servers?.['meshwork']?.env_vars;
   const entries = (Array.isArray(list) ? list : []) as (string | { readonly name?: string })[];
@@ -97,13 +96,11 @@ function withTable(text: string, args: readonly string[]): Result<string, string
 
 const lineEndOf = (text: string): string => (text.includes('\r\n') ? '\r\n' : '\n');
 
-/** The line ends that put a blank line between `text` and what is appended to it. */
 function blankLineAfter(text: string, eol: string): string {
   if (text === '') return '';
   return text.endsWith('\n') ? eol : eol + eol;
 }
 
-/** Edits the lines below the header of the table that setup wrote, if the text has that table. */
 function editingKeys(text: string, edit: (keys: string) => string): string {
   const header = `${NOTE}${lineEndOf(text)}[${TABLE}]${lineEndOf(text)}`;
   if (!text.includes(header)) return text;

@@ -29,9 +29,7 @@ import {
 const HOOK_IN_SANDBOX =
   'the hook serves only sessions with `--sandbox danger-full-access`, and only once you trust it: type `/hooks` there';
 
-/**
- * Sets up Codex. `packageFolder` must be a path that stays valid after an upgrade of the package.
- */
+/** `packageFolder` must be a path that stays valid after an upgrade of the package. */
 export function codexClient(
   env: NodeJS.ProcessEnv,
   packageFolder: string,

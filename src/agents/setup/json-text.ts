@@ -44,10 +44,7 @@ export function whyIgnored(file: string, text: string, agent: string): string | 
   }
 }
 
-/**
- * Adds a value, with the text's indentation and line ends.
- * @param path ends with -1 to append to an array
- */
+/** @param path ends with -1 to append to an array */
 export function withValue(text: string, path: JSONPath, value: object): string {
   const document = text.trim() === '' ? '{}\n' : text;
   const indent = /^([ \t]+)\S/m.exec(document)?.[1] ?? '  ';

@@ -28,10 +28,6 @@ interface SetupOptions {
   readonly wantsStatusLine?: boolean;
 }
 
-/**
- * Returns the agents that `meshwork setup` can configure, by name, and the path of the `meshwork`
- * that they start.
- */
 export async function agentClients(options: SetupOptions) {
   const { env, packageFolder, serverArgs = ['mcp'], wantsStatusLine = false } = options;
   // Agents start it by this name.

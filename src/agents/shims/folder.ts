@@ -131,7 +131,6 @@ const programsIn = (folder: string, rules: Rules): string[] =>
     (name) => rules.has(canonicalName(name)) && isProgram(join(folder, name)),
   );
 
-/** Fills into shim.sh the paths of this MESHWORK_HOME, its socket, Node.js and meshwork. */
 function shimScriptFor(template: string, home: Home, cliPath: string): string {
   const paths: Readonly<Record<string, string>> = {
     home: home.path,

@@ -72,7 +72,6 @@ interface NewNode {
   readonly getsNumber: boolean;
 }
 
-/** Starts the node, or restarts it with the meshwork that was just installed. */
 async function startNode(
   remote: RemoteNode,
   { hasHome }: MachineSurvey,
@@ -104,9 +103,7 @@ async function startNode(
   return { id: status.local_node, name: nodeName, getsNumber };
 }
 
-/**
- * Has the new node join this mesh. The new node reaches this one through a port that ssh forwards.
- */
+/** The new node reaches this one through a port that ssh forwards. */
 async function joinMesh(
   remote: RemoteNode,
   { id, name, getsNumber }: NewNode,

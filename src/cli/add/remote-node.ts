@@ -14,7 +14,6 @@ import type { MachineSurvey } from './survey/machine-survey.ts';
 
 export type RemoteNode = ReturnType<typeof remoteNode>;
 
-/** Installs, restores and runs meshwork in ~/.local of another machine, over ssh. */
 export function remoteNode(ssh: SshSession, host: string, survey: MachineSurvey) {
   const lib = `${survey.home}/.local/lib/meshwork`;
   const bin = `${survey.home}/.local/bin/meshwork`;

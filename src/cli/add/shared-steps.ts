@@ -130,10 +130,7 @@ export async function link(
   return address;
 }
 
-/**
- * Waits until a node's status has what `find` looks for.
- * @throws MeshError `timeout` after STATUS_WAIT_MS_MAX
- */
+/** @throws MeshError `timeout` after STATUS_WAIT_MS_MAX */
 async function waitForStatus<T>(
   api: ApiClient,
   id: string,

@@ -38,10 +38,7 @@ export class UndoSteps {
   }
 }
 
-/**
- * Undoes the steps that were done.
- * @returns the error for the user, with the state of the machine
- */
+/** @returns the error for the user, with the state of the machine */
 export async function undoAfter(
   fault: unknown,
   {

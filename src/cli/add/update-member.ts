@@ -91,7 +91,6 @@ async function replaceBuild(
   return notices.map((notice) => `${host} says: ${notice}`);
 }
 
-/** `--name` does not rename a member. */
 function nameNotices(name: string, { options, host }: Addition): string[] {
   if (options.name === undefined || options.name === name) return [];
   const rename = `ssh ${host} '~/.local/bin/meshwork rename ${options.name}'`;

@@ -96,7 +96,6 @@ function shellLine(shellHere = ''): string {
   return `${useSameShell}exec "\${SHELL:-sh}"`;
 }
 
-/** Names the best other node that would run the shell. */
 async function bestOtherNode(api: ApiClient, words: readonly string[], options: JobOptions) {
   const others = otherNodesBestFirst(await api.call('status', {}));
   if (others.length === 0) {
@@ -124,7 +123,6 @@ async function bestOtherNode(api: ApiClient, words: readonly string[], options: 
   );
 }
 
-/** Nodes of this platform come before others, and then the idlest come first. */
 function otherNodesBestFirst({ nodes, local_node: self }: StatusReport): NodeReport[] {
   const here = nodes.find(({ id }) => id === self);
   const isUnlike = ({ os, arch }: NodeReport): boolean => os !== here?.os || arch !== here.arch;

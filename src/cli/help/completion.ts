@@ -69,10 +69,7 @@ const SOURCES: Readonly<Record<string, Source>> = {
   shell: oneOf(wordsOf(...SHELLS)),
 };
 
-/**
- * Finds what can complete a command line. `words` are those after `meshwork`; the last one is empty
- * or incomplete.
- */
+/** `words` are those after `meshwork`; the last one is empty or incomplete. */
 async function completionOf(
   program: Command,
   words: readonly string[],
@@ -126,10 +123,7 @@ function innermost(command: Command, own: readonly string[]): Command {
   return inner === undefined || isMeshworkItself ? command : innermost(inner, own);
 }
 
-/**
- * Finds the values of an option or argument.
- * @param flags such as `--on <node>`
- */
+/** @param flags such as `--on <node>` */
 async function valuesOf(flags: string, connect: Connect): Promise<Completion> {
   const name = /[<[]([a-z]+)/.exec(flags)?.[1] ?? '';
   if (name === 'setting') return oneOf(wordsOf(...(await loadSettings()).SETTING_KEYS));

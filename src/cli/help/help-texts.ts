@@ -58,7 +58,7 @@ export const HELP: HelpConfiguration = {
   commandUsage: (command) => withoutAlias(new Help().commandUsage(command), command),
 };
 
-/** Sorts the commands by GROUPS. Call this after all commands have been added. */
+/** Call this after all commands have been added. */
 export function groupCommands(program: Command): void {
   program.commandsGroup(REST).helpCommand(true);
 
@@ -148,7 +148,6 @@ function excessWordsText(command: Command): string | null {
 
 const FAULT_AND_SUGGESTIONS = /^([^]*)\n\(Did you mean (?:one of )?(.*)\?\)$/;
 
-/** Replaces the suggestions in a message of commander by harmless or better ones. */
 function withOwnSuggestions(message: string): string {
   const [, fault = message, suggestions] = FAULT_AND_SUGGESTIONS.exec(message) ?? [];
   const unknownCommand = /unknown command '(.*)'/.exec(fault)?.[1] ?? '';

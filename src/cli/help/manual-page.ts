@@ -2,7 +2,6 @@
 import type { Command } from 'commander';
 import { CliCommand } from '../command-context.ts';
 
-/** The manual page, see man(7), with the texts that `--help` shows. */
 export function manualPage(program: Command, version: string): string {
   const help = program.createHelp();
   const commands = help.visibleCommands(program).filter((command) => command.name() !== 'help');

@@ -59,10 +59,7 @@ export async function meshIfAll(
   return isNameOfNode ? null : status;
 }
 
-/**
- * `run --on all`: runs the command in parallel on each node that accepts jobs.
- * @returns the highest exit code
- */
+/** @returns the highest exit code */
 export async function runOnEveryNode(call: JobCall, status: StatusReport): Promise<number> {
   const { connect, words, options, json } = call;
   refuseWhatNeedsOneNode(call);
@@ -270,9 +267,6 @@ async function withJsonOutput({ output, ended }: BatchJob<Member, SpooledJob>): 
   return withOutput(await ended, stdout, stderr);
 }
 
-/**
- * Prints a job's output under the name of its node, and ends the last line if the command has not.
- */
 async function printOutput(
   { item, output, ended }: BatchJob<Member, SpooledJob>,
   onReaderGone: () => void,

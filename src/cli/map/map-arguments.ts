@@ -56,7 +56,6 @@ function lineEndOf(beginning: Bytes): LineEnd | null {
 
 const BLANK_LINE = /^(\xef\xbb\xbf)?[ \t\r]*$/;
 
-/** One argument, or none for a blank line. */
 function argumentsOfLine(line: Bytes): string[] {
   const bytes = line.replace(/\r$/, '');
   if (!isTooLong(bytes) && BLANK_LINE.test(bytes)) return [];

@@ -187,7 +187,6 @@ export class MapBatch {
     throw new MeshError('bad_argument', text);
   }
 
-  /** Gives the item its slot number, and makes its job. */
   #specOf(item: Argument): JobSpec {
     const { command } = this.#plan;
     this.#hasStarted = true;

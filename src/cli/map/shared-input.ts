@@ -12,7 +12,6 @@ import { printDimError } from '../output/print.ts';
 const INPUT_MIB_MAX = 256;
 
 /**
- * Reads all of stdin.
  * @returns a function that gives a new stream of it at each call
  * @throws MeshError `limit`, `io`
  */

@@ -50,7 +50,6 @@ class ScratchMesh {
   }
 
   /**
-   * Runs a command of the build at one node.
    * @returns its stdout
    * @throws MeshError if it fails, or once `deadline` aborts
    */

@@ -112,7 +112,6 @@ async function requireRestartable({ home, connect }: CliContext): Promise<void> 
   });
 }
 
-/** Puts the folder `next` at `root`, and what was there at `aside`. */
 function exchange(root: string, next: string, aside: string): void {
   renameSync(root, aside);
   try {

@@ -47,7 +47,6 @@ async function purgeWithoutNode(context: CliContext, force: boolean): Promise<vo
   printAnswer(context, { left_mesh_id: null, mesh_id: null, notices: [], purged: true }, lines);
 }
 
-/** Has the daemon leave, and starts it for that if it is down. */
 async function leaveMesh(context: CliContext, options: LeaveOptions) {
   const { purge = false, force = false, copy = false } = options;
   const isTemporary = purge && !(await isDaemonRunning(context));

@@ -173,10 +173,7 @@ export function addDrainCommands(program: CliCommand): void {
     .runs((context, node?: string) => drainCommand(context, node, false));
 }
 
-/**
- * `drain` and `undrain`.
- * @param typed the node's name or id as the user typed it; undefined means this node
- */
+/** @param typed the node's name or id as the user typed it; undefined means this node */
 async function drainCommand(
   context: CliContext,
   typed: string | undefined,

@@ -136,7 +136,6 @@ async function takeNumberedName(context: CliContext, name: string | undefined): 
   return [];
 }
 
-/** Stores the name, and restarts a daemon that has another. */
 async function takeName(context: CliContext, name: string): Promise<void> {
   await saveName(context.home.config, name);
   const settings = await askDaemon(context.connect, 'settings', {});

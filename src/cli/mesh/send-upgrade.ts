@@ -69,7 +69,6 @@ export async function offerPackage(
   );
 }
 
-/** Offers, sends and installs the package while the node answers `pending`. */
 export async function upgradeNode(
   api: ApiClient,
   node: NodeReport,

@@ -174,10 +174,7 @@ const startOf = ({ cliPath }: CliContext, service: SystemService, handedOver: Ha
     ? { cliPath, env: { ...service.env, ...settingsOfEnv(process.env) } }
     : { cliPath, flags: handedOver.flags, env: handedOver.env };
 
-/**
- * Checks that the service can be installed as asked.
- * @throws MeshError `refused` with what to do instead
- */
+/** @throws MeshError `refused` with what to do instead */
 async function requireInstallable(
   context: CliContext,
   service: SystemService,

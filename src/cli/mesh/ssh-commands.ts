@@ -47,10 +47,7 @@ export function addAddCommand(program: CliCommand): void {
     .runs(addCommand);
 }
 
-/**
- * `add`: makes a machine a node over ssh. After Ctrl-C all steps are undone, and the exit code is
- * the signal's.
- */
+/** After Ctrl-C all steps are undone, and the exit code is the signal's. */
 async function addCommand(context: CliContext, host: string, options: AddOptions): Promise<number> {
   const { addMachine } = await import('../add/add-machine.ts');
   const say = (text: string): void => void process.stderr.write(`${escapeControls(text)}\n`);

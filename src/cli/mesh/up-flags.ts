@@ -20,10 +20,7 @@ export interface UpOptions {
   readonly label?: readonly string[];
 }
 
-/**
- * The flags as settings of the daemon.
- * @throws MeshError `bad_argument` for a label without `=`
- */
+/** @throws MeshError `bad_argument` for a label without `=` */
 export function daemonFlagsOf(options: UpOptions) {
   return {
     name: options.name,
@@ -70,10 +67,6 @@ export function flagWords({ name, listen, peer, mdns, slots, label }: UpOptions)
   return words;
 }
 
-/**
- * Merges the options into the flags of an earlier start, and returns command-line words. See
- * `mergedFlags`.
- */
 export const withFlags = (earlier: readonly string[], options: UpOptions): string[] =>
   mergedFlags(withoutPeers(earlier, options.noPeer ?? []), flagWords(options));
 
@@ -104,7 +97,6 @@ export function requireGivenPeers(
   throw new MeshError('bad_argument', `--no-peer ${other}: ${why}; nothing was changed`);
 }
 
-/** Adds the default port to an address if the daemon lists the address with it. */
 const withPort = <T extends string | undefined>(asked: T, listed: readonly string[]): T | string =>
   listed.find((address) => address === `${asked}${DEFAULT_PORT}`) ?? asked;
 

@@ -33,7 +33,6 @@ const UP_TO_DATE: readonly string[] = [
   'newer',
 ] satisfies UpgradeResult['outcome'][];
 
-/** Tells the user what has become of a node. */
 type Report = (node: NodeReport, result: UpgradeResult) => void;
 
 interface Plan {
@@ -82,10 +81,7 @@ async function finishAsNewBuild({ cliPath }: CliContext): Promise<void> {
   }
 }
 
-/**
- * Upgrades the nodes that the user has named, or all.
- * @returns 1 if a node still has an older program
- */
+/** @returns 1 if a node still has an older program */
 async function upgradeCommand(context: CliContext, names: readonly string[]): Promise<number> {
   const root = dirname(dirname(context.cliPath));
   const ownPackage = ownPackageOf(root);

@@ -23,7 +23,6 @@ let writeFault: string | null = null;
 
 export const outputError = (): string | null => writeFault;
 
-/** Records why writing failed, for `outputError`, and rethrows the error. */
 function writeFailed(error: unknown): never {
   if (systemCodeOf(error) !== 'EPIPE') writeFault ??= messageOf(error);
   throw error;
@@ -48,10 +47,7 @@ export async function writeTo(stream: OutStream, bytes: Uint8Array): Promise<voi
   }).catch(writeFailed);
 }
 
-/**
- * Prints a line for people.
- * @returns false if stdout cannot be written, such as without a reader
- */
+/** @returns false if stdout cannot be written, such as without a reader */
 export function printLine(text: string): boolean {
   return writeWhole(1, asOwnLines(1, `${text}\n`));
 }
@@ -81,7 +77,6 @@ export function printReport<R>(
   else printLine(view(report));
 }
 
-/** Prints the document for `--json`, or else the lines for people. */
 export function printAnswer(
   { json }: { readonly json: boolean },
   document: object,
@@ -114,13 +109,11 @@ export function printError(text: string): void {
   printErrorLines(`meshwork: ${escapeControls(withShortIds(text), '\n\t')}\n`);
 }
 
-/** Prints one line as `printError` does, but dim on a terminal. */
 export function printDimError(text: string): void {
   const line = `meshwork: ${escapeControls(withShortIds(text))}`;
   printErrorLines(`${painter(stderrColourWanted())('dim', line)}\n`);
 }
 
-/** Prints whole lines on stderr as they are. */
 export function printErrorLines(lines: string): void {
   writeWhole(2, asOwnLines(2, lines));
 }

@@ -53,7 +53,6 @@ export class ProgressBar {
     this.#shownAtMs = nowMs;
   }
 
-  /** A line is due at first, and then after NO_TTY_EVERY_MS or NO_TTY_EVERY_SHARE of the work. */
   #isLogLineDue(share: number | null, nowMs: number): boolean {
     // The end is shown only once, by the last call.
     if (share === 1) return false;

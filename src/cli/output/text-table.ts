@@ -21,10 +21,7 @@ export const painter =
 
 type Row = readonly Cell[];
 
-/**
- * The first row of a table.
- * @param right headers of columns that are flush right
- */
+/** @param right headers of columns that are flush right */
 export const headerOf = (headers: readonly string[], right: readonly string[]): Row =>
   headers.map((text) => ({ text, colour: 'dim', right: right.includes(text) }));
 

@@ -106,7 +106,6 @@ function addSecretsCommand(program: CliCommand): void {
   }
 }
 
-/** `secrets send` and `secrets skip`, which take either names or `--all`. */
 async function decideCommand(
   context: CliContext,
   decision: SecretDecision,

@@ -78,10 +78,7 @@ export async function applyCommand(
   return printApplied(await askDaemon(context.connect, 'apply', params), applyView, context.json);
 }
 
-/**
- * `undo`: takes a job's changes back.
- * @param words paths, of which the first may name the job instead
- */
+/** @param words paths, of which the first may name the job instead */
 export async function undoCommand(
   { connect, json }: CliContext,
   words: readonly string[],

@@ -56,10 +56,7 @@ export const EMPTY_TOTALS: ChangeTotals = {
   leftCount: 0,
 };
 
-/**
- * Adds a job's changes to the totals.
- * @param explainedPaths what stayed there and is named in a notice; it is not listed again
- */
+/** @param explainedPaths what stayed there and is named in a notice; it is not listed again */
 export function addChanges(
   totals: ChangeTotals,
   all: Changes,

@@ -31,7 +31,6 @@ import { jobSpecOf } from '../job-spec.ts';
 import { askAfterRefusal } from '../project/deciding.ts';
 
 /**
- * Runs a job with this process's streams, and reports its end.
  * @param terminal null if the command gets pipes
  * @returns the exit code
  */
@@ -131,10 +130,7 @@ function runAgainWithPipes(call: JobCall, why: string): Promise<number> {
   return runJob(call, null);
 }
 
-/**
- * Runs a job, and prints its run object with the output in it.
- * @returns the exit code
- */
+/** @returns the exit code */
 export async function runJobForJson(call: JobCall): Promise<number> {
   const { connect, options } = call;
   const stdin = pipedStdin(options);

@@ -32,10 +32,7 @@ export function reportFailure(error: unknown, json: boolean): number {
 const firstCauseOf = (error: unknown): unknown =>
   error instanceof Error && error.cause instanceof Error ? firstCauseOf(error.cause) : error;
 
-/**
- * Reports output that could not be written here.
- * @returns the exit code; null if all was written
- */
+/** @returns the exit code; null if all was written */
 export function reportOutputError(): number | null {
   const fault = outputError();
   if (fault === null) return null;

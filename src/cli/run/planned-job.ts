@@ -20,10 +20,7 @@ export interface PlannedJob {
 export const optionAgainstSplit = (options: JobOptions): string | undefined =>
   (['tty', 'trace', 'live'] as const).find((name) => options[name] === true);
 
-/**
- * Splits a command if `--split` says so, or its project's `[split] auto`.
- * @param splitFlags further options for the first process of a split run
- */
+/** @param splitFlags further options for the first process of a split run */
 export async function planJob(
   api: ApiClient,
   asked: JobSpec,

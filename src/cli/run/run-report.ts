@@ -22,19 +22,13 @@ import { signalExitCode } from '../../platform/shared-signals.ts';
 import { endLine, failedThereText, isTerse } from './one-line.ts';
 import { printTrace } from './trace-view.ts';
 
-/**
- * Prints a job's last notices and errors.
- * @param wasEndedHere true omits a cancellation, which this process has caused itself
- */
+/** @param wasEndedHere true omits a cancellation, which this process has caused itself */
 export function reportEnd(result: RunObject, wasEndedHere: boolean): void {
   printWaitingNotices();
   for (const line of [...otherNotices(result), ...mishapsOf(result, wasEndedHere)])
     printError(line);
 }
 
-/**
- * Prints the changes and last lines of a split run; nothing if its job has left no lines to print.
- */
 export function printSplitSummary(facts: SplitFacts | null, { cwd, sync }: JobSpec): void {
   if (facts?.lastLines === undefined) return;
   if (facts.changes !== undefined)
@@ -249,10 +243,7 @@ function savingOf(result: RunObject): string {
 
 const ordinal = (count: number): string => ['', 'first', 'second', 'third'][count] ?? `${count}th`;
 
-/**
- * Tells the user who has detached from a job how to attach again.
- * @returns the exit code
- */
+/** @returns the exit code */
 export function reportDetached(job: string): number {
   printError(`job ${job} goes on; \`${cliCommand(`attach ${job}`)}\` comes back to it`);
   return 0;

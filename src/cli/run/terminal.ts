@@ -51,7 +51,6 @@ export const terminalSize = (): TerminalSize => ({
   rows: cells(process.stdout.rows, 24),
 });
 
-/** Gives a job a terminal with the size and the settings of this one. */
 export function withTerminal(spec: JobSpec, stty: string[] = ownSttyWords()): JobSpec {
   return {
     ...spec,

@@ -73,8 +73,8 @@ export function addUninstallCommand(program: CliCommand): void {
 }
 
 /**
- * `uninstall`. Starts a stopped daemon, which alone can tell the other nodes, and stops it if the
- * node is kept. Ctrl-C ends it at once: the next run finds what is left.
+ * Starts a stopped daemon, which alone can tell the other nodes, and stops it if the node is kept.
+ * Ctrl-C ends it at once: the next run finds what is left.
  */
 async function uninstallCommand(context: CliContext, options: UninstallOptions): Promise<number> {
   const { home, cliPath } = context;
@@ -210,10 +210,7 @@ const programAdvice = ({ npm }: Plan): string[] =>
 const listed = (title: string, items: readonly string[]): string[] =>
   items.length === 0 ? [] : [title, ...items.map((item) => `  ${item}`)];
 
-/**
- * Throws if uninstalling would lose work.
- * @param namesThem lists the losses, if the user has not seen them yet
- */
+/** @param namesThem lists the losses, if the user has not seen them yet */
 function refuseLosses(
   { losses }: NodeFindings,
   { namesThem }: { readonly namesThem: boolean },
@@ -249,7 +246,6 @@ async function tracesOf(context: CliContext, roots: readonly string[]): Promise<
   return { traces, npm: removalLine(packageFolder), notices: userLineNotices() };
 }
 
-/** The node and its service as one trace; none if neither is there. */
 async function nodeTraces(context: CliContext): Promise<Trace[]> {
   const { home } = context;
   const service = await installedService(home);

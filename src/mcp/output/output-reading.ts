@@ -134,10 +134,7 @@ export async function readTail(api: DaemonApi, query: ReadQuery, lines: number):
   return { job, hasEnded, piece: (charsMax) => reading.lastPiece(charsMax, query.bytesMax) };
 }
 
-/**
- * Reads output once.
- * @param followMs how long to wait for the first bytes; null: return what there is now
- */
+/** @param followMs how long to wait for the first bytes; null: return what there is now */
 async function readOnce(
   api: DaemonApi,
   query: ReadQuery,

@@ -80,7 +80,6 @@ function briefLists(changes: Changes, listedMax: number): Changes {
   return Object.values(more).some((count) => count > 0) ? { ...listed, more } : listed;
 }
 
-/** Builds the document from as many leading items as fit, found by binary search. */
 export function asManyAsFit<T>(
   items: readonly T[],
   charsMax: number,

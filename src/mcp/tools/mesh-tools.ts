@@ -136,7 +136,6 @@ function withoutRepeats(document: JsonDocument): JsonDocument {
   };
 }
 
-/** What every node has whose capabilities are known. */
 function commonCapabilities(nodes: readonly Partial<NodeReport>[]): Set<string> {
   const setsOfNodes = nodes
     .map(({ capabilities }) => new Set(capabilities))

@@ -68,10 +68,7 @@ export function allowedCommand(
   throw new MeshError('refused', `${describeDestruction(destruction)}; nothing was run. ${remedy}`);
 }
 
-/**
- * Makes a job without its command.
- * @throws MeshError if the arguments don't go together, or it may not run in that directory
- */
+/** @throws MeshError if the arguments don't go together, or it may not run in that directory */
 export async function requestedJob(
   args: PlacementArguments,
   target: Target,

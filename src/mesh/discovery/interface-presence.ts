@@ -270,7 +270,6 @@ export class InterfacePresence {
     });
   }
 
-  /** Begins the wait for the next query. Sets a timer if the wait is short. */
   #scheduleNextQuery(): void {
     const { schedule } = this.#options;
     schedule.noteQuery(performance.now());

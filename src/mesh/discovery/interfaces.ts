@@ -73,7 +73,6 @@ export const prefixBitsOf = ({ cidr, family }: NetworkInterfaceInfo): number =>
 
 const familyOf = (host: string): 'ipv4' | 'ipv6' => (isIP(host) === 6 ? 'ipv6' : 'ipv4');
 
-/** Makes a test of whether a host is an IP address on one of these subnets. */
 export function subnetTest(locals: readonly NetworkInterfaceInfo[]): (host: string) => boolean {
   const subnets = new BlockList();
   for (const local of locals)

@@ -140,7 +140,6 @@ export class DoubleGuard {
     return err({ kind: 'other', message });
   }
 
-  /** Takes a message from a link that is used. */
   receive(peer: NodeId, message: DoublesMessage): void {
     const by = this.#lastUsed.get(peer);
     if (by !== undefined) this.#onTold(by, message);

@@ -165,7 +165,6 @@ export class MissingLinks {
     void this.#trial.run(targets);
   }
 
-  /** What the next heartbeat tells each peer, as a function of that peer. */
   nextReports(): (peer: NodeId) => LinkReport {
     const ownReport = this.#ownReport();
     return (peer) => {
@@ -243,7 +242,6 @@ export class MissingLinks {
     return [...this.#mesh.trust.members.keys()].filter((id) => id !== this.#self);
   }
 
-  /** The missing members about which this node asks the others. */
   get #askedFor(): NodeId[] {
     return this.#others.filter((id) => this.#isMissing(id)).slice(0, MISSING_MAX);
   }

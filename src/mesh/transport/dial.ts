@@ -59,10 +59,7 @@ export interface Dial extends Address {
   readonly givenUp: AbortSignal;
 }
 
-/**
- * Calls `onFailure` with the reason when the dial times out or is cancelled.
- * @returns a function that unsubscribes
- */
+/** @returns a function that unsubscribes */
 export function onGiveUp({ givenUp }: Dial, onFailure: (failure: DialFailure) => void): () => void {
   const report = (): void => queueMicrotask(() => onFailure(givenUp.reason as DialFailure));
   if (givenUp.aborted) report();
@@ -214,7 +211,6 @@ export async function dialAndHangUp(dial: Dial, peer: NodeId): Promise<DialFailu
   return null;
 }
 
-/** Makes a link to a peer: control socket, hellos in both directions, bulk socket. */
 export function dialLink(
   dial: Dial,
   expected: NodeId | null,

@@ -67,7 +67,6 @@ export class InboundConnection {
     if (!this.#isLinked) this.#raw.destroy();
   }
 
-  /** Replies with a plain HTTP status and an empty body, then closes the connection. */
   refuse(socket: Duplex, status: number, statusText: string): void {
     socket.end(
       `HTTP/1.1 ${status} ${statusText}\r\nConnection: close\r\nContent-Length: 0\r\n\r\n`,

@@ -136,7 +136,6 @@ export class WebSocketTransport {
     this.#refusals.flush();
   }
 
-  /** Runs a dial until its time is up, the caller cancels it, or the transport closes. */
   async #withDeadline<T>(
     options: DialOptions,
     usualMs: number,

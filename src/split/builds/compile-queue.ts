@@ -209,7 +209,6 @@ export class CompileQueue {
     );
   }
 
-  /** Asks for a slot for each file that could use one, and lists the headers of those next in line. */
   #listAhead(): void {
     for (const [file, stage] of this.#files) {
       if (stage.name === 'ready') this.#askForSlot(stage.sending, this.#countUnderWay());

@@ -403,10 +403,7 @@ export class CaughtCall {
   }
 }
 
-/**
- * Has the results of all parts reported as those of one run.
- * @returns the exit code of the call
- */
+/** @returns the exit code of the call */
 async function writeReports(
   { merge, junit }: Suite,
   counted: CountedResults,

@@ -10,7 +10,6 @@ import type { LocalCall } from './this-machine.ts';
 
 const EXIT_MESHWORK = 125;
 
-/** Runs a call here, and has its adapter observe it if that can. */
 export async function runAsCaught({ testRunner, call, here }: LocalCall): Promise<WholeRun> {
   if (testRunner.runWhole !== undefined) return testRunner.runWhole(call, here);
   return { exitCode: await here.show([...call.program, ...call.args]), report: null };

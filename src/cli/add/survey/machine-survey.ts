@@ -62,10 +62,7 @@ export async function surveyMachine(ssh: SshSession, host: string): Promise<Mach
   return readSurvey(stdout, host);
 }
 
-/**
- * Reads what surveyCommand printed.
- * @throws MeshError `refused` if the machine cannot be a node, with the remedy
- */
+/** @throws MeshError `refused` if the machine cannot be a node, with the remedy */
 export function readSurvey(output: string, host: string): MachineSurvey {
   const lines = output.split('\n').filter((line) => line.startsWith(LINE_PREFIX));
   const fields = new Map(lines.map((line) => splitAtEquals(line.slice(LINE_PREFIX.length))));

@@ -133,7 +133,6 @@ export class Doubles {
       this.#sight(daemon, witness);
   }
 
-  /** Notes a daemon. If another run of its node is linked, all links of that node are pinged. */
   #sight(daemon: Daemon, witness: Daemon): void {
     const links = this.#linksOf(daemon.node);
     const hasOtherRun = links.some((link) => !isSameRun(link.daemon, daemon));

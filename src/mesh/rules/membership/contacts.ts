@@ -60,10 +60,7 @@ export class Contacts {
     this.#contacts.set(peer, { link, instance, heardMs: nowMs, seq, load, loadAtMs, lastMs: {} });
   }
 
-  /**
-   * Notes that a link has closed.
-   * @returns false if that link was replaced or closed before
-   */
+  /** @returns false if that link was replaced or closed before */
   linkDown(peer: NodeId, link: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link !== link) return false;
@@ -71,10 +68,7 @@ export class Contacts {
     return true;
   }
 
-  /**
-   * Notes that the peer has sent a message.
-   * @returns false if the peer has no link: the message must be ignored
-   */
+  /** @returns false if the peer has no link: the message must be ignored */
   noteReceived(peer: NodeId, nowMs: number): boolean {
     const contact = this.#contacts.get(peer);
     if (contact === undefined || contact.link === null) return false;
@@ -116,10 +110,7 @@ export class Contacts {
     return true;
   }
 
-  /**
-   * Forgets the peers that are not in `trusted`.
-   * @returns those that still had a link, for the caller to close
-   */
+  /** @returns those that still had a link, for the caller to close */
   keepOnly(trusted: ReadonlySet<NodeId>): NodeId[] {
     const stillLinked = this.linkedPeers().filter((peer) => !trusted.has(peer));
     for (const peer of this.#contacts.keys()) if (!trusted.has(peer)) this.#contacts.delete(peer);

@@ -184,7 +184,6 @@ export class Membership {
     }
   }
 
-  /** Sends a peer this node's digest and load. The link of a node that is not trusted is closed. */
   #linkUp(peer: NodeId, link: number, instance: number | string): void {
     if (!this.#trusted.has(peer) || peer === this.#options.self) {
       return this.#emit({ kind: 'close_link', peer, reason: 'not trusted' });
@@ -196,10 +195,6 @@ export class Membership {
     this.#table.linkChanged(peer, 'linked');
   }
 
-  /**
-   * Forgets nodes that lost trust, and closes their links. A newly trusted node triggers a digest
-   * exchange.
-   */
   #trustChanged(trusted: ReadonlySet<NodeId>): void {
     const hasNewlyTrusted = [...trusted].some((id) => !this.#trusted.has(id));
     this.#trusted = new Set(trusted);
@@ -210,7 +205,6 @@ export class Membership {
     if (hasNewlyTrusted) this.#syncAtMs = this.#nowMs;
   }
 
-  /** Announces this node's record to all linked peers, if it is another one than `before`. */
   #announceIfChanged(before: SignedRecord | null): void {
     const signed = this.#self.announced;
     if (signed === null || signed === before) return;
@@ -298,10 +292,6 @@ export class Membership {
     }
   }
 
-  /**
-   * Stores a peer's load. Asks for records if some are missing, and tells the peer if it is suspect
-   * or dead here.
-   */
   #heartbeatFrom(from: NodeId, msg: MemberMessageOf<'member.heartbeat'>): void {
     this.#contacts.heartbeat(from, msg, this.#nowMs);
     const known = this.#table.versionedState(from);
@@ -317,7 +307,6 @@ export class Membership {
       this.#send(from, { t: 'member.accuse', incarnation, state });
   }
 
-  /** Merges what a peer claims of members, and sends it the records that it lacks. */
   #digestFrom(from: NodeId, msg: MemberMessageOf<'member.digest'>): void {
     if (this.#grace.kind === 'syncing') this.#catchUp();
     const theirs = new Map<NodeId, DigestEntry>();

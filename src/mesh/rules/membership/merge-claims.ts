@@ -58,7 +58,6 @@ export function mergeClaim(
   return mergeWithinIncarnation(view, claim, firstHand);
 }
 
-/** Merges a claim that came with a record of the incarnation that is known here. */
 function mergeWithinIncarnation(
   view: VersionedState,
   claim: Claim,

@@ -79,7 +79,6 @@ export function explainNetworkFault(fault: NetworkFault, own: OwnNetwork): Expla
     : { text: `${ONLY_IPV6}. ${LISTENS_ON_IPV4}`, remedy: listenOnIpv6(own) };
 }
 
-/** Says that macOS denies this machine the local network. */
 export function explainOwnDenial(own: OwnNetwork): Explanation {
   const failing =
     own.trialDial === 'no route' ? 'even its dials of linked nodes fail' : 'its multicast fails';

@@ -124,7 +124,6 @@ export class CaughtProgram {
     this.#answerLast('mw_start_step "$@"');
   }
 
-  /** Runs the step, and waits for its end. */
   async runStep(env: StartChanges['env']): Promise<void> {
     await this.#run(`${exportsOf(env)} mw_run_and_exit mw_start_step "$@"`);
     this.#end();

@@ -65,7 +65,6 @@ export class ProgramLookups {
   }
 }
 
-/** Adds a catcher or a link for all that lies beside a program. */
 function fillShadow(shadow: string, program: string, env: Variables): void {
   const folder = dirname(program);
   const others = namesIn(folder, UNREADABLE).filter((name) => name !== basename(program));

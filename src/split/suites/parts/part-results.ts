@@ -78,7 +78,6 @@ function findIncompleteUnit(pieces: readonly Piece[], report: Report): Unit | un
   return [...resultsByPiece(pieces, report).values()].flat().find(lacksListedTests)?.unit;
 }
 
-/** The results of each piece, for those of its units that ran. */
 export function resultsByPiece(pieces: readonly Piece[], report: Report): Map<Piece, UnitResult[]> {
   const casesByUnit = new Map<string, TestCase[]>();
   for (const one of report.cases) append(casesByUnit, one.unit, one);

@@ -205,7 +205,6 @@ export class Parts {
     if (answer?.has_begun !== true) await api.call('cancel', { job });
   }
 
-  /** Waits for a part to end, but only until it is time to plan again. */
   async #takeNextEnd(): Promise<void> {
     const ends = this.#lanes.all.flatMap((node) => {
       const { part } = node;
@@ -299,7 +298,6 @@ export class Parts {
     if (pieces.some(({ staysHere }) => staysHere)) this.#lanes.useThisNodeToo();
   }
 
-  /** Gives a node no more parts, and its units to the others. */
   #dropNode(node: SuiteNode, pieces: readonly Piece[], why: string): void {
     const triedNames = new Set([...this.#reports.values()].map((report) => report.node));
     this.#lanes.drop(node, triedNames);

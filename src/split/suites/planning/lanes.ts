@@ -159,10 +159,7 @@ export class Lanes {
     });
   }
 
-  /**
-   * Notes a part that ran to its end.
-   * @param ran the time of each unit, as the test runner reports it
-   */
+  /** @param ran the time of each unit, as the test runner reports it */
   notePart(
     node: SuiteNode,
     pieces: readonly Piece[],

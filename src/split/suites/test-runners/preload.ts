@@ -23,10 +23,7 @@ export const runSchema = z.object({
   cases: z.array(reportedCase),
 });
 
-/**
- * Runs a test runner whose preload only lists.
- * @throws CannotSplit
- */
+/** @throws CannotSplit */
 export async function askPreload(
   here: ThisMachine,
   preload: PlacedProgram,
