@@ -1,7 +1,7 @@
 // `meshwork setup`: has a coding agent hand its heavy commands to meshwork, or takes that back.
 import { dirname } from 'node:path';
 import { Argument } from 'commander';
-import { escapeControls, MeshError, cliCommand } from '../util/index.ts';
+import { escapeControls, MeshError, cliCommand, nothingChanged } from '../util/index.ts';
 import {
   ensureHome,
   type Home,
@@ -65,8 +65,7 @@ async function setUpOrRemove(
 ): Promise<void> {
   const { agentClients } = await loadSetup();
   if (statusLine && agent !== 'claude') {
-    const text = '--status-line is for Claude Code alone; nothing was changed';
-    throw new MeshError('bad_argument', text);
+    throw nothingChanged('bad_argument', '--status-line is for Claude Code alone');
   }
   if (agent !== 'claude' && agent !== 'codex') return printStepsByHand(context, agent, remove);
 
@@ -162,9 +161,9 @@ function printOutcome(context: CliContext, { agent, changes, notices, summary }:
 }
 
 function notOnPath(agentName: string): MeshError {
-  const text = `there is no \`meshwork\` on your PATH, which ${agentName} would start; nothing was changed`;
+  const text = `there is no \`meshwork\` on your PATH, which ${agentName} would start`;
   const remedy = 'Install it with `npm install -g`, or add its folder to your PATH';
-  return new MeshError('refused', `${text}. ${remedy}`);
+  return nothingChanged('refused', text, remedy);
 }
 
 /** The end of the sentence that an agent is set up. */
@@ -206,9 +205,9 @@ function requireHomeOfHooks({ home }: CliContext, agentName: string, agent: Agen
   const homeOfHooks = resolveHome(undefined, process.env);
   if (homeOfHooks.path === home.path) return;
 
-  const text = `${agentName} calls \`meshwork\` without --home, so it would use the node at ${homeOfHooks.path}; nothing was changed`;
+  const text = `${agentName} calls \`meshwork\` without --home, so it would use the node at ${homeOfHooks.path}`;
   const remedy = `Set MESHWORK_HOME=${home.path} in your login environment, then call \`meshwork setup ${agent}\``;
-  throw new MeshError('refused', `${text}. ${remedy}`);
+  throw nothingChanged('refused', text, remedy);
 }
 
 /**

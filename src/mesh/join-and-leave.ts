@@ -9,6 +9,7 @@ import {
   namesOf,
   type NodeId,
   cliCommand,
+  nothingChanged,
   quoteWord,
 } from '../util/index.ts';
 import { waitUntil } from '../platform/pause.ts';
@@ -230,15 +231,15 @@ export class JoinAndLeave {
     const { mesh } = this;
     const leave = cliCommand('leave');
     if (mesh.revocationReporter !== null) {
-      const text = `this node was revoked in that mesh, says ${mesh.revocationReporter}; nothing was changed`;
+      const text = `this node was revoked in that mesh, says ${mesh.revocationReporter}`;
       const remedy = `Run \`${leave}\` first, which gives it a new key, and join with the same token`;
-      throw new MeshError('already_in_mesh', `${text}. ${remedy}`);
+      throw nothingChanged('already_in_mesh', text, remedy);
     }
 
     const remedy = `To join with other rights, run \`${leave}\` first`;
     if (wantsSubmitOnly && !mesh.submitOnly) {
-      const text = `this node is in that mesh already, and others may run commands here; nothing was changed. ${remedy}`;
-      throw new MeshError('already_in_mesh', text);
+      const text = 'this node is in that mesh already, and others may run commands here';
+      throw nothingChanged('already_in_mesh', text, remedy);
     }
 
     const notice = `this node was in the mesh of ${mesh.nameOf(inviter)} already: nothing was changed. ${remedy}`;
@@ -248,12 +249,14 @@ export class JoinAndLeave {
   #requireFreeToJoin(token: InviteToken, jobsOpen: number): void {
     const otherCount = this.mesh.trust.members.size - 1;
     if (otherCount > 0 && token.mesh !== this.mesh.id) {
-      const text = `this node is in a mesh with ${countOf(otherCount, 'other')} already; nothing was changed. Run \`${cliCommand('leave')}\` first`;
-      throw new MeshError('already_in_mesh', text);
+      const text = `this node is in a mesh with ${countOf(otherCount, 'other')} already`;
+      throw nothingChanged('already_in_mesh', text, `Run \`${cliCommand('leave')}\` first`);
     }
     if (jobsOpen > 0)
-      throw refused(
-        `${countOf(jobsOpen, 'job is', 'jobs are')} under way here; nothing was changed. Wait for them, or end them`,
+      throw nothingChanged(
+        'refused',
+        `${countOf(jobsOpen, 'job is', 'jobs are')} under way here`,
+        'Wait for them, or end them',
       );
     requireDiskSpace(this.#options.home);
   }
@@ -305,8 +308,10 @@ export class JoinAndLeave {
   #requireAnotherAdmin(forcedCommand: string): void {
     const orphans = leftWithoutAdmin(this.mesh, this.id);
     if (orphans.length === 0) return;
-    throw refused(
-      `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there; nothing was changed. ${secondAdminAdvice(orphans)}. \`${cliCommand(forcedCommand)}\` leaves them without one`,
+    throw nothingChanged(
+      'refused',
+      `this node is the only admin of ${namesOf(orphans)}: without it nobody can invite or revoke there`,
+      `${secondAdminAdvice(orphans)}. \`${cliCommand(forcedCommand)}\` leaves them without one`,
     );
   }
 
@@ -340,7 +345,7 @@ export class JoinAndLeave {
       await waitUntil(() => this.#knowsItsPlace(), LINK_POLL_MS, FIRST_LINK_MS_MAX);
       if (this.mesh.doubles.ownRole === 'original' && !force) {
         const remedy = `Run this on the copy, which \`${cliCommand('status')}\` names. With --force, the copy takes the place of this node`;
-        throw refused(`this node is the original; nothing was changed. ${remedy}`);
+        throw nothingChanged('refused', 'this node is the original', remedy);
       }
 
       // A purge keeps no key, and without a known double this one may be the last.
@@ -481,15 +486,15 @@ export class JoinAndLeave {
   /** @throws MeshError `refused` if another change is under way */
   async #oneAtATime<T>(change: () => Promise<T>): Promise<T> {
     if (this.#isJoiningOrLeaving)
-      throw refused(
-        'this node is joining or leaving a mesh right now; nothing was changed. Try again in a moment',
+      throw nothingChanged(
+        'refused',
+        'this node is joining or leaving a mesh right now',
+        'Try again in a moment',
       );
     this.#isJoiningOrLeaving = true;
     return change().finally(() => (this.#isJoiningOrLeaving = false));
   }
 }
-
-const refused = (text: string): MeshError => new MeshError('refused', text);
 
 function leftWithoutAdmin(mesh: Mesh, self: NodeId): string[] {
   const admins = adminsOf(mesh.trust);

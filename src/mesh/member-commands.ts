@@ -1,5 +1,5 @@
 // Carries out what a user asks about one other member: `revoke`, `promote`, and a new link to it.
-import { cliCommand, MeshError, type NodeId } from '../util/index.ts';
+import { cliCommand, MeshError, type NodeId, nothingChanged } from '../util/index.ts';
 import type { PromoteReport, RevokeReport } from '../protocol/control-reports.ts';
 import type { Revoke, UnsignedGrant } from '../protocol/mesh/trust.ts';
 import { formatHostPort, parsePeerAddress } from '../settings/config-schema.ts';
@@ -26,8 +26,8 @@ export function revokeMember(here: ActingNode, nameOrId: string, nodes: Nodes): 
   const mesh = here.mesh();
   const { id: node, name } = onlyMemberNamed(nameOrId, nodes);
   if (node === here.self()) {
-    const text = `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh; nothing was changed`;
-    throw new MeshError('refused', text);
+    const text = `that is this node: \`${cliCommand('leave')}\` takes it out of its mesh`;
+    throw nothingChanged('refused', text);
   }
   requireAdmin(mesh, here.self(), 'revoke');
 
@@ -66,8 +66,7 @@ export function promoteMember(here: ActingNode, nameOrId: string, nodes: Nodes):
   const { id: node, name } = onlyMemberNamed(nameOrId, nodes);
   requireAdmin(mesh, here.self(), 'promote');
   const member = mesh.trust.members.get(node);
-  if (member === undefined)
-    throw new MeshError('refused', `${name} is no member any more; nothing was changed`);
+  if (member === undefined) throw nothingChanged('refused', `${name} is no member any more`);
   if (member.roles.includes('admin')) return { node, name, changed: false, notices: [] };
   requireDiskSpace(here.home);
 
@@ -123,5 +122,5 @@ export function readPeerOption(text: string): Address {
   const parsed = parsePeerAddress(text);
   if (parsed.ok && (parsed.value.port > 0 || parsed.value.ssh === true)) return parsed.value;
   const what = parsed.ok ? 'needs a port above 0' : parsed.error;
-  throw new MeshError('bad_argument', `--peer ${what}; nothing was changed`);
+  throw nothingChanged('bad_argument', `--peer ${what}`);
 }

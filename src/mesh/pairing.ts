@@ -2,7 +2,14 @@
 // signed grant.
 import { makeInviteSecret, checkPairProof, makePairProof } from './identity/pair-proof.ts';
 import { type Identity, signGrant, verifySet } from './identity/signatures.ts';
-import { type Logger, MeshError, type NodeId, cliCommand, openPortAdvice } from '../util/index.ts';
+import {
+  type Logger,
+  MeshError,
+  type NodeId,
+  cliCommand,
+  nothingChanged,
+  openPortAdvice,
+} from '../util/index.ts';
 import type { VerifiedStatement } from './rules/trust/authority.ts';
 import { InviteTable, type Redemption } from './rules/trust/invites.ts';
 import { adminsOf, evaluateTrust } from './rules/trust/trust-set.ts';
@@ -233,7 +240,7 @@ export async function joinMesh(
     if (answered.ok) return { ...checkReply(answered.value, identity, token, wants), address };
     if (answered.error.kind === 'revoked') throw keyRevoked();
     if (answered.error.kind === 'protocol_mismatch')
-      throw new MeshError('protocol_mismatch', `${answered.error.message}; nothing was changed`);
+      throw nothingChanged('protocol_mismatch', answered.error.message);
     failures.push(withAddress(answered.error, formatHostPort(address)));
   }
   throw inviterUnreachable(failures, [...addresses, ...token.addresses]);
@@ -241,8 +248,7 @@ export async function joinMesh(
 
 function keyRevoked(): MeshError {
   const remedy = `Run \`${cliCommand('leave')}\`, which makes a new one, and join with the same token`;
-  const text = `the key of this node was revoked in that mesh; nothing was changed. ${remedy}`;
-  return new MeshError('not_permitted', text);
+  return nothingChanged('not_permitted', 'the key of this node was revoked in that mesh', remedy);
 }
 
 function inviterUnreachable(failures: readonly string[], addresses: readonly Address[]): MeshError {
@@ -252,8 +258,8 @@ function inviterUnreachable(failures: readonly string[], addresses: readonly Add
     ? 'Is it up, and on this machine? The token holds only a loopback address. For another machine, invite again once that node listens on a network'
     : `Is it up, and is its port open? There, ${opening}`;
   const remedy = `${question}. Another address can be given with --peer HOST:PORT`;
-  const text = `the inviting node could not be reached (${tried}); nothing was changed. ${remedy}`;
-  return new MeshError('node_unreachable', text);
+  const text = `the inviting node could not be reached (${tried})`;
+  return nothingChanged('node_unreachable', text, remedy);
 }
 
 /** Only the message of a dial that was called off does not name its address. */
@@ -268,11 +274,7 @@ function checkReply(
   wants: readonly Role[],
 ): Granted {
   const reply = pairReplySchema.safeParse(raw);
-  if (!reply.success)
-    throw new MeshError(
-      'bad_token',
-      'the inviting node answered with nonsense; nothing was changed',
-    );
+  if (!reply.success) throw nothingChanged('bad_token', 'the inviting node answered with nonsense');
   if (reply.data.t === 'pair.refused') throw new MeshError(reply.data.code, reply.data.message);
 
   const statements = verifySet(reply.data.statements).genuine;
@@ -281,7 +283,7 @@ function checkReply(
   if (own === undefined || !trust.members.has(token.inviter)) {
     const text =
       'what the inviting node sent does not make this node a member of the mesh that the token names';
-    throw new MeshError('bad_token', `${text}; nothing was changed`);
+    throw nothingChanged('bad_token', text);
   }
 
   const unasked = own.roles.filter((role) => !wants.includes(role));

@@ -1,4 +1,4 @@
-import { MeshError, namesOf, type NodeId, cliCommand } from '../util/index.ts';
+import { namesOf, type NodeId, cliCommand, nothingChanged } from '../util/index.ts';
 import { adminsOf, type TrustSet } from './rules/trust/trust-set.ts';
 
 /** What the checks below need of a mesh. */
@@ -20,7 +20,7 @@ export function requireAdmin(mesh: NamedMembers, self: NodeId, action: string): 
     names === ''
       ? `, and none is left in this mesh: \`${cliCommand('leave')}\` makes this node the admin of a new one`
       : ` (${names})`;
-  throw new MeshError('not_permitted', `only an admin can ${action}${who}; nothing was changed`);
+  throw nothingChanged('not_permitted', `only an admin can ${action}${who}`);
 }
 
 /** @param members the names of the members that are no admins */

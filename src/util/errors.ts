@@ -111,6 +111,12 @@ export function messageOf(error: unknown): string {
 export const nothingRun = (code: ErrorCode, why: string, cause?: unknown): MeshError =>
   new MeshError(code, `${why}; nothing was run`, cause);
 
+/** The error for a request that is refused before it has changed anything. */
+export function nothingChanged(code: ErrorCode, why: string, remedy?: string): MeshError {
+  const text = `${why}; nothing was changed`;
+  return new MeshError(code, remedy === undefined ? text : `${text}. ${remedy}`);
+}
+
 /** The error with a further sentence, such as one about the state that it leaves. */
 export const withSequel = (error: unknown, sequel: string): MeshError =>
   new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);

@@ -10,7 +10,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { isTable, MeshError, ok, withoutBom } from '../../util/index.ts';
+import { isTable, MeshError, nothingChanged, ok, withoutBom } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { findExecutable } from '../../platform/machine/path-scan.ts';
 import { claudePaths } from '../claude-settings.ts';
@@ -91,9 +91,9 @@ function planSetup(files: ClaudeFiles, plugin: string, wantsStatusLine: boolean)
       ? lstatSync(link, { throwIfNoEntry: false }) === undefined
       : isPlugin(oldTarget);
   if (!mayTakeLink) {
-    const text = `${link} is there already, and setup did not make it; nothing was changed`;
+    const text = `${link} is there already, and setup did not make it`;
     const remedy = 'Move it away if it is another copy of this plugin, and try again';
-    throw new MeshError('refused', `${text}. ${remedy}`);
+    throw nothingChanged('refused', text, remedy);
   }
 
   const read = readObject(textOf(settings));

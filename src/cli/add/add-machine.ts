@@ -1,5 +1,12 @@
 // `meshwork add`: looks at a machine through ssh, has it added or updated, and undoes that if it fails.
-import { countOf, isNodeName, MeshError, MIB, MINUTE_MS } from '../../util/index.ts';
+import {
+  countOf,
+  isNodeName,
+  MeshError,
+  MIB,
+  MINUTE_MS,
+  nothingChanged,
+} from '../../util/index.ts';
 import { parseSshDestination, type SshDestination } from '../../platform/ssh.ts';
 import { SshSession } from './ssh-session.ts';
 import { NAME_RULE } from '../mesh/up-flags.ts';
@@ -65,9 +72,9 @@ export async function addMachine(
 /** @throws MeshError `bad_argument` if the target or the name is malformed */
 function checkedDestination(target: string, { name }: AddOptions): SshDestination {
   const to = parseSshDestination(target);
-  if (!to.ok) throw new MeshError('bad_argument', `${to.error}; nothing was changed`);
+  if (!to.ok) throw nothingChanged('bad_argument', to.error);
   if (name !== undefined && !isNodeName(name))
-    throw new MeshError('bad_argument', `--name ${name}: give ${NAME_RULE}; nothing was changed`);
+    throw nothingChanged('bad_argument', `--name ${name}: give ${NAME_RULE}`);
   return to.value;
 }
 

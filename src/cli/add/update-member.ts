@@ -1,5 +1,5 @@
 // What `meshwork add` does with a machine that is a member of this mesh already.
-import { MeshError, cliCommand } from '../../util/index.ts';
+import { MeshError, cliCommand, nothingChanged } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { NodeReport, StatusReport } from '../../client/types.ts';
 import { nullIfDown } from '../command-context.ts';
@@ -104,12 +104,13 @@ function nameNotices(name: string, { options, host }: Addition): string[] {
 function checkInstalled({ installed }: MachineSurvey, version: string, host: string): void {
   if (installed === null) {
     const byHand = `Where its port cannot be reached, \`${cliCommand(`restart --peer ssh://${host}`)}\` links to it through ssh`;
-    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\`; nothing was changed. Run \`${cliCommand('upgrade')}\`, or update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
-    throw new MeshError('already_in_mesh', text);
+    const text = `${host} is in this mesh already, and its meshwork was not installed by \`add\``;
+    const remedy = `Run \`${cliCommand('upgrade')}\`, or update it as it was installed, then run \`meshwork restart\` there. ${byHand}`;
+    throw nothingChanged('already_in_mesh', text, remedy);
   }
 
   const isNewerThere = installed.version.localeCompare(version, 'en', { numeric: true }) > 0;
   if (!isNewerThere) return;
-  const text = `${host} has meshwork ${installed.version}, which is newer than this machine's ${version}; nothing was changed`;
-  throw new MeshError('refused', `${text}. Install that version here`);
+  const text = `${host} has meshwork ${installed.version}, which is newer than this machine's ${version}`;
+  throw nothingChanged('refused', text, 'Install that version here');
 }

@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs';
 import {
   escapeControls,
   isNodeName,
-  MeshError,
   cliCommand,
   ID_CHARS_SHOWN,
+  nothingChanged,
 } from '../../util/index.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import {
@@ -61,17 +61,15 @@ export function addMemberCommands(program: CliCommand): void {
 async function renameCommand(context: CliContext, name: string): Promise<void> {
   const { home } = context;
   if (!isNodeName(name))
-    throw new MeshError(
-      'bad_argument',
-      `"${name}" is no name: give ${NAME_RULE}; nothing was changed`,
-    );
+    throw nothingChanged('bad_argument', `"${name}" is no name: give ${NAME_RULE}`);
 
   const oldName = await withApi(context.connect, (api) => nameBeforeRename(api, name)).catch(
     nullIfDown,
   );
   if (oldName === null && !existsSync(home.identity)) {
-    const text = `there is no node in ${home.path}; nothing was changed. \`${cliCommand('up --name NAME')}\` makes one`;
-    throw new MeshError('daemon_not_running', text);
+    const text = `there is no node in ${home.path}`;
+    const remedy = `\`${cliCommand('up --name NAME')}\` makes one`;
+    throw nothingChanged('daemon_not_running', text, remedy);
   }
   await checkSettings(home, { name });
 
@@ -109,8 +107,8 @@ async function nameBeforeRename(api: ApiClient, wanted: string): Promise<string>
   const isSame = (name: string): boolean => name.toLowerCase() === wanted.toLowerCase();
   const other = nodes.find(({ id, name, reachable }) => id !== self && isSame(name) && reachable);
   if (other !== undefined) {
-    const text = `another node (${other.id.slice(0, ID_CHARS_SHOWN)}) is called ${other.name}; nothing was changed. Choose another name`;
-    throw new MeshError('refused', text);
+    const text = `another node (${other.id.slice(0, ID_CHARS_SHOWN)}) is called ${other.name}`;
+    throw nothingChanged('refused', text, 'Choose another name');
   }
   return (await api.call('settings', {})).name;
 }

@@ -4,6 +4,7 @@ import {
   durationMs,
   formatDuration,
   MeshError,
+  nothingChanged,
   parseDuration,
   MS_PER_SECOND,
 } from '../../util/index.ts';
@@ -114,8 +115,7 @@ function checkPeers(peers: readonly string[]): void {
   if (bad === undefined) return;
 
   const what = bad === '' ? 'is empty' : `has ${bad.length} characters`;
-  const text = `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST; nothing was changed`;
-  throw new MeshError('bad_argument', text);
+  throw nothingChanged('bad_argument', `--peer ${what}: give HOST:PORT or ssh://[USER@]HOST`);
 }
 
 /**

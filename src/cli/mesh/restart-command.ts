@@ -1,6 +1,13 @@
 // `meshwork restart`: ends the daemon and starts the next one, which takes over its jobs.
 import { utimesSync } from 'node:fs';
-import { MeshError, cliCommand, countOf, MS_PER_SECOND, withSequel } from '../../util/index.ts';
+import {
+  MeshError,
+  cliCommand,
+  countOf,
+  MS_PER_SECOND,
+  nothingChanged,
+  withSequel,
+} from '../../util/index.ts';
 import {
   checkSettings,
   ensureDaemon,
@@ -147,8 +154,8 @@ async function isInForeground(api: ApiClient): Promise<boolean> {
 async function refuseIfInForeground(api: ApiClient): Promise<void> {
   if (!(await isInForeground(api))) return;
   const text =
-    'the daemon runs in the foreground, so only the command that starts it can set its flags; nothing was changed';
-  throw new MeshError('refused', text);
+    'the daemon runs in the foreground, so only the command that starts it can set its flags';
+  throw nothingChanged('refused', text);
 }
 
 /** If the daemon does not start with the new flags, starts it with the earlier ones and throws. */

@@ -1,7 +1,14 @@
 // `meshwork service`: installs, shows and removes the systemd or launchd service that starts the
 // daemon.
 import { Option } from 'commander';
-import { MeshError, messageOf, cliCommand, countOf, type NodeId } from '../../util/index.ts';
+import {
+  MeshError,
+  messageOf,
+  cliCommand,
+  countOf,
+  type NodeId,
+  nothingChanged,
+} from '../../util/index.ts';
 import {
   checkSettings,
   ensureDaemon,
@@ -108,9 +115,8 @@ async function installCommand(
 
   const startedBy = await whoStartedDaemon(context, service);
   if (startedBy === 'a terminal or supervisor') {
-    const text =
-      'the daemon runs in the foreground, in a terminal or under a supervisor of yours; nothing was changed';
-    throw new MeshError('refused', `${text}. End it there, then install the service`);
+    const text = 'the daemon runs in the foreground, in a terminal or under a supervisor of yours';
+    throw nothingChanged('refused', text, 'End it there, then install the service');
   }
 
   if (lasting) await requireLingering(service);
@@ -181,20 +187,20 @@ async function requireInstallable(
   isSystem: boolean,
 ): Promise<void> {
   if (isSystem && service.scope === 'user') {
-    const text = `this node has a service of your account already, ${service.file}; nothing was changed`;
-    throw new MeshError('refused', `${text}. Run \`${cliCommand('service uninstall')}\` first`);
+    const text = `this node has a service of your account already, ${service.file}`;
+    throw nothingChanged('refused', text, `Run \`${cliCommand('service uninstall')}\` first`);
   }
   if (service.scope === 'system' && process.getuid?.() !== 0) {
-    const text = 'only root may install a service of the whole machine; nothing was changed';
+    const text = 'only root may install a service of the whole machine';
     const remedy = `That node has a MESHWORK_HOME of its own: \`sudo ${ownProgram(context)} service install --system\``;
-    throw new MeshError('refused', `${text}. ${remedy}`);
+    throw nothingChanged('refused', text, remedy);
   }
 
   const problem = await service.host.whyUnusable();
   if (problem === null) return;
-  const text = `${service.host.manager} can't start this node here (${problem.replace(/\.$/, '')}); nothing was changed`;
+  const text = `${service.host.manager} can't start this node here (${problem.replace(/\.$/, '')})`;
   const remedy = `With cron, \`crontab -e\` and this line do the same: ${await crontabLine(context)}`;
-  throw new MeshError('refused', `${text}. ${remedy}`);
+  throw nothingChanged('refused', text, remedy);
 }
 
 /** The words that start this program without the help of a PATH. */

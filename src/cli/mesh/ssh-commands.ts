@@ -2,7 +2,13 @@
 // linked.
 import { connect } from 'node:net';
 import { once } from 'node:events';
-import { escapeControls, MeshError, messageOf, cliCommand } from '../../util/index.ts';
+import {
+  escapeControls,
+  MeshError,
+  messageOf,
+  cliCommand,
+  nothingChanged,
+} from '../../util/index.ts';
 import {
   askDaemon,
   type CliCommand,
@@ -104,7 +110,7 @@ async function linkCommand(context: CliContext): Promise<void> {
   if (process.stdin.isTTY) {
     const use = 'other nodes run `meshwork link` through ssh, and it has no use at a terminal';
     const instead = `To pair machines, run \`${cliCommand('invite')}\` here and \`meshwork join\` there, or \`${cliCommand('add USER@HOST')}\``;
-    throw new MeshError('bad_argument', `${use}; nothing was changed. ${instead}`);
+    throw nothingChanged('bad_argument', use, instead);
   }
 
   const status = await askDaemon(context.connect, 'status', {});

@@ -1,6 +1,6 @@
 // Gets the token of `meshwork join` from the command line or from stdin.
 import type { Readable } from 'node:stream';
-import { MeshError, cliCommand } from '../../util/index.ts';
+import { cliCommand, nothingChanged } from '../../util/index.ts';
 
 /** Longer than any token with all its addresses. */
 const TOKEN_CHARS_MAX = 4096;
@@ -15,13 +15,14 @@ export async function tokenOf(
 ): Promise<string> {
   const token = word === undefined || word === '-' ? await readToken(stdin()) : word;
   if (token === '') {
-    const text = `no token was given; nothing was changed. Type \`${cliCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
-    throw new MeshError('bad_token', text);
+    const text = 'no token was given';
+    const remedy = `Type \`${cliCommand('join')}\` at a terminal and paste the line that \`meshwork invite\` printed, or pipe it in`;
+    throw nothingChanged('bad_token', text, remedy);
   }
 
   if (token.length <= TOKEN_CHARS_MAX) return token;
   const remedy = 'Copy again the line that `meshwork invite` printed';
-  throw new MeshError('bad_token', `the token is too long; nothing was changed. ${remedy}`);
+  throw nothingChanged('bad_token', 'the token is too long', remedy);
 }
 
 /**

@@ -1,6 +1,6 @@
 // Checks the options of `meshwork up`, and compares them with the settings of a daemon that already
 // runs.
-import { MeshError, NODE_NAME_CHARS_MAX, splitAtEquals } from '../../util/index.ts';
+import { MeshError, NODE_NAME_CHARS_MAX, nothingChanged, splitAtEquals } from '../../util/index.ts';
 import { mergedFlags, optionsIn } from '../../client/daemon-control.ts';
 import type { SettingsReport } from '../../client/types.ts';
 
@@ -94,7 +94,7 @@ export function requireGivenPeers(
   const why = peers.some((peer) => isSamePeer(peer, other))
     ? 'it comes from `peers` in config.toml or from MESHWORK_PEERS, so remove it there'
     : `the daemon has no such peer (it has ${peers.join(', ') || 'none'})`;
-  throw new MeshError('bad_argument', `--no-peer ${other}: ${why}; nothing was changed`);
+  throw nothingChanged('bad_argument', `--no-peer ${other}: ${why}`);
 }
 
 const withPort = <T extends string | undefined>(asked: T, listed: readonly string[]): T | string =>

@@ -8,6 +8,7 @@ import {
   MeshError,
   messageOf,
   namesOf,
+  nothingChanged,
   VERSION,
 } from '../../util/index.ts';
 import { waitUntil } from '../../platform/pause.ts';
@@ -154,8 +155,9 @@ function otherNodes(
     const node = requireNode(name, status);
     if (node.id !== status.local_node) return node;
     if (isDaemonOlder) return [];
-    const text = `${name} is this node; nothing was changed. \`${cliCommand('restart')}\` gives its daemon this program`;
-    throw new MeshError('bad_argument', text);
+    const text = `${name} is this node`;
+    const remedy = `\`${cliCommand('restart')}\` gives its daemon this program`;
+    throw nothingChanged('bad_argument', text, remedy);
   });
   return [...new Set(named)];
 }
@@ -167,8 +169,8 @@ function requireAdmin(status: StatusReport, isDaemonOlder: boolean): void {
   const where = admins.length === 0 ? 'an admin' : namesOf(admins.map(({ name }) => name));
   const remedy = `Install the package on ${where}, and run \`meshwork upgrade\` there`;
   const alone = isDaemonOlder ? `. \`${cliCommand('restart')}\` upgrades only this node` : '';
-  const text = `this node is no admin, so it cannot upgrade the mesh; nothing was changed. ${remedy}${alone}`;
-  throw new MeshError('not_permitted', text);
+  const text = 'this node is no admin, so it cannot upgrade the mesh';
+  throw nothingChanged('not_permitted', text, `${remedy}${alone}`);
 }
 
 /** @throws MeshError unless this node then runs this program; no other node was changed */

@@ -4,8 +4,8 @@ import {
   escapeControls,
   formatDuration,
   formatSize,
-  MeshError,
   cliCommand,
+  nothingChanged,
   sumOf,
 } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secret-files.ts';
@@ -114,8 +114,8 @@ async function decideCommand(
 ): Promise<void> {
   const hasNames = names.length > 0;
   if (hasNames === isForAll) {
-    const text = `\`secrets ${decision}\` takes either names or --all; nothing was changed`;
-    throw new MeshError('bad_argument', text);
+    const text = `\`secrets ${decision}\` takes either names or --all`;
+    throw nothingChanged('bad_argument', text);
   }
   if (hasNames) return secretsCommand(context, decision, names);
 
@@ -172,11 +172,10 @@ async function unmarkCommand(context: CliContext, id: string): Promise<void> {
 }
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
-  if (names.includes(''))
-    throw new MeshError('bad_argument', `a ${noun}'s name is empty; nothing was changed`);
+  if (names.includes('')) throw nothingChanged('bad_argument', `a ${noun}'s name is empty`);
   if (names.length > NAMES_MAX) {
-    const text = `${names.length} ${noun}s are too many at once: give at most ${NAMES_MAX}; nothing was changed`;
-    throw new MeshError('bad_argument', text);
+    const text = `${names.length} ${noun}s are too many at once: give at most ${NAMES_MAX}`;
+    throw nothingChanged('bad_argument', text);
   }
 }
 

@@ -1,6 +1,6 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
-import { MeshError, cliCommand, pathWord } from '../../util/index.ts';
+import { MeshError, cliCommand, nothingChanged, pathWord } from '../../util/index.ts';
 import { currentFolder, shownFolder } from '../../platform/files/current-folder.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../../client/types.ts';
 import {
@@ -99,14 +99,13 @@ export async function undoCommand(
  */
 function requireJobName(word: string, remedy: string): void {
   if (JOB_NAME.test(word)) return;
-  const text = `${word} is no id of a job; nothing was changed. ${remedy}. \`${cliCommand('jobs')}\` lists the ids`;
-  throw new MeshError('job_unknown', text);
+  const text = `${word} is no id of a job`;
+  throw nothingChanged('job_unknown', text, `${remedy}. \`${cliCommand('jobs')}\` lists the ids`);
 }
 
 function pathsParamOf(words: readonly string[]): { readonly paths?: string[] } {
   // An empty word would mean the whole folder, and mostly comes from a variable that is not set.
-  if (words.includes(''))
-    throw new MeshError('bad_argument', 'a path is empty: name a file; nothing was changed');
+  if (words.includes('')) throw nothingChanged('bad_argument', 'a path is empty: name a file');
   return words.length === 0 ? {} : { paths: words.map((word) => resolve(currentFolder(), word)) };
 }
 

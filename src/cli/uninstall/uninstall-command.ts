@@ -2,7 +2,7 @@
 // asks, and removes it.
 import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { escapeControls, MeshError, messageOf, nullOn, cliCommand } from '../../util/index.ts';
+import { escapeControls, messageOf, nothingChanged, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
 import {
   bringDown,
@@ -218,7 +218,7 @@ function refuseLosses(
   if (losses.length === 0) return;
   const remedy = `Save it first, or give it up by \`${cliCommand('uninstall --force')}\``;
   const which = namesThem ? ` (${losses.join('; ')})` : '';
-  throw new MeshError('refused', `work would be lost${which}; nothing was changed. ${remedy}`);
+  throw nothingChanged('refused', `work would be lost${which}`, remedy);
 }
 
 /**
