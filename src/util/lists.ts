@@ -13,6 +13,18 @@ export function largestOf(numbers: Iterable<number>): number {
   return largest;
 }
 
+/** Binary search for the first index below `end` that passes, or `end`. All later ones must pass. */
+export function firstIndexWhere(end: number, passes: (index: number) => boolean): number {
+  let low = 0;
+  let high = end;
+  while (low < high) {
+    const middle = Math.floor((low + high) / 2);
+    if (passes(middle)) high = middle;
+    else low = middle + 1;
+  }
+  return low;
+}
+
 /** The first items, as many as have a size of at most `sizeMax` together. */
 export function firstThatFit<T>(
   items: readonly T[],

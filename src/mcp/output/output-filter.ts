@@ -1,7 +1,14 @@
 // Takes out of a command's output what only a terminal needs, so that a model does not pay for it:
 // the redraws and colours of progress bars. Other colours stay, since a test may fail for them alone.
 import { stripVTControlCharacters } from 'node:util';
-import { cliCommand, countOf, JOB_ID_CHARS, KIB, sumOf } from '../../util/index.ts';
+import {
+  cliCommand,
+  countOf,
+  firstIndexWhere,
+  JOB_ID_CHARS,
+  KIB,
+  sumOf,
+} from '../../util/index.ts';
 
 /** A line with no more carriage returns than this stays as it is, since a diff needs them. */
 const RETURNS_KEPT_MAX = 10;
@@ -96,15 +103,9 @@ class RedrawFilter implements OutputFilter {
   rawBytesOf(shownBytes: number): number {
     if (shownBytes === this.#shownBytes) return this.#rawBytes;
 
-    // Finds how many edits begin before that place.
-    let low = 0;
-    let high = this.#edits.length;
-    while (low < high) {
-      const middle = Math.floor((low + high) / 2);
-      if ((this.#edits[middle]?.shownStart ?? Infinity) < shownBytes) low = middle + 1;
-      else high = middle;
-    }
-    const edit = this.#edits[low - 1];
+    const isLater = (at: number): boolean =>
+      (this.#edits[at]?.shownStart ?? Infinity) >= shownBytes;
+    const edit = this.#edits[firstIndexWhere(this.#edits.length, isLater) - 1];
     return edit === undefined ? shownBytes : edit.rawEnd + Math.max(0, shownBytes - edit.shownEnd);
   }
 

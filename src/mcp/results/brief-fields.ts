@@ -5,6 +5,7 @@ import type { Changes, LeftThere, NodeAway } from '../../client/types.ts';
 import { awayText } from '../../jobs/rules/node-away-text.ts';
 import { type FolderCounts, summaryOfChanges } from '../../protocol/sync/changes.ts';
 import { fitText, withToolArgs, jsonChars, type JsonDocument } from './shown-text.ts';
+import { firstIndexWhere } from '../../util/index.ts';
 
 export const NOTICES_MAX = 12;
 const NOTICE_CHARS_MAX = 800;
@@ -88,12 +89,7 @@ export function asManyAsFit<T>(
   const whole = document(items);
   if (jsonChars(whole) <= charsMax) return whole;
 
-  let fits = 0;
-  let tooMany = items.length;
-  while (tooMany - fits > 1) {
-    const middle = Math.floor((fits + tooMany) / 2);
-    if (jsonChars(document(items.slice(0, middle))) <= charsMax) fits = middle;
-    else tooMany = middle;
-  }
-  return document(items.slice(0, fits));
+  const overflows = (last: number): boolean =>
+    jsonChars(document(items.slice(0, last + 1))) > charsMax;
+  return document(items.slice(0, firstIndexWhere(items.length - 1, overflows)));
 }

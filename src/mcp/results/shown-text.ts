@@ -1,6 +1,6 @@
 // Makes output safe and short enough for a model: escapes control characters, and cuts text to a
 // size within JSON.
-import { escapeControls, firstThatFit } from '../../util/index.ts';
+import { escapeControls, firstIndexWhere, firstThatFit } from '../../util/index.ts';
 
 export type JsonDocument = Readonly<Record<string, unknown>>;
 
@@ -137,17 +137,12 @@ export const decode = (bytes: Uint8Array, isWhole: boolean): string =>
  * is one U+FFFD.
  */
 export function bytesOfText(bytes: Uint8Array, chars: number): number {
-  let low = 0;
-  let high = bytes.byteLength;
-  // Finds the shortest beginning that decodes to that many units.
-  while (low < high) {
-    const middle = Math.floor((low + high) / 2);
-    if (decode(bytes.subarray(0, middle), false).length >= chars) high = middle;
-    else low = middle + 1;
-  }
+  const isLongEnough = (end: number): boolean =>
+    decode(bytes.subarray(0, end), false).length >= chars;
+  const shortest = firstIndexWhere(bytes.byteLength, isLongEnough);
   // The byte that shows that a sequence is invalid may begin the next character, so it does not
   // count.
-  return decode(bytes.subarray(0, low), true).length > chars ? low - 1 : low;
+  return decode(bytes.subarray(0, shortest), true).length > chars ? shortest - 1 : shortest;
 }
 
 /**
