@@ -1,11 +1,8 @@
 // `meshwork split-call`, which only the catchers of a split run start. It lends
 // `src/split/suites/stand-in.ts` this process's screen.
-import { isDefaultHome } from '../../client/daemon-control.ts';
-import type { Home } from '../../client/types.ts';
 import { readHandover, standIn } from '../../split/suites/stand-in.ts';
 import type { CallStreams } from '../../split/suites/this-machine.ts';
-import { MeshError, setCommandHome } from '../../util/index.ts';
-import { quote } from '../argument-bytes.ts';
+import { MeshError } from '../../util/index.ts';
 import { printDimError, writeTo } from '../output/print.ts';
 import { ProgressBar } from '../output/progress-bar.ts';
 import { isMidLine, lendScreen, noteUnseenOutput } from '../output/screen.ts';
@@ -19,11 +16,7 @@ export async function splitCallCommand(words: readonly string[]): Promise<number
   if (handover === null)
     throw new MeshError('bad_argument', 'split-call is only for the catchers of `run --split`');
 
-  return standIn(handover, ownStreams(), nameHomeInAdvice);
-}
-
-function nameHomeInAdvice(home: Home): void {
-  setCommandHome(isDefaultHome(home) ? null : quote(home.path));
+  return standIn(handover, ownStreams());
 }
 
 function ownStreams(): CallStreams {

@@ -7,7 +7,7 @@ import type { BatchApi } from '../../client/batch/batch-job.ts';
 import type { Home, JobSpec, StopSignal } from '../../client/types.ts';
 import { textIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
-import { MeshError, messageOf, MIB } from '../../util/index.ts';
+import { largestOf, MeshError, messageOf, MIB } from '../../util/index.ts';
 import type { HistoryFile } from '../history.ts';
 import { shellWords } from '../shell-lines.ts';
 import { type CallHistory, callHistory } from './call-history.ts';
@@ -21,7 +21,6 @@ import type { CountedResults } from './parts/counted-results.ts';
 import { type Dependence, describeDependence } from './parts/dependence.ts';
 import { PartFiles } from './parts/part-files.ts';
 import { PartJobs } from './parts/part-jobs.ts';
-import { longestUnitMsIn } from './parts/part-results.ts';
 import { Parts, type PartsEnd } from './parts/parts.ts';
 import {
   aloneMsOf,
@@ -218,7 +217,7 @@ export class CaughtCall {
 
     if (report !== null && report.ran.size >= unitCount) {
       noteWholeRun(planned, node, report, tookMs);
-      await this.#learn(planned, verdict.cases ?? [], longestUnitMsIn(report));
+      await this.#learn(planned, verdict.cases ?? [], largestOf(report.ran.values()));
     }
     return verdict;
   }

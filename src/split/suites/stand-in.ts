@@ -2,12 +2,12 @@
 // has its folder, environment and streams, and ends with its exit code.
 import { availableParallelism } from 'node:os';
 import { connectNextDaemon } from '../../client/api-client.ts';
-import { resolveHome } from '../../client/daemon-control.ts';
+import { isDefaultHome, resolveHome } from '../../client/daemon-control.ts';
 import { environmentOf } from '../../client/job-spec.ts';
-import type { ApiClient, Home, JobSpec, StopSignal } from '../../client/types.ts';
+import type { ApiClient, JobSpec, StopSignal } from '../../client/types.ts';
 import { STOP_SIGNALS } from '../../platform/shared-signals.ts';
 import { withoutJobServer } from '../../protocol/jobs/inherited-variables.ts';
-import { hasCode, MeshError } from '../../util/index.ts';
+import { hasCode, MeshError, quoteArgument, setCommandHome } from '../../util/index.ts';
 import { withoutCatchers } from '../catching.ts';
 import { Session, type SessionOrders } from '../session.ts';
 import { byNameInPath, type Variables } from '../variables.ts';
@@ -86,13 +86,11 @@ function callOf(
 
 /**
  * Brings the call to its end, and notes its result in the session.
- * @param onHome is told the home of the node before anything is said of that
  * @returns the exit code
  */
 export async function standIn(
   { session, orders, testRunner, call }: Handover,
   streams: CallStreams,
-  onHome: (home: Home) => void,
 ): Promise<number> {
   const inheritance = readInheritance(process.env);
   const here = new ChildPrograms(call, session.makeScratchFolder(), streams, inheritance);
@@ -104,7 +102,7 @@ export async function standIn(
   session.noteCall({ ...noted, result: null });
 
   const caught = { testRunner, call, here, streams };
-  const result = await resultOf(caught, orders, onHome).finally(() => streams.showProgress(null));
+  const result = await resultOf(caught, orders).finally(() => streams.showProgress(null));
 
   const rerunLineOf = (test: TestCase): string =>
     test.unit === '' ? noted.line : lineFor(testRunner.wordsToRunAlone(call, test));
@@ -112,14 +110,10 @@ export async function standIn(
   return result.exitCode;
 }
 
-async function resultOf(
-  caught: LocalCall,
-  orders: SessionOrders,
-  onHome: (home: Home) => void,
-): Promise<CallResult> {
+async function resultOf(caught: LocalCall, orders: SessionOrders): Promise<CallResult> {
   adoptVariables(caught.call.env);
   const home = resolveHome(orders.home, process.env);
-  onHome(home);
+  setCommandHome(isDefaultHome(home) ? null : quoteArgument(home.path));
   const { root, split } = orders;
   const ofRun = { home, root, spec: specOf(caught, orders), isIndependent: split.independent };
 

@@ -78,13 +78,12 @@ export function installBuildCatchers(home: Home, env: Variables): BuildCatchers 
     ['launcher', LAUNCHER],
     ['step', STEP_SHELL],
   ];
-  const scripts = scriptsByName();
+  const script = catcherScript();
 
   // The folder is named by a hash of this, so it is made anew whenever any of it changes.
-  const contentKey = [compilerFolders, nonCompilers, scripts];
+  const contentKey = [compilerFolders, nonCompilers, { [SCRIPT]: script }];
   const folder = installCatcherFolder(home, contentKey, (draft, final) => {
-    for (const [name, text] of Object.entries(scripts))
-      writeIfChanged(join(draft, name), `${text}\n`);
+    writeIfChanged(join(draft, SCRIPT), `${script}\n`);
     for (const [kind, name] of nonCompilers)
       writeIfChanged(join(catchersOfKind(draft, kind), name), starterOf(final, kind, name));
     for (const [at, one] of compilerFolders.entries()) addCompilers(draft, final, one, at);
@@ -173,7 +172,7 @@ const starterOf = (folder: string, kind: CallKind, name: string): string =>
     mw_name: quoted(name),
   });
 
-function scriptsByName(): Record<string, string> {
+function catcherScript(): string {
   const catcher = fillScript(CATCH_BUILD, {
     catchers: CATCHERS,
     session: SESSION_PREFIX,
@@ -182,7 +181,5 @@ function scriptsByName(): Record<string, string> {
     programs_ending: PROGRAMS_ENDING,
     variables: TOLD_VARIABLES.map((name) => `"\${${name}-}"`).join(' '),
   });
-  return {
-    [SCRIPT]: passThroughScript(catcher),
-  };
+  return passThroughScript(catcher);
 }

@@ -6,7 +6,8 @@ import { hereFirst, type SuiteNode } from '../planning/suite-nodes.ts';
 import type { EndedPart } from '../test-runner.ts';
 import { hasFailure } from '../verdict.ts';
 import type { SiftedReport } from './doubts.ts';
-import { exitCodeOf, longestUnitMsIn, type ReportedPart } from './part-results.ts';
+import { exitCodeOf, type ReportedPart } from './part-results.ts';
+import { largestOf } from '../../../util/index.ts';
 
 export class CountedResults {
   readonly cases: JudgedCase[] = [];
@@ -34,7 +35,7 @@ export class CountedResults {
 
     if (counted.length > 0) this.#runs.set(node, run);
     if (hasFailure(cases)) this.exitCode ||= exitCodeOf(run);
-    this.longestUnitMs = Math.max(this.longestUnitMs, longestUnitMsIn(report));
+    this.longestUnitMs = Math.max(this.longestUnitMs, largestOf(report.ran.values()));
   }
 
   /** The nodes whose results count, this one first. */

@@ -92,9 +92,6 @@ export function resultsByPiece(pieces: readonly Piece[], report: Report): Map<Pi
   return new Map(pieces.map((piece) => [piece, piece.units.filter(hasRun).map(resultOf)]));
 }
 
-export const longestUnitMsIn = ({ ran }: Report): number =>
-  [...ran.values()].reduce((most, ms) => Math.max(most, ms), 0);
-
 const firstLineOf = (error: unknown): string => messageOf(error).split('\n')[0] ?? '';
 
 function attempt<T>(read: () => T): Result<T, unknown> {
