@@ -3,7 +3,7 @@ import { isDeepStrictEqual } from 'node:util';
 import { cliCommand, isTable } from '../util/index.ts';
 import type { SettingState } from '../client/node-settings.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
-import { printAnswer, printError } from './output/print.ts';
+import { marked, printAnswer, printError } from './output/print.ts';
 
 /** It is loaded late, since it needs the schema of the settings, and most commands don't. */
 export const loadSettings = () => import('../client/node-settings.ts');
@@ -50,8 +50,6 @@ const restartNotices = (states: readonly SettingState[]): string[] =>
   states
     .filter((state) => state.needs_restart)
     .map(({ key }) => `the change of ${key} needs \`${cliCommand('restart')}\``);
-
-const marked = (notices: readonly string[]): string[] => notices.map((notice) => `! ${notice}`);
 
 async function listCommand(context: CliContext): Promise<void> {
   const { readSettings, SETTING_KEYS, tomlValue } = await loadSettings();

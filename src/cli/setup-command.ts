@@ -12,7 +12,7 @@ import {
 } from '../client/home-paths.ts';
 import { type AgentByHand, AGENTS_BY_HAND, stepsByHand } from '../agents/setup/by-hand.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
-import { colourWanted, printAnswer, printLine } from './output/print.ts';
+import { colourWanted, marked, printAnswer, printLine } from './output/print.ts';
 import { painter } from './output/text-table.ts';
 import { requireConsent } from './output/questions.ts';
 import { offerIfLacking } from './second-try-offer.ts';
@@ -156,7 +156,7 @@ interface Outcome {
 
 function printOutcome(context: CliContext, { agent, changes, notices, summary }: Outcome): void {
   const changed = changes.map(({ path }) => path);
-  const lines = [summary, ...notices.map((notice) => `! ${notice}`)];
+  const lines = [summary, ...marked(notices)];
   printAnswer(context, { agent, changed, notices }, lines);
 }
 

@@ -2,12 +2,12 @@
 import { basename, dirname } from 'node:path';
 import { LineTemplate } from '../../commands/rules/shell/line-template.ts';
 
-interface Item {
+export interface Item {
   readonly arg: string;
   /** From 1, in the order of the arguments. */
   readonly seq: number;
-  /** A number from 1 to `-j` that is unique among the jobs in progress. */
-  readonly slot: number;
+  /** A number from 1 to `-j`, chosen at the start, that is unique among the jobs in progress. */
+  slot: number;
 }
 
 const SLASHES_BEFORE_LAST_NAME = /\/+(?=[^/]*\/*$)/;

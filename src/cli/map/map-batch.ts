@@ -1,7 +1,7 @@
 // Runs the jobs of one `map`, and prints their output.
 import type { Halt } from '../../client/batch/halt.ts';
 import { mapExitCode } from '../run/exit-code.ts';
-import type { CommandTemplate } from './command-template.ts';
+import type { CommandTemplate, Item } from './command-template.ts';
 import type { Joblog, JoblogOutcome } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX } from './map-arguments.ts';
 import { printDimError, printError, printJson, writeTo } from '../output/print.ts';
@@ -41,14 +41,6 @@ export interface MapPlan {
   readonly cwd: string;
 }
 
-interface Argument {
-  /** From 1: the number of the job in the joblog. */
-  readonly seq: number;
-  readonly arg: string;
-  /** What `{%}` stands for. It is chosen when the job starts. */
-  slot: number;
-}
-
 /**
  * The batch of one `map`: prints the output grouped by job and in the order of the arguments, and
  * keeps the joblog.
@@ -56,7 +48,7 @@ interface Argument {
 export class MapBatch {
   readonly #plan: MapPlan;
   readonly #spool: Spool;
-  readonly #batch: Batch<Argument, SpooledJob>;
+  readonly #batch: Batch<Item, SpooledJob>;
   readonly #unknownItems: UnknownItems;
   readonly #notices = new MapNotices();
   readonly #linkReporter = new LinkReporter(printDimError);
@@ -77,7 +69,7 @@ export class MapBatch {
     this.#plan = plan;
     this.#spool = spool;
     this.#unknownItems = new UnknownItems(api, plan.joblog);
-    this.#batch = new Batch<Argument, SpooledJob>(api, {
+    this.#batch = new Batch<Item, SpooledJob>(api, {
       items: this.#arguments(),
       // With this, the batch looks up how long each command took before, for the order and for the
       // time left.
@@ -150,7 +142,7 @@ export class MapBatch {
   }
 
   /** All arguments except those whose jobs succeeded in an earlier run, or may have. */
-  async *#arguments(): AsyncGenerator<Argument, void, undefined> {
+  async *#arguments(): AsyncGenerator<Item, void, undefined> {
     let seq = 0;
     for await (const arg of this.#plan.arguments) {
       seq += 1;
@@ -163,10 +155,7 @@ export class MapBatch {
     }
   }
 
-  async #runsAgain(
-    item: Argument,
-    { succeeded, unknown, command }: JoblogOutcome,
-  ): Promise<boolean> {
+  async #runsAgain(item: Item, { succeeded, unknown, command }: JoblogOutcome): Promise<boolean> {
     if (unknown === undefined) return !succeeded;
     const mayRetry = this.#plan.specOf(this.#plan.command.wordsFor(item)).retries > 0;
     const name = shortened(item.arg, NAME_CHARS_MAX);
@@ -174,7 +163,7 @@ export class MapBatch {
   }
 
   /** @throws MeshError unless the joblog's command is that of the item, with any number for `{%}` */
-  #requireSameCommand(item: Argument, logged: string): void {
+  #requireSameCommand(item: Item, logged: string): void {
     const { command } = this.#plan;
     const lineWithSlot = (slot: number): string => commandText(command.wordsFor({ ...item, slot }));
     const slotsMax = command.hasSlot ? PARALLEL_MAX : 1;
@@ -187,7 +176,7 @@ export class MapBatch {
     throw new MeshError('bad_argument', text);
   }
 
-  #specOf(item: Argument): JobSpec {
+  #specOf(item: Item): JobSpec {
     const { command } = this.#plan;
     this.#hasStarted = true;
     while (command.hasSlot && this.#takenSlots.has(item.slot)) item.slot += 1;
@@ -200,10 +189,7 @@ export class MapBatch {
   }
 
   /** Adds a job that has ended to the joblog, unless it was cancelled before it ran. */
-  #onEnd(
-    { item, output, startedMs, hasBegun }: BatchJob<Argument, SpooledJob>,
-    run: RunReport,
-  ): void {
+  #onEnd({ item, output, startedMs, hasBegun }: BatchJob<Item, SpooledJob>, run: RunReport): void {
     this.#waitLine.onJobEnd();
     this.#hasItemBegun ||= hasBegun;
     this.#takenSlots.delete(item.slot);
@@ -227,7 +213,7 @@ export class MapBatch {
    * Prints a job's output when it has ended, or live from now on if the spool has no space for
    * later jobs.
    */
-  async #print(job: BatchJob<Argument, SpooledJob>): Promise<void> {
+  async #print(job: BatchJob<Item, SpooledJob>): Promise<void> {
     const sink = this.#plan.json ? this.#jsonSink(job.item.arg) : this.#textSink(job.item.arg);
     this.#spool.mustOverflow = () => !job.hasBegun;
     await new Promise<void>((resolve) => {
@@ -310,7 +296,7 @@ export class MapBatch {
   }
 }
 
-function requireUsableArgument(item: Argument, command: CommandTemplate): void {
+function requireUsableArgument(item: Item, command: CommandTemplate): void {
   if (item.arg.length > ARGUMENT_BYTES_MAX) {
     const text = `the argument is longer than ${ARGUMENT_BYTES_MAX} bytes; it was not run`;
     throw new MeshError('limit', text);

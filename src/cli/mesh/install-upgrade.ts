@@ -24,7 +24,7 @@ import {
   killDaemonsOf,
   type Home,
 } from '../../client/daemon-control.ts';
-import { handOver, type HandOver } from './restart-command.ts';
+import { handOver, type HandOver, isStartedOtherwise } from './restart-command.ts';
 
 export const RECHECK_MS = 250;
 
@@ -93,23 +93,18 @@ function unpackWithModesOf(root: string, packed: Buffer, folder: string): void {
 /**
  * @throws MeshError unless this process can start the next daemon, and the old one again if need be
  */
-async function requireRestartable({ home, connect }: CliContext): Promise<void> {
-  await checkSettings(home, {});
+async function requireRestartable(context: CliContext): Promise<void> {
+  await checkSettings(context.home, {});
 
-  const service = await installedService(home);
+  const service = await installedService(context.home);
   const byHand = 'Install the new version there, then run `meshwork restart`';
   // A unit that was changed by hand may end this process together with the daemon.
   service?.requireOwnFile(byHand);
   service?.requireDiskSpace();
 
-  await withApi(connect, async (api) => {
-    const isInBackground = (await api.call('settings', {})).detached;
-    if (isInBackground) return;
-    const isOfService = (await service?.host.state())?.pid === api.daemon.pid;
-    if (isOfService) return;
-    const text = `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`;
-    throw new MeshError('refused', text);
-  });
+  if (!(await isStartedOtherwise(context))) return;
+  const text = `its daemon runs in the foreground, so meshwork cannot start another. ${byHand}`;
+  throw new MeshError('refused', text);
 }
 
 function exchange(root: string, next: string, aside: string): void {

@@ -9,7 +9,7 @@ import {
   nullIfDown,
   collect,
 } from '../command-context.ts';
-import { nameAndId, printAnswer, printError } from '../output/print.ts';
+import { marked, nameAndId, printAnswer, printError } from '../output/print.ts';
 import { checkUpFlags, conflictingFlags, flagWords, type UpOptions } from './up-flags.ts';
 import { commandText } from '../argument-bytes.ts';
 import { keepName } from '../../client/kept-name.ts';
@@ -175,7 +175,7 @@ async function startInBackground(context: CliContext, options: UpOptions): Promi
   const what = started ? 'started' : 'already running';
   printAnswer(context, { started, daemon_pid, local_node, mesh_id, addresses, notices }, [
     `${what}: ${nameAndId(name, local_node)}, pid ${daemon_pid}, ${addresses.join(', ')}`,
-    ...notices.map((notice) => `! ${notice}`),
+    ...marked(notices),
   ]);
 }
 

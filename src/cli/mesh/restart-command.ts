@@ -15,7 +15,7 @@ import {
   waitForExit,
 } from '../../client/daemon-control.ts';
 import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
-import { printAnswer, printError } from '../output/print.ts';
+import { marked, printAnswer, printError } from '../output/print.ts';
 import {
   changesFlags,
   checkUpFlags,
@@ -68,10 +68,7 @@ export async function restartCommand(context: CliContext, options: UpOptions): P
       jobs_running: jobs,
       notices: [...losses, ...notices],
     },
-    [
-      `restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`,
-      ...notices.map((notice) => `! ${notice}`),
-    ],
+    [`restarted: pid ${daemon.pid}, version ${daemon.version}; ${ran}`, ...marked(notices)],
   );
 }
 
@@ -139,7 +136,7 @@ export async function isStartedOtherwise(context: CliContext): Promise<boolean> 
   const service = await installedService(context.home);
   return withApi(
     context.connect,
-    async (api) => !(await isDaemonOf(service, api)) && (await isInForeground(api)),
+    async (api) => (await isInForeground(api)) && !(await isDaemonOf(service, api)),
   );
 }
 

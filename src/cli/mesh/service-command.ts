@@ -29,7 +29,7 @@ import {
   nullIfDown,
   withApi,
 } from '../command-context.ts';
-import { printAnswer } from '../output/print.ts';
+import { marked, printAnswer } from '../output/print.ts';
 import { handOver, type HandOver, runnerNotices } from './restart-command.ts';
 
 /** A command such as `up` starts the daemon in the background. */
@@ -261,10 +261,7 @@ async function finishInstall(
   printAnswer(
     context,
     { changed, ...serviceFacts(service), starts_at: startsAt, daemon_pid: pid, notices },
-    [
-      `${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`,
-      ...notices.map((notice) => `! ${notice}`),
-    ],
+    [`${summary}: it starts the daemon at ${startsAt}${runs}${jobsRunOn}`, ...marked(notices)],
   );
 }
 
@@ -314,7 +311,7 @@ async function uninstallCommand(
   const notices = restartedPid === null ? [] : await withApi(context.connect, runnerNotices);
   if (restartedPid !== null && (await isLoginKilled()))
     notices.push('this machine ends the daemon and its jobs when you log out');
-  lines.push(...notices.map((notice) => `! ${notice}`));
+  lines.push(...marked(notices));
   if (lingers)
     lines.push(
       'lingering stays on for other services of yours; `loginctl disable-linger` turns it off',

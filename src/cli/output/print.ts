@@ -87,6 +87,9 @@ export function printAnswer(
   else for (const line of lines) printLine(escapeControls(line));
 }
 
+export const marked = (notices: readonly string[]): string[] =>
+  notices.map((notice) => `! ${notice}`);
+
 /** A node as messages name it, such as `desk (k3j9x2ma)`. */
 export const nameAndId = (name: string, id: string): string =>
   `${name} (${id.slice(0, ID_CHARS_SHOWN)})`;

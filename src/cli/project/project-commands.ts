@@ -12,7 +12,13 @@ import type { SecretDecision } from '../../commands/rules/secret-files.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { colourWanted, printAnswer, printReport, terminalColumns } from '../output/print.ts';
+import {
+  colourWanted,
+  marked,
+  printAnswer,
+  printReport,
+  terminalColumns,
+} from '../output/print.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { decideAll, NAMES_MAX } from './deciding.ts';
@@ -146,7 +152,7 @@ export async function removeWorkspacesCommand(
   printAnswer(context, report, [
     ...removed.map((name) => `removed ${name}`),
     isUnchanged ? 'nothing was removed' : `${formatSize(bytes)} are free again`,
-    ...notices.map((notice) => `! ${notice}`),
+    ...marked(notices),
   ]);
   return names.every((name) => removed.includes(name)) ? 0 : EXIT_KEPT;
 }

@@ -14,7 +14,7 @@ import { linkNotices } from '../../client/link-reports.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { removeNode, NO_LISTEN_FLAGS } from '../mesh/leave-command.ts';
 import { handOver } from '../mesh/restart-command.ts';
-import { printAnswer, printLine } from '../output/print.ts';
+import { marked, printAnswer, printLine } from '../output/print.ts';
 import type { Trace } from './traces.ts';
 import {
   hasNode,
@@ -157,7 +157,7 @@ function printPlan({ removes, losses, notices }: Plan): void {
   const lines = [
     ...listed('This removes:', removes),
     ...listed('This work would be lost:', losses),
-    ...notices.map((notice) => `! ${notice}`),
+    ...marked(notices),
   ];
   for (const line of lines) printLine(escapeControls(line));
 }

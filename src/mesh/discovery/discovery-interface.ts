@@ -25,9 +25,9 @@ export type DiscoveryState =
       readonly kind: 'failed';
       readonly message: string;
       /** The system refuses to send multicast, with EHOSTUNREACH. */
-      readonly isNoRoute?: true;
+      readonly isNoRoute?: boolean | undefined;
       /** Not even this node's own packets come back. */
-      readonly isBlocked?: true;
+      readonly isBlocked?: boolean | undefined;
     };
 
 export interface DiscoveryHandlers {

@@ -152,9 +152,8 @@ export class Discovery {
       case 'running':
         return this.#setState({ kind: 'running' });
       case 'failed': {
-        const route = message.isNoRoute === true ? { isNoRoute: true as const } : {};
-        const block = message.isBlocked === true ? { isBlocked: true as const } : {};
-        return this.#setState({ kind: 'failed', message: message.message, ...route, ...block });
+        const { t: kind, ...failure } = message;
+        return this.#setState({ kind, ...failure });
       }
       case 'notice':
         return this.#log.warn(`mdns: ${message.text}`);
