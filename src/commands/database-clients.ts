@@ -6,7 +6,7 @@ import { withParents } from '../platform/files/with-parents.ts';
 import type { ServerClients } from '../toolchains/forms/server-clients.ts';
 import { valuesIn } from '../toolchains/forms/setting-values.ts';
 import { fromToolchains } from '../toolchains/tables/collect.ts';
-import { byNames, holdsPath, wordSet, wordsIn } from '../util/index.ts';
+import { byNames, holdsPath, wordsIn } from '../util/index.ts';
 import { isListedWork } from './rules/classes/checks-and-builds.ts';
 import type { ClassLists } from './rules/classes/class-lists.ts';
 import { smallSteps } from './rules/classes/default-class-patterns.ts';
@@ -14,14 +14,17 @@ import { fileRunBy } from './rules/classes/named-work.ts';
 import { saysMakes } from './rules/classes/names.ts';
 import { tasksOf } from './rules/classes/tasks.ts';
 import { DATABASE_SERVERS, type NamedPort, usualPortOf } from './rules/environment/local-ports.ts';
-import { buildsJavaWithoutTests, type Purpose, purposeOfAll } from './rules/purpose.ts';
+import {
+  buildsJavaWithoutTests,
+  JAVA_BUILD_TOOLS,
+  type Purpose,
+  purposeOfAll,
+} from './rules/purpose.ts';
 import { programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
 
 /** The most folders, and the most members of a workspace, in which manifests are looked for. */
 const PLACES_MAX = 64;
-/** Their builds run the tests, too. */
-const JAVA_BUILD_TOOLS = wordSet('mvn gradle');
 
 const ECOSYSTEMS = fromToolchains(({ programs, serverClients }) =>
   serverClients === undefined ? [] : [{ programs: byNames(programs), clients: serverClients }],

@@ -3,7 +3,6 @@
 // machine. Nothing leads back to a server behind a Unix socket. A database's port that does not lead
 // back must be silent on a node that meshwork chooses.
 import { relative, resolve } from 'node:path';
-import { programsThat } from '../toolchains/tables/collect.ts';
 import { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import {
   type ClientEnvironment,
@@ -49,7 +48,7 @@ import {
 import { fillPlaceholders, hasPlaceholders, ownPortIn } from './rules/environment/placeholders.ts';
 import { providerOf } from './rules/environment/variable-tables.ts';
 import type { WorkspaceTerms } from './rules/placement-request.ts';
-import { buildsJavaWithoutTests } from './rules/purpose.ts';
+import { buildsJavaWithoutTests, JAVA_BUILD_TOOLS } from './rules/purpose.ts';
 import type { ReasonToStay } from './rules/reasons-to-stay.ts';
 import { mayRunLanguage, programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
 import type { ToolCall } from './tools/tool-calls.ts';
@@ -74,10 +73,7 @@ const OPTION_PREFIX = /^-[\w-]+=/;
 /** Their addresses are for containers or for a deployment, and not for tests. */
 const NOT_FOR_TESTS = /compose|prod|staging|deploy|k8s|helm/i;
 const JAVA_RESOURCE = /(?:^|\/)src\/\w+\/resources\//;
-const JAVA_PROGRAMS = new Set([
-  ...programsThat(({ needs }) => needs === 'java'),
-  ...wordsIn('java sbt ant bazel'),
-]);
+const JAVA_PROGRAMS = new Set([...JAVA_BUILD_TOOLS, ...wordsIn('java sbt ant bazel')]);
 
 /** What the scan has found. All paths are absolute. */
 interface SentFiles {

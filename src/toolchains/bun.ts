@@ -11,6 +11,12 @@ export const bun: Toolchain = {
       printsVersionFor: '--version -v',
       valuedOptions: '--cwd --config -c --filter -F',
       changesFolderBy: 'option',
+      isInterpreter: true,
+      packageScripts: {
+        subcommands: `a add audit build c ci create exec help i info init install link outdated
+          patch pm publish remove repl rm test unlink update upgrade why x`,
+        otherPackageBy: '--cwd --filter -F --workspaces',
+      },
     },
     bunx: { isUnlisted: true, needs: 'bun' },
   },
@@ -52,4 +58,5 @@ export const bun: Toolchain = {
   reads: [],
   variables: { ownFolders: 'BUN_INSTALL' },
   logins: { variablePrefixes: 'bun', files: 'bunfig.toml' },
+  installedIn: '.bun/bin',
 };

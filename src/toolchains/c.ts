@@ -31,14 +31,16 @@ const ofClang = (names: string): Search => ({
 
 export const c: Toolchain = {
   programs: {
-    'gcc g++ cc': { ...COMPILER, version: GNU, printsVersionFor: '--version' },
-    'c++': { ...COMPILER, version: GNU },
+    'gcc g++': { ...COMPILER, version: GNU, printsVersionFor: '--version' },
+    cc: { ...COMPILER, version: GNU, printsVersionFor: '--version', isMinor: true },
+    'c++': { ...COMPILER, version: GNU, isMinor: true },
     clang: { ...COMPILER, version: CLANG, printsVersionFor: '--version' },
     'clang++': { ...COMPILER, version: CLANG },
-    'as ld': { paths: LIKE_GCC },
+    'as ld': { isMinor: true, paths: LIKE_GCC },
     cpp: { isUnlisted: true, paths: LIKE_GCC },
-    'ar lld mold clang-format clang-tidy': {},
-    configure: { isUnlisted: true, paths: READS },
+    ar: { isMinor: true },
+    'lld mold clang-format clang-tidy': {},
+    configure: { isUnlisted: true, takesVariables: true, paths: READS },
   },
   commands: {
     builds: ['configure'],
@@ -71,6 +73,7 @@ export const c: Toolchain = {
     { readBy: 'clang-tidy run-clang-tidy', above: [ofClang('.clang-tidy')] },
   ],
   variables: {
+    inputs: 'CC CXX CPP LD AR AS CROSS_COMPILE',
     ofPlatform: `CC CXX CPP CXXCPP OBJC OBJCXX AS AR LD NM RANLIB STRIP OBJCOPY OBJDUMP LIBTOOL
       LDSHARED CC_* CXX_* AR_* HOST_CC HOST_CXX TARGET_CC TARGET_CXX *CFLAGS *CXXFLAGS
       *CPPFLAGS *LDFLAGS CFLAGS_* CXXFLAGS_* LDFLAGS_* ASFLAGS ARFLAGS ARCHFLAGS LIBS

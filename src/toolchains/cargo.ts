@@ -1,5 +1,5 @@
 // Rust, with Cargo and rustup.
-import { of } from './forms/commands.ts';
+import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_GCC, LIKE_GO } from './forms/path-roles.ts';
 import { quotedValueOf, valuesIn } from './forms/setting-values.ts';
 import {
@@ -86,7 +86,7 @@ export const cargo: Toolchain = {
       valuedOptions: '--manifest-path --target-dir --config -Z --color -C',
       changesFolderBy: 'option or manifest',
       paths: LIKE_GO,
-      installsOutside: true,
+      installsOutsideBy: INSTALL,
       tasks: { are: 'first operand', subcommands: ['make', 'xtask'], listedAmong: 'builds' },
       tests: {
         subcommand: 'test',
@@ -216,6 +216,8 @@ export const cargo: Toolchain = {
     { readBy: 'cargo:clippy', above: [nearest('clippy.toml .clippy.toml')] },
   ],
   variables: {
+    settings: 'CARGO CARGO_* RUST_*',
+    inputs: 'RUSTC*',
     ownFolders: 'CARGO_HOME RUSTUP_HOME',
     ofMachine: 'RUSTUP_*',
     ofPlatform: `RUSTFLAGS CARGO_ENCODED_RUSTFLAGS CARGO_BUILD_RUSTFLAGS CARGO_BUILD_TARGET
@@ -227,5 +229,14 @@ export const cargo: Toolchain = {
     whileAsked: { RUSTUP_AUTO_INSTALL: '0' },
   },
   logins: { secretFiles: '.cargo/credentials .cargo/credentials.toml' },
-  family: { name: 'rustc', programs: 'rustc cargo', plugin: 'rust', alsoPins: 'cargo' },
+  family: {
+    name: 'rustc',
+    programs: 'rustc cargo',
+    plugin: 'rust',
+    alsoPins: 'cargo',
+    pinFiles: 'rust-toolchain.toml rust-toolchain',
+    pinIn: /^\s*channel\s*=\s*["']([^"']*)["']/m,
+    managers: [{ variable: 'RUSTUP_HOME', usual: '.rustup', versions: 'toolchains' }],
+  },
+  installedIn: '.cargo/bin',
 };

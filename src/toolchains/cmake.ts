@@ -4,6 +4,7 @@ import { quotedValueOf } from './forms/setting-values.ts';
 import { eachVariable, type Manifest, sshAfter } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';
+import { INSTALL } from './forms/commands.ts';
 
 export const CMAKE_PATHS: PathRoles = {
   operands: ['name*'],
@@ -26,9 +27,12 @@ export const cmake: Toolchain = {
       isAlwaysInPath: true,
       valuedOptions: '--preset',
       paths: CMAKE_PATHS,
+      takesVariables: true,
+      installsOutsideBy: /(?:--|-t |--target )install\b/,
       tasks: { are: 'cmake', listedAmong: 'builds', isBuildTool: true, makesMachineCode: true },
     },
     ctest: {
+      isMinor: true,
       // A whole dashboard ends with an upload.
       isBoundBy:
         /(?:^| )(?:(?:-D|--dashboard) ?(?:Experimental|Nightly|Continuous)(?:Submit|MemoryCheck)?|(?:-T|--test-action) ?[Ss]ubmit)\b/,
@@ -39,7 +43,7 @@ export const cmake: Toolchain = {
       isAlwaysInPath: true,
       valuedOptions: '-C -f -j -k -l -d -t -w',
       paths: LIKE_MAKE,
-      installsOutside: true,
+      installsOutsideBy: INSTALL,
       isBoundBy: /(?:^| )-t ?browse\b/,
       tasks: {
         are: 'all operands',
@@ -92,6 +96,7 @@ export const cmake: Toolchain = {
     },
   ],
   variables: {
+    settings: 'CMAKE_*',
     ofPlatform: `CMAKE_OSX_* CMAKE_APPLE_* CMAKE_*_COMPILER CMAKE_*_FLAGS CMAKE_PREFIX_PATH
       CMAKE_TOOLCHAIN_FILE`,
     buildHelpers: 'CMAKE_*_LAUNCHER CMAKE_GENERATOR',

@@ -7,6 +7,7 @@ export const deno: Toolchain = {
   programs: {
     deno: {
       version: { args: ['--version'], pattern: /deno (\d+(?:\.\d+)+)/ },
+      isInterpreter: true,
       tasks: { are: 'first operand', subcommands: ['task'] },
     },
   },
@@ -43,6 +44,7 @@ export const deno: Toolchain = {
     },
   ],
   reads: [],
-  variables: { ownFolders: 'DENO_INSTALL' },
+  variables: { settings: 'DENO_DIR', ownFolders: 'DENO_INSTALL' },
   logins: { variablePrefixes: 'deno' },
+  installedIn: '.deno/bin',
 };

@@ -57,4 +57,6 @@ export const dotnet: Toolchain = {
       ],
     },
   ],
+  variables: { settings: 'DOTNET_* NUGET_*' },
+  logins: { maybeSecret: 'nuget.config' },
 };

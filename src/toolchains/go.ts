@@ -1,6 +1,6 @@
 // Go.
 import { wordsIn } from '../util/index.ts';
-import { of } from './forms/commands.ts';
+import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_GO } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { eachVariable, endings, nearest } from './forms/tool-reads.ts';
@@ -52,7 +52,7 @@ export const go: Toolchain = {
       valuedOptions: '-C',
       changesFolderBy: 'option',
       paths: LIKE_GO,
-      installsOutside: true,
+      installsOutsideBy: INSTALL,
       // Without `-o`, the report on coverage opens in a browser.
       isBoundBy: /\btool (?:trace\b|pprof .*-(?:http|web)|cover (?!.*-o[ =]).*-html)/,
       tests: {
@@ -112,6 +112,7 @@ export const go: Toolchain = {
       run: 'GOWORK=off go mod vendor',
     },
   ],
+  lockfiles: 'go.sum',
   serverClients: {
     manifests: /^go\.mod$/,
     dependenciesIn: (text) => valuesIn([DIRECT_MODULE], text),
@@ -140,11 +141,18 @@ export const go: Toolchain = {
     { readBy: 'golangci-lint', above: [nearest(endings('.golangci', 'yml yaml toml json'))] },
   ],
   variables: {
+    settings: 'GOCACHE GOMODCACHE',
     ownFolders: 'GOPATH GOROOT GOBIN',
     ofPlatform: 'GOROOT',
     outputs: 'GOBIN',
     perNode: 'GOPATH',
     whileAsked: { GOTOOLCHAIN: 'local' },
   },
-  family: { name: 'go', programs: 'go', companions: 'gofmt', plugin: 'golang' },
+  family: {
+    name: 'go',
+    programs: 'go',
+    companions: 'gofmt',
+    plugin: 'golang',
+    pinFiles: '.go-version',
+  },
 };

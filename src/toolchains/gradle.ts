@@ -117,6 +117,11 @@ export const gradle: Toolchain = {
       ],
     },
   ],
-  caches: { others: '.gradle' },
-  variables: { perNode: 'GRADLE_USER_HOME' },
+  caches: {
+    others: '.gradle',
+    // A user's `gradle.properties` may lie in that folder, too.
+    record:
+      /(?:^|\/)\.gradle(?=\/(?:\d[^/]*|buildOutputCleanup|configuration-cache|noVersion|vcs-1)\/|\/file-system\.probe$)/,
+  },
+  variables: { settings: 'GRADLE_*', perNode: 'GRADLE_USER_HOME' },
 };

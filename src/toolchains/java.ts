@@ -36,6 +36,12 @@ export const java: Toolchain = {
   machineCode: null,
   dependencies: [],
   reads: [],
-  variables: { ofPlatform: 'JAVA_HOME' },
-  family: { name: 'java', programs: 'java javac', companions: 'jar', plugin: 'openjdk' },
+  variables: { settings: 'JAVA_* JDK_* CLASSPATH', ofPlatform: 'JAVA_HOME' },
+  family: {
+    name: 'java',
+    programs: 'java javac',
+    companions: 'jar',
+    plugin: 'openjdk',
+    pinFiles: '.java-version',
+  },
 };

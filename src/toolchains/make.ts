@@ -1,5 +1,5 @@
 // make. The reader of makefiles is in `src/commands/rules/recipes`.
-import { of } from './forms/commands.ts';
+import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_MAKE } from './forms/path-roles.ts';
 import { eachVariable, type Manifest } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
@@ -23,9 +23,17 @@ export const make: Toolchain = {
       valuedOptions: '-C --directory -f --file --makefile -I -o -W',
       changesFolderBy: 'option',
       paths: LIKE_MAKE,
-      installsOutside: true,
-      tasks: { are: 'make', listedAmong: 'builds', isBuildTool: true, makesMachineCode: true },
+      takesVariables: true,
+      installsOutsideBy: INSTALL,
+      tasks: {
+        are: 'make',
+        listedAmong: 'builds',
+        isBuildTool: true,
+        makesMachineCode: true,
+        runsAnything: true,
+      },
     },
+    gmake: { isMinor: true },
   },
   commands: {
     builds: [],

@@ -108,4 +108,5 @@ export const maven: Toolchain = {
       ],
     },
   ],
+  variables: { settings: 'MAVEN_* M2_*' },
 };

@@ -21,6 +21,8 @@ const NPM_SETTINGS: UserSettings = {
       : npmCounts(key),
 };
 
+const SETTINGS_FILES = '.npmrc .yarnrc .yarnrc.yml';
+
 export const JAVASCRIPT = {
   runtime: 'node',
   makes: ['node_modules', '.yarn/cache', '.yarn/unplugged'],
@@ -45,6 +47,8 @@ export const PLUG_N_PLAY_FILES = ['.pnp.cjs', '.pnp.loader.mjs', '.pnp.data.json
 const WORKSPACES = /"workspaces"\s*:\s*\[([^[\]]*)\]/g;
 const YAML_ITEM = /^[ \t]*-[ \t]*["']?([^\s"']+)/gm;
 
+const FNM = { variable: 'FNM_DIR', versions: 'node-versions' };
+const GLOBALLY = /(?:^| )(?:-g|--global)\b/;
 const TEST_PATHS: PathRoles = { operands: ['name*'], text: ['-t', '-g', '--testNamePattern'] };
 
 export const node: Toolchain = {
@@ -57,6 +61,7 @@ export const node: Toolchain = {
       isAlwaysInPath: true,
       valuedOptions:
         '-r --require --import --loader -C --conditions --env-file --max-old-space-size',
+      isInterpreter: true,
       paths: LIKE_PYTHON,
     },
     // Versions are reported and compared under the name that was called.
@@ -69,13 +74,29 @@ export const node: Toolchain = {
       isAlwaysInPath: true,
       valuedOptions: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',
       changesFolderBy: 'option',
+      installsOutsideBy: GLOBALLY,
+      packageScripts: { otherPackageBy: '--prefix -C -w --workspace --workspaces -ws' },
     },
-    npx: { version: DASHED, comparesMajorOnly: true, needs: 'node', isAlwaysInPath: true },
+    npx: {
+      version: DASHED,
+      isMinor: true,
+      comparesMajorOnly: true,
+      needs: 'node',
+      isAlwaysInPath: true,
+    },
     yarn: {
       needs: 'node',
       isAlwaysInPath: true,
       valuedOptions: '--cwd',
       changesFolderBy: 'option',
+      packageScripts: {
+        subcommands: `add audit autoclean bin cache check config constraints create dedupe dlx
+          exec explain generate-lock-entry global help import info init install licenses link list
+          login logout node npm outdated owner pack patch plugin policies publish rebuild remove
+          search set stage tag team unlink unplug up upgrade upgrade-interactive version versions
+          why workspace workspaces`,
+        otherPackageBy: '--cwd',
+      },
     },
     pnpm: {
       needs: 'node',
@@ -83,10 +104,20 @@ export const node: Toolchain = {
       valuedOptions: '-C --dir --filter -F --loglevel',
       changesFolderBy: 'option',
       paths: LIKE_GO,
+      installsOutsideBy: GLOBALLY,
+      packageScripts: {
+        subcommands: `add approve-builds audit bin catalog cat-file cat-index ci clean-install
+          config create dedupe deploy dlx doctor env exec fetch find-hash help i ic import init
+          install install-clean install-test it licenses link list ll ln login logout ls outdated
+          pack patch patch-commit patch-remove prune publish rb rebuild recursive remove rm root
+          runtime self-update server setup store un uninstall unlink up update upgrade why`,
+        otherPackageBy: '-C --dir --filter --filter-prod -F -r --recursive -w --workspace-root',
+      },
     },
     pnpx: { isUnlisted: true, needs: 'node' },
-    corepack: { comparesMajorOnly: true, needs: 'node' },
+    corepack: { isMinor: true, comparesMajorOnly: true, needs: 'node' },
     vitest: {
+      script: /node_modules\/.+\/(vitest)\.m?js$/,
       paths: TEST_PATHS,
       tests: {
         prints:
@@ -97,6 +128,7 @@ export const node: Toolchain = {
       hasBrowserOption: true,
     },
     jest: {
+      heedsLastWatchOption: true,
       paths: TEST_PATHS,
       tests: {
         prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
@@ -155,6 +187,7 @@ export const node: Toolchain = {
       ...of('vitest', '--api, --standalone'),
       'jest --notify',
       'corepack',
+      'bower',
     ],
     live: [
       ...of('node', '--watch, --inspect-brk'),
@@ -256,6 +289,7 @@ export const node: Toolchain = {
       run: 'npm ci',
       installs: ['ci', 'install', 'i', 'clean-install', 'install-clean', 'ic'],
       markerFile: 'node_modules/.package-lock.json',
+      lightPrograms: /^(?:tsc|eslint|jest)$/,
     },
     {
       tool: 'bower',
@@ -268,6 +302,7 @@ export const node: Toolchain = {
       leftOut: 'bower_components/',
     },
   ],
+  lockfiles: 'package-lock.json npm-shrinkwrap.json pnpm-lock.yaml',
   serverClients: {
     manifests: /^(?:package\.json|pnpm-workspace\.yaml)$/,
     dependenciesIn: (text) =>
@@ -318,10 +353,29 @@ export const node: Toolchain = {
   ],
   caches: { selfChecking: '.vitest-cache .experimental-vitest-cache install-state.gz' },
   variables: {
+    settings: 'NODE_OPTIONS NODE_PATH NPM_CONFIG_* npm_* YARN_* COREPACK_*',
+    outputs: 'NPM_CONFIG_PREFIX',
     ownFolders: 'NODE PNPM_HOME npm_execpath npm_node_execpath npm_config_*',
     ofPlatform: 'npm_config_arch npm_config_target_arch npm_config_platform',
     whileAsked: { npm_config_update_notifier: 'false' },
   },
-  logins: { variablePrefixes: 'npm pnpm yarn node_auth', files: '.npmrc .yarnrc .yarnrc.yml' },
-  family: { name: 'node', programs: 'node', companions: 'npm npx', plugin: 'nodejs' },
+  logins: {
+    variablePrefixes: 'npm pnpm yarn node_auth',
+    files: SETTINGS_FILES,
+    maybeSecret: `${SETTINGS_FILES} .bowerrc`,
+  },
+  family: {
+    name: 'node',
+    programs: 'node',
+    companions: 'npm npx',
+    plugin: 'nodejs',
+    pinFiles: '.nvmrc .node-version',
+    managers: [
+      { variable: 'NVM_DIR', usual: '.nvm', versions: 'versions/node' },
+      { ...FNM, usual: '.local/share/fnm' },
+      { ...FNM, usual: 'Library/Application Support/fnm' },
+      { ...FNM, usual: '.fnm' },
+    ],
+  },
+  installedIn: '.local/share/pnpm .local/share/pnpm/bin Library/pnpm Library/pnpm/bin',
 };

@@ -7,7 +7,13 @@ import { DASHED } from './forms/version-probe.ts';
 
 export const php: Toolchain = {
   programs: {
-    php: { version: DASHED, isAlwaysInPath: true, valuedOptions: '-d -c', paths: LIKE_PYTHON },
+    php: {
+      version: DASHED,
+      isAlwaysInPath: true,
+      valuedOptions: '-d -c',
+      isInterpreter: true,
+      paths: LIKE_PYTHON,
+    },
     composer: { tasks: { are: 'composer' } },
   },
   commands: {

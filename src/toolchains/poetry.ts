@@ -28,7 +28,11 @@ export const POETRY = {
 
 export const poetry: Toolchain = {
   programs: {
-    poetry: { valuedOptions: '-C --directory -P --project', changesFolderBy: 'option' },
+    poetry: {
+      makesEnvironment: true,
+      valuedOptions: '-C --directory -P --project',
+      changesFolderBy: 'option',
+    },
   },
   commands: {
     builds: of('poetry', 'build, check'),
@@ -45,5 +49,6 @@ export const poetry: Toolchain = {
   dependencies: [POETRY],
   // It reads the manifests of Python, so python.ts names it.
   reads: [],
+  variables: { settings: 'POETRY_*' },
   logins: { variablePrefixes: 'poetry' },
 };

@@ -1,6 +1,6 @@
 // Python, with pip, pipenv, pdm and hatch, and the test runner pytest.
 import { phrasesIn, quoteWord, wordsIn } from '../util/index.ts';
-import { of } from './forms/commands.ts';
+import { INSTALL, of } from './forms/commands.ts';
 import type { VariableChanges } from './forms/dependency-recipe.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
@@ -14,7 +14,7 @@ import {
   TOML_PATH,
   TOML_SSH,
 } from './forms/tool-reads.ts';
-import type { Toolchain } from './forms/toolchain.ts';
+import type { Program, Toolchain } from './forms/toolchain.ts';
 import { allBut, inConfig, sections } from './forms/user-settings.ts';
 import { DASHED } from './forms/version-probe.ts';
 import { TASKS } from './forms/wrapper.ts';
@@ -23,6 +23,8 @@ const PIP = {
   form: sections,
   counts: allBut(/\.(?:index(?:-url)?|disable-pip-version-check|root-.*-action)$/),
 };
+
+const PIP_PROGRAM: Program = { printsVersionFor: '--version', isMinor: true, listsPackages: true };
 
 export const PYTEST_INI: Files = {
   ...named('pytest.ini .pytest.ini pytest.toml .pytest.toml'),
@@ -65,12 +67,13 @@ export const python: Toolchain = {
       version: DASHED,
       printsVersionFor: '--version -V',
       valuedOptions: '-W -X',
+      isInterpreter: true,
       paths: LIKE_PYTHON,
     },
     // Versions are asked under the name that was called. All other tables know it as `python`.
     python3: { version: DASHED, printsVersionFor: '--version -V' },
     pip: {
-      printsVersionFor: '--version',
+      ...PIP_PROGRAM,
       valuedOptions: '--python --log --proxy --cache-dir',
       paths: {
         operands: ['name*'],
@@ -78,10 +81,16 @@ export const python: Toolchain = {
         read: ['-r', '-c', '-f', '--requirement', '--find-links'],
       },
     },
-    pip3: { printsVersionFor: '--version' },
-    pipx: { installsOutside: true },
-    pdm: { valuedOptions: '-p --project -c --config' },
-    hatch: { isUnlisted: true, valuedOptions: '-e --env -p --project --config' },
+    pip3: PIP_PROGRAM,
+    pypy3: {},
+    pipenv: { isUnlisted: true, makesEnvironment: true },
+    pipx: { isMinor: true, makesEnvironment: true, installsOutsideBy: INSTALL },
+    pdm: { makesEnvironment: true, valuedOptions: '-p --project -c --config' },
+    hatch: {
+      isUnlisted: true,
+      makesEnvironment: true,
+      valuedOptions: '-e --env -p --project --config',
+    },
     pytest: {
       paths: {
         operands: ['name*'],
@@ -190,6 +199,7 @@ export const python: Toolchain = {
       runtime: null,
       makes: ['.venv', 'venv'],
       locks: ['requirements.txt'],
+      lightPrograms: /^(?:python|pip)[\d.]*$/,
       inputs: [PIP_FILES, 'setup.py', 'setup.cfg', ...PYTHON_PINS],
       // Without --clear, an environment copied from another folder would still run the programs
       // there.
@@ -260,13 +270,25 @@ export const python: Toolchain = {
       ],
     },
   ],
-  caches: { selfChecking: '__pycache__', others: '.pytest_cache' },
-  variables: { ofMachine: 'VIRTUAL_ENV*', outputs: 'PIP_TARGET PIP_PREFIX COVERAGE_FILE' },
-  logins: { variablePrefixes: 'pip pipenv' },
+  caches: {
+    selfChecking: '__pycache__',
+    others: '.pytest_cache',
+    derived: '__pycache__ .pytest_cache',
+    record: /(?:^|\/)\.pytest_cache(?=\/v\/cache\/)/,
+  },
+  variables: {
+    settings: 'PYTHON* PIP_* PIPX_* PIPENV_* PDM_*',
+    inputs: 'PYTHON* VIRTUAL_ENV',
+    ofMachine: 'VIRTUAL_ENV*',
+    outputs: 'PIP_TARGET PIP_PREFIX COVERAGE_FILE',
+  },
+  logins: { variablePrefixes: 'pip pipenv', maybeSecret: 'pip.conf' },
   family: {
     name: 'python',
     programs: 'python3 python',
     companions: 'pip pip3',
     alsoPins: 'python3',
+    pinFiles: '.python-version',
+    managers: [{ variable: 'PYENV_ROOT', usual: '.pyenv', versions: 'versions' }],
   },
 };

@@ -1,5 +1,5 @@
 // Ruby, with RubyGems and Bundler.
-import { of } from './forms/commands.ts';
+import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import { nearest, sshAfter } from './forms/tool-reads.ts';
@@ -12,11 +12,12 @@ export const ruby: Toolchain = {
       version: DASHED,
       printsVersionFor: '--version -v',
       isAlwaysInPath: true,
+      isInterpreter: true,
       paths: LIKE_PYTHON,
     },
-    gem: { installsOutside: true },
+    gem: { isMinor: true, installsOutsideBy: INSTALL },
     bundle: { valuedOptions: '--gemfile' },
-    rubocop: {},
+    rubocop: { script: /(?:^|\/)bin\/(rubocop[^/]*)$/ },
   },
   commands: {
     builds: [],
@@ -94,6 +95,13 @@ export const ruby: Toolchain = {
     },
     { readBy: 'rubocop', above: [nearest('.rubocop.yml')] },
   ],
+  variables: { ofMachine: 'RUBY_VERSION', settings: 'GEM_* BUNDLE_PATH' },
   logins: { variablePrefixes: 'bundle' },
-  family: { name: 'ruby', programs: 'ruby', companions: 'gem bundle' },
+  family: {
+    name: 'ruby',
+    programs: 'ruby',
+    companions: 'gem bundle',
+    pinFiles: '.ruby-version',
+    pinIn: /^[ \t]*ruby-(\S+)/m,
+  },
 };

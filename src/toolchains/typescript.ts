@@ -6,6 +6,8 @@ import { type Manifest, nearest } from './forms/tool-reads.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';
 
+export const TYPESCRIPT_COMPILERS = ['tsc', 'vue-tsc', 'tsgo'];
+
 const OTHER_TSCONFIGS = /"(?:extends|path)"\s*:\s*("[^"\n]+"|\[[^[\]]*\])/g;
 const TSCONFIG: Manifest = {
   paths: [/"(\.\.\/[^"\n]+)"/g, OTHER_TSCONFIGS],
@@ -14,10 +16,15 @@ const TSCONFIG: Manifest = {
 
 export const typescript: Toolchain = {
   programs: {
-    tsc: { aliases: 'tsc6', version: DASHED, paths: { ...READS, write: ['--tsBuildInfoFile'] } },
+    tsc: {
+      aliases: 'tsc6',
+      version: DASHED,
+      script: /node_modules\/.+\/(tsc)\.m?js$/,
+      paths: { ...READS, write: ['--tsBuildInfoFile'] },
+    },
   },
   commands: {
-    builds: ['tsc', 'vue-tsc', 'tsgo'],
+    builds: TYPESCRIPT_COMPILERS,
     checks: ['tsx --test'],
     light: of('tsc', '--version, -v, --showConfig, --init'),
     bound: [],
@@ -45,4 +52,5 @@ export const typescript: Toolchain = {
       manifests: { 'tsconfig.json': TSCONFIG, 'tsconfig.build.json': TSCONFIG },
     },
   ],
+  caches: { record: /\.tsbuildinfo$/ },
 };

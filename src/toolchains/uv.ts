@@ -25,11 +25,12 @@ const UV_RUN = {
 export const uv: Toolchain = {
   programs: {
     uv: {
+      makesEnvironment: true,
       printsVersionFor: '--version -V',
       valuedOptions: '--project --directory --config-file --cache-dir -p --python --color',
       changesFolderBy: 'option',
     },
-    uvx: { isUnlisted: true, needs: 'uv' },
+    uvx: { isUnlisted: true, needs: 'uv', makesEnvironment: true },
   },
   commands: {
     builds: of('uv', 'build, lock'),
@@ -59,6 +60,6 @@ export const uv: Toolchain = {
   ],
   // It also reads the manifests of Python, so python.ts names it.
   reads: [{ readBy: 'uv uvx', settings: [UV_SETTINGS] }],
-  variables: { outputs: 'UV_PROJECT_ENVIRONMENT' },
+  variables: { settings: 'UV_*', outputs: 'UV_PROJECT_ENVIRONMENT' },
   logins: { variablePrefixes: 'uv' },
 };

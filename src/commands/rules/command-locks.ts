@@ -2,11 +2,12 @@
 import { baseName } from '../../settings/rules/command-pattern.ts';
 import { classListsWith, matchClass } from './classes/class-lists.ts';
 import type { Invocation } from './shell/command-walk.ts';
+import { ANY_MANAGER } from './shell/package-scripts.ts';
 
 type CalledProgram = Pick<Invocation, 'name' | 'args'>;
 
 /** These package managers run the script `test` both as `npm test` and as `npm run test`. */
-const RUN_OF_SCRIPT = /^(npm|pnpm|yarn|bun) (?:run )?(?=\S)/;
+const RUN_OF_SCRIPT = new RegExp(String.raw`^(${ANY_MANAGER}) (?:run )?(?=\S)`);
 
 export function locksFor(
   locks: Readonly<Record<string, readonly string[]>>,

@@ -68,7 +68,7 @@ export const installerAmong = (invocations: readonly Invocation[]): string | nul
   invocations.find(installs)?.name ?? null;
 
 const installs = ({ name, args }: Invocation): boolean =>
-  INSTALLS.test([name, ...args.map(({ text }) => text)].join(' '));
+  INSTALLS.get(name)?.test(args.map(({ text }) => text).join(' ')) === true;
 
 /**
  * Matches a program whose path is unknown at both ends. `$(npm bin)/jest` and `./$(cat name)` are

@@ -2,7 +2,7 @@
 // are closed: a program, an option or a piece of syntax that they don't name makes the answer no.
 import type { Command as SimpleCommand, Redirection, SyntaxNode } from 'unbash';
 import { byNames, wordsIn } from '../../util/index.ts';
-import { anyOfNames, fromPrograms } from '../../toolchains/tables/collect.ts';
+import { anyOfNames, fromPrograms, programsWith } from '../../toolchains/tables/collect.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import {
   hasParenthesisAfter,
@@ -94,7 +94,9 @@ const VIEWS = byNames<Form>({
     withValue: '-n|--(format|since|tail)',
     rest: ` (logs|inspect|stats|top)${NAMES}`,
   },
-  'apt brew conda ollama pip pip3 snap': { rest: ` (list|info|show|ps)${NAMES}` },
+  [`apt brew conda ollama snap ${programsWith('listsPackages').join(' ')}`]: {
+    rest: ` (list|info|show|ps)${NAMES}`,
+  },
 });
 
 /** Whether the command reads nothing of the current folder and changes nothing, like `uptime`. */

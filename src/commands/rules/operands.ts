@@ -1,6 +1,6 @@
 // Tells the operands of a command from the values of its options, for the tools that are known.
-import { byNames, itemsBefore, wordSet, wordsIn } from '../../util/index.ts';
-import { fromPrograms } from '../../toolchains/tables/collect.ts';
+import { byNames, itemsBefore, wordsIn } from '../../util/index.ts';
+import { fromPrograms, programsWith } from '../../toolchains/tables/collect.ts';
 import { type CommandArg, type Operands, sortWords } from '../../settings/rules/command-pattern.ts';
 import { allOperands, plainNameOf, TASK_TOOLS, tasksIn } from './classes/task-tools.ts';
 
@@ -25,8 +25,10 @@ const valuedOptionsOf = (name: string): readonly string[] =>
 export const operandsOf = (name: string, args: readonly CommandArg[]): Operands =>
   sortWords(name, valuedOptionsOf(name), withoutOverruled(name, args));
 
-/** These heed the last of `--watch --watch=false`. Node.js would still watch, and vitest refuses. */
-const HEED_LAST_WATCH_OPTION = wordSet('jest react-scripts craco mocha');
+const HEED_LAST_WATCH_OPTION = new Set([
+  ...programsWith('heedsLastWatchOption'),
+  ...wordsIn('react-scripts craco mocha'),
+]);
 
 /** The option that a word turns on or off, if that is `watch` or `watchAll`. */
 export const watchOptionOf = ({ text }: CommandArg): string | undefined =>

@@ -6,8 +6,9 @@ import {
   type Subcommands,
   USUAL_SUBCOMMANDS,
 } from '../../toolchains/forms/toolchain.ts';
-import { rowsFromToolchains } from '../../toolchains/tables/collect.ts';
+import { programsThat, rowsFromToolchains } from '../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { TYPESCRIPT_COMPILERS } from '../../toolchains/typescript.ts';
 import { operandsOf } from './operands.ts';
 import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
@@ -17,7 +18,7 @@ import { saysBuild, saysCheck, saysLint } from './classes/names.ts';
 import { TASK_TOOLS, UNREAD_VALUES } from './classes/task-tools.ts';
 import { tasksOf } from './classes/tasks.ts';
 import { type Invocation, isCalledByPath } from './shell/command-walk.ts';
-import { scriptCallOf } from './shell/package-scripts.ts';
+import { ANY_MANAGER, scriptCallOf } from './shell/package-scripts.ts';
 
 export type Purpose =
   /** It is run to pass or fail, so its products don't matter. */
@@ -99,8 +100,9 @@ export const onlyChecks = (line: Line): boolean =>
 export const isRunToBuild = (line: Line): boolean =>
   line.purpose === 'build' || (line.purpose === 'other' && runsBuildScript(line));
 
-const TYPESCRIPT_COMPILERS = wordSet('tsc vue-tsc tsgo');
-const USES_FRONT_END = /\.env|dotenv|direnv|env-cmd|np[mx]|\b(?:yarn|bun|vite)\b/;
+const USES_FRONT_END = new RegExp(
+  String.raw`\.env|dotenv|direnv|env-cmd|np[mx]|\b(?:${ANY_MANAGER}|vite)\b`,
+);
 
 /**
  * By their words, `make ci` and `tsc -b` count as builds. Yet a command makes no bundle if all its
@@ -125,7 +127,7 @@ export function mayMakeBundle(
     (one) => one.class !== 'light' && one.invocation.name !== UNREAD_VALUES,
   );
   const makesNone = (one: WorkingCommand): boolean =>
-    TYPESCRIPT_COMPILERS.has(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
+    TYPESCRIPT_COMPILERS.includes(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
   return work.length === 0 || !work.every(makesNone);
 }
 
@@ -137,7 +139,8 @@ function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boo
   return isSubcommandTo('onlyCompile', tool, subcommand);
 }
 
-const JAVA_BUILD_TOOLS = wordSet('mvn mvnw gradle gradlew');
+/** Their builds run the tests, too. */
+export const JAVA_BUILD_TOOLS = new Set(programsThat(({ needs }) => needs === 'java'));
 const GOAL_WITHOUT_TESTS =
   /^(?:clean|(?:test-)?compile\w*|classes|testClasses|assemble|jar|bootJar)$/;
 const GOAL_OF_LINTER = /^(?:spotless|checkstyle|ktlint|detekt)/;
@@ -172,7 +175,7 @@ export const isToolchain = ({ name }: Invocation): boolean => hasSubcommands(can
 /** Of a check that links no program: whether it only reads sources, as `cargo clippy` does. */
 export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
   isToolchain(invocation) ||
-  TYPESCRIPT_COMPILERS.has(invocation.name) ||
+  TYPESCRIPT_COMPILERS.includes(invocation.name) ||
   (pattern !== null && isListedAmong('linters', pattern));
 
 /** Whether all the work of a line is done by tasks and scripts with names such as `lint`. */

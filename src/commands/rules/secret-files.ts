@@ -29,15 +29,7 @@ const MAYBE_KEY = /\.pem$/;
  */
 const FIXTURES =
   /(?:^|\/)(?:__tests__|__fixtures__|tests?|testing|testdata|test[-_]data|specs?|fixtures?|mocks?|examples?|samples?)\//i;
-/** Settings of package managers, which are secret only if they hold a token or a password. */
-const MAYBE_SECRET = new Set([
-  '.npmrc',
-  '.yarnrc.yml',
-  '.yarnrc',
-  'pip.conf',
-  'nuget.config',
-  '.bowerrc',
-]);
+const MAYBE_SECRET = new Set(namesFromToolchains(({ logins }) => logins?.maybeSecret));
 const TOKEN =
   /(?:_auth(?:token)?|_password|npmauthtoken|npmauthident|\btoken|\bpassword|cleartextpassword)\s{0,40}["']?\s{0,40}[:=]\s{0,40}["']?\S|:\/\/[^\s/@:]+:[^\s/@]+@/i;
 /** `token=${NAME}` takes the value from the environment, so it holds no secret. */

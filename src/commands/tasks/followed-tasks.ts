@@ -14,7 +14,7 @@ import {
   type Walk,
   walkCommand,
 } from '../rules/shell/command-walk.ts';
-import { MANAGERS, scriptCallOf } from '../rules/shell/package-scripts.ts';
+import { ANY_MANAGER, MANAGERS, scriptCallOf } from '../rules/shell/package-scripts.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { literal } from '../rules/shell/word-paths.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
@@ -45,7 +45,7 @@ const READERS: Readonly<Record<TaskFormat, StepReader>> = {
   composer: stepsOfComposer,
 };
 
-const CALLS_SCRIPTS = /npm|yarn|bun|run-[sp]|--run/;
+const CALLS_SCRIPTS = new RegExp(`${ANY_MANAGER}|run-[sp]|--run`);
 
 /** A step as it was walked. Its paths begin at the folder in which the call was started. */
 export interface TaskWalk {

@@ -14,6 +14,7 @@ import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
 import { SHELLS } from '../rules/shell/inner-commands.ts';
 import { keyOfTasks, likenessOf, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
+import { ANY_MANAGER } from '../rules/shell/package-scripts.ts';
 import { readScripts } from './project-files.ts';
 import {
   ACCEPTS_FOLDER,
@@ -32,6 +33,7 @@ const TASK_CALLS_MAX = 32;
 /** Larger scripts are generated ones, such as `configure`, and take long to parse. */
 const SCRIPT_CHARS_MAX = 32 * 1024;
 const WALKS_KEPT_MAX = 64;
+const NAMES_MANAGER = new RegExp(String.raw`\b(?:${ANY_MANAGER})\b`);
 
 /** A makefile or a shell script that a call runs. */
 export interface Source {
@@ -252,7 +254,7 @@ async function follow(
   env: Variables,
 ): Promise<Followed> {
   const { key, text } = source;
-  const scripts = /\b(?:p?npm|yarn|bun)\b/.test(text) ? await readScripts(folder, reader) : {};
+  const scripts = NAMES_MANAGER.test(text) ? await readScripts(folder, reader) : {};
   const mentioned = Object.fromEntries(Object.entries(env).filter(([name]) => text.includes(name)));
 
   const inputs = text + JSON.stringify([scripts, mentioned]);

@@ -10,7 +10,8 @@ import {
   ENVIRONMENTS_MAX,
   type OutsideEnvironment,
 } from '../../protocol/jobs/job-spec.ts';
-import { escapeControls, holdsPath, wordSet } from '../../util/index.ts';
+import { escapeControls, holdsPath, wordsIn } from '../../util/index.ts';
+import { programsWith } from '../../toolchains/tables/collect.ts';
 import { isInProject, type JobFolders, stayFor } from '../outside-files.ts';
 import { firstReason, type ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { isCalledByPath } from '../rules/shell/command-walk.ts';
@@ -51,10 +52,10 @@ interface Doubts {
   readonly mayStartUnseen: (programs: readonly string[]) => Promise<boolean>;
 }
 
-/** What these run gets an environment that they make from the project's files, on any node. */
-const MAKE_ENVIRONMENT = wordSet(
-  'poetry pipenv uv uvx pdm hatch rye pixi pipx nix nix-shell guix devbox flox devenv',
-);
+const MAKE_ENVIRONMENT = new Set([
+  ...programsWith('makesEnvironment'),
+  ...wordsIn('rye pixi nix nix-shell guix devbox flox devenv'),
+]);
 /** These take an environment from a store of the user's, by a name. */
 const CHOOSES_ENVIRONMENT =
   /^(?:(?:conda|mamba|micromamba) (?:run|activate)|pyenv activate|workon)\b/;

@@ -1,10 +1,9 @@
 // Tells what a command does with the project's programs: whether it may run them, and whether it
 // compiles them or only tests those that it finds, which matters on a node with a build of its own.
-import { wordSet } from '../../util/index.ts';
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import { builtInPatterns, type ClassLists } from '../rules/classes/class-lists.ts';
 import { type WorkingCommand, workingCommandsOf } from '../rules/classes/invocation-class.ts';
-import { TASK_TOOLS } from '../rules/classes/task-tools.ts';
+import { TASK_TOOLS, taskToolsThat } from '../rules/classes/task-tools.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
 import {
   COMPILERS,
@@ -113,7 +112,12 @@ export function workAmong(calls: readonly ToolCall[], lists: ClassLists): Workin
 }
 
 /** These may start any program from a text that was not read. */
-const RUNS_ANYTHING = wordSet('make just task mise sh bash zsh');
+const RUNS_ANYTHING = new Set([
+  ...taskToolsThat(({ runsAnything }) => runsAnything === true),
+  'sh',
+  'bash',
+  'zsh',
+]);
 
 /**
  * A known tool of another language does not, and neither does a linter. An unknown program may.

@@ -2,7 +2,7 @@
 // variables.
 import { homedir } from 'node:os';
 import { dirname, join, resolve } from 'node:path';
-import { programsThat } from '../../toolchains/tables/collect.ts';
+import { programsThat, programsWith } from '../../toolchains/tables/collect.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
@@ -77,16 +77,10 @@ export interface Caller {
 
 const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--project)$/;
 export const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
-/**
- * These programs take variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`.
- */
-const ACCEPTS_VARIABLES = new Set(['make', 'cmake', 'configure']);
+const ACCEPTS_VARIABLES = new Set(programsWith('takesVariables'));
 const VARIABLE_IN_WORD = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/;
 /** These programs have an option such as `-C`, which names the folder in which they work. */
-export const ACCEPTS_FOLDER = new Set([
-  ...programsThat(({ changesFolderBy }) => changesFolderBy !== undefined),
-  'git',
-]);
+export const ACCEPTS_FOLDER = new Set([...programsWith('changesFolderBy'), 'git']);
 const WORKS_AT_MANIFEST = new Set(
   programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),
 );

@@ -1,9 +1,10 @@
 // Takes the tools by which nobody chooses a machine out of the status that a model gets.
 import type { StatusReport } from '../../client/types.ts';
+import { MINOR_PROGRAMS } from '../../platform/machine/version-questions.ts';
 
-const BINARY_UTILITIES = ['ar', 'as', 'ld', 'nm', 'objdump', 'strip'];
-const WITH_COMPILERS = ['cc', 'c++', 'ctest', 'gmake', 'libtool', 'pkg-config'];
-const WITH_RUNTIMES = ['npx', 'corepack', 'pip', 'pip3', 'pipx', 'gem', 'rake'];
+const BINARY_UTILITIES = ['nm', 'objdump', 'strip'];
+const WITH_COMPILERS = ['libtool', 'pkg-config'];
+const WITH_RUNTIMES = ['rake'];
 const WITH_THE_SYSTEM = ['ldd', 'libstdc++', 'sw_vers', 'apt-get', 'dnf', 'apk'];
 const SHELLS = ['bash', 'zsh', 'fish', 'tmux'];
 const ARCHIVERS = ['tar', 'zip', 'unzip', 'gzip', 'xz', 'zstd'];
@@ -13,6 +14,7 @@ const SMALL_AIDS = ['ssh', 'rsync', 'curl', 'wget', 'jq', 'rg', 'fd', 'parallel'
 const MINOR_TOOLS: ReadonlySet<string> = new Set(
   [BINARY_UTILITIES, WITH_COMPILERS, WITH_RUNTIMES, WITH_THE_SYSTEM, SHELLS, ARCHIVERS, SMALL_AIDS]
     .flat()
+    .concat(MINOR_PROGRAMS)
     .map((tool) => `tool:${tool}`),
 );
 

@@ -1,24 +1,18 @@
 import { dirname, join } from 'node:path';
 import { type JobId, RecentMap, type Variables } from '../../util/index.ts';
 import {
+  FAMILIES,
   familyOfPlugin,
   installedName,
   MANAGED_TOOLS,
 } from '../../toolchains/tables/managed-tools.ts';
+import type { VersionManager } from '../../toolchains/forms/toolchain.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { userFiles } from '../files/user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable } from './path-scan.ts';
 
-interface Manager {
-  /**
-   * The environment variable that names the manager's folder. If it is unset, that folder is
-   * `usual` in the home.
-   */
-  readonly variable: string;
-  readonly usual: string;
-  /** The subfolder of the manager's folder that contains one folder for each installed version. */
-  readonly versions: string;
+interface Manager extends VersionManager {
   /**
    * The one tool that it manages. If absent, it manages many, and the layout is
    * `versions`/TOOL/VERSION.
@@ -27,17 +21,7 @@ interface Manager {
 }
 
 const MANAGERS: readonly Manager[] = [
-  { variable: 'NVM_DIR', usual: '.nvm', versions: 'versions/node', tool: 'node' },
-  { variable: 'FNM_DIR', usual: '.local/share/fnm', versions: 'node-versions', tool: 'node' },
-  {
-    variable: 'FNM_DIR',
-    usual: 'Library/Application Support/fnm',
-    versions: 'node-versions',
-    tool: 'node',
-  },
-  { variable: 'FNM_DIR', usual: '.fnm', versions: 'node-versions', tool: 'node' },
-  { variable: 'PYENV_ROOT', usual: '.pyenv', versions: 'versions', tool: 'python' },
-  { variable: 'RUSTUP_HOME', usual: '.rustup', versions: 'toolchains', tool: 'rustc' },
+  ...FAMILIES.flatMap(({ name, managers = [] }) => managers.map((one) => ({ ...one, tool: name }))),
   { variable: 'MISE_DATA_DIR', usual: '.local/share/mise', versions: 'installs' },
   { variable: 'ASDF_DATA_DIR', usual: '.asdf', versions: 'installs' },
   { variable: 'VOLTA_HOME', usual: '.volta', versions: 'tools/image' },

@@ -2,22 +2,10 @@
 // then. The installers of pnpm, Volta, rustup and uv make such folders, and add them to the files
 // that a shell reads at its start.
 import { dirname, join, resolve } from 'node:path';
+import { namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import { findExecutable, pathDirectories, pathStamp } from './path-scan.ts';
 
-/**
- * Installers may name these folders only in files that no login shell reads, such as `.bashrc` on
- * Debian.
- */
-const INSTALLERS_FOLDERS = [
-  '.local/bin',
-  '.local/share/pnpm',
-  '.local/share/pnpm/bin',
-  'Library/pnpm',
-  'Library/pnpm/bin',
-  '.cargo/bin',
-  '.bun/bin',
-  '.deno/bin',
-];
+const INSTALLERS_FOLDERS = ['.local/bin', ...namesFromToolchains(({ installedIn }) => installedIn)];
 /**
  * A login shell is slow, so it is asked again only if one of these has changed. Profiles add `bin`
  * once it exists.

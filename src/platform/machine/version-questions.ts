@@ -2,16 +2,21 @@
 // in the PATH. The programs of a toolchain stand in `src/toolchains`.
 import { wordsIn } from '../../util/index.ts';
 import { ANY_VERSION, DASHED, type VersionProbe } from '../../toolchains/forms/version-probe.ts';
-import { fromPrograms, programsThat, rowsFromToolchains } from '../../toolchains/tables/collect.ts';
+import {
+  fromPrograms,
+  programsThat,
+  programsWith,
+  rowsFromToolchains,
+} from '../../toolchains/tables/collect.ts';
 import { inOrderOf, VERSION_ORDER } from '../../toolchains/tables/orders.ts';
 
 const COMPILERS = `nm strip objdump nasm gfortran kotlinc scalac ghc ocamlfind nvcc fpc gnat dmd
   ldc2 nim crystal protoc flatc esbuild swc emcc wasm-pack`;
-const RUNTIMES = `pypy3 perl lua luajit R Rscript julia erl mono guile racket sbcl wasmtime
+const RUNTIMES = `perl lua luajit R Rscript julia erl mono guile racket sbcl wasmtime
   octave bash zsh fish pwsh qemu-system-x86_64`;
 const PACKAGES = `conda mamba nvm pyenv rbenv mise asdf brew apt-get dnf apk nix opam stack cabal
   sbt lein rebar3 vcpkg conan`;
-const BUILDERS = `gmake meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config
+const BUILDERS = `meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config
   ccache sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = `eslint oxlint biome prettier mocha tox nox mypy ruff black pylint flake8
   cppcheck shellcheck shfmt valgrind gdb lldb strace perf`;
@@ -23,6 +28,8 @@ export const KNOWN_TOOLS: ReadonlySet<string> = new Set([
   ...programsThat(({ isUnlisted }) => isUnlisted !== true),
   ...[COMPILERS, RUNTIMES, PACKAGES, BUILDERS, CHECKERS, SYSTEM].flatMap(wordsIn),
 ]);
+
+export const MINOR_PROGRAMS: readonly string[] = programsWith('isMinor');
 
 const PROBES: Readonly<Record<string, VersionProbe>> = {
   // The version of ldd is that of the node's C library. musl's ldd prints `Version 1.2.5`.

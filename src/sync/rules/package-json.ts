@@ -1,7 +1,9 @@
+import { ANY_MANAGER } from '../../commands/rules/shell/package-scripts.ts';
+
 /** Scripts that package managers run when they install. */
 const INSTALL_SCRIPT = /^(?:pre|post)?(?:install|prepare|prepublish|dependencies)$/;
 /** Matches an install script that may run other scripts of the package. */
-const RUNS_SCRIPTS = /\b(?:npm|pnpm|yarn|bun|run-[sp]|node --run)\b/;
+const RUNS_SCRIPTS = new RegExp(String.raw`\b(?:${ANY_MANAGER}|run-[sp]|node --run)\b`);
 
 /**
  * Drops from a package.json the scripts that no install runs, so that editing them causes none. Bad

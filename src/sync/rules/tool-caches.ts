@@ -1,6 +1,6 @@
 // Recognises the caches and records of build tools. Only a cache that is known to be safe to leave
 // behind does not travel. All others travel like any product.
-import { namesFromToolchains } from '../../toolchains/tables/collect.ts';
+import { fromToolchains, namesFromToolchains } from '../../toolchains/tables/collect.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 
 /**
@@ -26,6 +26,13 @@ const OTHERS: ReadonlySet<string> = new Set([
   '.cache',
   '.parcel-cache',
   '.vite',
+]);
+
+/** Tools make these caches again from the files beside them. Others, such as `.tox`, may hold results. */
+export const DERIVED_CACHES: ReadonlySet<string> = new Set([
+  ...namesFromToolchains(({ caches }) => caches?.derived),
+  '.mypy_cache',
+  '.ruff_cache',
 ]);
 
 /**
@@ -55,12 +62,9 @@ export const isToolCache = (path: string): boolean => path.split('/').some(isCac
 export const SELF_CHECKING_PATTERNS: readonly string[] = [...SELF_CHECKING, '*.pyc'];
 export const OTHER_CACHE_PATTERNS: readonly string[] = [...OTHERS];
 
-/**
- * A user's `gradle.properties` may lie in `.gradle`, too, so the pattern matches only what Gradle
- * writes there.
- */
-const RECORD =
-  /(?:^|\/)\.gradle(?=\/(?:\d[^/]*|buildOutputCleanup|configuration-cache|noVersion|vcs-1)\/|\/file-system\.probe$)|(?:^|\/)\.pytest_cache(?=\/v\/cache\/)|\.tsbuildinfo$/;
+const RECORD = new RegExp(
+  fromToolchains(({ caches }) => caches?.record && [caches.record.source]).join('|'),
+);
 
 /**
  * Names the record to which a file belongs, or gives null. A record says what a tool has built or

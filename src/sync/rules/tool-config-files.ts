@@ -1,6 +1,7 @@
 // Decides whether a dotfile, or a file in a dot folder, may configure a tool. Jobs'
 // changes to it are held. No list of such names stays complete, so each is suspected, and
 // classified by its name or content.
+import { DERIVED_CACHES } from './tool-caches.ts';
 
 const anyOf = (...patterns: readonly RegExp[]): string =>
   patterns.map(({ source }) => source).join('|');
@@ -9,7 +10,7 @@ const anyOf = (...patterns: readonly RegExp[]): string =>
 const HARMLESS_NAMES = anyOf(
   /changeset|changes|snapshots|sqlx|benchmarks|gitmodules|(?:git)?keep/,
   /deps|libs|vite|next|nuxt|svelte-kit|parcel-cache|(?:ts)?buildinfo/,
-  /nyc_output|hypothesis|(?:pytest|mypy|ruff)_cache/,
+  /nyc_output|hypothesis/,
   /(?:git|meshwork|docker|npm|prettier|eslint)ignore/,
   /env(?:\.(?:example|sample|template))?|terraform\.lock\.hcl/,
 );
@@ -39,7 +40,9 @@ const CONFIG_LINE =
 export function fromDotName(path: string): string | null {
   if (!path.startsWith('.') && !path.includes('/.')) return null;
   const names = path.toLowerCase().split('/');
-  const first = names.findIndex((name) => name.startsWith('.') && !HARMLESS.test(name));
+  const first = names.findIndex(
+    (name) => name.startsWith('.') && !HARMLESS.test(name) && !DERIVED_CACHES.has(name),
+  );
   return first === -1 ? null : names.slice(first).join('/');
 }
 

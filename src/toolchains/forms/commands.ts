@@ -38,6 +38,16 @@ export interface Commands {
 export const of = (program: string, subcommands: string): string[] =>
   phrasesIn(subcommands).map((words) => `${program} ${words}`);
 
+export const INSTALL = /(?:^| )(?:un)?install\b/;
+
+/** How a package manager runs the scripts of a package.json. */
+export interface PackageScripts {
+  /** These are never a script's name. npm needs none, since it takes such a name only after `run`. */
+  readonly subcommands?: string;
+  /** With these options, it runs the script of another package. */
+  readonly otherPackageBy: string;
+}
+
 /** How a program such as make or Gradle runs tasks. */
 export interface Tasks {
   /**
@@ -56,6 +66,8 @@ export interface Tasks {
   readonly isBuildTool?: boolean;
   /** It counts as a build of machine code, unless all its tasks are checks. */
   readonly makesMachineCode?: boolean;
+  /** Its tasks may start a program of any language. */
+  readonly runsAnything?: boolean;
   /** A task's name without its project or plugin. */
   readonly plainName?: (task: string) => string;
   /** Tasks of usual plugins that only check, although their names don't say so. */

@@ -58,6 +58,11 @@ export interface DependencyRecipe {
   readonly copy: 'works' | 'is made again' | 'is removed';
   /** Subcommands with which users install everything; '' is the tool without a subcommand. */
   readonly installs?: readonly string[];
+  /**
+   * The programs in folders of these names that have light commands, such as `pip list`. Those wait for
+   * the install, too, whichever recipe makes it.
+   */
+  readonly lightPrograms?: RegExp;
   /** One install serves all packages below the lockfile. */
   readonly isForAllBelow?: true;
   /**

@@ -1,6 +1,6 @@
 // What meshwork can know of a toolchain. The files that this one imports explain the inner fields. In
 // a `string` that lists names, blanks separate them.
-import type { Commands, Tasks, TestSyntax } from './commands.ts';
+import type { Commands, PackageScripts, Tasks, TestSyntax } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { EditorCalls } from './editor-calls.ts';
 import type { PathRoles } from './path-roles.ts';
@@ -27,6 +27,8 @@ export interface Toolchain {
    * packages in the user's home, and fetches them when it needs them.
    */
   readonly dependencies: readonly DependencyRecipe[];
+  /** Its lockfiles whose names don't end in `.lock`. A lockfile is never merged. */
+  readonly lockfiles?: string;
   /**
    * Its manifests and settings. A command stays here if one of them lies above the project or names a
    * path outside of it, and avoids a node whose settings in the home differ.
@@ -37,6 +39,11 @@ export interface Toolchain {
   readonly variables?: VariableNames;
   readonly logins?: Logins;
   readonly family?: Family;
+  /**
+   * The folders in the home into which its installers put programs. They may name them only in files
+   * that no login shell reads, such as `.bashrc` on Debian.
+   */
+  readonly installedIn?: string;
 }
 
 export interface Program {
@@ -56,10 +63,24 @@ export interface Program {
   readonly printsVersionFor?: string;
   /** Nodes don't list it among their tools. A node is asked for it when a job needs it. */
   readonly isUnlisted?: true;
+  /** Nobody chooses a machine by it, so the status that a model gets leaves it out. */
+  readonly isMinor?: true;
   /** The program that it runs on, which a node must have, too. */
   readonly needs?: string;
   /** It never comes from `node_modules` or a virtualenv, so a script needs it in the PATH. */
   readonly isAlwaysInPath?: true;
+  /** Its first operand is a file that it runs. */
+  readonly isInterpreter?: true;
+  /** Finds its name in the path of its script, as an interpreter is given that. */
+  readonly script?: RegExp;
+  /** What it runs gets an environment that it makes from the project's files, on any node. */
+  readonly makesEnvironment?: true;
+  /** Its `list`, `info` and `show` only tell what is installed. */
+  readonly listsPackages?: true;
+  /** It takes variables as words: `make CC=clang`, `cmake -DCMAKE_C_COMPILER:STRING=clang`. */
+  readonly takesVariables?: true;
+  /** It heeds the last of `--watch --watch=false`. Node.js would still watch, and vitest refuses. */
+  readonly heedsLastWatchOption?: true;
   /** The options that take the next word, so that `go -C web test` is seen as `go test`. */
   readonly valuedOptions?: string;
   /**
@@ -69,8 +90,9 @@ export interface Program {
   readonly changesFolderBy?: 'option' | 'option or manifest';
   /** Without this, it may read or write each path among its words. */
   readonly paths?: PathRoles;
-  /** Its `install` writes to places that its words need not name. */
-  readonly installsOutside?: true;
+  /** Its words with which it installs into places that they need not name. Blanks join them. */
+  readonly installsOutsideBy?: RegExp;
+  readonly packageScripts?: PackageScripts;
   readonly tasks?: Tasks;
   /** With this, a run of some tests is trusted on a node that has passed all of them. */
   readonly tests?: TestSyntax;
@@ -134,9 +156,13 @@ interface Caches {
   readonly selfChecking?: string;
   /** They may hold a record of what was built or tested, or the only copy of a download. They travel. */
   readonly others?: string;
+  /** Those of both kinds that it makes from the files beside them, so that they go with their folder. */
+  readonly derived?: string;
+  /** Matches a path up to the end of a record of what it has built or tested. */
+  readonly record?: RegExp;
 }
 
-/** Its environment variables. In the first four lists, `*` stands for any text. */
+/** Its environment variables. Except in `outputs` and `perNode`, `*` stands for any text. */
 export interface VariableNames {
   /** Its own folders. Another node has its own, so they are not sent, and no notice mentions them. */
   readonly ownFolders?: string;
@@ -146,6 +172,10 @@ export interface VariableNames {
   readonly ofPlatform?: string;
   /** They name a stand-in for a compiler. If a login sets them, they count like `ofPlatform`. */
   readonly buildHelpers?: string;
+  /** Its settings. Scripts name many of these, and do without them on a node, which has its own. */
+  readonly settings?: string;
+  /** They name a program or a place that is only read. */
+  readonly inputs?: string;
   /** They say where products go, so a path in them counts as written. */
   readonly outputs?: string;
   /** Caches among `ownFolders`. A line that sets one to a path outside the project may still leave. */
@@ -160,12 +190,14 @@ interface Logins {
   readonly variablePrefixes?: string;
   /** Settings files that may hold a password. A failed install names those that were not sent. */
   readonly files?: string;
+  /** The names of settings files that count as secrets if they hold any token or password. */
+  readonly maybeSecret?: string;
   /** The ends of paths of files that hold nothing else. They count as secrets. */
   readonly secretFiles?: string;
 }
 
 /** The programs that a version manager, such as mise, installs together. */
-interface Family {
+export interface Family {
   readonly name: string;
   /** They share the version number. */
   readonly programs: string;
@@ -175,4 +207,18 @@ interface Family {
   readonly plugin?: string;
   /** A pin of the family, as in `.tool-versions`, also holds for this program. */
   readonly alsoPins?: string;
+  /** The files that pin only its version. In one folder, the earlier wins. */
+  readonly pinFiles?: string;
+  /** Finds the version in such a file. Where it finds none, that is the first line. */
+  readonly pinIn?: RegExp;
+  /** The version managers that install only this family. */
+  readonly managers?: readonly VersionManager[];
+}
+
+export interface VersionManager {
+  /** Names the manager's folder. If it is unset, that folder is `usual` in the home. */
+  readonly variable: string;
+  readonly usual: string;
+  /** Its subfolder that has one folder for each installed version. */
+  readonly versions: string;
 }

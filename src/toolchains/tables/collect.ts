@@ -34,8 +34,10 @@ export const fromPrograms = <T>(pick: (program: Program) => T | undefined): Reco
     }),
   );
 
-export const programsThat = (fits: (program: Program) => boolean | undefined): string[] =>
-  PROGRAMS.flatMap(([name, program]) => (fits(program) === true ? name : []));
+export const programsThat = (fits: (program: Program) => boolean): string[] =>
+  PROGRAMS.flatMap(([name, program]) => (fits(program) ? name : []));
+
+export const programsWith = (field: keyof Program): string[] => programsThat((one) => field in one);
 
 /** Makes the text of a regular expression that matches any one of these names literally. */
 export const anyOfNames = (names: readonly string[]): string => names.map(literalPattern).join('|');

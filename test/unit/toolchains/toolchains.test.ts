@@ -44,7 +44,7 @@ it('server-tools.ts has a row for just those programs of toolchains that leave a
   const withRow = PROGRAMS.filter((program) =>
     [program, ...(ALIASES_OF[program] ?? [])].some((name) => rows.includes(name)),
   );
-  expect(withRow).toEqual(programsThat(({ leavesServer }) => leavesServer));
+  expect(withRow).toEqual(programsThat(({ leavesServer }) => leavesServer === true));
 });
 
 it('nodes ask for versions in the stated order, and for those of other programs last', () => {

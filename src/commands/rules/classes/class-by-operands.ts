@@ -1,6 +1,6 @@
 // Classifies the commands whose class depends on their operands in ways that no pattern can express.
 import { byNames } from '../../../util/index.ts';
-import { programsThat } from '../../../toolchains/tables/collect.ts';
+import { programsWith } from '../../../toolchains/tables/collect.ts';
 import type { CommandArg, CommandClass } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import { isListedAmong } from './class-lists.ts';
@@ -123,7 +123,7 @@ const BROWSER_TESTS: ReadonlyMap<string, string | null> = byNames({
   'test-storybook testcafe nightwatch wdio wtr web-test-runner lost-pixel': null,
 });
 const BROWSER_OPTION = /^--browser(?!=false$)/;
-const MAY_USE_BROWSER = new Set(programsThat(({ hasBrowserOption }) => hasBrowserOption));
+const MAY_USE_BROWSER = new Set(programsWith('hasBrowserOption'));
 
 /**
  * Keeps browser tests here: lockfiles install no browser, or not the libraries and the display that

@@ -105,7 +105,7 @@ const bound = [
   ...list(`apt, apt-get, aptitude, dpkg, dpkg-reconfigure, add-apt-repository, dnf, yum, rpm, zypper, pacman, yay, paru
     apk, emerge, brew, port, mas, snap, flatpak, nix-env, nix profile, nixos-rebuild, home-manager, choco, winget, scoop
     installer, pkg, conda, mamba, micromamba, nvm, fnm, n, volta, asdf, mise, rtx, sdk, pyenv, rbenv
-    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, easy_install, pip-sync, carthage, bower`),
+    nodenv, goenv, jenv, tfenv, ghcup, opam, cpan, cpanm, luarocks, easy_install, pip-sync, carthage`),
   ...of(
     'rye',
     'install, sync, add, remove, uninstall, publish, fetch, pin, self, tools, toolchain',

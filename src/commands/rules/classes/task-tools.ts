@@ -178,11 +178,13 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
   pants: { ...BUILDS, tasksIn: firstOperand },
 
   just: {
+    runsAnything: true,
     tasksIn: tasksAmongArguments,
     makesMachineCode: true,
     valuedOptions: '-f --justfile -d --working-directory',
   },
   task: {
+    runsAnything: true,
     tasksIn: tasksAmongArguments,
     makesMachineCode: true,
     format: 'task',
@@ -207,6 +209,7 @@ export const TASK_TOOLS: ReadonlyMap<string, TaskTool> = byNames<TaskTool>({
   lerna: { ...RUNNER, subcommands: ['run'], format: 'nx' },
   moon: { ...RUNNER, subcommands: ['run'] },
   mise: {
+    runsAnything: true,
     tasksIn: firstOperand,
     subcommands: ['run', 'r', 'tasks run'],
     listedAmong: 'other',

@@ -5,7 +5,7 @@ import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { splitAtEquals } from '../../../util/index.ts';
 import type { Argv } from '../shell/shell-scope.ts';
 import { pathsOf, PLACEHOLDER } from '../shell/word-paths.ts';
-import { COMMON_OPTIONS, LIKE_INPUT, LIKE_OUTPUT, OUTPUT_VARIABLES } from './program-files.ts';
+import { COMMON_OPTIONS, LIKE_OUTPUT, namesInput, OUTPUT_VARIABLES } from './program-files.ts';
 
 export interface WordWithRole {
   readonly word: CommandArg;
@@ -186,7 +186,7 @@ export function valueOfAssignment(assignment: CommandArg): WordWithRole {
   if (OUTPUT_VARIABLES.has(name.toUpperCase()) || LIKE_OUTPUT.test(name))
     return { word, role: 'write' };
 
-  const isInput = LIKE_INPUT.test(name) || upToEquals.startsWith('-D');
+  const isInput = namesInput(name) || upToEquals.startsWith('-D');
   return { word, role: isInput ? 'read' : 'name' };
 }
 

@@ -1,18 +1,14 @@
 // Tables that say what each program does with the paths among its words.
-import { byNames, wordsIn } from '../../../util/index.ts';
+import { byNames, fitsWildcards, wordsIn } from '../../../util/index.ts';
 import {
   LIKE_GCC,
   type PathRoles,
   READS,
   type Role,
 } from '../../../toolchains/forms/path-roles.ts';
-import {
-  anyOfNames,
-  fromPrograms,
-  programsThat,
-  variablesOfToolchains,
-} from '../../../toolchains/tables/collect.ts';
+import { fromPrograms, variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
 import { CMAKE_PATHS } from '../../../toolchains/cmake.ts';
+import { INSTALL } from '../../../toolchains/forms/commands.ts';
 
 const WRITES = { operands: ['write*'] } as const;
 const TARGET = ['-t', '--target', '--target-directory'];
@@ -309,13 +305,14 @@ export const OUTPUT_VARIABLES: ReadonlySet<string> = new Set([
  * outputs, too.
  */
 export const LIKE_OUTPUT =
-  /^(?:O|OUT(?:PUT)?(?:_?(?:FILE|PATH))?|DEST(?:_DIR)?|\w+_OUTPUT_(?:DIRECTORY|PATH)|[\w.]*outputDirectory|npm_config_prefix)$/i;
-/**
- * Variables that name tools, or places where tools only read. The path in any other variable may
- * also be written.
- */
-export const LIKE_INPUT =
-  /^(?:CC|CXX|CPP|FC|LD|AR|AS|GOROOT|PYTHON\w*|SHELL|RUSTC\w*|CROSS_COMPILE|K(?:ERNEL_?)?DIR|VIRTUAL_ENV)$|(?:PATH|FLAGS|_HOME|ROOT|ROOT_DIR|_OPTS|_OPTIONS|LIBS|_PRELOAD|_COMPILER|_LINKER|_LAUNCHER|_CONFIG|_EXECUTABLE|_TOOLCHAIN_FILE|_LIBRAR(?:Y|IES)|INCLUDE\w*|CERT\w*|_BUNDLE)$/;
+  /^(?:O|OUT(?:PUT)?(?:_?(?:FILE|PATH))?|DEST(?:_DIR)?|\w+_OUTPUT_(?:DIRECTORY|PATH)|[\w.]*outputDirectory)$/i;
+
+const LIKE_INPUT =
+  /^(?:FC|SHELL|K(?:ERNEL_?)?DIR)$|(?:PATH|FLAGS|_HOME|ROOT|ROOT_DIR|_OPTS|_OPTIONS|LIBS|_PRELOAD|_COMPILER|_LINKER|_LAUNCHER|_CONFIG|_EXECUTABLE|_TOOLCHAIN_FILE|_LIBRAR(?:Y|IES)|INCLUDE\w*|CERT\w*|_BUNDLE)$/;
+const INPUTS = variablesOfToolchains('inputs');
+/** Whether a variable names a tool, or a place that is only read. Any other path may be written. */
+export const namesInput = (name: string): boolean =>
+  LIKE_INPUT.test(name) || INPUTS.some((input) => fitsWildcards(input, name));
 
 /**
  * A place of output within a value: `--config 'build.target-dir="/t"'`, `-Wl,-Map=/a`,
@@ -324,8 +321,8 @@ export const LIKE_INPUT =
 export const OUTPUT_IN_VALUE =
   /(?:\b(?:target|build)-dir ?= ?["']|,-Map[=,]|,-o,|^(?:html|xml|json|lcov):(?=[./\0]))([^"',]+)/;
 
-const INSTALLERS = [...programsThat(({ installsOutside }) => installsOutside), 'meson'];
-/** Commands that install into places which their words need not name. */
-export const INSTALLS = new RegExp(
-  String.raw`^(?:(?:${anyOfNames(INSTALLERS)}) (?:.* )?(?:un)?install\b|cmake .*(?:--|-t |--target )install\b|p?npm (?:.* )?(?:-g|--global)\b)`,
-);
+/** By program, the words with which it installs into places that they need not name. */
+export const INSTALLS = byNames({
+  meson: INSTALL,
+  ...fromPrograms(({ installsOutsideBy }) => installsOutsideBy),
+});

@@ -2,6 +2,7 @@
 // `find -exec` and so on.
 import { byNames, itemsBefore } from '../../../util/index.ts';
 import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
+import { fromPrograms, programsWith } from '../../../toolchains/tables/collect.ts';
 import {
   asksForHelpOrVersion,
   boundBecause,
@@ -11,7 +12,7 @@ import {
 } from '../classes/class-by-operands.ts';
 import { builtInPatterns, isListedAmong, matchClass } from '../classes/class-lists.ts';
 import { classOfName } from '../classes/names.ts';
-import { RUN_ALL_PROGRAMS } from './package-scripts.ts';
+import { ANY_MANAGER, RUN_ALL_PROGRAMS } from './package-scripts.ts';
 import { literal } from './word-paths.ts';
 import { PARALLEL } from './wrapper-table.ts';
 import { unwrap, withToolOfPackage, wrapperOf } from './wrappers.ts';
@@ -56,7 +57,7 @@ export interface Input {
 }
 
 export const SHELLS = new Set(['sh', 'bash', 'zsh', 'dash', 'ksh', 'ash', 'fish', 'mksh', 'rbash']);
-export const INTERPRETERS = new Set(['python', 'node', 'ruby', 'perl', 'php', 'deno', 'bun']);
+export const INTERPRETERS = new Set([...programsWith('isInterpreter'), 'perl']);
 /** Programs that search for files, with the options that a command for each file follows. */
 const FINDERS = byNames({
   find: new Set(['-exec', '-execdir', '-ok', '-okdir']),
@@ -110,7 +111,7 @@ const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
 /** concurrently takes `npm:lint` for `npm run lint`. Its `*` also fits several parts of a name. */
 const withScriptInFull = (line: string): string =>
   line.replace(
-    /^(p?npm|yarn|bun):(\S*)/,
+    new RegExp(String.raw`^(${ANY_MANAGER}):(\S*)`),
     (_, manager: string, name: string) => `${manager} run ${name.replace('*', '**')}`,
   );
 
@@ -264,16 +265,12 @@ function executedBy(options: ReadonlySet<string>, args: readonly CommandArg[]): 
   return argvs.filter((argv) => argv.length > 0);
 }
 
-/** Finds the name of a tool in the path of its script in node_modules. */
-const TOOL_IN_NODE_MODULES =
-  /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/;
-
-/** These tools are also started by a file outside of a folder `bin`. */
-const TOOL_IN_ITS_PACKAGE = /node_modules\/.+\/(tsc|vitest)\.m?js$/;
-
-/** Finds the other known tools that an interpreter is given as files. */
-const TOOL_AS_FILE =
-  /(?:^|\/)(?:vendor\/bin\/|bin\/(?=rails|rake|rspec|rubocop|phpunit)|(?=(?:idf|esptool|espefuse)\.py$))([^/]+)$/;
+/** Each finds the name of a tool in the path of its script. */
+const SCRIPTS_OF_TOOLS: readonly RegExp[] = [
+  /node_modules\/(?:\.bin|(?:@[^/]+\/)?[^/]+\/(?:dist\/|lib\/)?bin)\/([^/]+?)(?:\.[cm]?js)?$/,
+  ...Object.values(fromPrograms(({ script }) => script)),
+  /(?:^|\/)(?:vendor\/bin\/|bin\/(?=rails|rake|rspec|phpunit)|(?=(?:idf|esptool|espefuse)\.py$))([^/]+)$/,
+];
 
 /** With one of these options, an interpreter does something else than run a file once. */
 const RUNS_NO_FILE = /^-[ecprR]$|^--(?:eval|print|test|run|watch|check|version|help)\b/;
@@ -303,9 +300,7 @@ function unwrapInterpretedFile(
   file: string,
   args: readonly CommandArg[],
 ): InnerCommands {
-  const [tool] = [TOOL_IN_NODE_MODULES, TOOL_IN_ITS_PACKAGE, TOOL_AS_FILE].flatMap(
-    (place) => place.exec(file)?.[1] ?? [],
-  );
+  const [tool] = SCRIPTS_OF_TOOLS.flatMap((place) => place.exec(file)?.[1] ?? []);
   return tool === undefined ? NOTHING : startingTool(interpreter, [literal(tool), ...args]);
 }
 

@@ -1,6 +1,7 @@
 // Recognises calls of package scripts, such as `npm run build`.
-import { type CommandArg, lookupTable } from '../../../settings/rules/command-pattern.ts';
-import { quoteWord, wordSet } from '../../../util/index.ts';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
+import { byNames, quoteWord, wordsIn } from '../../../util/index.ts';
+import { anyOfNames, fromPrograms } from '../../../toolchains/tables/collect.ts';
 import { operandsOf, watchOptionOf } from '../operands.ts';
 
 export interface ScriptCall {
@@ -18,43 +19,14 @@ export interface ScriptCall {
   readonly mayBeExecutable: boolean;
 }
 
-export const MANAGERS: readonly string[] = ['npm', 'pnpm', 'yarn', 'bun'];
+const SYNTAXES = byNames(fromPrograms(({ packageScripts }) => packageScripts));
+/** A script that the settings name for several managers counts as a call of the first. */
+export const MANAGERS: readonly string[] = [...new Set(['npm', ...SYNTAXES.keys()])];
+export const ANY_MANAGER = anyOfNames(MANAGERS);
 
 const NPM_TEST = new Set(['test', 't', 'tst']);
 const NPM_RUN = new Set(['run', 'run-script', 'rum', 'urn']);
 const LIFECYCLE = new Set(['test', 'start', 'stop', 'restart']);
-
-/** Subcommands of each manager, which are never a script's name. */
-const SUBCOMMANDS: ReadonlyMap<string, ReadonlySet<string>> = lookupTable({
-  yarn: wordSet(`add audit autoclean bin cache check config constraints create dedupe dlx exec explain generate-lock-entry global help
-    import info init install licenses link list login logout node npm outdated owner pack patch plugin policies publish
-    rebuild remove search set stage tag team unlink unplug up upgrade upgrade-interactive version versions why
-    workspace workspaces`),
-  pnpm: wordSet(`add approve-builds audit bin catalog cat-file cat-index ci clean-install config create dedupe deploy dlx doctor env exec fetch find-hash help i ic import
-    init install install-clean install-test it licenses link list ll ln login logout ls outdated pack patch patch-commit patch-remove
-    prune publish rb rebuild recursive remove rm root runtime self-update server setup store un uninstall unlink up update
-    upgrade why`),
-  bun: wordSet(`a add audit build c ci create exec help i info init install link outdated patch pm publish remove repl rm test unlink
-    update upgrade why x`),
-});
-
-/** With these options, a manager runs the script of another package. */
-const OTHER_PACKAGE_OPTIONS: ReadonlyMap<string, readonly string[]> = lookupTable({
-  npm: ['--prefix', '-C', '-w', '--workspace', '--workspaces', '-ws'],
-  yarn: ['--cwd'],
-  pnpm: [
-    '-C',
-    '--dir',
-    '--filter',
-    '--filter-prod',
-    '-F',
-    '-r',
-    '--recursive',
-    '-w',
-    '--workspace-root',
-  ],
-  bun: ['--cwd', '--filter', '-F', '--workspaces'],
-});
 
 /** Whether the words of Yarn ask for a script or a program of the workspace's root: `run -T tsc`. */
 export const isRunAtTopLevel = ([first, second]: readonly CommandArg[]): boolean =>
@@ -63,11 +35,7 @@ export const isRunAtTopLevel = ([first, second]: readonly CommandArg[]): boolean
 /** npm-run-all and its short forms, whose operands are all scripts. */
 export const RUN_ALL_PROGRAMS: readonly string[] = ['run-s', 'run-p', 'npm-run-all'];
 
-export const programsThatRunScripts = (): readonly string[] => [
-  'npm',
-  ...RUN_ALL_PROGRAMS,
-  ...SUBCOMMANDS.keys(),
-];
+export const programsThatRunScripts = (): readonly string[] => [...MANAGERS, ...RUN_ALL_PROGRAMS];
 
 /** What the operands of a package manager say about the script. */
 interface NamedScript {
@@ -86,7 +54,8 @@ interface NamedScript {
  */
 export function scriptCallOf(manager: string, args: readonly CommandArg[]): ScriptCall | null {
   if (manager === 'node') return nodeRunCall(args);
-  if (manager !== 'npm' && !SUBCOMMANDS.has(manager)) return null;
+  const syntax = SYNTAXES.get(manager);
+  if (syntax === undefined) return null;
 
   const { operands, options } = operandsOf(manager, args);
   // With a filter, `bun test` runs the packages' scripts, and not Bun's own test runner.
@@ -97,7 +66,7 @@ export function scriptCallOf(manager: string, args: readonly CommandArg[]): Scri
 
   const namesPackage =
     (manager === 'yarn' && (args[0]?.text === 'workspace' || isRunAtTopLevel(args))) ||
-    (OTHER_PACKAGE_OPTIONS.get(manager) ?? []).some((option) => options.has(option));
+    wordsIn(syntax.otherPackageBy).some((option) => options.has(option));
   return {
     label: script.label,
     name: script.name ?? script.word,
@@ -123,7 +92,7 @@ function scriptNamedBy(manager: string, operands: readonly string[]): NamedScrip
   if (manager === 'yarn' && first === 'workspaces') return scriptOfAllWorkspaces(operands);
 
   // All managers but npm take a script's name without `run`.
-  const isSubcommand = SUBCOMMANDS.get(manager)?.has(first) === true;
+  const isSubcommand = wordsIn(SYNTAXES.get(manager)?.subcommands ?? '').includes(first);
   if (isSubcommand || !mayNameScript(manager, first)) return null;
   return { word: first, label, mayBeExecutable: true };
 }

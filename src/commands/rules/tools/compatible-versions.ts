@@ -1,15 +1,16 @@
 // Compares versions (docs/reference/placement.md) as tools print them: `v20.11.1`,
 // `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
-import { programsThat } from '../../../toolchains/tables/collect.ts';
+import { programsWith, rowsFromToolchains } from '../../../toolchains/tables/collect.ts';
 import { FAMILIES, familyOfPlugin } from '../../../toolchains/tables/managed-tools.ts';
 import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../../../util/index.ts';
+import type { Family } from '../../../toolchains/forms/toolchain.ts';
 
 /**
  * Only the major versions of these are compared, because their minor releases promise to be
  * compatible.
  */
-const MAJOR_ONLY = new Set(programsThat(({ comparesMajorOnly }) => comparesMajorOnly));
+const MAJOR_ONLY = new Set(programsWith('comparesMajorOnly'));
 const JAVA = new Set(['java', 'javac', 'jar']);
 
 /** The numbers of a version, or null if it has none. Java's `1.8.0_392` gives 8.0.392. */
@@ -41,20 +42,13 @@ export interface PinFile {
 
 /** A tool and the prefix of its version; null if the text pins none. */
 type Pin = readonly [tool: string, version: string | null];
-
-const CHANNEL = /^\s*channel\s*=\s*["']([^"']*)["']/m;
+type PinReader = (text: string) => Pin[];
 
 /**
  * The files that `projectPins` reads. Among those of one folder, the first that pins a tool wins.
  */
-const PIN_READERS = byNames<(text: string) => Pin[]>({
-  '.nvmrc .node-version': (text) => pinsOf('node', firstLine(text)),
-  'rust-toolchain.toml': (text) => pinsOf('rustc', CHANNEL.exec(text)?.[1] ?? ''),
-  'rust-toolchain': (text) => pinsOf('rustc', CHANNEL.exec(text)?.[1] ?? firstLine(text)),
-  '.python-version': (text) => pinsOf('python', firstLine(text)),
-  '.java-version': (text) => pinsOf('java', firstLine(text)),
-  '.ruby-version': (text) => pinsOf('ruby', firstLine(text).replace(/^ruby-/, '')),
-  '.go-version': (text) => pinsOf('go', firstLine(text)),
+const PIN_READERS = byNames<PinReader>({
+  ...rowsFromToolchains(({ family }) => family && pinReaderOf(family)),
   'mise.toml .mise.toml': misePins,
   '.tool-versions': (text) => text.split('\n').flatMap(asdfPins),
 });
@@ -80,6 +74,11 @@ export function projectPins(files: readonly PinFile[]): Record<string, string> {
   for (const [tool, version] of found)
     if (version !== null && !pins.has(tool) && pins.size < PINS_MAX) pins.set(tool, version);
   return Object.fromEntries(pins);
+}
+
+function pinReaderOf({ name, pinFiles, pinIn }: Family): Record<string, PinReader> {
+  const read: PinReader = (text) => pinsOf(name, pinIn?.exec(text)?.[1] ?? firstLine(text));
+  return pinFiles === undefined ? {} : { [pinFiles]: read };
 }
 
 function pinnedPrefixOf(tool: string, version: string): Pin[1] {

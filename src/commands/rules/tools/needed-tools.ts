@@ -1,6 +1,6 @@
 // Lists the executables that a node must have on its PATH to run a command line.
 import { byNames, wordSet, wordsIn } from '../../../util/index.ts';
-import { fromPrograms, programsThat } from '../../../toolchains/tables/collect.ts';
+import { fromPrograms, programsWith } from '../../../toolchains/tables/collect.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 
@@ -28,7 +28,7 @@ const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
  * scripts, too.
  */
 const NEVER_PRIVATE = new Set([
-  ...programsThat(({ isAlwaysInPath }) => isAlwaysInPath),
+  ...programsWith('isAlwaysInPath'),
   ...wordsIn('docker podman git bash ffmpeg'),
 ]);
 

@@ -29,16 +29,6 @@ const MARKED_FOLDERS_MAX = 256;
 const STEPS_NAMED_MAX = 3;
 const STEP_CHARS_MAX = 200;
 const WORD_SEPARATORS = /[\s/'"<>=;|&()]+/;
-const PYTHON_PROGRAM = /^(?:python|pip)[\d.]*$/;
-/**
- * For each kind of dependency folder, its programs that have commands of class `light`, such as
- * `pip list`.
- */
-const LIGHT_PROGRAMS: ReadonlyMap<string, RegExp> = new Map([
-  ['.venv', PYTHON_PROGRAM],
-  ['venv', PYTHON_PROGRAM],
-  ['node_modules', /^(?:tsc|eslint|jest)$/],
-]);
 
 /** Package managers that may be mistaken for each other, because they use the same files. */
 const SIMILAR_MANAGERS = RECIPES.filter(({ isForAllBelow }) => isForAllBelow);
@@ -89,7 +79,10 @@ export function needsDependencyInstall(
   const text = command.kind === 'line' ? command.line : command.argv.join(' ');
   const words = new Set(bytesOfText(text).split(WORD_SEPARATORS));
   const isUsed = (made: string): boolean =>
-    words.has(made) || invocations.some(({ name }) => LIGHT_PROGRAMS.get(made)?.test(name));
+    words.has(made) ||
+    recipesFor(made).some(({ lightPrograms }) =>
+      invocations.some(({ name }) => lightPrograms?.test(name)),
+    );
   const isNeeded = ({ makes, tool }: PrepareStep): boolean =>
     makes.map(nameOf).some(isUsed) || invocations.some(({ name }) => name === tool);
   return invocations.some(({ hasOwnSearchPath }) => hasOwnSearchPath) || steps.some(isNeeded);

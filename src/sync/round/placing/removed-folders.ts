@@ -3,7 +3,7 @@
 // file is deleted along with the folder only if a tool can make it again, or the user asked for
 // that.
 import type { ExclusionReason } from '../../../protocol/sync/file-entry.ts';
-import { folderOf, isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
+import { folderOf, isWithin, nameOf, shownPath } from '../../../protocol/sync/tree-path.ts';
 import { bytesOfText } from '../../../util/index.ts';
 import { clearOn } from '../../endpoint/only-copy.ts';
 import { lstatOrNull } from '../../files/byte-files.ts';
@@ -16,20 +16,17 @@ import {
 } from '../../rules/round/path-states.ts';
 import { isMachineSpecific } from '../../rules/sent-dependencies.ts';
 import type { Scan } from '../../scan/scan-types.ts';
+import { DERIVED_CACHES } from '../../rules/tool-caches.ts';
 import { namesOfPaths, quotedCommand } from '../notices/report.ts';
 import type { Round } from '../running-round.ts';
 import { firstStartMs, type Situation } from '../situation.ts';
 import { RoundError } from '../tree-client.ts';
 
-/**
- * Tools make these caches again from the files beside them. Other caches, such as `.tox`, may hold
- * results.
- */
-const DERIVED_CACHE =
-  /(?:^|\/)(?:__pycache__|\.(?:mypy|ruff|pytest)_cache|\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
+const DERIVED_FILE = /(?:^|\/)(?:\.eslintcache|\.DS_Store|\._[^/]*|[^/]*\.pyc)$/;
 
 /** A package manager's record is about its folder, and keeps half a package alive if it stays. */
-const isDerived = (path: string): boolean => DERIVED_CACHE.test(path) || isMachineSpecific(path);
+const isDerived = (path: string): boolean =>
+  DERIVED_CACHES.has(nameOf(path)) || DERIVED_FILE.test(path) || isMachineSpecific(path);
 
 /** The unsynced paths in the folders that a plan removes. */
 interface Leftovers {

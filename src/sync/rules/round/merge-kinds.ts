@@ -1,15 +1,16 @@
 // Says which files may be merged when both endpoints changed them, and merges texts to which both
 // only appended, such as logs. The "base" is the agreed content from which both versions started.
 import { addCount, MIB, NEWLINE, totalOf } from '../../../util/index.ts';
+import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
 import { fileOf, hasSameContent, roleOf, sizeOf, type States, timeOf } from './path-states.ts';
 
 export const TEXT_BYTES_MAX = MIB;
+const OTHER_LOCKFILES = namesFromToolchains(({ lockfiles }) => lockfiles);
 /**
  * Lockfiles are never merged: the result would describe an install that no package manager has
  * made.
  */
-const LOCKFILE =
-  /(?:^|\/)(?:package-lock\.json|npm-shrinkwrap\.json|pnpm-lock\.yaml|go\.sum|[^/]*\.lockb?)$/;
+const LOCKFILE = new RegExp(String.raw`(?:^|/)(?:${anyOfNames(OTHER_LOCKFILES)}|[^/]*\.lockb?)$`);
 const MADE_OF_LINES = /\.(?:txt|log|csv|tsv|jsonl|ndjson|out)$/;
 
 export const isLockfile = (path: string): boolean => LOCKFILE.test(path);
