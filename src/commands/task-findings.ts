@@ -301,7 +301,7 @@ async function makesFile(call: ToolCall, task: string, reader: SmallFileReader):
   const kind = call.goalKinds?.get(task);
   if (program === 'ninja' || program === 'cmake' || kind === 'generated') {
     // Their rules are generated and large, so an earlier build has to show it.
-    const below = program === 'make' ? undefined : plainOptionValue(call.words, /^(?:-C|--build)$/);
+    const below = program === 'cmake' ? plainOptionValue(call.words, /^--build$/) : undefined;
     const path = resolve(folder, below ?? '.', task);
     return (await whenThere(userFiles.stat(path), UNREADABLE))?.isFile() === true;
   }

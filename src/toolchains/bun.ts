@@ -8,7 +8,7 @@ export const bun: Toolchain = {
   programs: {
     bun: {
       version: DASHED,
-      printsVersionFor: '--version -v',
+      printsVersionFor: '-v',
       valuedOptions: '--cwd --config -c --filter -F',
       changesFolderBy: 'option',
       isInterpreter: true,

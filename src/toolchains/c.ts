@@ -31,11 +31,9 @@ const ofClang = (names: string): Search => ({
 
 export const c: Toolchain = {
   programs: {
-    'gcc g++': { ...COMPILER, version: GNU, printsVersionFor: '--version' },
-    cc: { ...COMPILER, version: GNU, printsVersionFor: '--version', isMinor: true },
-    'c++': { ...COMPILER, version: GNU, isMinor: true },
-    clang: { ...COMPILER, version: CLANG, printsVersionFor: '--version' },
-    'clang++': { ...COMPILER, version: CLANG },
+    'gcc g++': { ...COMPILER, version: GNU },
+    'cc c++': { ...COMPILER, version: GNU, isMinor: true },
+    'clang clang++': { ...COMPILER, version: CLANG },
     'as ld': { isMinor: true, paths: LIKE_GCC },
     cpp: { isUnlisted: true, paths: LIKE_GCC },
     ar: { isMinor: true },

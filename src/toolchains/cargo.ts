@@ -81,7 +81,7 @@ export const cargo: Toolchain = {
   programs: {
     cargo: {
       version: DASHED,
-      printsVersionFor: '--version -V',
+      printsVersionFor: '-V',
       isAlwaysInPath: true,
       valuedOptions: '--manifest-path --target-dir --config -Z --color -C',
       changesFolderBy: 'option or manifest',
@@ -98,7 +98,7 @@ export const cargo: Toolchain = {
     },
     rustc: {
       version: DASHED,
-      printsVersionFor: '--version -V',
+      printsVersionFor: '-V',
       isAlwaysInPath: true,
       paths: LIKE_GCC,
     },
@@ -168,6 +168,7 @@ export const cargo: Toolchain = {
       runtime: null,
       makes: ['target'],
       hasEverydayName: true,
+      // A library often has no Cargo.lock.
       locks: ['Cargo.toml'],
       inputs: ['Cargo.toml', 'Cargo.lock'],
       run: null,

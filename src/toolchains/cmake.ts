@@ -23,7 +23,6 @@ export const cmake: Toolchain = {
   programs: {
     cmake: {
       version: DASHED,
-      printsVersionFor: '--version',
       isAlwaysInPath: true,
       valuedOptions: '--preset',
       paths: CMAKE_PATHS,
@@ -42,6 +41,7 @@ export const cmake: Toolchain = {
       version: DASHED,
       isAlwaysInPath: true,
       valuedOptions: '-C -f -j -k -l -d -t -w',
+      changesFolderBy: 'option',
       paths: LIKE_MAKE,
       installsOutsideBy: INSTALL,
       isBoundBy: /(?:^| )-t ?browse\b/,

@@ -47,7 +47,6 @@ export const go: Toolchain = {
   programs: {
     go: {
       version: { args: ['version'], pattern: /go(\d+(?:\.\d+)+)/ },
-      printsVersionFor: 'version',
       isAlwaysInPath: true,
       valuedOptions: '-C',
       changesFolderBy: 'option',

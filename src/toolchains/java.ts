@@ -15,7 +15,7 @@ export const java: Toolchain = {
     java: {
       version: { args: ['-version'], pattern: /version "([^"]+)"/ },
       comparesMajorOnly: true,
-      printsVersionFor: '--version -version',
+      printsVersionFor: '--version',
       isAlwaysInPath: true,
     },
     javac: {

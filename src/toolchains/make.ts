@@ -18,7 +18,6 @@ export const make: Toolchain = {
     make: {
       aliases: 'gmake bmake',
       version: DASHED,
-      printsVersionFor: '--version',
       isAlwaysInPath: true,
       valuedOptions: '-C --directory -f --file --makefile -I -o -W',
       changesFolderBy: 'option',

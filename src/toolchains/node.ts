@@ -57,19 +57,17 @@ export const node: Toolchain = {
       aliases: 'nodejs',
       version: { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ },
       comparesMajorOnly: true,
-      printsVersionFor: '--version -v',
+      printsVersionFor: '-v',
       isAlwaysInPath: true,
       valuedOptions:
         '-r --require --import --loader -C --conditions --env-file --max-old-space-size',
       isInterpreter: true,
       paths: LIKE_PYTHON,
     },
-    // Versions are reported and compared under the name that was called.
-    nodejs: { isUnlisted: true, comparesMajorOnly: true },
     npm: {
       version: DASHED,
       comparesMajorOnly: true,
-      printsVersionFor: '--version -v',
+      printsVersionFor: '-v',
       needs: 'node',
       isAlwaysInPath: true,
       valuedOptions: '--prefix -C -w --workspace --userconfig --registry --loglevel --cache',

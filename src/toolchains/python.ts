@@ -65,13 +65,13 @@ export const python: Toolchain = {
     python: {
       aliases: 'pypy py',
       version: DASHED,
-      printsVersionFor: '--version -V',
+      printsVersionFor: '-V',
       valuedOptions: '-W -X',
       isInterpreter: true,
       paths: LIKE_PYTHON,
     },
     // Versions are asked under the name that was called. All other tables know it as `python`.
-    python3: { version: DASHED, printsVersionFor: '--version -V' },
+    python3: { version: DASHED, printsVersionFor: '-V' },
     pip: {
       ...PIP_PROGRAM,
       valuedOptions: '--python --log --proxy --cache-dir',

@@ -10,7 +10,7 @@ export const ruby: Toolchain = {
   programs: {
     ruby: {
       version: DASHED,
-      printsVersionFor: '--version -v',
+      printsVersionFor: '-v',
       isAlwaysInPath: true,
       isInterpreter: true,
       paths: LIKE_PYTHON,

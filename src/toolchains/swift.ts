@@ -6,7 +6,7 @@ export const swift: Toolchain = {
   programs: {
     swift: {
       version: { args: ['--version'], pattern: /Swift version (\d+(?:\.\d+)+)/ },
-      printsVersionFor: '--version',
+      isAlwaysInPath: true,
     },
     swiftc: {},
   },

@@ -1,7 +1,7 @@
 // Tells the lines that need no particular folder, so that a node's home will do for them. The lists
 // are closed: a program, an option or a piece of syntax that they don't name makes the answer no.
 import type { Command as SimpleCommand, Redirection, SyntaxNode } from 'unbash';
-import { byNames, wordsIn } from '../../util/index.ts';
+import { byNames } from '../../util/index.ts';
 import { anyOfNames, fromPrograms, programsWith } from '../../toolchains/tables/collect.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import {
@@ -73,9 +73,10 @@ const QUESTIONS = byNames<Form>({
   },
   'bash git nvcc': { rest: ' --version' },
   xcodebuild: { rest: ' -version' },
-  ...fromPrograms(({ printsVersionFor: words }) =>
-    words === undefined ? undefined : { rest: ` (${anyOfNames(wordsIn(words))})` },
-  ),
+  ...fromPrograms(({ version, printsVersionFor = '' }) => {
+    const words = `${version?.args[0] ?? ''} ${printsVersionFor}`.match(/\S+/g);
+    return words === null ? undefined : { rest: ` (${anyOfNames(words)})` };
+  }),
 });
 
 const ABSOLUTE_PATH = String.raw`/\S*`;

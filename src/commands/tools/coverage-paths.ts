@@ -2,6 +2,7 @@
 // from a node that shows the project at another path ends a report here with "No source for code".
 import { resolve } from 'node:path';
 import { wordSet, wordsIn } from '../../util/index.ts';
+import { PYTEST_INI } from '../../toolchains/python.ts';
 import { isOwnFile } from '../rules/shell/command-walk.ts';
 import { type Caller, plainOptionValue, type ToolCall } from './tool-calls.ts';
 
@@ -19,7 +20,7 @@ const REPORTS = wordSet('report html xml json lcov annotate');
 /** Projects in any language name a script or a task `coverage`, so the name alone is not enough. */
 const SUBCOMMANDS = new Set([...REPORTS, 'run', 'combine', 'erase']);
 const COVERAGE_FILES = wordsIn('.coveragerc .coveragerc.toml setup.cfg tox.ini pyproject.toml');
-const PYTEST_FILES = wordsIn('pytest.ini pytest.toml setup.cfg tox.ini pyproject.toml');
+const PYTEST_FILES = Object.keys(PYTEST_INI);
 const RELATIVE_FILES = /^[^#;\n]*\brelative_files[ \t]*[=:][ \t]*(?:true|yes|on|1)\b/im;
 /** The value of `addopts` goes on in the lines that are indented. */
 const COV_IN_ADDOPTS = /^addopts\b(?:.|\r?\n[ \t])*?--cov(?![\w-])/m;

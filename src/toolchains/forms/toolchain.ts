@@ -59,7 +59,7 @@ export interface Program {
   readonly version?: VersionProbe;
   /** Its minor releases promise to be compatible, so only major versions are compared. */
   readonly comparesMajorOnly?: true;
-  /** Words with which it prints its version and does nothing else, so that it needs no project. */
+  /** With these words, as with that of `version`, it only prints its version, and needs no project. */
   readonly printsVersionFor?: string;
   /** Nodes don't list it among their tools. A node is asked for it when a job needs it. */
   readonly isUnlisted?: true;

@@ -363,6 +363,7 @@ const TIED: readonly (readonly [line: string, reason: string, files: Files])[] =
   ['./build', READS_FLAGS, { ...FLAGGED, 'app/build': '#!/bin/sh\nset -e\ncargo build' }],
   ['bash sub/b.sh', READS_FLAGS, { ...FLAGGED, 'app/sub/b.sh': 'cargo build' }],
   ['make', 'it runs a tool in ../lib', { 'app/Makefile': 'a:\n\tcd ../lib && cargo build' }],
+  ['bash ninja.sh', 'it runs a tool in ../lib', { 'app/ninja.sh': 'ninja -C ../lib' }],
   [
     'cargo test',
     'cargo reads ../Cargo.toml',

@@ -105,6 +105,7 @@ describe('the tools a command needs', () => {
     ['echo $(rustc --version) `go version`', ['rustc', 'go']],
     ['poetry run pytest', ['poetry']],
     ['poetry run make', ['poetry', 'make']],
+    ['bundle exec swift test', ['bundle', 'swift']],
     ['nix develop .#ci -c make test', ['nix']],
     ['devbox run -- gcc x.c', ['devbox']],
     ['./mvnw test', ['java']],

@@ -48,6 +48,10 @@ const QUESTIONS = linesIn(`
   node --version
   python3 --version
   go version
+  zig version
+  javac -version
+  c++ --version
+  ninja --version
   whoami
   id
   date

@@ -37,6 +37,7 @@ it.each<{ line: string; files?: Record<string, string>; tool: string | null }>([
   { line: 'pytest --cov=app', tool: 'pytest --cov' },
   { line: 'pytest --cov && coverage xml', tool: 'pytest --cov' },
   { line: 'pytest', files: { 'pytest.ini': 'addopts =\n  -q\n  --cov\n' }, tool: 'pytest --cov' },
+  { line: 'pytest', files: { '.pytest.ini': 'addopts = --cov\n' }, tool: 'pytest --cov' },
   { line: 'pytest --no-cov', files: { 'pytest.ini': 'addopts = --cov\n' }, tool: null },
   { line: 'pytest', files: { 'tox.ini': 'addopts = -q\ncommands = pytest --cov\n' }, tool: null },
   { line: 'pytest --cov', files: { 'pyproject.toml': 'run.relative_files = true' }, tool: null },
