@@ -182,7 +182,7 @@ export class Shelf {
   }
 
   hashes(): Set<string> {
-    return new Set([...this.#sets.all.values()].flatMap((set) => [...hashesOf(set)]));
+    return hashesOfAll([...this.#sets.all.values()]);
   }
 
   /**
@@ -229,6 +229,9 @@ function joinedFiles(earlier: ShelfSet, later: ShelfSet): ShelfFile[] | null {
   }
   return [...files.values()];
 }
+
+export const hashesOfAll = (sets: readonly ShelfSet[]): Set<string> =>
+  new Set(sets.flatMap((set) => [...hashesOf(set)]));
 
 const markerOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isGone: true });
 

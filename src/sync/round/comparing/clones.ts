@@ -185,8 +185,7 @@ export function reportClonesLeft(
     .filter(isHereWithoutGit);
 
   const consequence = 'so git in such a folder here acts on the repository around it';
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     leftThere,
     (names) => `the .git of ${names} stayed on ${request.nodeName}, ${consequence}`,
   );

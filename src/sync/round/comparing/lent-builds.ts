@@ -148,20 +148,17 @@ function noticesOf(
 ): string[] {
   const report = new Report();
   const orIgnore = 'or list it in .dockerignore if images do without';
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     tooLarge,
     (names) => `too large to be sent for an image: ${names}. Send it with --include, ${orIgnore}`,
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     foreign,
     (names) =>
       `built for another platform than that of an image on ${node}, and so not sent: ${names}. ` +
       'Build it for that one, or send it with --include',
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     own,
     (names) =>
       `an image may get what ${node} has built earlier, and not what is here: ${names}. ` +

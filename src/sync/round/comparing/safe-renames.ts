@@ -87,8 +87,7 @@ function reportOldSpellings(
 ): void {
   const where = on === 'here' ? 'here' : `on ${request.nodeName}`;
   const why = 'it holds a repository, or files that are left out only under that spelling';
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     renames.map(({ from }) => from),
     (names) =>
       `${names} keeps its old spelling ${where}, and so on both sides, since ${why}: rename it on that disk`,

@@ -58,13 +58,11 @@ export function reportEqualLines(
   const keptTwiceUnproven = alike.filter(
     (path) => merged.has(path) && writingOf(path).there === 'unknown',
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     keptOnce,
     (names) => `${finding}, and they are kept once, not twice, in ${names}`,
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     keptTwiceUnproven,
     (names) => `${finding}; both seem to have appended them, so they are kept twice in ${names}`,
   );

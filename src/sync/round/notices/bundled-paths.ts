@@ -4,6 +4,7 @@ import { bytesOfText, escapeControls, MIB } from '../../../util/index.ts';
 import { lstatOrNull, readBytes } from '../../files/byte-files.ts';
 import { isToolCache } from '../../rules/tool-caches.ts';
 import type { Round } from '../running-round.ts';
+import { namesOfPaths } from './report.ts';
 
 const READ_BYTES_MAX = 32 * MIB;
 const SCRIPT = /\.[cm]?js$/;
@@ -15,12 +16,13 @@ export function reportBundledPaths({ request, report, store }: Round): void {
   if (build?.treePath === undefined) return;
 
   const written = new Set([...report.returned, ...report.rewrites.there]);
+  const scripts = scriptsHolding(build.treePath, store.project.root, [...written]);
+  if (scripts.length === 0) return;
+
   const path = escapeControls(build.treePath);
-  report.notifyIfAny(
+  report.notify(
     build.losesPrograms === undefined ? 'only informs' : 'path in bundle',
-    scriptsHolding(build.treePath, store.project.root, [...written]),
-    (names) =>
-      `it wrote ${path}, the project's path on ${request.nodeName}, into ${names}, which may therefore fail here: run it with --local`,
+    `it wrote ${path}, the project's path on ${request.nodeName}, into ${namesOfPaths(scripts)}, which may therefore fail here: run it with --local`,
   );
 }
 

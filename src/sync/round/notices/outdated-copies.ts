@@ -39,8 +39,7 @@ export async function findOutdatedCopies(
 
   const node = round.request.nodeName;
   const report = new Report();
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     [...uncheckedRoots],
     (names) =>
       `${node} has ${names} as it was before it was left out, maybe older than here: ${remedyForCopy(node)}`,

@@ -171,8 +171,7 @@ function reportNewlyUnsearched(
   const newlyUnsearched = unsearchedForWrites.filter((path) => !unsearchedBefore.includes(path));
   unsearchedLastTime.set(syncState, unsearchedForWrites);
 
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     newlyUnsearched,
     (names) =>
       `${names} ${pluralize(newlyUnsearched, 'is', 'are')} left out, ` +
@@ -204,8 +203,7 @@ function reportInstalls(
   );
   syncState.dependenciesOnlyThere = onlyThere;
 
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     newlyOnlyThere,
     (names) =>
       `${names} ${pluralize(newlyOnlyThere, 'is', 'are')} installed only on ${request.nodeName}, ` +

@@ -92,13 +92,12 @@ export class Report {
    * Adds a notice about these paths, unless there are none. `wordNotice` builds its text from
    * their names.
    */
-  notifyIfAny(
-    kind: DoubtKind,
+  informIfAny(
     paths: readonly string[],
     wordNotice: (names: string) => string,
     shownMax?: number,
   ): void {
-    if (paths.length > 0) this.notify(kind, wordNotice(namesOfPaths(paths, shownMax)));
+    if (paths.length > 0) this.notify('only informs', wordNotice(namesOfPaths(paths, shownMax)));
   }
 
   /**

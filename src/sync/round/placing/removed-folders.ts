@@ -88,8 +88,7 @@ export async function clearRemovedHere(
   await clearOn(store.endpoint, toDelete, (path) => (isDerived(path) ? 'remakeable' : 'unwanted'));
 
   const deletion = `a folder was deleted on ${request.nodeName}`;
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     toKeep,
     (names) => `${deletion}, but what had not gone there is still here: ${names}`,
   );
@@ -119,11 +118,7 @@ export async function clearRemovedThere(
 
   if (request.starting.length > 0) refuseIfInTheWayOfFile(staying, plan, request.nodeName);
   const keptText = `what had not come from ${request.nodeName} is still there`;
-  report.notifyIfAny(
-    'only informs',
-    staying,
-    (names) => `a folder is gone here, but ${keptText}: ${names}`,
-  );
+  report.informIfAny(staying, (names) => `a folder is gone here, but ${keptText}: ${names}`);
 }
 
 function refuseIfInTheWayOfFile(leftovers: readonly string[], plan: Plan, node: string): void {

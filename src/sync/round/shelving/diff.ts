@@ -105,13 +105,11 @@ async function gitLinesOf(store: ProjectStore, sets: readonly ShelfSet[]): Promi
 /** Says what the patches do not show. */
 function noticesOf(job: string, sets: readonly ShelfSet[]): string[] {
   const report = new Report();
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     replacedIgnoredFiles(sets),
     (names) => `it also replaced or deleted ignored files, which \`undo\` puts back: ${names}`,
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     foldersWithNewMode(sets),
     (names) => `it changed the permissions of folders: ${names}`,
   );

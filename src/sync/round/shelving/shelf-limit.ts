@@ -6,13 +6,14 @@ import {
   formatSize,
   messageOf,
   settingRemedy,
+  sumOf,
   systemCodeOf,
-  totalOf,
 } from '../../../util/index.ts';
 import { TEXT_BYTES_MAX } from '../../rules/round/merge-kinds.ts';
 import { fileOf } from '../../rules/round/path-states.ts';
 import {
   hashesOf,
+  hashesOfAll,
   isUndoOnly,
   SETS_MAX,
   type ShelfFile,
@@ -91,11 +92,8 @@ async function makeRoom(store: ProjectStore, terms: Terms): Promise<string[]> {
   return noticesOf(eviction, bytesMax);
 }
 
-const hashesOfAll = (sets: readonly ShelfSet[]): Set<string> =>
-  new Set(sets.flatMap((set) => [...hashesOf(set)]));
-
 const bytesOf = ({ contents }: ProjectStore, hashes: Iterable<string>): number =>
-  totalOf([...hashes].map((hash) => contents.bytesOf(hash)));
+  sumOf([...hashes], (hash) => contents.bytesOf(hash));
 
 function dropLargeContentsNotOnShelf({ shelf, contents }: ProjectStore): void {
   // Most stores have no large file, and then the shelf need not be read.
@@ -227,8 +225,7 @@ function wasWarnedInTime(
 function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): string[] {
   const report = new Report();
   const limit = `${formatSize(bytesMax)} (workspaces.shelf_bytes_max)`;
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     [...new Set(evicted.flatMap(({ jobs }) => jobs))],
     (jobNames) => `to stay within ${limit}, the shelf let go of what it kept of ${jobNames}`,
     NAMES_SHOWN_MAX,
@@ -236,8 +233,7 @@ function noticesOf({ evicted, atRisk }: EvictionResult, bytesMax: number): strin
 
   for (const set of atRisk) {
     const command = quotedCommand(`${isUndoOnly(set) ? 'undo' : 'apply'} ${set.jobs[0] ?? ''}`);
-    report.notifyIfAny(
-      'only informs',
+    report.informIfAny(
       shownPaths(set.files),
       (names) =>
         `the shelf, with ${limit}, is short of room for versions of ${names}; ` +

@@ -246,8 +246,7 @@ function reportUnnamedLosers(
     .flatMap(({ files }) => files)
     .filter(({ isApplied, after }) => !isApplied && isFileOrLink(after));
   const losers = [...new Set(lost.map(unitOrPath))];
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     losers,
     (names) =>
       `${names} lost a conflict, and comes only if you name it: ${applyCommand(job, losers)}`,

@@ -70,18 +70,15 @@ export async function moveUnrecordedFiles(
   const unrespelled = await respell(store, respellings, moves.pinnedFolders);
 
   for (const path of [...unmoved, ...unrespelled]) report.conflicts.add(path);
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     unmoved,
     (names) => `a folder was renamed, but this stays at its old place: ${names}`,
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     unrespelled,
     (names) => `${names} keeps its spelling, since not all in it may move`,
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     leftInRemovedFolders(here, recorded, [...renames, ...respellings]),
     (names) => `a folder was to go, but what never travelled is still in it: ${names}`,
   );

@@ -129,8 +129,7 @@ async function findAndReportPathsInUse(
 ): Promise<string[]> {
   const paths = new Set([...replaced.map(({ path }) => path), ...units.keys()]);
   const open = await store.endpoint.beingWritten([...paths]);
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     open,
     (names) => `a program here is writing to ${names}: try again once it is closed`,
   );
@@ -215,11 +214,7 @@ function reportFailures(report: Report, failures: ReadonlyMap<string, string>): 
   for (const path of failures.keys()) report.conflicts.add(path);
   for (const why of new Set(failures.values())) {
     const affected = pathsWhere(failures, (reason) => reason === why);
-    report.notifyIfAny(
-      'only informs',
-      affected,
-      (names) => `${names} stayed as it is, since ${why}`,
-    );
+    report.informIfAny(affected, (names) => `${names} stayed as it is, since ${why}`);
   }
 }
 
@@ -239,9 +234,5 @@ function reportEditedSince(unshelving: Unshelving, states: States, paths: readon
   }
 
   const hint = `${quotedCommand(`diff ${job}`)} shows the job's change`;
-  report.notifyIfAny(
-    'only informs',
-    files,
-    (names) => `${names} changed here since, and stayed as it is: ${hint}`,
-  );
+  report.informIfAny(files, (names) => `${names} changed here since, and stayed as it is: ${hint}`);
 }

@@ -106,8 +106,7 @@ async function reportOutdatedFolders(
 
     const name = textOfBytes(folder) || '.';
     const remedy = `run \`cmake ${pathWord(name)}\` here, in the project's folder,`;
-    report.notifyIfAny(
-      'only informs',
+    report.informIfAny(
       differing.filter((path) => !programs.has(path)),
       (names) =>
         `${escapeControls(name)}/ is out of date here, since what ${request.nodeName} has configured from newer sources stays there (${names}): ${remedy} before you test or use it`,

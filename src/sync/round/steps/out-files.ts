@@ -183,8 +183,7 @@ function withoutHardLink(entry: Entry): Entry {
 }
 
 function reportNotReplaced(request: RoundRequest, report: Report, paths: readonly string[]): void {
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     paths,
     (names) =>
       `${names} ${pluralize(paths, 'is', 'are')} as new here as on ${request.nodeName}, ` +

@@ -54,15 +54,13 @@ function noticesOf(node: string, removed: readonly string[], kept: readonly stri
   const causeOf = (paths: readonly string[], names: string): string =>
     `${names} changed here and ${pluralize(paths, 'is', 'are')} left out now`;
   const report = new Report();
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     removed,
     (names) =>
       `${causeOf(removed, names)}, so the old version was removed from ${node}: ` +
       '--include sends what .meshworkignore names',
   );
-  report.notifyIfAny(
-    'only informs',
+  report.informIfAny(
     kept,
     (names) => `${causeOf(kept, names)}, so ${node} has another version: ${remedyForCopy(node)}`,
   );
