@@ -5,7 +5,7 @@
 // In a second record it names its store, so each side's copy of that keeps the store of its side.
 import { type BigIntStats, lstatSync, realpathSync } from 'node:fs';
 import { textOfBytes } from '../../util/index.ts';
-import { type FileAt, fileOf, timeOf } from '../rules/round/path-states.ts';
+import { type FileAt, sizeOf, timeOf } from '../rules/round/path-states.ts';
 import { codeFolderOf, isUvRecord } from '../rules/sent-dependencies.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { UvRecord } from '../../protocol/sync/tree-calls.ts';
@@ -134,7 +134,7 @@ const STORE_VERSION = /\/v\d+(?=["']?$)/;
 const UNKNOWN_STORE = '"unknown/v0"';
 
 export async function readPnpmRecord(endpoint: FolderEndpoint, path: string): Promise<string> {
-  const size = fileOf((await endpoint.entriesAt([path])).get(path))?.size ?? 0;
+  const size = sizeOf((await endpoint.entriesAt([path])).get(path));
   const [content] = await endpoint.read([{ path, offset: 0, size }]);
   return Buffer.from(content ?? []).toString('latin1');
 }

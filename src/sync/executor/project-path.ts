@@ -78,7 +78,7 @@ const WITHOUT_VIEW: Omit<ProjectPlace, 'root' | 'cwd' | 'enter'> = {
   release: () => undefined,
 };
 
-interface Machine {
+export interface Machine {
   readonly views: PathViews;
   /** The folders of this machine that a view must not hide by mounting over them. */
   readonly visible: readonly string[];

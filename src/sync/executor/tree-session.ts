@@ -10,7 +10,6 @@ import {
   type Result,
   RecentMap,
 } from '../../util/index.ts';
-import type { PathViews } from '../../processes/index.ts';
 import { realPathOrNull, reportIfBlocked } from '../../platform/files/user-files.ts';
 import type { LeaseInput, LeaseKey } from '../rules/sync-events.ts';
 import { SYNC_PROGRESS_MS } from '../../protocol/timings.ts';
@@ -20,11 +19,12 @@ import { REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import type { TreeMessageOf } from '../../protocol/sync/tree-session.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import {
-  type PlaceRequest,
-  type ProjectPlace,
   cwdExpected,
   ensureFolder,
+  type Machine,
   placeOf,
+  type PlaceRequest,
+  type ProjectPlace,
   realPathOf,
   viewBlockerOf,
 } from './project-path.ts';
@@ -55,15 +55,10 @@ const TOLD_OF_ENGINE = new RecentMap<string, true>(TREES_MAX);
 type Progress = Omit<TreeMessageOf<'ws.progress'>, 't' | 'job' | 'attempt'>;
 export type SessionRequest = TreeMessageOf<'ws.tree'>;
 
-export interface SessionOptions extends ThisNode {
+export interface SessionOptions extends ThisNode, Machine {
   readonly files: ExecutorFiles;
   readonly preparer: DependencyInstaller;
   readonly exec: Pick<ThisNode['config']['exec'], 'mode'>;
-  readonly views: PathViews;
-  /** Folders of this machine that must stay visible to commands. */
-  readonly visible: readonly string[];
-  /** The home of the account that runs commands. */
-  readonly accountHome: string;
   readonly post: (input: LeaseInput) => void;
 }
 

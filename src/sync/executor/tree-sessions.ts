@@ -233,8 +233,7 @@ export class TreeSessions {
    */
   async restore(attempts: readonly AttemptKey[]): Promise<void> {
     const { files, log, home } = this.#options;
-    const folder = home.trees;
-    if (!existsSync(folder)) return;
+    if (!existsSync(home.trees)) return;
     const keys = attempts.map(attemptKey);
     await files.releaseAllBut(keys).catch((error: unknown) => {
       log.error('workspaces of an earlier daemon cannot be freed', { error: messageOf(error) });

@@ -20,7 +20,7 @@ import { mentionsPath } from '../rules/own-path.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';
 import type { Receiver } from '../rules/sent-dependencies.ts';
 import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
-import type { SendCosts, Survey } from '../thread/origin-interface.ts';
+import type { SendCost, SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
 import type { ProductsAt } from './project-registry.ts';
@@ -48,9 +48,6 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   /** Why build folders can't pass between this machine and the node; null if they can. */
   readonly placeDifference: (node: NodeId) => string | null;
 }
-
-/** The bytes that a node would be sent, and the ignored files that it would miss as too large. */
-type Transfer = SendCosts['withBuilds'];
 
 export const whyProjectStays = (facts: PlacementFacts): ReasonToStay | null =>
   firstReason([
@@ -119,7 +116,7 @@ function platformTermsOf({
   return { runsAnywhere: false, routeSetting: `${inProject}, or ${forAll}` };
 }
 
-export type Refusal = ScanRefusal | { readonly code: 'needs_prepare'; readonly message: string };
+export type Refusal = ScanRefusal | PrepareRefusal;
 
 export function cannotBeSent({ code, message: text }: Refusal): ReasonToStay {
   if (code === 'too_large') return { kind: 'project too large', text };
@@ -128,15 +125,14 @@ export function cannotBeSent({ code, message: text }: Refusal): ReasonToStay {
 
 /** What it costs to send the project to that node. All nodes without a tree cost the same. */
 function costsOf({ survey, nodesWithTree }: JobProject, node: NodeId): SendCosts {
-  const { costsWithTree: withTree, costsWithoutTree: withoutTree } = survey;
-  return withTree[nodesWithTree.indexOf(node)] ?? withoutTree;
+  return survey.costsWithTree[nodesWithTree.indexOf(node)] ?? survey.costsWithoutTree;
 }
 
 /** The costs decide, since a node stays among those with a tree after that tree has expired. */
 const lacksCopy = (scanned: JobProject, node: NodeId): boolean =>
   costsOf(scanned, node).withBuilds.bytes === scanned.survey.costsWithoutTree.withBuilds.bytes;
 
-function transferTo({ scanned, placeDifference }: PlacementFacts, node: NodeId): Transfer {
+function transferTo({ scanned, placeDifference }: PlacementFacts, node: NodeId): SendCost {
   const { withBuilds, withoutBuilds } = costsOf(scanned, node);
   return placeDifference(node) === null ? withBuilds : withoutBuilds;
 }
@@ -195,7 +191,7 @@ function whyTestMeetsOldProgram(
 }
 
 /** Names ignored files too large for automatic routing to send, unless a node has newer ones. */
-function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transfer): string | null {
+function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: SendCost): string | null {
   const lacked = missed
     .map(({ path, bytes }) => ({ path: textOfBytes(path), bytes }))
     .filter(({ path }) => !isInProduct(path, productsAt?.paths ?? []));
@@ -205,8 +201,7 @@ function whyTooLarge({ scanned, productsAt }: PlacementFacts, { missed }: Transf
 /** Keeps the job here if every node, with a tree or without, would miss large ignored files. */
 function whyTooLargeForAll(facts: PlacementFacts): ReasonToStay | null {
   const { survey, nodesWithTree } = facts.scanned;
-  const { costsWithoutTree: withoutTree } = survey;
-  const { withBuilds, withoutBuilds } = withoutTree;
+  const { withBuilds, withoutBuilds } = survey.costsWithoutTree;
   const transfers = [withoutBuilds, ...nodesWithTree.map((node) => transferTo(facts, node))];
   if (transfers.some((transfer) => whyTooLarge(facts, transfer) === null)) return null;
   return { kind: 'large ignored files', text: whyTooLarge(facts, withBuilds) ?? '' };

@@ -4,11 +4,8 @@ import type { JobId } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
 import { isInProduct } from '../rules/newest-products.ts';
-import type { Project } from '../thread/executor-interface.ts';
 import { namedPaths } from './job-project.ts';
-import type { ProjectRegistry, RegisteredProject } from './project-registry.ts';
-
-type ProjectRef = Pick<Project, 'key' | 'root'>;
+import type { ProjectRef, ProjectRegistry, RegisteredProject } from './project-registry.ts';
 
 /** The jobs that may make new products of a project whose newest products are on another node. */
 export class ProducingJobs {

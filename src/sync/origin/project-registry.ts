@@ -65,7 +65,7 @@ const factsSchema = z.strictObject({
 export type ProductsAt = NonNullable<z.infer<typeof factsSchema>['products_at']>;
 export type RegisteredProject = z.infer<typeof factsSchema>;
 export type WorkTree = RegisteredProject & { readonly repository: string };
-type ProjectRef = Pick<Project, 'key' | 'root'>;
+export type ProjectRef = Pick<Project, 'key' | 'root'>;
 /** What this daemon knows of a work tree's folder since its start. */
 interface Sighting {
   /** When the folder was last seen; 0 if never. */
@@ -99,7 +99,6 @@ export class ProjectRegistry {
     else log.warn('what was known of projects is lost', { path, error: read.error.what });
   }
 
-  /** The nodes that have a tree of the project, in the order in which they were noted. */
   nodesWithTree({ key }: ProjectRef): readonly NodeId[] {
     const facts = this.#projects.get(key);
     return facts === undefined ? [] : nodesWithTreeOf(facts);
@@ -253,7 +252,7 @@ export class ProjectRegistry {
   /** If the file can't be written, the facts stay in memory, and a warning is logged. */
   #write(): void {
     tryOrWarn(this.#log, 'what is known of projects cannot be written', {}, () =>
-      writeJsonFile(this.#path, [...this.#projects.values()], { indent: 1, makesFolder: true }),
+      writeJsonFile(this.#path, this.all, { indent: 1, makesFolder: true }),
     );
   }
 }

@@ -314,8 +314,7 @@ export class ProjectService {
     if (!isOwnPath) return 'has the project at another path';
 
     // A node without a link has not told its homes, and gets no job anyway.
-    const linked = link(node);
-    const homesThere = linked?.homes ?? homes;
+    const homesThere = link(node)?.homes ?? homes;
     // Each restore of dotnet notes the home in `obj`, and a foreign one misleads the dotnet here.
     // That counts only if both machines can run dotnet, since many projects in other languages have
     // a binding for .NET that their users never build.

@@ -8,7 +8,7 @@ import { userFiles, whenResponsive } from '../../platform/files/user-files.ts';
 import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { IN_USE_MS } from '../thread/projects-in-use.ts';
 import { requestScanThere } from './early-scans.ts';
-import type { ProjectRegistry } from './project-registry.ts';
+import type { ProjectRef, ProjectRegistry } from './project-registry.ts';
 import type { ProjectService } from './project-service.ts';
 import { settingsOf } from './joined-folders.ts';
 import { PROJECT_FILE, storesIn } from '../round/state/store-paths.ts';
@@ -55,7 +55,7 @@ async function hasStartedJobLately(key: string, { home }: ReloadOptions): Promis
 }
 
 async function scanHere(
-  { key, root }: { readonly key: string; readonly root: string },
+  { key, root }: ProjectRef,
   node: NodeId,
   { files, projects }: ReloadOptions,
 ): Promise<void> {

@@ -149,7 +149,7 @@ export class TreeJobs {
     explainingFaults(this.#folder, () =>
       writeJsonFile(this.#pathOf(job), toStored(job), { flush: mustFlush }),
     );
-    this.#jobs.set(attemptName(job), job);
+    this.addInMemory(job);
   }
 
   /** Adds a job that need not survive a restart of the daemon. */

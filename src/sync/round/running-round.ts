@@ -92,12 +92,12 @@ export function outcomeOf(
 ): RoundOutcome {
   const { changes, advice, noticeFacts, sent, runningJobs: running } = report;
   const doubts = [...report.doubts].map(([kind, text]) => ({ kind, text }));
-  const lists = { notices: [...report.notices], doubts };
   const { hasChangedTracked } = report;
   return {
     atMs,
     ...conclusion,
-    ...lists,
+    notices: [...report.notices],
+    doubts,
     fault,
     changes,
     hasChangedTracked,

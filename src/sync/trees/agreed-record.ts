@@ -72,9 +72,4 @@ export class AgreedRecord {
     // name count as only copies.
     for (const map of [this.#fetched, this.#agreed]) ifThere(() => map.flush(), NO_ROOM);
   }
-
-  /** Call this when an origin that keeps no such record has worked in the tree. */
-  clear(): void {
-    if (this.version !== null) this.#agreed.clear();
-  }
 }

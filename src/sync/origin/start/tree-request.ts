@@ -42,8 +42,7 @@ const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
 
 /** The build folders that the executor may copy from another work tree of the repository. */
 export function buildsToCopy({ survey, sync, typed, folder }: JobProject): string[] {
-  const git = survey.sharedGit ?? null;
-  return git === null || sync.clean ? [] : missingBuilds(typed, folder, survey);
+  return survey.sharedGit === undefined || sync.clean ? [] : missingBuilds(typed, folder, survey);
 }
 
 /** The executor learns which projects share a repository, but not its path. */

@@ -52,7 +52,7 @@ export function startNoticesOf(
     isTreeOutdated: missed.some(isNeeded),
     startNotices: undeliveredNotices(request, pass, missed),
     missedForClock: missedForClockText(request, pass.situation, missed),
-    boundHere: unportableBuildsNewerHere(pass.situation).map((folder) => shownPath(folder)),
+    boundHere: unportableBuildsNewerHere(pass.situation).map(shownPath),
   };
 }
 
@@ -119,7 +119,7 @@ function missedPaths(
   });
   if (request.budget !== null) return undelivered;
   // Without a budget, the user has asked that no ignored file travels.
-  return undelivered.filter((path) => states.ignoredRootOf(path) === null);
+  return undelivered.filter((path) => isSource(states, path));
 }
 
 /** The first cause that explains a path counts. */

@@ -1,7 +1,7 @@
 // Writes a plan into the tree. Small files go in the body of the call that places them. Large ones
 // are first copied to a staged file on the node.
 import { closeSync } from 'node:fs';
-import { readAt } from '../../../platform/files/descriptors.ts';
+import { closingAsync, readAt } from '../../../platform/files/descriptors.ts';
 import { isSettled } from '../../../platform/files/disk-clock.ts';
 import { type FileEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import {
@@ -287,13 +287,11 @@ export class Sender {
       this.progress.bytes += bytes;
       this.progress.reusedBytes += reusedBytes;
     };
-    try {
-      const placing = await stageLargeFile(this.#store, this.#tree, { ...change, file, onBytes });
-      if (placing === null) this.#unplaced.set(change.path, CHANGED_MEANWHILE);
-      else this.#staged.set(change.path, placing);
-    } finally {
-      closeSync(file.fd);
-    }
+    const placing = await closingAsync(file, () =>
+      stageLargeFile(this.#store, this.#tree, { ...change, file, onBytes }),
+    );
+    if (placing === null) this.#unplaced.set(change.path, CHANGED_MEANWHILE);
+    else this.#staged.set(change.path, placing);
   }
 
   async #placeInBatches(

@@ -178,11 +178,7 @@ function mayReplaceOwnWork(
  * products is in its place, and a folder's files can't while a product is. So these are recorded
  * with the paths that they replace.
  */
-function inTheWayOfUndo(
-  plan: ReadonlyMap<string, MaybeEntry>,
-  replaced: readonly string[],
-  here: Entries,
-): string[] {
+function inTheWayOfUndo(plan: Plan, replaced: readonly string[], here: Entries): string[] {
   const becomingFolders = new Set(
     replaced.filter((path) => isFileOrLink(here.get(path)) && plan.get(path)?.kind === 'folder'),
   );

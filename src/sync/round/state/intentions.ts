@@ -26,7 +26,6 @@ type Outcome = 'placed' | 'not placed' | 'unknown';
 type LogOwner = ProjectStore | SyncState;
 
 const placedIf = (isPlaced: boolean): Outcome => (isPlaced ? 'placed' : 'not placed');
-const isSuccess = (result: PlacingResult | undefined): boolean => result === true;
 
 /**
  * The tree or shelf set that a call serves, and what is to be stored about each path once it is
@@ -67,7 +66,7 @@ export function intendedCall(
     },
     conclude: (placings, results) => {
       const outcomes = new Map(
-        placings.map(({ path }, index) => [path, placedIf(isSuccess(results[index]))]),
+        placings.map(({ path }, index) => [path, placedIf(results[index] === true)]),
       );
       storeOutcomesAndForget(store, logOwner, id, outcomes);
     },

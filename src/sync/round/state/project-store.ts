@@ -121,8 +121,7 @@ export class ProjectStore {
       if (lstatOrNull(`${root}/${path}`) === null) this.outputsOfJobs.delete(path);
     this.outputsOfJobs.flush();
 
-    const isNeededIfLarge = (hash: string): boolean => shelved.has(hash);
-    this.contents.dropLarge(isNeededIfLarge);
+    this.contents.dropLarge((hash) => shelved.has(hash));
     this.contents.keepOnly((hash) => shelved.has(hash) || agreed.has(hash));
   }
 

@@ -11,6 +11,7 @@ import { isWithin, shownPath } from '../../../protocol/sync/tree-path.ts';
 import {
   type EndpointName,
   isSame,
+  isSource,
   pathsWhere,
   type Plan,
   planWithout,
@@ -204,8 +205,7 @@ function refuseIfMissing(
 ): void {
   const orLeaveItOut = 'or leave it out (.meshworkignore, --exclude)';
   for (const [path, code] of unreadable) {
-    const isProduct = states.ignoredRootOf(path) !== null;
-    if (isProduct) continue;
+    if (!isSource(states, path)) continue;
     const problem = `${shownPath(path)} cannot be read here (${code})`;
     throw new RoundError(
       'unreadable_file',

@@ -115,7 +115,7 @@ export function summaryOf(
       addedTo(sums.get(key), {
         ...sizeOf(one),
         path: textOfBytes(path),
-        side: sideOf(one),
+        side: sideOf(one.here !== undefined, one.there !== undefined),
         reason,
         ...(one.disproved && { disproved: one.disproved.reason }),
       }),
@@ -145,9 +145,9 @@ export function summaryOf(
 
 const isCache = ({ reason }: ReportedDifference): boolean => reason === 'cache';
 
-function sideOf({ here, there }: Difference): ReportedDifference['side'] {
-  if (there === undefined) return 'here';
-  return here === undefined ? 'there' : 'both';
+export function sideOf(isHere: boolean, isThere: boolean): ReportedDifference['side'] {
+  if (!isThere) return 'here';
+  return isHere ? 'both' : 'there';
 }
 
 function sizeOf({ here, there }: Difference): Pick<ReportedDifference, 'files' | 'bytes'> {

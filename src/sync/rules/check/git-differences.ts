@@ -15,6 +15,7 @@ import {
   stashIdsOf,
   SYMBOLIC,
 } from '../git-state.ts';
+import { sideOf } from './differences.ts';
 
 /** What git says of one repository on both sides. */
 export interface Listings {
@@ -73,11 +74,6 @@ const NO_FILES = { files: 0, bytes: 0 } as const;
 function fileOfKey(key: string): string {
   if (isIndex(key)) return 'index';
   return key === 'stash' ? 'refs/stash' : key;
-}
-
-function sideOf(isHere: boolean, isThere: boolean): ReportedDifference['side'] {
-  if (isHere && isThere) return 'both';
-  return isHere ? 'here' : 'there';
 }
 
 /** Makes a function that explains why a key has this value there, and another one here. */

@@ -336,10 +336,7 @@ function keepFoldersAbove(
  * Deletions are placed from the deepest up, then folders from the top down, then files, the oldest
  * first. The further names of hard links come last, since each needs its file.
  */
-export function inPlacingOrder(
-  plan: ReadonlyMap<string, MaybeEntry>,
-  fileOrder: 'by time' | 'by path' = 'by time',
-): string[] {
+export function inPlacingOrder(plan: Plan, fileOrder: 'by time' | 'by path' = 'by time'): string[] {
   const gone: string[] = [];
   const folders: string[] = [];
   const filesAndLinks: string[] = [];

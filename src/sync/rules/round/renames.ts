@@ -109,12 +109,9 @@ export function respelledFolders(before: Entries, after: Entries): Rename[] {
     );
 }
 
-function groupBy(
-  paths: Iterable<string>,
-  keysOf: (path: string) => string | string[],
-): Map<string, string[]> {
-  const groups = new Map<string, string[]>();
-  for (const path of paths) for (const key of [keysOf(path)].flat()) append(groups, key, path);
+function groupBy<T>(items: Iterable<T>, keysOf: (item: T) => string | string[]): Map<string, T[]> {
+  const groups = new Map<string, T[]>();
+  for (const item of items) for (const key of [keysOf(item)].flat()) append(groups, key, item);
   return groups;
 }
 
@@ -220,8 +217,7 @@ const soleOf = (paths: readonly string[]): string | null =>
 
 /** If the files of several folders moved into one folder, that is no rename. */
 function withoutSharedTargets(renames: readonly Rename[]): Rename[] {
-  const byTarget = new Map<string, Rename[]>();
-  for (const rename of renames) append(byTarget, rename.to, rename);
+  const byTarget = groupBy(renames, ({ to }) => to);
   return renames.filter(({ to }) => byTarget.get(to)?.length === 1);
 }
 
