@@ -15,7 +15,6 @@ const FILE_MODE_BITS = 0o777;
 
 export type DiskQuestion = Omit<TreeCallOf<'audit'>, 'op'>;
 
-/** One side of a check. */
 interface CheckedFolder {
   readonly root: string;
   readonly side: 'project' | 'tree';

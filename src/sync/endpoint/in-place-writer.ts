@@ -138,11 +138,9 @@ function keepChangingBlocks(fds: OpenFiles, offset: number, oldSize: number): nu
   return changing;
 }
 
-/** Reads the new content that belongs at this offset of the file. */
 const newBytesAt = (fds: OpenFiles, entry: JournalEntry, at: number, bytes = BLOCK_BYTES): Buffer =>
   readAt(fds.fresh, at - entry.offset, bytes);
 
-/** Reads the old content of one of the journal entry's `blocks`. */
 const oldBlockAt = (fds: OpenFiles, entry: JournalEntry, at: number): Buffer =>
   readAt(fds.kept, at, Math.min(BLOCK_BYTES, entry.size - at));
 

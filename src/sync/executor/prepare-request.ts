@@ -46,7 +46,6 @@ export interface PrepareRequest {
   readonly onProgress: (line: string) => void;
 }
 
-/** The command that waits for its dependencies. */
 export interface WaitingCommand extends PrepareRequest {
   /** The variables with which the command's install steps run. */
   readonly env: Variables;

@@ -372,7 +372,6 @@ export class JobEnds {
         void this.#rounds.run({ terms, why: 'discard' });
   }
 
-  /** Runs a round that `giveUp` can end. */
   async #roundUnlessGivenUp(job: JobId, demand: Demand, timeoutMs: number): Promise<RoundOutcome> {
     const control = new AbortController();
     this.#awaitedJobs.set(job, control);

@@ -42,7 +42,6 @@ import type { ProjectSettings } from './project-settings.ts';
 import type { Demand } from './round-request.ts';
 import type { Scanned } from './scan-queue.ts';
 
-/** What is known of the project of a job whose files may be sent. */
 export interface JobProject extends Scanned {
   readonly project: Project;
   /** The job's directory relative to the root, one character per byte. */

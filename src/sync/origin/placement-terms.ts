@@ -246,7 +246,6 @@ function oversizeText(
   return `${shown} ${verb} ignored by git and too large to be sent automatically. Name a node to send ${pronoun}, or list ${pronoun} in .meshworkignore if no command needs ${pronoun}`;
 }
 
-/** Why links that lead out of the project keep a job here. */
 function outwardText(links: readonly string[], dependencies: Survey['dependencies']): string {
   const shown = namesOf(links, links.length, NAMES_SHOWN_MAX);
   const [verb, pronoun] = links.length === 1 ? ['leads', 'it'] : ['lead', 'them'];

@@ -427,10 +427,6 @@ export class ProjectService {
     return this.#producingJobs.finish(job, { ranHere });
   }
 
-  /**
-   * Whether jobs have left the newest products of the project around this directory on another
-   * node.
-   */
   hasProductsElsewhere(cwd: string): boolean {
     return this.#options.registry.withProductsElsewhere(cwd) !== undefined;
   }

@@ -66,7 +66,6 @@ export async function reportRemovedAgain(
     tell(node, found, registry, thisNode);
 }
 
-/** Yields the work trees that are removed or missing. */
 export async function* removedAmong(
   workTrees: readonly WorkTree[],
   thisNode: Reporter,

@@ -6,7 +6,6 @@ import type { ProjectFiles } from '../thread/origin-operations.ts';
 import { PROJECTS_MAX } from './project-registry.ts';
 
 export interface Scanned {
-  /** The summary of the scan. */
   readonly survey: Survey;
   /** When the scan began, in monotonic ms. Everything written before that is in the survey. */
   readonly scannedAtMs: number;

@@ -36,7 +36,6 @@ const NAMES_SHOWN_MAX = 4;
 const DOTENV_BYTES_MAX = 256 * KIB;
 const BEGINS_AS_PATH = /^\.?\//;
 
-/** The skipped files, if the job is a build. */
 export function skippedFromBuild({ purpose, survey }: JobProject): string[] {
   if (purpose !== 'build') return [];
   return survey.withheld.filter((path) => !survey.undecided.includes(path)).slice(0, FILES_MAX);

@@ -48,7 +48,6 @@ export interface Submission {
   readonly isPlacedByUser: boolean;
 }
 
-/** What is known of a job's project before it is scanned. */
 export type UnscannedProject = Omit<
   JobProject,
   keyof Scanned | 'scan' | 'nodesWithTree' | 'installPlan' | 'stepsOnDemand' | 'outputs'

@@ -5,7 +5,6 @@ import { folderOf } from '../../protocol/sync/tree-path.ts';
 import { foldersAbove } from '../rules/round/path-states.ts';
 import { Patterns } from './ignore-matcher.ts';
 
-/** Matches Dockerfiles and their ignore files. */
 export const IMAGE_FILE = /(?:docker|container)(?:file|ignore)[^/]*$/i;
 const COPY = /^\s*(?:COPY|ADD)\s(?!.*--from=)(.*)/gim;
 /** Without a `source`, `RUN --mount` binds the whole context. */

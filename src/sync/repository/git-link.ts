@@ -114,7 +114,6 @@ export class GitLink {
     }
   }
 
-  /** Sends the request, and hands the pieces of the answer's body to `take`. */
   async #exchange(
     request: GitRequest,
     body: Buffer,

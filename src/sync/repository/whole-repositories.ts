@@ -59,7 +59,6 @@ export async function makeHere(
   }
 }
 
-/** Forgets what was agreed with a repository there that another one has replaced. */
 export function forgetReplaced(context: ExchangeContext, here: Snapshot | null): void {
   const { folder, agreed, nodeName, notifyOnce } = context;
   agreed.set(folder, null);

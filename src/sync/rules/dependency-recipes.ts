@@ -76,7 +76,6 @@ export function recipesFor(path: string): readonly DependencyRecipe[] {
   return RECIPES.filter((recipe) => matchedSuffix(recipe, path) !== undefined);
 }
 
-/** Which of the recipe's `makes` the path ends with. */
 export function matchedSuffix({ makes }: DependencyRecipe, path: string): string | undefined {
   return makes.find((suffix) => path === suffix || path.endsWith(`/${suffix}`));
 }

@@ -269,7 +269,6 @@ function stepOf(
   };
 }
 
-/** The step for `[prepare] run` of the project's settings. */
 function configuredStep(
   lines: readonly string[],
   facts: DependencyFacts,

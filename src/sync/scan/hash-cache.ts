@@ -34,7 +34,6 @@ export class HashCache {
   #texts: string[] = [];
   readonly #unwrittenRows = new Set<number>();
 
-  /** Reads the file if there is one. */
   constructor(path: string) {
     this.#file = new AppendedFile(path, (bytes) => this.#loadBlock(bytes));
   }

@@ -37,7 +37,6 @@ const repositoriesIn = (scopes: Scopes): Repository[] =>
     .flatMap(([folder, { repository }]) => (repository?.folder === folder ? [repository] : []))
     .toSorted((one, other) => (one.folder < other.folder ? -1 : 1));
 
-/** The folders whose `.git` travels, for `Scan.repositories`. */
 export function syncedRepositories(classifier: PathClassifier, scopes: Scopes): string[] {
   const travels = ({ folder }: Repository): boolean => {
     const scope = scopes.get(folder);

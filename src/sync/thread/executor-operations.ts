@@ -69,7 +69,6 @@ const TOO_MANY_TREES: TreeRefusal = {
  */
 export type ExecutorFiles = Omit<ExecutorOperations, 'loaded'>;
 
-/** Implements `ExecutorFiles` in the sync thread: it keeps the trees of other nodes' projects. */
 export class ExecutorOperations {
   readonly #settings: ThreadSettings;
   readonly #trees: TreeRegistry;

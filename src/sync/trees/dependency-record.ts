@@ -166,7 +166,6 @@ export class DependencyRecord {
     });
   }
 
-  /** Walks these dependency folders, and lists what the record of installs has to cover. */
   async #walk(folders: readonly string[]): Promise<FoundPath[]> {
     const found: FoundPath[] = [];
     await walkBelow(this.#tree.root, folders, (one, folder) => {

@@ -44,7 +44,6 @@ export class ProjectFolders {
     return SHORT_NAME.test(name) ? join(this.top, name) : longPath;
   }
 
-  /** Makes a project's folder if it is missing. */
   make(origin: NodeId, project: string): void {
     restorePlainPath(this.top);
     mkdirSync(join(this.top, origin), { recursive: true, mode: PRIVATE_FOLDER_MODE });

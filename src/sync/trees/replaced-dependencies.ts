@@ -106,7 +106,6 @@ export async function dropNeedlessCopies(
   return { folder, paths: paths.filter((path) => inCopies.has(copyOf(path)) && !isNeedless(path)) };
 }
 
-/** Removes the copies of these paths, and the folders that are empty then. */
 function removeCopies(
   tree: Tree,
   owner: TreeOwner,

@@ -40,9 +40,7 @@ type Environment = InstallRequest['env'];
 export interface Comparison {
   readonly steps: readonly PrepareStep[];
   readonly notices: readonly string[];
-  /** Records how the node's install differs. */
   readonly noteDifference: (difference: string) => void;
-  /** Records how the node's install has failed. */
   readonly noteFailure: (failure: string) => void;
   /** Records that the node runs the job with its install. */
   readonly noteAccepted: () => void;
@@ -65,7 +63,6 @@ type Answer =
   | { readonly kind: 'accepted' | 'failed' }
   | { readonly kind: 'differed'; readonly difference: string };
 
-/** What is installed here for one step. */
 type InstallHere = ScannedInstall & { readonly step: PrepareStep };
 
 const NOTHING_TO_NOTE = {

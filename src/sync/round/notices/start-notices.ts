@@ -81,7 +81,6 @@ function missedForClockText(
   return `${namesOfPaths(names)} would be missing or older there, since ${clocksApartText(nodeName, situation.scans.skewMs)}`;
 }
 
-/** One notice for each cause. */
 function undeliveredNotices(
   request: RoundRequest,
   { situation, decided, placed }: CompletedPass,

@@ -22,7 +22,6 @@ function canBeRestored({ contents }: ProjectStore, entry: Entry | undefined): bo
   return entry?.kind === 'file' && entry.hash !== null && contents.has(entry.hash);
 }
 
-/** The keys of all versions that the shelf's sets and the additional files name. */
 function shelvedVersionKeys(
   { shelf }: ProjectStore,
   additional: readonly ShelfFile[],

@@ -137,7 +137,6 @@ async function findAndReportPathsInUse(
   return blockedWhileOpen(states, reconciled, units, { here: open, there: [] }, hasGrownThere);
 }
 
-/** Places the planned files, and records in their set which of them are now applied. */
 async function placeAndRecord(
   { store, report, isUndo }: Unshelving,
   setId: string,

@@ -171,7 +171,6 @@ function comparableEntry(shelved: Entry, current: MaybeEntry, { before, after }:
   return { ...shelved, twin, isRewritten: fileOf(after)?.isRewritten };
 }
 
-/** Merges shelved texts with the files here where that works, and stores the merged contents. */
 async function mergeLosers(
   store: ProjectStore,
   states: States,

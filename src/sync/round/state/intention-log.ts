@@ -49,7 +49,6 @@ export interface Intention {
 const INTENT_FORMAT = withStoredNames<PathIntent>({ provenance: 'made', shelfFile: 'turns' });
 const INTENTION_FORMAT = withStoredNames<Intention>({ tree: 'pair' });
 
-/** The open intentions in this file, by the id of their call. */
 export function openIntentionLog(file: string): StoredMap<Intention> {
   return new StoredMap<Intention>(file, {
     encode: (intention) => ({

@@ -94,7 +94,6 @@ export async function placeFiles(
   return { placed, decided: { ...decided, plan, postponed } };
 }
 
-/** Writes the plan into the tree, and deletes the entries of `toWithdraw` there. */
 async function placeThere(
   round: Round,
   situation: Situation,

@@ -120,7 +120,6 @@ export function raiseSources(
   return raisedAboveAllProducts;
 }
 
-/** What the steps of `raiseSources` work on. */
 interface Raising {
   readonly states: States;
   readonly plan: Map<string, MaybeEntry>;

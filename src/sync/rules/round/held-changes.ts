@@ -189,7 +189,6 @@ function deletesMostSources(
   return deletedBefore + deletedNow > remaining;
 }
 
-/** Holds the deletions, and the changes of the folders above them. */
 function holdMassDeletion(
   held: HoldReasons,
   deleted: readonly string[],
