@@ -71,7 +71,7 @@ export class CallerContexts {
 
     const ofContext = notices.map((text) => bounded(text, REASON_CHARS_MAX));
     const differs = [...ofContext, ...(ofJob.differs ?? [])].slice(0, SETTINGS_MAX);
-    return { ...ofJob, differs, ...(tunnelPhrase !== undefined && { tunnelPhrase }) };
+    return { ...ofJob, differs, tunnelPhrase };
   }
 
   /**

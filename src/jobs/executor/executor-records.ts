@@ -15,12 +15,11 @@ export function recordsOfAttempts(attempts: readonly AttemptFacts[], node: ThisN
 }
 
 function runningRecord(attempt: AttemptFacts, node: ThisNode): JobRecord {
-  const clusterWait = node.launcher.whyWaiting(attempt);
   return {
     ...recordOfStart(attempt, node),
     state: 'running',
     detail: `runs on ${node.facts().name}`,
-    ...(clusterWait !== undefined && { cluster_wait: clusterWait }),
+    cluster_wait: node.launcher.whyWaiting(attempt),
   };
 }
 

@@ -60,7 +60,7 @@ export function runRequestOf(
     cwd: effect.cwd,
     ...limitsOf(node, spec),
     user: node.user,
-    ...(place?.links !== undefined && { links: place.links }),
+    links: place?.links,
     ...(sparesLeftoverProcesses(node, effect) && { keeps_leftovers: true }),
   };
 }

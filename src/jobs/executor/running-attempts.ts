@@ -140,7 +140,7 @@ export class RunningAttempts {
     const measured = {
       ...result,
       ...(peakBytes === null ? {} : { memory_peak_bytes: peakBytes }),
-      ...(awayMs === undefined ? {} : { origin_away_ms: awayMs }),
+      origin_away_ms: awayMs,
     };
 
     if (workspaces.isInUse(attempt)) void this.#recordEndOnceCollected(attempt, measured);

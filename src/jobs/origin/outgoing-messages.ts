@@ -1,6 +1,6 @@
 // Completes the scheduler's messages with what only the daemon knows, and sends them to executors.
 import type { JobContext } from '../../protocol/jobs/job-spec.ts';
-import { type JobMessage, type StopSignal, TOOLS_WANTED_MAX } from '../../protocol/jobs/jobs.ts';
+import type { JobMessage, StopSignal } from '../../protocol/jobs/jobs.ts';
 import { type JobId, type NodeId, RecentMap } from '../../util/index.ts';
 import type { SharedState } from './shared-state.ts';
 
@@ -30,12 +30,7 @@ function withDaemonDetails(shared: SharedState, message: JobMessage, to: NodeId)
     case 'job.reserve': {
       const isFollower = shared.followed.of(message.job)?.verb === 'wait';
       const context = contextForNode(shared, to, message.context);
-      return {
-        ...message,
-        tools: message.tools.slice(0, TOOLS_WANTED_MAX),
-        ...(context && { context }),
-        ...(isFollower && { standby: true }),
-      };
+      return { ...message, context, ...(isFollower && { standby: true }) };
     }
     case 'job.cancel': {
       const { job } = message;

@@ -74,11 +74,7 @@ function splitSubmission(entry: OpenEntry): SplitEntry {
   return {
     forMemory: { ...entry, ...IN_VARIABLE_FILE },
     forJournal: { ...withoutEnvironment, spec, ...IN_VARIABLE_FILE },
-    variables: {
-      job: entry.job,
-      env: Object.fromEntries(named),
-      ...(environment !== undefined && { environment }),
-    },
+    variables: { job: entry.job, env: Object.fromEntries(named), environment },
   };
 }
 

@@ -144,22 +144,22 @@ export async function prepareJob(
     ...(mayStartInHome(findings) && { mayStartInHome: true }),
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
-    ...(command.mayRunTwice && { isCheckOrBuild: true }),
-    ...(isRunToBuild(command.classified) && { isRunToBuild: true }),
-    ...(command.classified.purpose === 'check' && { isRunToCheck: true }),
-    ...(isCheckThatCompiles(command) && { compiles: true }),
-    ...(context.projects.scannedFor(job)?.survey.compiles && { isInCompiledProject: true }),
-    ...(asRepeat !== null && { isRepeat: true }),
-    ...(command.checks !== undefined && { checks: command.checks }),
-    ...(harmlessVariables.length > 0 && { harmlessVariables }),
-    ...(command.states.length > 0 && { states: command.states }),
-    ...(command.workForm !== undefined && { workForm: command.workForm }),
+    isCheckOrBuild: command.mayRunTwice,
+    isRunToBuild: isRunToBuild(command.classified),
+    isRunToCheck: command.classified.purpose === 'check',
+    compiles: isCheckThatCompiles(command),
+    isInCompiledProject: context.projects.scannedFor(job)?.survey.compiles === true,
+    isRepeat: asRepeat !== null,
+    checks: command.checks,
+    harmlessVariables,
+    states: command.states,
+    workForm: command.workForm,
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
-    ...(leftOut.size > 0 && { leftOut }),
-    ...(notices.length > 0 && { notices }),
+    leftOut,
+    notices,
     silentPorts: project.servers?.silentPorts,
-    ...(group !== undefined && { group }),
+    group,
   };
 }
 
@@ -386,6 +386,6 @@ async function sentContextOf(
   return {
     ...(settings.length > 0 && { settings }),
     ...(namedVariables.length > 0 && { variables: namedVariables }),
-    ...(jobContext !== undefined && { context: jobContext }),
+    context: jobContext,
   };
 }

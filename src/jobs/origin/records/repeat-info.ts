@@ -19,12 +19,11 @@ export function repeatInfoOf({ spec, origin, environment }: JobFacts): RepeatInf
   const { cwd, target } = spec;
   if (!hasOnlyPlainOptions(spec)) return undefined;
 
-  const activated = activatedVenvOf(environment ?? {});
   return {
     cwd,
     node: namedNodeOf(target, origin.id),
     timeout_ms: spec.timeout_ms,
-    ...(activated !== undefined && { activated }),
+    activated: activatedVenvOf(environment ?? {}),
   };
 }
 

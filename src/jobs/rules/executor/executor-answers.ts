@@ -53,7 +53,7 @@ export class ExecutorAnswers {
       cwd,
       ...(isOtherDirectory ? { other_directory: true } : {}),
       ...(differs.length > 0 ? { differs: [...differs] } : {}),
-      ...(tunnelPhrase === undefined ? {} : { tunnel_phrase: tunnelPhrase }),
+      tunnel_phrase: tunnelPhrase,
       instance: this.#instance(),
       ttl_ms: LEASE_TTL_MS,
       load: this.#loadFor(offer.from, nowMs),

@@ -88,7 +88,7 @@ export interface Place {
   /** The settings and versions that differ from the origin's, as phrases after the node's name. */
   readonly differs?: readonly string[];
   /** The one of these that announces a tunnel to a server of the origin. */
-  readonly tunnelPhrase?: string;
+  readonly tunnelPhrase?: string | undefined;
 }
 
 /**

@@ -21,7 +21,7 @@ export function placementOf(
     rules,
     random,
     refusals,
-    ...(historyOf !== undefined && { history: historyOf(submission, nodes) }),
+    history: historyOf?.(submission, nodes),
   });
 }
 

@@ -26,7 +26,7 @@ export interface PlacementContext {
   readonly rules: ToolRules;
   readonly random: Random;
   readonly refusals?: ReadonlyMap<NodeId, readonly Reason[]>;
-  readonly history?: JobHistory;
+  readonly history?: JobHistory | undefined;
 }
 
 export interface Assessment {

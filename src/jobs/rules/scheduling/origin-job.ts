@@ -233,11 +233,11 @@ export type JobResult = JobEnd & {
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
   /** Set if the job has stayed only because its dependencies have no lockfile. */
-  readonly lockAdvice?: string;
+  readonly lockAdvice?: string | undefined;
   /** Set if it has stayed because the node that could take it has another protocol. */
-  readonly upgradeAdvice?: string;
+  readonly upgradeAdvice?: string | undefined;
   /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
-  readonly idleWithoutFolder?: readonly string[];
+  readonly idleWithoutFolder?: readonly string[] | undefined;
   readonly automatic: boolean;
   readonly reruns: readonly string[];
 };

@@ -47,7 +47,7 @@ export interface RankedCandidate {
   /** That of the project, if nothing else keeps the job here. */
   readonly lockAdvice?: string | undefined;
   /** Names a node that would compete for the job after an upgrade, if no other one does now. */
-  readonly upgradeAdvice?: string;
+  readonly upgradeAdvice?: string | undefined;
   readonly tools: ReturnType<typeof toolDifferences>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent
@@ -210,12 +210,7 @@ function placeAutomatically(
   const { keptHereBy } = choice;
   const lockAdvice = staysForInstall(choice, assessed) ? request.workspace?.lockAdvice : undefined;
   const upgradeAdvice = upgradeAdviceFor(choice, assessed);
-  const ordered = ranked.map((node) => ({
-    ...node,
-    ...(keptHereBy && { keptHereBy }),
-    ...(lockAdvice !== undefined && { lockAdvice }),
-    ...(upgradeAdvice !== null && { upgradeAdvice }),
-  }));
+  const ordered = ranked.map((node) => ({ ...node, keptHereBy, lockAdvice, upgradeAdvice }));
   return {
     kind: 'candidates',
     ordered,
@@ -237,11 +232,11 @@ function staysForInstall(choice: Choice, assessed: readonly Assessment[]): boole
 const lacksOtherNodes = ({ nodes, explanation }: Choice): boolean =>
   explanation.kind !== 'rule' && nodes.every(({ isSelf }) => isSelf);
 
-function upgradeAdviceFor(choice: Choice, assessed: readonly Assessment[]): string | null {
+function upgradeAdviceFor(choice: Choice, assessed: readonly Assessment[]): string | undefined {
   const outdated = assessed.find(
     (item) => item.node.state === 'alive' && hasOnlyMismatch(item.node, reasonsOf(item)),
   );
-  if (outdated === undefined || !lacksOtherNodes(choice)) return null;
+  if (outdated === undefined || !lacksOtherNodes(choice)) return undefined;
   return `${outdated.node.name} ${outdated.node.mismatch}`;
 }
 

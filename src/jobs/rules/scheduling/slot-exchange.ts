@@ -172,7 +172,7 @@ function placeOf(asked: ReservingState, grant: Grant, lease: AttemptPlace['lease
     load: asked.load,
     times: asked.times,
     ...(differs.length > 0 && { differs }),
-    ...(tunnelPhrase !== undefined && { tunnelPhrase }),
+    tunnelPhrase,
     reservedAtMs: asked.askedAtMs,
     syncMs: 0,
   };
