@@ -1,11 +1,11 @@
 // Tells a spread build which files stay on this machine: withheld secrets, and what is left out.
 import { dirname } from 'node:path';
-import { whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import { holdsPath } from '../util/index.ts';
 import type { LocalProjects } from './local-projects.ts';
+import { projectAround } from './project-paths.ts';
 
 interface KeptFilesOptions {
   readonly files: ProjectFiles;
@@ -17,11 +17,6 @@ export async function findKeptFiles(
   { files, projects }: KeptFilesOptions,
   { build, cwd, sync, source, paths }: ApiParams<'kept_files'>,
 ): Promise<ApiResults['kept_files']> {
-  const projectAround = async (folder: string, root: string | null): Promise<Project | null> => {
-    await whenResponsive(folder);
-    const found = await files.findProject(folder, root);
-    return found.ok ? found.value : null;
-  };
   const keptIn = async (project: Project | null): Promise<string[]> => {
     if (project === null) return [];
     await projects.secrets.locate(project.root);
@@ -34,8 +29,8 @@ export async function findKeptFiles(
     return files.keptAmong(build, scan, inside);
   };
 
-  const own = await projectAround(cwd, sync?.root ?? null);
+  const own = await projectAround(files, cwd, sync?.root);
   const holdsSource = own !== null && holdsPath(own.root, source);
-  const other = holdsSource ? null : await projectAround(dirname(source), null);
+  const other = holdsSource ? null : await projectAround(files, dirname(source));
   return { paths: [...(await keptIn(own)), ...(await keptIn(other))] };
 }

@@ -381,7 +381,7 @@ function newOrigin(node: Shared, basis: PlacementBasis, later: Later): Origin {
     settledAtMs: () => mesh().settledAtMs,
     isMember: (id) => id === self() || mesh().trust.members.has(id),
     heardAtMs: (id) => mesh().links.get(id)?.heardAtMs() ?? null,
-    rerunObstacle: (job) => later().originJobs.rerunObstacle(job),
+    canRerun: (job) => later().originJobs.canRerun(job),
     endsWithClient: (job) => later().originJobs.endsWithClient(job),
     isGoingDownForGood: () => later().originJobs.isGoingDownForGood,
     longWaitMs: (job) => later().originJobs.longWaitMs(job),

@@ -8,6 +8,17 @@ import { realPathOf } from '../platform/files/small-file-reader.ts';
 export const unchangedError = (code: ErrorCode, why: string): MeshError =>
   new MeshError(code, `${why}; nothing was changed`);
 
+/** Null if the folder lies in no project, or in one that can't be used. */
+export async function projectAround(
+  files: Pick<ProjectFiles, 'findProject'>,
+  folder: string,
+  namedRoot: string | null = null,
+): Promise<Project | null> {
+  await whenResponsive(folder);
+  const found = await files.findProject(folder, namedRoot);
+  return found.ok ? found.value : null;
+}
+
 /** @throws MeshError `no_project` */
 export async function projectAt(
   files: Pick<ProjectFiles, 'findProject'>,

@@ -2,7 +2,7 @@ import { join, relative } from 'node:path';
 import { cliCommand, hasCode, type JobId, MeshError, messageOf } from '../util/index.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { OriginService } from '../jobs/index.ts';
-import { userFiles, whenResponsive } from '../platform/files/user-files.ts';
+import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { joinedChanges, NO_CHANGES } from '../protocol/sync/changes.ts';
@@ -14,7 +14,7 @@ import {
   type Unshelved,
 } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
-import { pathInProject, projectAt, unchangedError } from './project-paths.ts';
+import { pathInProject, projectAround, projectAt, unchangedError } from './project-paths.ts';
 
 export interface ShelfRequestsOptions {
   readonly files: ProjectFiles;
@@ -210,11 +210,10 @@ export class ShelfRequests {
   /** @throws MeshError `no_project`, `job_unknown` */
   async #lastJobAt(cwd: string): Promise<string> {
     const { files } = this.#options;
-    await whenResponsive(cwd);
     // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched
     // for `cwd`.
-    const found = await files.findProject(cwd, null);
-    const last = await files.lastShelved((found.ok ? found.value?.root : null) ?? cwd);
+    const project = await projectAround(files, cwd);
+    const last = await files.lastShelved(project?.root ?? cwd);
     if (last !== null) return last;
     const { root } = await projectAt(files, cwd);
     throw unchangedError(

@@ -1,11 +1,11 @@
 // Tells `meshwork cp` where another node keeps its tree of a project. Nothing is sent there, and no
 // tree is made.
 import type { MeshJobs } from '../jobs/index.ts';
-import { whenResponsive } from '../platform/files/user-files.ts';
 import type { ApiResults } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { ProjectFiles } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
+import { projectAround } from './project-paths.ts';
 
 export interface TreeRootOptions {
   readonly files: Pick<ProjectFiles, 'findProject'>;
@@ -17,10 +17,7 @@ export async function findTreeRoot(
   { files, projects, jobs }: TreeRootOptions,
   { cwd, node }: ApiParams<'tree_root'>,
 ): Promise<ApiResults['tree_root']> {
-  await whenResponsive(cwd);
-  const rootNamedByUser = null;
-  const found = await files.findProject(cwd, rootNamedByUser);
-  const project = found.ok ? found.value : null;
+  const project = await projectAround(files, cwd);
   if (project === null || !projects.registry.nodesWithTree(project).includes(node))
     return { roots: null };
   const there = await jobs.askForTreeRoot(node, project.key);

@@ -1,9 +1,8 @@
 import type { AttemptKey } from '../util/index.ts';
 import type { Load } from '../protocol/mesh/facts.ts';
-import type { JobMessageOf, Outcome, Reason } from '../protocol/jobs/jobs.ts';
+import type { JobReserve, Outcome, Reason } from '../protocol/jobs/jobs.ts';
 import type { RunRequest } from './runner-client.ts';
 
-type Reserve = JobMessageOf<'job.reserve'>;
 export type Launchable = Pick<
   RunRequest,
   'job' | 'attempt' | 'command' | 'env' | 'timeout_ms' | 'terminal' | 'launch'
@@ -35,9 +34,9 @@ export interface Launcher {
   /** Derives the load that the node reports from this machine's own load. */
   load(own: Load): Load;
   /** Adapts a request for a slot before the executor checks it. */
-  adaptReserve(reserve: Reserve): Reserve;
+  adaptReserve(reserve: JobReserve): JobReserve;
   /** The reasons why the requested command can't be started now; empty if there are none. */
-  refusals(reserve: Reserve): readonly Reason[];
+  refusals(reserve: JobReserve): readonly Reason[];
   /**
    * Rewrites a request for the runner, so that the runner starts the command through this launcher.
    * @param changeList of the command's tree, if it has one

@@ -1,7 +1,7 @@
 import type { NodeId, Random } from '../../util/index.ts';
 import type { NodeView } from '../../jobs/rules/scheduling/candidate.ts';
 import { requestInHome } from '../../jobs/rules/scheduling/home-fallback.ts';
-import type { Submission } from '../../jobs/rules/scheduling/origin-job.ts';
+import type { Refusals, Submission } from '../../jobs/rules/scheduling/origin-job.ts';
 import type { Origin } from '../../jobs/rules/scheduling/origin.ts';
 import {
   hasRequirements,
@@ -35,7 +35,6 @@ const RECHECK_MS = 100;
 /** The reasons against a node that end with a decision on secrets, or when the node is back. */
 const MAY_END: readonly Reason['code'][] = ['secrets', 'state', 'unreachable', 'draining'];
 
-type Refusals = ReadonlyMap<NodeId, readonly Reason[]>;
 type Candidate = ExplainReport['candidates'][number];
 
 /** What the scheduler and `explain` share, so that both choose the same node. */

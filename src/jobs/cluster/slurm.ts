@@ -5,7 +5,7 @@ import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import { waitUpTo } from '../../platform/pause.ts';
 import type { Launchable, Launcher, OtherMachines } from '../../processes/index.ts';
 import { CORES_MAX, type Load, SLOTS_MAX } from '../../protocol/mesh/facts.ts';
-import type { JobMessageOf, Outcome, Reason } from '../../protocol/jobs/jobs.ts';
+import type { JobReserve, Outcome, Reason } from '../../protocol/jobs/jobs.ts';
 import { LOAD_TEXT_CHARS_MAX } from '../../protocol/mesh/load-fields.ts';
 import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Home } from '../../settings/home-paths.ts';
@@ -34,8 +34,6 @@ const START_WAIT_MS = 3000;
 const NEEDS_KEPT_MAX = 4 * SLOTS_MAX;
 const WAIT_CHARS_MAX = 128;
 const NO_NEEDS: JobNeeds = { cpus: null, memoryBytes: null, needsGpu: false, features: [] };
-
-type Reserve = JobMessageOf<'job.reserve'>;
 
 interface SlurmOptions {
   readonly home: Pick<Home, 'path'>;
@@ -103,13 +101,13 @@ export class Slurm implements Launcher {
     };
   }
 
-  adaptReserve(reserve: Reserve): Reserve {
+  adaptReserve(reserve: JobReserve): JobReserve {
     if (!reserve.dry_run)
       this.#needs.set(attemptName(reserve), needsOf(reserve.requires, this.#watch.machines));
     return this.#generic.adaptReserve(reserve);
   }
 
-  refusals({ requires }: Reserve): readonly Reason[] {
+  refusals({ requires }: JobReserve): readonly Reason[] {
     const { machines, problem } = this.#watch;
     if (problem !== null) return [reasonOf('other', `takes no commands now, since ${problem}`)];
 

@@ -12,7 +12,7 @@ import {
 } from '../../util/index.ts';
 import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import {
-  type JobMessageOf,
+  type JobReserve,
   type Reason,
   REASON_CHARS_MAX,
   SETTINGS_MAX,
@@ -51,7 +51,7 @@ export class CallerContexts {
    */
   async check(
     from: NodeId,
-    { job, context, command }: JobMessageOf<'job.reserve'>,
+    { job, context, command }: JobReserve,
     ofJob: CheckResult,
   ): Promise<CheckResult> {
     if (context === undefined || !ofJob.ok) return ofJob;

@@ -3,7 +3,7 @@ import type { JobId, NodeId } from '../../util/index.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
 import type { Executor } from '../rules/executor/executor.ts';
 import type { ClientEnvironment } from '../../protocol/jobs/job-spec.ts';
-import type { JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import type { JobReserve } from '../../protocol/jobs/jobs.ts';
 import type { ExecutorPorts } from '../../ports/index.ts';
 import type { AttemptTrees, DependencyInstaller, ProjectPlace } from '../../sync/index.ts';
 import type { AttemptJournal } from './attempt-journal.ts';
@@ -19,7 +19,7 @@ export interface ExecutorServiceOptions extends ThisNode {
     'isDueForReplacement' | 'replaceIfOutdated' | 'settledRunner'
   >;
   readonly jobLinks: Pick<JobLinks, 'origin'>;
-  readonly check: (from: NodeId, reserve: JobMessageOf<'job.reserve'>) => Promise<CheckResult>;
+  readonly check: (from: NodeId, reserve: JobReserve) => Promise<CheckResult>;
   readonly accessRefusal: (origin: NodeId) => string | null;
   readonly originJobs: {
     environmentOf(job: JobId): ClientEnvironment | null;

@@ -9,7 +9,7 @@ import { COMPACTION_MS } from '../../platform/storage/state-journal.ts';
 import { blockedPaths, blockedText } from '../../platform/files/user-files.ts';
 import type { JobTree } from '../../processes/index.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import type { JobMessage, JobReserve } from '../../protocol/jobs/jobs.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import {
   attemptKey,
@@ -347,7 +347,7 @@ export class ExecutorService {
    * Checks a request for a slot, maybe this node's own, and posts the result. Logs refusals,
    * except of dry runs.
    */
-  async #check(from: NodeId, reserve: JobMessageOf<'job.reserve'>): Promise<void> {
+  async #check(from: NodeId, reserve: JobReserve): Promise<void> {
     const checkResult = await checkSlotRequest(this.#options, this.#contexts, from, reserve);
     await this.#renewRunner();
 

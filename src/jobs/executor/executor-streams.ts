@@ -3,7 +3,7 @@
 import { AuditedRefusals } from '../../mesh/index.ts';
 import { nowMs } from '../../platform/machine-loop.ts';
 import type { RunHandlers, Runner } from '../../processes/index.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import { attemptKey, type AttemptKey, attemptName, type NodeId } from '../../util/index.ts';
 import type { JobLink } from '../job-links.ts';
@@ -94,7 +94,7 @@ export class ExecutorStreams {
    * Sends `job.ended` after the last output that is on its way over the same link; not at all if
    * that link is gone.
    */
-  sendEnded(link: JobLink | null, message: JobMessageOf<'job.ended'>): void {
+  sendEnded(link: JobLink | null, message: JobEnded): void {
     const attachment = this.#attachments.get(attemptName(message));
     if (attachment?.isDraining === true) {
       attachment.heldEnd = message;

@@ -5,7 +5,7 @@ import { maySet, otherSettings } from '../../commands/index.ts';
 import { checkExecPolicy } from '../../commands/rules/exec-policy.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 import type { LocalDirectories } from '../../platform/machine/directory-proofs.ts';
-import { type JobMessageOf, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
+import { type JobReserve, type Reason, REASON_CHARS_MAX } from '../../protocol/jobs/jobs.ts';
 import {
   drainedReason,
   missingEngineReason,
@@ -35,8 +35,6 @@ export interface JobCheckContext extends ThisNode {
   readonly directories: LocalDirectories;
 }
 
-type SlotRequest = JobMessageOf<'job.reserve'>;
-
 /** How the settings of the command's tools, such as `~/.npmrc`, differ from the origin's. */
 interface SettingsComparison {
   readonly reasons: readonly Reason[];
@@ -48,7 +46,7 @@ interface SettingsComparison {
 export async function checkJob(
   node: JobCheckContext,
   from: NodeId,
-  request: SlotRequest,
+  request: JobReserve,
 ): Promise<CheckResult> {
   return from === node.self() ? checkOwnJob(node, request) : checkJobOfPeer(node, from, request);
 }
@@ -57,7 +55,7 @@ export async function checkJob(
  * The policy binds only other nodes. Nor is a missing tool a reason: the shell reports it, as
  * without meshwork.
  */
-async function checkOwnJob(node: JobCheckContext, request: SlotRequest): Promise<CheckResult> {
+async function checkOwnJob(node: JobCheckContext, request: JobReserve): Promise<CheckResult> {
   const againstLaunch = launchReasons(node, request);
   const toolsFound = await toolsHere(node.probe, wantedTools(request));
   if (!request.dry_run) node.probe.managers.choose(request.job, NO_MANAGED_VERSIONS);
@@ -71,7 +69,7 @@ async function checkOwnJob(node: JobCheckContext, request: SlotRequest): Promise
 async function checkJobOfPeer(
   node: JobCheckContext,
   peer: NodeId,
-  request: SlotRequest,
+  request: JobReserve,
 ): Promise<CheckResult> {
   // A peer that may not submit here learns nothing else about this machine.
   const refusal = whyPeerIsTurnedAway(node, peer);
@@ -109,7 +107,7 @@ function whyPeerIsTurnedAway(node: JobCheckContext, peer: NodeId): Reason | null
 }
 
 /** What `exec.*` has against the first command that it forbids, and against the variables. */
-function policyReasons({ config: { exec } }: ThisNode, request: SlotRequest): Reason[] {
+function policyReasons({ config: { exec } }: ThisNode, request: JobReserve): Reason[] {
   const commands = request.group?.commands ?? [request.command];
   const verdicts = commands.map((command) => checkExecPolicy(command, exec));
   const againstCommands = verdicts.flatMap((verdict) => (verdict.ok ? [] : verdict.error));
@@ -124,18 +122,18 @@ function policyReasons({ config: { exec } }: ThisNode, request: SlotRequest): Re
 }
 
 /** Why the job does not fit the way in which this node starts commands. */
-function launchReasons({ launcher, config }: ThisNode, request: SlotRequest): Reason[] {
+function launchReasons({ launcher, config }: ThisNode, request: JobReserve): Reason[] {
   const againstGroups = request.group === undefined ? [] : groupRefusals(config.exec, launcher);
   return [...launcher.refusals(request), ...againstGroups];
 }
 
-const wantedTools = ({ tools, requires }: SlotRequest): string[] => [
+const wantedTools = ({ tools, requires }: JobReserve): string[] => [
   ...tools,
   ...requiredTools(requires),
 ];
 
 /** Also notes, unless this is a dry run, which version managers the job gets for these tools. */
-async function findToolsForPeer({ probe }: ThisNode, request: SlotRequest): Promise<string[]> {
+async function findToolsForPeer({ probe }: ThisNode, request: JobReserve): Promise<string[]> {
   const wanted = wantedTools(request);
   if (request.dry_run) return toolsHereAfterSearch(probe, wanted);
 
@@ -145,7 +143,7 @@ async function findToolsForPeer({ probe }: ThisNode, request: SlotRequest): Prom
   return found;
 }
 
-function missingToolReasons(request: SlotRequest, toolsFound: readonly string[]): Reason[] {
+function missingToolReasons(request: JobReserve, toolsFound: readonly string[]): Reason[] {
   const required = requiredTools(request.requires);
   const missing = [...new Set(wantedTools(request))].filter((tool) => !toolsFound.includes(tool));
 
@@ -157,7 +155,7 @@ function missingToolReasons(request: SlotRequest, toolsFound: readonly string[])
 }
 
 /** A command that the user has placed may be the one that starts the engine. */
-async function missingEngineReasons({ probe }: ThisNode, request: SlotRequest): Promise<Reason[]> {
+async function missingEngineReasons({ probe }: ThisNode, request: JobReserve): Promise<Reason[]> {
   const needed = request.explicit ? requiredTools(request.requires) : wantedTools(request);
   const bare = await probe.bareClientsAmong(needed, null);
   // This node's facts still list the engine, so they are renewed.
@@ -167,7 +165,7 @@ async function missingEngineReasons({ probe }: ThisNode, request: SlotRequest): 
 
 async function compareSettings(
   { login, probe }: ThisNode,
-  { settings = [], explicit: isNodeChosenByUser }: SlotRequest,
+  { settings = [], explicit: isNodeChosenByUser }: JobReserve,
 ): Promise<SettingsComparison> {
   const differences = await otherSettings(settings, { env: login.env, machine: probe.facts() });
 
@@ -179,7 +177,7 @@ async function compareSettings(
 
 async function findDirectoryForPeer(
   node: JobCheckContext,
-  request: SlotRequest,
+  request: JobReserve,
 ): Promise<Result<Place, Reason>> {
   // A tree's path is known only once it is filled. `exec.cwd_root` does not apply to trees: they
   // are made for jobs, and contain nothing of this machine.
@@ -197,7 +195,7 @@ async function findDirectoryForPeer(
 /** With `mayBeOther`, a directory will do of which nothing proves that it is the submitter's. */
 async function findDirectory(
   { directories }: JobCheckContext,
-  { cwd }: SlotRequest,
+  { cwd }: JobReserve,
   { mayBeOther }: { readonly mayBeOther: boolean },
 ): Promise<Result<Place, Reason>> {
   const found = await directories.resolve(cwd, mayBeOther);

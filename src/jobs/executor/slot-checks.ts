@@ -1,7 +1,7 @@
 // Carries out the effect `check`. The state machine needs exactly one answer, so a check that
 // throws or hangs ends as a refusal.
 import { reportIfBlocked } from '../../platform/files/user-files.ts';
-import type { JobMessageOf, Reason } from '../../protocol/jobs/jobs.ts';
+import type { JobReserve, Reason } from '../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../protocol/jobs/refusal-reasons.ts';
 import type { NodeId } from '../../util/index.ts';
 import type { CheckResult } from '../rules/executor/executor-state.ts';
@@ -17,8 +17,6 @@ const CHECK_BLOCKED_MS = 10_000;
 /** A dry run is not repeated, so it is answered before it times out. */
 const DRY_RUN_BLOCKED_MS = RESERVE_TIMEOUT_MS / 2;
 
-type SlotRequest = JobMessageOf<'job.reserve'>;
-
 const refusedFor = (reason: Reason): CheckResult => ({ ok: false, reasons: [reason] });
 
 /** Checks the job, and then its caller's context. Never rejects. `from` may be this node. */
@@ -26,7 +24,7 @@ export async function checkSlotRequest(
   { check, log }: Pick<ExecutorServiceOptions, 'check' | 'log'>,
   contexts: CallerContexts,
   from: NodeId,
-  request: SlotRequest,
+  request: JobReserve,
 ): Promise<CheckResult> {
   const checkBoth = async (): Promise<CheckResult> =>
     contexts.check(from, request, await check(from, request));
@@ -42,7 +40,7 @@ export async function checkSlotRequest(
 /** Refuses the job if the check hangs on a file. */
 function refusedIfBlocked(
   check: () => Promise<CheckResult>,
-  request: SlotRequest,
+  request: JobReserve,
 ): Promise<CheckResult> {
   const afterMs = request.dry_run ? DRY_RUN_BLOCKED_MS : CHECK_BLOCKED_MS;
   return new Promise((resolve, reject) => {

@@ -17,6 +17,7 @@ import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import type { TestOutput } from './test-output.ts';
 import type { PathInOutput } from './tree-path-notice.ts';
+import { type TrackedSpec, trackedSpecOf } from '../rules/tries/first-try.ts';
 
 /** The attempt that an executor was asked to run or to continue over the present link. */
 export interface ConnectedAttempt {
@@ -238,6 +239,9 @@ export const firstTryOf = ({ tries }: ActiveJob): FirstTry | null =>
 
 export const secondTryOf = ({ tries }: ActiveJob): SecondTry | null =>
   tries.at === 'second' ? tries : null;
+
+export const trackedOf = ({ spec, prepared }: ActiveJob): TrackedSpec =>
+  trackedSpecOf(spec, prepared?.checks);
 
 export const isFromEarlierDaemon = ({ stepTimes }: ActiveJob): boolean => stepTimes === null;
 

@@ -7,8 +7,7 @@ import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { MS_PER_SECOND } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { trackedSpecOf } from '../rules/tries/first-try.ts';
-import { type ActiveJob, hadPipedInput } from './active-job.ts';
+import { type ActiveJob, hadPipedInput, trackedOf } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
 import { endTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
@@ -105,7 +104,7 @@ function learnWhetherToStay(
   { place, ended }: EndedResult,
 ): string[] {
   const { job, spec, prepared, streams } = active;
-  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const tracked = trackedOf(active);
   const outcome = outcomeOfTry(active, ended);
   const isPass = hasPassed(outcome);
 

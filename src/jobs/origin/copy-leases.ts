@@ -1,7 +1,7 @@
 // Gets the lease under which a node is sent its first copy of a project. The node is asked as for
 // the command itself, so all its reasons to refuse hold. No job is made, and nothing is started.
 import { Pending } from '../../platform/pending-requests.ts';
-import type { JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import type { JobMessage, JobMessageOf, JobReserve } from '../../protocol/jobs/jobs.ts';
 import { reasonsText } from '../../protocol/jobs/refusal-reasons.ts';
 import type { CopyLease } from '../../sync/index.ts';
 import { attemptKey, err, type JobId, type NodeId, ok, type Result } from '../../util/index.ts';
@@ -25,11 +25,7 @@ export class CopyLeases {
    * arrives too late goes to the scheduler, which releases every lease that no job needs.
    * @returns the lease, or why there is none
    */
-  request(
-    node: NodeId,
-    reserve: JobMessageOf<'job.reserve'>,
-    signal: AbortSignal,
-  ): Promise<Answer> {
+  request(node: NodeId, reserve: JobReserve, signal: AbortSignal): Promise<Answer> {
     const job = this.#newId();
     const giveUp = (): Answer => err('it has not answered');
     const answer = this.#pending.wait(job, node, { waitMs: ANSWER_MS_MAX, signal, giveUp });

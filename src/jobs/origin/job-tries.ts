@@ -23,7 +23,6 @@ import {
   outcomeOfChecks,
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
-  trackedSpecOf,
   verdictOf,
 } from '../rules/tries/first-try.ts';
 import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
@@ -51,6 +50,7 @@ import {
   isTakenOver,
   newScheduledStage,
   scheduledStageOf,
+  trackedOf,
 } from './active-job.ts';
 import type { EndedResult } from './groups.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
@@ -114,7 +114,7 @@ export function beginTry(shared: SharedState, active: ActiveJob, node: NodeId): 
   if (!mayRunHereAgain(shared, active, node)) return;
 
   streams?.keepStdin();
-  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const tracked = trackedOf(active);
   const beganOnFullDisk = isDiskNearlyFull(shared, node);
   const wasLinkPending = stage?.isLinkPending === true;
   // Such an attempt may fail although its node has passed the command before.
@@ -152,12 +152,12 @@ function reasonToTrust(
   node: NodeId,
   variables: readonly string[],
 ): TrustReason | null {
-  const { spec, prepared } = active;
+  const { prepared } = active;
   // An earlier daemon may have read a sign of lack in the output.
   if (prepared === null || isFromEarlierDaemon(active)) return null;
 
-  const { checks, lockfiles = '', harmlessVariables = [] } = prepared;
-  const tracked = trackedSpecOf(spec, checks);
+  const { lockfiles = '', harmlessVariables = [] } = prepared;
+  const tracked = trackedOf(active);
   if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
     const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, variables);
@@ -460,7 +460,7 @@ function learnFromOnlyTry(
   // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
   if (place.node === self() || isProof)
     track.notePass(
-      trackedSpecOf(spec, prepared?.checks),
+      trackedOf(active),
       place.node,
       prepared?.lockfiles,
       'variables' in tries ? tries.variables : [],
@@ -493,7 +493,7 @@ export function learnFromTries(
   }
 
   const { failed } = tries;
-  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const tracked = trackedOf(active);
   const { doubt } = failed.outcome;
   if (doubt === 'held change' && leavesOnlyIfWorthIt(spec)) return [ranAgainAndStaysText(failed)];
   if (effectsOfDoubt(doubt).liesThere === true) {

@@ -11,8 +11,8 @@ import { UnsentFolderNotices } from './records/unsent-folder-notices.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { hasFailedByItself, trackedSpecOf } from '../rules/tries/first-try.ts';
-import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
+import { hasFailedByItself } from '../rules/tries/first-try.ts';
+import { type ActiveJob, noticesOf, scheduledStageOf, trackedOf } from './active-job.ts';
 import { closeItems, closeJob, keepAttemptUnresolved } from './close-job.ts';
 import { followContainers } from './container-ends.ts';
 import {
@@ -340,7 +340,7 @@ export class OriginEnds {
     const mayBeTriedByHand = reason === 'exited' && mayBeRepeatedByHand(active, place.node);
     if (!isRepeated && !mayBeTriedByHand) return;
 
-    const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
+    const tracked = trackedOf(active);
     const { returned: except } = returned.changes.summary ?? returned.changes;
     const terms = { unlessEdited: { sinceMs, except } };
     if (await this.#shared.triesByHand.onFailedThere(tracked, place, isRepeated, terms))

@@ -441,12 +441,11 @@ export class OriginService {
 
   // Questions of the scheduler.
 
-  /** Why a job can't be run again: its variables or part of its stdin are gone. Null if it can. */
-  rerunObstacle(job: JobId): string | null {
+  /** False if the job's variables or part of its stdin are gone. */
+  canRerun(job: JobId): boolean {
     const streams = this.#jobs.get(job)?.streams ?? null;
-    if (this.#shared.store.hasLostVariables(job))
-      return 'the variables that it was submitted with are lost';
-    return streams === null || streams.canRestart ? null : 'part of its stdin is used up';
+    if (this.#shared.store.hasLostVariables(job)) return false;
+    return streams === null || streams.canRestart;
   }
 
   /** True from `down` or `down --drain` on. A restart leaves the jobs to the next daemon. */

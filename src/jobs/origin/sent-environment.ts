@@ -39,6 +39,7 @@ import {
   SKIPPED_FOR_TEXTS,
   VariableMentions,
 } from './variable-mentions.ts';
+import { textOf } from '../rules/history/command-key.ts';
 
 /**
  * For this long, successful commands and the items of a batch reuse one search of their project for
@@ -470,8 +471,7 @@ const nameOf = ({ name }: UndecidedVariable): string => name;
 
 function mentionsIn(command: JobSpec['command'], names: readonly string[]): VariableMentions {
   const mentions = new VariableMentions(names);
-  const commandText = command.kind === 'line' ? command.line : command.argv.join(' ');
-  mentions.read(Buffer.from(`${commandText}\n`));
+  mentions.read(Buffer.from(`${textOf(command)}\n`));
   return mentions;
 }
 

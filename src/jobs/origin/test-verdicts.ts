@@ -4,10 +4,10 @@ import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
 import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { sharePlatform } from '../../protocol/mesh/facts.ts';
 import type { NodeId } from '../../util/index.ts';
-import { hasFailedByItself, trackedSpecOf } from '../rules/tries/first-try.ts';
+import { hasFailedByItself } from '../rules/tries/first-try.ts';
 import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
 import { fewerSkipHereText, noVerdictText, skipsHereTooText } from '../rules/tries/try-texts.ts';
-import type { ActiveJob, SecondTry } from './active-job.ts';
+import { type ActiveJob, type SecondTry, trackedOf } from './active-job.ts';
 import type { SharedState } from './shared-state.ts';
 import type { TestOutput } from './test-output.ts';
 
@@ -44,8 +44,7 @@ export function doubtfulSkips(
   const here = nodes.find(({ isSelf }) => isSelf)?.facts;
   if (there !== undefined && !sharePlatform(there, here)) return null;
 
-  const { spec, prepared } = active;
-  const known = track.skipsHere(trackedSpecOf(spec, prepared?.checks), prepared?.lockfiles, node);
+  const known = track.skipsHere(trackedOf(active), active.prepared?.lockfiles, node);
   return skipped > known ? skipped : null;
 }
 
@@ -58,7 +57,7 @@ export function mayLackSomething(
 ): boolean {
   const output = hasFailedByItself(outcome) ? outputOfTests(active) : null;
   if (output === null) return false;
-  const harmless = track.signsOfPass(trackedSpecOf(active.spec, active.prepared?.checks), node);
+  const harmless = track.signsOfPass(trackedOf(active), node);
   return !isPlainFailure(outcome, output.signs, harmless);
 }
 
@@ -71,7 +70,7 @@ export function learnFromOutput(
 ): void {
   const { track, origin } = shared;
   const { spec, prepared } = active;
-  const tracked = trackedSpecOf(spec, prepared?.checks);
+  const tracked = trackedOf(active);
   // A run that fails may have stopped early.
   const isComplete = hasPassed(outcome) && !mayFilterOutput(spec.command);
 
@@ -106,7 +105,7 @@ export function judgeSkips(
 
   const { node, lockfiles } = failed;
   const { skipped: there = 0 } = failed.outcome;
-  const tracked = trackedSpecOf(active.spec, active.prepared?.checks);
+  const tracked = trackedOf(active);
   // Without a verdict, a suite that outlasts its caller's patience here would always run twice.
   const isUnreadPass = outputOf(active) === null && hasPassed(outcome);
   const here = isUnreadPass ? there : (skippedIn(active) ?? 0);

@@ -378,5 +378,6 @@ export const jobMessageSchema = z.discriminatedUnion('t', [
 ]);
 export type JobMessage = z.infer<typeof jobMessageSchema>;
 export type JobMessageOf<T extends JobMessage['t']> = Extract<JobMessage, { t: T }>;
+export type JobReserve = JobMessageOf<'job.reserve'>;
 export type JobEnded = JobMessageOf<'job.ended'>;
 export type LoginReport = Pick<JobMessageOf<'job.reserved'>, 'login_names' | 'locales'>;

@@ -7,7 +7,7 @@ import type { WaitsFor } from './waiting-origins.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import { requirementReasons } from '../scheduling/requirements.ts';
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
-import { type JobMessageOf, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs/jobs.ts';
+import { type JobReserve, type Reason, SLOTLESS_MAX } from '../../../protocol/jobs/jobs.ts';
 
 export interface AdmissionOptions {
   readonly self: () => NodeId;
@@ -147,7 +147,7 @@ export class Admission {
    * Whether the job may run without a slot: not if it reserves cpus or memory, nor on a node with 0
    * slots.
    */
-  #canRunSlotless({ slotless, requires }: JobMessageOf<'job.reserve'>): boolean {
+  #canRunSlotless({ slotless, requires }: JobReserve): boolean {
     if (slotless !== true || requires.cpus !== null || requires.memory_bytes !== null) return false;
     return this.slots > 0 && this.#reservations.slotlessTaken < SLOTLESS_MAX;
   }
@@ -172,11 +172,7 @@ export class Admission {
    * since the job can wait for it. Missing tools are left out if `checkResult` is a refusal, which
    * names them already.
    */
-  #requirementReasons(
-    reserve: JobMessageOf<'job.reserve'>,
-    checkResult: CheckResult,
-    facts: Facts,
-  ): Reason[] {
+  #requirementReasons(reserve: JobReserve, checkResult: CheckResult, facts: Facts): Reason[] {
     const load = this.#options.load();
     const available = load.memory_available_bytes + this.#reservations.reserved.memoryBytes;
     const hasTool = (tool: string): boolean =>
@@ -193,10 +189,7 @@ export class Admission {
    * Returns why the job must wait for memory. Null for a nested job, whose parent may be using that
    * memory.
    */
-  #memoryShortage({
-    memory_peak_bytes: peakBytes,
-    parent,
-  }: JobMessageOf<'job.reserve'>): string | null {
+  #memoryShortage({ memory_peak_bytes: peakBytes, parent }: JobReserve): string | null {
     if (peakBytes === undefined || parent !== null) return null;
     const usableBytes = this.usableMemory(this.#options.load().memory_available_bytes);
     return usableBytes === null || usableBytes >= peakBytes

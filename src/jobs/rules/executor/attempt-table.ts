@@ -7,7 +7,7 @@ import {
   type NodeId,
   RecentMap,
 } from '../../../util/index.ts';
-import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
+import type { JobReserve } from '../../../protocol/jobs/jobs.ts';
 import type {
   AttemptResult,
   GivenAttempt,
@@ -35,7 +35,7 @@ export type OriginLink =
 
 interface Requested extends AttemptKey {
   readonly from: NodeId;
-  readonly reserve: JobMessageOf<'job.reserve'>;
+  readonly reserve: JobReserve;
 }
 
 export type Attempt =

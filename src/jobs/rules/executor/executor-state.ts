@@ -4,6 +4,7 @@ import type { AttemptKey, JobId, NodeId } from '../../../util/index.ts';
 import type {
   JobMessage,
   JobMessageOf,
+  JobReserve,
   Reason,
   RunResult,
   StopSignal,
@@ -145,7 +146,7 @@ export type ExecutorInput =
 
 export type ExecutorEffect =
   /** Check the policy and the directory, then answer `checked` exactly once. */
-  | { readonly kind: 'check'; readonly from: NodeId; readonly reserve: JobMessageOf<'job.reserve'> }
+  | { readonly kind: 'check'; readonly from: NodeId; readonly reserve: JobReserve }
   /** A `job.ended` waits until the attempt's streams on that link have ended. */
   | { readonly kind: 'send'; readonly to: NodeId; readonly message: JobMessage }
   /** Give the attempt to the runner, then answer `started` and `ended`, or else `not_run`. */

@@ -5,7 +5,7 @@
 // is not passed by jobs with one. That order alone could deadlock, since a running job waits for
 // the jobs that it submits. `#waiterBefore` says when such a nested job may pass.
 import type { JobId, NodeId } from '../../../util/index.ts';
-import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
+import type { JobReserve } from '../../../protocol/jobs/jobs.ts';
 import type { AttemptTable, GrantHolder } from './attempt-table.ts';
 
 /**
@@ -28,10 +28,7 @@ const NESTED_YIELDS_MS_MIN = 10_000;
 /** Further jobs get no place, and ask again. */
 const WAITERS_MAX = 256;
 
-type Request = Pick<
-  JobMessageOf<'job.reserve'>,
-  'job' | 'locks' | 'parent' | 'ancestors' | 'dry_run'
->;
+type Request = Pick<JobReserve, 'job' | 'locks' | 'parent' | 'ancestors' | 'dry_run'>;
 
 /**
  * A place in the queue. An origin's jobs with the same locks and parent share one: the origin

@@ -11,12 +11,10 @@ import {
 } from '../../../util/index.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
-import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
+import type { JobReserve } from '../../../protocol/jobs/jobs.ts';
 import type { AttemptOf, AttemptTable, GrantHolder } from './attempt-table.ts';
 import type { Grant } from './executor-state.ts';
 import type { MemoryUse } from './available-memory.ts';
-
-type Reserve = JobMessageOf<'job.reserve'>;
 
 interface Resources {
   readonly cpus: number;
@@ -84,7 +82,7 @@ export class Reservations {
    * a time: `lent` means that it has lent its slot already, and gets it back when the borrower
    * ends.
    */
-  lenderFor({ parent }: Reserve, from: NodeId, self: NodeId): AttemptKey | 'lent' | null {
+  lenderFor({ parent }: JobReserve, from: NodeId, self: NodeId): AttemptKey | 'lent' | null {
     const lender = parent === null ? undefined : this.#parentOf(parent, from, self);
     if (lender === undefined) return null;
     if (this.#borrowerOf(lender) !== undefined) return 'lent';
@@ -95,7 +93,7 @@ export class Reservations {
    * Describes which cpus or memory are missing, beyond what the job can borrow from `lender`; null
    * if none are.
    */
-  shortage(reserve: Reserve, lender: AttemptKey | null, facts: Facts): string | null {
+  shortage(reserve: JobReserve, lender: AttemptKey | null, facts: Facts): string | null {
     const { cpus, memory_bytes: memoryBytes } = reserve.requires;
     const { reserved } = this;
     const borrowed = this.#borrowableFrom(lender);
@@ -178,7 +176,7 @@ export class Reservations {
   }
 }
 
-export function grantOf(reserve: Reserve, lender: AttemptKey | null): Grant {
+export function grantOf(reserve: JobReserve, lender: AttemptKey | null): Grant {
   const { cpus, memory_bytes: memoryBytes } = reserve.requires;
   const { parent, ancestors, locks, memory_peak_bytes: memoryPeakBytes } = reserve;
   return {

@@ -1,7 +1,7 @@
 // Answers each `job.reserve` with a lease or a refusal, and tells refused origins when to ask
 // again. A request takes two steps, since its check needs I/O: `onReserve` orders the check, and
 // `onChecked` decides.
-import type { JobMessageOf } from '../../../protocol/jobs/jobs.ts';
+import type { JobReserve } from '../../../protocol/jobs/jobs.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
 import {
   assert,
@@ -53,7 +53,7 @@ export class SlotRequests {
   }
 
   /** Orders the check of a request, unless it can be answered without one. */
-  onReserve(from: NodeId, reserve: JobMessageOf<'job.reserve'>, nowMs: number): void {
+  onReserve(from: NodeId, reserve: JobReserve, nowMs: number): void {
     const { attempts, answers } = this.#collaborators;
     const request: SlotRequest = { kind: 'checking', ...attemptKey(reserve), from, reserve };
     if (attempts.get(request) !== undefined || attempts.wasGiven(request))

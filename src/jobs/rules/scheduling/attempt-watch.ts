@@ -15,7 +15,12 @@ import {
 import type { OriginState } from './origin-state.ts';
 import { isPermanent } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { QueueWatch } from './queue-watch.ts';
-import { ATTEMPTS_MAX, type JobMessageOf, type Reason } from '../../../protocol/jobs/jobs.ts';
+import {
+  ATTEMPTS_MAX,
+  type JobEnded,
+  type JobMessageOf,
+  type Reason,
+} from '../../../protocol/jobs/jobs.ts';
 import type { AwayLimits } from './away-limits.ts';
 
 export const ATTACH_TIMEOUT_MS = 15_000;
@@ -124,7 +129,7 @@ export class AttemptWatch {
    * Finishes the job, or retries it if the attempt was lost and a retry is allowed. A late end is
    * only reported.
    */
-  onEnded(from: NodeId, ended: JobMessageOf<'job.ended'>, nowMs: number): void {
+  onEnded(from: NodeId, ended: JobEnded, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
     const sent = this.#findSent(from, ended);
@@ -464,7 +469,7 @@ export class AttemptWatch {
     const { place: at } = state;
     const { job: id } = job.submission;
     if (job.reruns.length >= termsOf(job).retries || job.attempt >= ATTEMPTS_MAX) return false;
-    if ((this.#shared.options.rerunObstacle?.(id) ?? null) !== null) return false;
+    if (this.#shared.options.canRerun?.(id) === false) return false;
     const text = `attempt ${job.attempt} on ${at.name}: ${message}`;
     const next = withAvoided(
       { ...job, reruns: [...job.reruns, text], lostPlace: at, attempt: job.attempt + 1 },
@@ -497,7 +502,7 @@ export class AttemptWatch {
  * How an attempt was lost through a fault of its node; null if it ended by itself or on somebody's
  * request.
  */
-function lossReasonOf({ outcome }: JobMessageOf<'job.ended'>, state: SentState): string | null {
+function lossReasonOf({ outcome }: JobEnded, state: SentState): string | null {
   if (state.kind === 'cancelling') return null;
   if (outcome.kind === 'unknown') return `${outcome.message} on ${state.place.name}`;
   // While a link is up, every cancel passes through the origin. So any other cancel means that the

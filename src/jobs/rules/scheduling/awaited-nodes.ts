@@ -1,13 +1,12 @@
 // People leave background jobs and `map` alone, so these outwait an absence of the only nodes that
 // can take them. The caller of any other job is at hand, and is better served by a refusal.
-import { MS_PER_SECOND, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
+import { MINUTE_MS, namesOf, type NodeId, RecentMap } from '../../../util/index.ts';
 import { reasonsText } from '../../../protocol/jobs/refusal-reasons.ts';
 import type { Rejection } from './candidate.ts';
 import { type OriginJob, termsOf } from './job-table.ts';
 import { hasOnlyMismatch } from './node-objections.ts';
 import type { OriginState } from './origin-state.ts';
 
-const MINUTE_MS = 60 * MS_PER_SECOND;
 const LOST_LINKS_MAX = 1024;
 
 /** For how long on end a node may be away. */

@@ -2,7 +2,13 @@
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
 import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
-import type { JobEnded, JobMessage, JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
+import type {
+  JobEnded,
+  JobMessage,
+  JobMessageOf,
+  JobReserve,
+  Reason,
+} from '../../../protocol/jobs/jobs.ts';
 import type { Command, CwdEvidence } from '../../../protocol/jobs/job-spec.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { RunLoad } from './run-load.ts';
@@ -39,9 +45,9 @@ export interface Submission {
   readonly mayStartInHome?: true;
   readonly placement: PlacementRequest;
   readonly variables?: readonly string[];
-  readonly settings?: JobMessageOf<'job.reserve'>['settings'];
-  readonly context?: JobMessageOf<'job.reserve'>['context'];
-  readonly group?: JobMessageOf<'job.reserve'>['group'];
+  readonly settings?: JobReserve['settings'];
+  readonly context?: JobReserve['context'];
+  readonly group?: JobReserve['group'];
   readonly terms?: JobTerms;
   /** The nodes that are not even asked, because of how the command has fared there before. */
   readonly leftOut?: Refusals;
@@ -76,7 +82,7 @@ export interface AttemptPlace extends Place {
 export interface CopyRequest {
   readonly node: NodeId;
   readonly name: string;
-  readonly reserve: JobMessageOf<'job.reserve'>;
+  readonly reserve: JobReserve;
 }
 
 export type OriginJobState =

@@ -48,11 +48,8 @@ export interface OriginOptions {
   /** The jobs in which a job that runs at this node is nested. */
   readonly ancestorsOf?: (job: JobId) => readonly JobId[];
   readonly historyOf?: (submission: Submission, nodes: readonly NodeView[]) => JobHistory;
-  /**
-   * Why a job can't run again, for instance because its stdin is used up; null if it can. Default:
-   * null.
-   */
-  readonly rerunObstacle?: (job: JobId) => string | null;
+  /** False if, for instance, the job's stdin is used up. Default: true. */
+  readonly canRerun?: (job: JobId) => boolean;
   /**
    * True for a foreground job: after its client got an unknown outcome, a command that still runs
    * is unwanted.

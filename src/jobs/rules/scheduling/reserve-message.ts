@@ -2,11 +2,7 @@
 import { isProvidedBy } from '../../../toolchains/tables/managed-tools.ts';
 import { isUserPlaced } from '../../../commands/rules/placement-request.ts';
 import { NESTING_MAX } from '../../../protocol/jobs/job-spec.ts';
-import {
-  type JobMessageOf,
-  TOOL_CHARS_MAX,
-  TOOLS_WANTED_MAX,
-} from '../../../protocol/jobs/jobs.ts';
+import { type JobReserve, TOOL_CHARS_MAX, TOOLS_WANTED_MAX } from '../../../protocol/jobs/jobs.ts';
 import type { JobId } from '../../../util/index.ts';
 import type { Submission } from './origin-job.ts';
 
@@ -30,7 +26,7 @@ interface ReserveOptions {
 export function reserveMessage(
   submission: Submission,
   { attempt, dryRun, isSelf, installed = [], spared = [], ancestors = [] }: ReserveOptions,
-): JobMessageOf<'job.reserve'> {
+): JobReserve {
   const { memoryPeakBytes, slotless, locks, spreadsToHomes = false } = submission.placement;
   return {
     t: 'job.reserve',
@@ -63,7 +59,7 @@ export function reserveMessage(
 export function reserveForCopy(
   submission: Submission,
   { installed, spared }: Pick<ReserveOptions, 'installed' | 'spared'>,
-): JobMessageOf<'job.reserve'> {
+): JobReserve {
   const options = { attempt: 1, dryRun: false, isSelf: false, installed, spared };
   const {
     locks: _locks,

@@ -115,7 +115,7 @@ export class OriginRig {
       nodes: () => [self({ facts: { slots: 0 }, load: { slots_free: 0 } }), this.#beta],
       rules: RULES,
       random: seededRandom(1),
-      rerunObstacle: (job) => this.service.rerunObstacle(job),
+      canRerun: (job) => this.service.canRerun(job),
     });
     const mesh = { id: MESH, links: { probe: () => undefined } };
     const timings = { clientMs: options.clientGraceMs ?? 10_000 };

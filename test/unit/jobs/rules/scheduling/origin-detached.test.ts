@@ -349,7 +349,7 @@ describe('a job that may be run again', () => {
 
   test('a job with retries is not run again if it cannot be repeated', () => {
     const world = new OriginWorld([slotless, one('beta'), one('gamma')], {
-      rerunObstacle: () => 'its stdin is used up',
+      canRerun: () => false,
     });
     const job = world.submit(1, { retries: 1 });
     const first = world.lastAsked();
