@@ -50,7 +50,6 @@ export function callersContext(): Pick<JobSpec, 'context'> {
   return Object.keys(context).length === 0 ? {} : { context };
 }
 
-/** Fills in the defaults of a job. */
 export const jobTemplateOf = ({ requires, sync, ...asked }: TemplateOptions): JobTemplate => ({
   umask: process.umask(),
   ...callersContext(),

@@ -123,7 +123,6 @@ export class LogSearch {
     return this.#search(lines);
   }
 
-  /** Searches a last line that has no newline. */
   finish(): FoundLine[] {
     const last = this.#unfinished;
     this.#unfinished = { offset: last.offset + last.bytes.length, bytes: Buffer.alloc(0) };
@@ -165,7 +164,6 @@ export class LogSearch {
     return { ...line, matchAt, followsBreak: isApart && this.#contextLines > 0 };
   }
 
-  /** Where the pattern first matches, for each line in which it does. */
   #matchesIn(lines: readonly Line[]): Map<Line, number> {
     const matchesAt = new Map<Line, number>();
     for (const stretch of stretchesOf(lines.flatMap(windowsOf))) {

@@ -145,7 +145,6 @@ export function unpackProgram(packed: Buffer, to: string): void {
   }
 }
 
-/** The names in a package's folder that are no part of the package. */
 export function namesBesidePackage(root: string): string[] {
   const own = [...packagePaths(root), 'node_modules', '.DS_Store', PREVIOUS];
   return readdirSync(root).filter((name) => !own.some((path) => path.split('/')[0] === name));
@@ -190,7 +189,6 @@ function mayReplace(root: string): boolean {
 /** Tells builds of one version apart. */
 export interface Build {
   readonly version: string;
-  /** The hash of all files of the package. */
   readonly hash: string;
 }
 

@@ -59,7 +59,6 @@ export class SeenEnds {
     }
   }
 
-  /** Deletes the old notes of all sessions. */
   sweep(): void {
     for (const name of namesIn(this.#folder, NO_ACCESS)) {
       const madeMs = statSync(join(this.#folder, name), { throwIfNoEntry: false })?.mtimeMs ?? 0;

@@ -88,7 +88,6 @@ function readRecord(home: Home): ServiceRecord | null {
   }
 }
 
-/** Installs, starts and removes the systemd or launchd service of this node's daemon. */
 export class SystemService {
   readonly host: ServiceHost;
   readonly scope: ServiceScope;
@@ -173,7 +172,6 @@ export class SystemService {
     return (await this.host.startsAtBoot()) ? 'boot' : 'login';
   }
 
-  /** Whether the file has exactly this content already. */
   async isCurrent(start: ServiceStart): Promise<boolean> {
     return this.#fileText() === this.#textOf(start, await this.#nodeWords(start.cliPath));
   }

@@ -199,7 +199,6 @@ function chooseName(config: Config, home: Home, hostName: string): string {
   return givenName(home) ?? nodeName(config, hostName);
 }
 
-/** Finds the login environment of the account that runs commands, and a probe for its tools. */
 async function examineAccount(user: ExecUser, config: Config, home: Home, log: Logger) {
   const isForCluster = config.exec.launcher !== '';
   const captureLogin = () =>

@@ -34,7 +34,6 @@ export interface Ending {
   readonly comesBack: boolean;
 }
 
-/** Starts and stops this node's services in order, and answers clients. */
 export class LocalNode {
   readonly #services: NodeServices;
   #resolveDown: (ending: Ending) => void = () => undefined;
@@ -318,7 +317,6 @@ export class LocalNode {
     );
   }
 
-  /** Prepares a job that is not submitted. */
   async #withPrepared<T>(
     spec: JobSpec,
     environment: ClientEnvironment | null,

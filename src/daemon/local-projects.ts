@@ -211,7 +211,6 @@ export class LocalProjects implements ProjectSync {
     }
   }
 
-  /** Starts the timers: for rounds with trees in which jobs run, and for cleaning up. */
   start(): void {
     this.#liveRounds.wake();
     const sweep = (): void => {

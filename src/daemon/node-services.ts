@@ -111,7 +111,6 @@ export interface NodeServices extends Shared {
   readonly origin: Origin;
   /** The pure rules of slots and attempts, whose decisions `executorJobs` carries out. */
   readonly executor: Executor;
-  /** Has this node's facts and load. */
   readonly loadReporter: OwnLoad;
   readonly drain: DrainControl;
   readonly upgrades: UpgradeControl;
@@ -120,7 +119,6 @@ export interface NodeServices extends Shared {
   readonly views: PathViews;
   readonly projects: LocalProjects;
   readonly environments: EnvironmentFilter;
-  /** Remembers where commands have passed, and where they have failed wrongly. */
   readonly track: TrackStore;
   /** Learns from the user's own run here of a command that has failed elsewhere. */
   readonly triesByHand: TriesByHand;

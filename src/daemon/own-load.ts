@@ -40,10 +40,6 @@ interface Measured {
   readonly roomForTreesBytes: number;
 }
 
-/**
- * Measures this node's load and reports it to the mesh. Also keeps the machine awake while others'
- * jobs run.
- */
 export class OwnLoad {
   readonly wakeLock: WakeLock;
   readonly #options: OwnLoadOptions;
@@ -195,10 +191,6 @@ export class OwnLoad {
     mesh().loadSampled({ ...this.load(), slots_free: slotsFree });
   }
 
-  /**
-   * Reports this node's load, a sleep and new addresses to the mesh. Keeps the machine awake for
-   * others' jobs.
-   */
   #reportState(): void {
     const { mesh, origin, executor, config } = this.#options;
     const wallMs = Date.now();

@@ -29,7 +29,6 @@ type ShelfRequest = Omit<UndoRequest, 'scan' | 'paths'>;
 
 const isNoMatch = (error: unknown): boolean => hasCode(error, 'nothing_to_apply', 'bad_argument');
 
-/** Carries out `apply`, `undo` and `diff` for clients. */
 export class ShelfRequests {
   readonly #options: ShelfRequestsOptions;
 
@@ -94,7 +93,6 @@ export class ShelfRequests {
     return returns.catchUp(job).finally(() => clientGone.removeEventListener('abort', giveUp));
   }
 
-  /** Whether the job has ended without all its changes. */
   #lacksChanges(job: JobId): boolean {
     const kind = this.#options.originJobs.find(job)[0]?.error?.kind;
     return kind === 'changes_wait' || kind === 'changes_missing';

@@ -13,7 +13,6 @@ export interface JobLink {
   send(message: JobMessage): boolean;
 }
 
-/** Gets the messages that this node sends to itself. */
 type OnMessage = (from: NodeId, message: JobMessage) => void;
 
 const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
@@ -30,10 +29,6 @@ const FOR_EXECUTOR: ReadonlySet<JobMessage['t']> = new Set([
 /** Messages for the executor come from origins, the others are answers of executors. */
 export const isForExecutor = ({ t }: JobMessage): boolean => FOR_EXECUTOR.has(t);
 
-/**
- * Routes job messages and streams between origins and executors, over a link or, within this node,
- * in memory.
- */
 export class JobLinks {
   readonly #node: ThisNode;
   readonly #receive: OnMessage;

@@ -10,7 +10,6 @@ const NESTED_MAX = 1000;
 const REMOVE_ROUNDS_MAX = 40;
 const REMOVE_ROUND_MS = 25;
 export const PROCESS_LIST_FILE = 'cgroup.procs';
-/** The errors which mean that a group or a process no longer exists. */
 const GONE: readonly string[] = ['ENOENT', 'ENODEV', 'ESRCH'];
 
 /**

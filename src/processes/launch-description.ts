@@ -32,7 +32,6 @@ export type ProcessOrder = RunnerRun & {
  */
 export type ForkWrapper = <T>(fork: () => T) => T;
 
-/** A command whose program has been found. */
 export interface StartRequest {
   readonly order: ProcessOrder;
   readonly program: Program;
@@ -73,7 +72,6 @@ const OPTIONS: Record<Exclude<keyof Execution, OfRunner>, ProcessOption> = {
   merge: { line: ({ merge }) => (merge ? 'exec 2>&1' : null), builtInto: ['pipes', 'terminal'] },
 };
 
-/** The shell lines for those options of the order that this mode does not set by itself. */
 export function optionLines(order: RunnerRun, mode: StartMode): string[] {
   const needingShell = Object.values(OPTIONS).filter(
     ({ builtInto = [] }) => !builtInto.includes(mode),

@@ -31,9 +31,7 @@ export interface Launcher {
    * ports here.
    */
   readonly elsewhere: OtherMachines | null;
-  /** Derives the load that the node reports from this machine's own load. */
   load(own: Load): Load;
-  /** Adapts a request for a slot before the executor checks it. */
   adaptReserve(reserve: JobReserve): JobReserve;
   /** The reasons why the requested command can't be started now; empty if there are none. */
   refusals(reserve: JobReserve): readonly Reason[];

@@ -19,7 +19,6 @@ const BATCH_TIMEOUT_MS = 15_000;
 /** After this many failures in a row, the next recipe is tried. */
 const FAILURES_MAX = 3;
 
-/** A way to have a shell make a batch of pipes. */
 interface Recipe {
   readonly shell: string;
   /** By here-documents, or by process substitution: see `make-pipes.sh`. */

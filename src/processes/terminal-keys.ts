@@ -8,7 +8,6 @@ import { promisify } from 'node:util';
 import { whenThere } from '../platform/files/if-there.ts';
 import { system } from '../platform/system/this-system.ts';
 
-/** The kinds of system calls in which a thread may wait for input. */
 type Wait = 'read' | 'select' | 'poll' | 'epoll' | 'unknown';
 type CallNumbers = Readonly<Record<Wait, readonly number[]>>;
 
@@ -89,7 +88,6 @@ async function waitsForTerminal(
   return false;
 }
 
-/** The descriptors from which a system call with these arguments waits for input. */
 async function awaitedDescriptors(
   folder: string,
   wait: Exclude<Wait, 'unknown'>,

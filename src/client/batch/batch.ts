@@ -82,7 +82,6 @@ export class Batch<T, O extends JobOutput> {
   readonly #startMs = performance.now();
   readonly #waiting = new WaitingItems<T>();
   readonly #durations = new Durations();
-  /** Items that were read, and wait for their estimates. */
   #awaitingEstimates: { readonly seq: number; readonly item: T }[] = [];
   #isEstimating = false;
   readonly #unprintedBySeq = new Map<number, BatchJob<T, O>>();
@@ -151,7 +150,6 @@ export class Batch<T, O extends JobOutput> {
     return this.#readCount - this.#startedCount;
   }
 
-  /** The jobs that were started and have not ended. */
   get unfinished(): readonly JobNews[] {
     return [...this.#running].map(({ news }) => news);
   }

@@ -306,7 +306,6 @@ export class Dispatch {
     this.#plan.onCapacity();
   }
 
-  /** Puts the items that a group has not begun back in the queue. */
   #requeue(items: readonly Item[], ranNothing: boolean): void {
     for (const item of items) {
       item.job = null;

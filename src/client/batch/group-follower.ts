@@ -16,7 +16,6 @@ class OutputSplitter {
   #buffered: Uint8Array[] = [];
   /** How many bytes each item but the last still gets; null until that is known. */
   #bytesDue: number[] | null = null;
-  /** The item that gets the next bytes. */
   #index = 0;
 
   constructor(handlers: readonly Handler[], onDelivered: () => void) {

@@ -114,7 +114,6 @@ export async function estimates(
   return found;
 }
 
-/** Divides commands into lists that each fit into one request. */
 function* inRequests(commands: readonly string[]): Generator<string[]> {
   let requestCommands: string[] = [];
   let bytes = 0;

@@ -169,10 +169,6 @@ interface ServedNode {
   readonly log: Logger;
 }
 
-/**
- * One client on the control socket: its greeting, its environment, its requests and the jobs that
- * it follows.
- */
 class ControlSession {
   readonly #node: ServedNode;
   readonly #channel: FrameSocket;

@@ -50,7 +50,6 @@ export async function costlyFindings(
   return findings;
 }
 
-/** Sums up the long runs that meshwork has placed here, the most costly command first. */
 function costsOf(records: readonly JobRecord[], self: string): Cost[] {
   const costs = new Map<string, Cost>();
   for (const { command: line, again, duration_ms: ms, ...job } of records) {

@@ -43,7 +43,6 @@ export async function peerChecks(api: ApiClient, report: DoctorReport): Promise<
 export const takesQuestions = (peer: PeerFindings): boolean =>
   peer.reachable && !peer.has_other_protocol;
 
-/** Whether a peer is linked; if not, how its addresses answered, and the cause. */
 function linkFinding(peer: PeerFindings, network: OwnNetwork): Finding {
   const { name, reachable, refused, cause, linked_at: at } = peer;
   if (reachable) return pass('link', at === null ? 'is linked' : `is linked at ${at}`);

@@ -44,7 +44,6 @@ export function currentProjectRoot(): string | null {
   return project?.ok === true ? (project.value?.root ?? null) : null;
 }
 
-/** Checks .meshwork.toml of the current project. */
 async function projectSettingsFaults(): Promise<Finding[]> {
   try {
     const root = currentProjectRoot();

@@ -36,7 +36,6 @@ interface StepEnd {
   readonly result: RunObject;
   readonly stdout: Buffer;
   readonly stderr: Buffer;
-  /** The project's folder here. */
   readonly root: string;
 }
 
@@ -134,7 +133,6 @@ const OUTPUT_CHARS_SHOWN = 160;
 interface Trial {
   readonly api: ApiClient;
   readonly node: NodeId;
-  /** The test project's folder. */
   readonly root: string;
   readonly interrupted: AbortSignal;
 }

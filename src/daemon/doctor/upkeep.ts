@@ -28,7 +28,6 @@ const LOCALE_NAME = /^([^.@]*)(?:\.([^@]*))?(@.*)?$/;
 /** Makes a command of meshwork for the node that is checked. */
 type Command = (words: string) => string;
 
-/** Checks this node and each linked peer. */
 export async function upkeepChecks(api: ApiClient, report: DoctorReport): Promise<Check[]> {
   const peers = report.peers.filter((peer) => takesQuestions(peer) && peer.state !== 'left');
   const each = [report, ...peers].map(async ({ id, name }) => {

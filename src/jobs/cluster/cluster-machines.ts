@@ -14,7 +14,6 @@ export function jobCpusOf(machines: readonly Machine[]): number {
   return machines.reduce((least, { cpus }) => Math.min(least, cpus), mostIdle);
 }
 
-/** The features that can be labels of a node. */
 function featuresOf(machines: readonly Machine[]): string[] {
   const all = new Set(machines.flatMap(({ features }) => features));
   return [...all].filter((name) => LABEL_KEY.test(name));

@@ -75,7 +75,6 @@ export function machinesOf(sinfo: string, partitions: readonly string[] | null):
   return [...machines.values()];
 }
 
-/** Why each pending job waits, by the job's name. */
 export function reasonsOf(squeue: string): Map<string, string> {
   const rows = squeue.split('\n').map((line) => line.trim().split('|'));
   return new Map(

@@ -70,7 +70,6 @@ export class SlurmClient {
     );
   }
 
-  /** Why each pending job waits, by the job's name. */
   async reasons(): Promise<Result<ReadonlyMap<string, string>, string>> {
     const answer = await this.#ask('squeue', SQUEUE_WORDS);
     return answer.ok ? ok(reasonsOf(answer.value)) : answer;

@@ -27,7 +27,6 @@ import { SlurmTrial } from './slurm-trial.ts';
 import { SlurmWatch } from './slurm-watch.ts';
 import { type JobNeeds, type Site, srunWords } from './srun-words.ts';
 
-/** How often it is checked whether a poll is due. */
 const TICK_MS = 500;
 /** How long the daemon's start waits for Slurm's first answers. */
 const START_WAIT_MS = 3000;

@@ -19,7 +19,6 @@ import { attemptKey, type AttemptKey } from '../../util/index.ts';
 const CANCELLED_DRAIN_MS = 1000;
 export const STREAMS_IN_USE = 'the streams of the request are in use or too many';
 
-/** The ids of the streams that the origin has opened for an attempt. */
 export type OriginStreams = NonNullable<JobMessageOf<'job.start'>['streams']>;
 
 type RunnerStreams = Pick<RunRequest, 'stdin_stream' | 'stdout_stream' | 'stderr_stream'>;
@@ -74,7 +73,6 @@ export class AttemptPipes {
   readonly #runner: Runner;
   readonly #attempt: AttemptKey;
   readonly #onOutputSent: () => void;
-  /** The function that aborts each open pipe, by the id of the runner's stream. */
   readonly #aborts = new Map<number, () => void>();
   #openOutputCount = 0;
 

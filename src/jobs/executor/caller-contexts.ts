@@ -113,7 +113,6 @@ export class CallerContexts {
     return { command, env, exec: config.exec, reader, isOrigin: from === self() };
   }
 
-  /** Whether the command runs on its caller's node, and under the caller's account. */
   #isOwnAccount(from: NodeId): boolean {
     return from === this.#options.self() && this.#options.user === null;
   }

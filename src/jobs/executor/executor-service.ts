@@ -39,13 +39,10 @@ import { checkSlotRequest } from './slot-checks.ts';
 
 /** How often records of old attempts are deleted. That is also done whenever an attempt ends. */
 const RETENTION_MS = 600_000;
-/** How often it is checked whether an outdated runner has become idle. */
 const RUNNER_RENEWAL_MS = 5000;
 /** How long the jobs of an origin that leaves may take to end. */
 const FORGET_MS_MAX = 15_000;
-/** How often a wait for the ends of attempts looks at their records. */
 const ENDS_CHECK_MS = 50;
-/** The prefix that all ids have. */
 const ANY_JOB = '';
 
 /** An origin may send these before the job's tree is ready. They then wait for it. */
@@ -120,7 +117,6 @@ export class ExecutorService {
     return this.#running.jobs;
   }
 
-  /** The process trees of the running attempts, each with the attempt's origin. */
   get processTrees(): (JobTree & { readonly from: NodeId })[] {
     return this.#options.attempts.records.running.flatMap((attempt) => {
       const tree = this.memory.treeOf(attempt);
@@ -278,7 +274,6 @@ export class ExecutorService {
     await this.#options.attempts.close();
   }
 
-  /** Has an outdated runner replaced if it is idle, and waits until there is a runner again. */
   async #renewRunner(): Promise<void> {
     const { executor, runnerHost, attempts } = this.#options;
     const jobs = (): Set<JobId> => new Set(attempts.records.find(ANY_JOB).map(({ job }) => job));

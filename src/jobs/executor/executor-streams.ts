@@ -26,7 +26,6 @@ import type { ExecutorServiceOptions } from './executor-options.ts';
 const RUNNER_WAIT_MS = 250;
 const RUNNER_WAITS_MAX = 40;
 
-/** An attempt's connection with its origin. */
 interface Attachment {
   readonly link: JobLink;
   /** Null while they are being opened. */
@@ -185,7 +184,6 @@ export class ExecutorStreams {
   }
 }
 
-/** Has the runner send both outputs from the offsets that the origin names. */
 function resumeOutput(
   pipes: AttemptPipes,
   runner: Runner,

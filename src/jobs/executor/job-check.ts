@@ -42,7 +42,6 @@ interface SettingsComparison {
   readonly differs: readonly string[];
 }
 
-/** Checks whether an origin may run a command here, and in which directory. */
 export async function checkJob(
   node: JobCheckContext,
   from: NodeId,
@@ -121,7 +120,6 @@ function policyReasons({ config: { exec } }: ThisNode, request: JobReserve): Rea
   return reasons;
 }
 
-/** Why the job does not fit the way in which this node starts commands. */
 function launchReasons({ launcher, config }: ThisNode, request: JobReserve): Reason[] {
   const againstGroups = request.group === undefined ? [] : groupRefusals(config.exec, launcher);
   return [...launcher.refusals(request), ...againstGroups];

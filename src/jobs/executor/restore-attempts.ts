@@ -13,7 +13,6 @@ interface RestoreOptions extends Pick<
   'attempts' | 'workspaces' | 'runner' | 'log'
 > {
   readonly post: (input: ExecutorInput) => void;
-  /** Begins to follow an attempt that still runs, and returns the handlers of its events. */
   readonly follow: (attempt: AuditedAttempt) => Omit<RunHandlers, 'onStarted'>;
 }
 

@@ -64,7 +64,6 @@ export class RunningAttempts {
     };
   }
 
-  /** Follows an attempt that an earlier daemon has started. */
   adopt(attempt: AuditedAttempt): HandlersAfterStart {
     const handlers = this.follow(attempt);
     if (this.#hasLocalProcesses) this.#collaborators.memory.started(attemptKey(attempt), null);
@@ -155,9 +154,6 @@ export class RunningAttempts {
     this.#recordEnd(attempt, { ...result, ...dependencies });
   }
 
-  /**
-   * Writes an attempt's end to the journals, frees its workspace and slot, and notifies the origin.
-   */
   #recordEnd(attempt: AuditedAttempt, result: AttemptResult): void {
     const { attempts, audit, workspaces } = this.#options;
     const { items, retention, post } = this.#collaborators;

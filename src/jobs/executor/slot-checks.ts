@@ -37,7 +37,6 @@ export async function checkSlotRequest(
   }
 }
 
-/** Refuses the job if the check hangs on a file. */
 function refusedIfBlocked(
   check: () => Promise<CheckResult>,
   request: JobReserve,

@@ -212,7 +212,6 @@ export const activeJobOf = (
   stepTimes,
 });
 
-/** The stage of a job that is with the scheduler, and has nothing of an attempt yet. */
 export function newScheduledStage(context: JobContext | undefined): ScheduledStage {
   return {
     at: 'scheduled',
@@ -264,7 +263,6 @@ export function addResultNotice(active: ActiveJob, notice: string): void {
   active.resultNotices = [...active.resultNotices, notice];
 }
 
-/** The notices of the job, followed by those of its present attempt. */
 export function noticesOf({ resultNotices, stage }: ActiveJob): readonly string[] {
   if (stage.at !== 'scheduled') return resultNotices;
 

@@ -36,7 +36,6 @@ import { TestOutput } from './test-output.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
 interface PlacedAttempt extends AttemptKey {
-  /** The node and the lease that the attempt has got. */
   readonly place: AttemptPlace;
 }
 
@@ -54,7 +53,6 @@ interface Inheritance {
   readonly context: JobContext | undefined;
 }
 
-/** Journals the attempt and sends `job.start`, or tells the scheduler why that was not sent. */
 export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
   const active = shared.jobs.get(placed.job);
   if (active?.stage.at !== 'scheduled') return reportNotSent(shared, placed, 'the job is gone');

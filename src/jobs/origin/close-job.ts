@@ -171,7 +171,6 @@ function answerOf(
   return hereMs === null ? run : { ...run, here_ms: hereMs };
 }
 
-/** Adds the run to the history of durations, and answers those who wait for the job. */
 function onRecorded(
   { history, answerWaits }: SharedState,
   { spec, streams }: ActiveJob,

@@ -82,7 +82,6 @@ export function itemResults(group: EndedResult, items: readonly ItemEnd[]): Ende
   });
 }
 
-/** The scheduler's status of a group that has a node. */
 interface PlacedGroup extends JobStatus {
   readonly job: JobId;
   readonly place: AttemptPlace;

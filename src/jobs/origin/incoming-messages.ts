@@ -42,7 +42,6 @@ function onStarted(shared: SharedState, from: NodeId, message: JobMessageOf<'job
   tellScheduler(shared, from, message);
 }
 
-/** Handles the answer to `job.attach`, by which an attempt goes on over a new link. */
 function onAttached(
   shared: SharedState,
   from: NodeId,

@@ -20,7 +20,6 @@ import { factsOfTry, mayRunHereAgain } from './job-tries.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import type { SharedState } from './shared-state.ts';
 
-/** Completes the doubts of an attempt's rounds by what only its origin knows. */
 export function withDoubtsOfJob(
   shared: SharedState,
   active: ActiveJob,

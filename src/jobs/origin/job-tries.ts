@@ -71,13 +71,11 @@ const KEPT_CHARS_MAX = 300;
 
 type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_ms'>;
 
-/** An attempt that has ended, or that was lost. */
 export interface PastTry {
   readonly place: AttemptPlace;
   readonly ended: TryEnd;
 }
 
-/** How the checks of an attempt have ended. */
 export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): Outcome =>
   outcomeOfChecks(ended, prepared?.checks, (streams?.unread.length ?? 0) > 0);
 

@@ -46,7 +46,6 @@ export class MissingEngines {
     this.#missed = this.#missing.find(({ complaints }) => complaints.some((one) => one.test(text)));
   }
 
-  /** The notices for the attempt if it has failed. */
   notices(): string[] {
     if (this.#missed === undefined) return [];
     const { tool, hasClient, node } = this.#missed;

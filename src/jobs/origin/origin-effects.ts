@@ -140,7 +140,6 @@ function onAttemptNotStarted(shared: SharedState, { job, attempt }: AttemptKey):
     endAsLost(shared, active, JOURNAL_DAMAGED);
 }
 
-/** Journals why the job is run again, and how much output its client has by now. */
 function onAttemptLost(shared: SharedState, effect: EffectOf<'rerun'>): void {
   const { over: hasExecutorReportedEnd, text: reason } = effect;
   const { job, attempt, place } = effect.unresolved;

@@ -64,7 +64,6 @@ export interface SharedStateWithEnds extends SharedState {
 /** The records of a job that has ended, before its changes are known. */
 interface DraftRecords {
   readonly job: JobRecord;
-  /** The items that have run, if the job is a group. */
   readonly items: readonly JobRecord[];
 }
 
@@ -184,7 +183,6 @@ export class OriginEnds {
     closeJob(this.#shared, active, withRemedies(drafts.job, advice), result);
   }
 
-  /** Names the command that helps with the job, if any does. */
   #adviceOnUnknownOutcome(
     { job, spec, endRequest }: ActiveJob,
     { node, name }: AttemptPlace,
@@ -289,7 +287,6 @@ export class OriginEnds {
     );
   }
 
-  /** The items of a group that have started, except those that `finishEarlierItems` has closed. */
   #unrecordedItems(active: ActiveJob, result: EndedResult): ItemEnd[] {
     const begun = begunItems(active, result) ?? [];
     return begun.filter(

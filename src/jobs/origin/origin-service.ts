@@ -68,16 +68,10 @@ export interface SubmittedJob {
   readonly result: Promise<ApiResults['submit']>;
 }
 
-/**
- * Manages the jobs that were submitted at this node, from the client's request to the record that
- * is kept.
- */
 export class OriginService {
   readonly #jobs = new Map<JobId, ActiveJob>();
-  /** The callers that wait for the end of a job, each with that job. */
   readonly #waits = new Pending<symbol, null, JobId>();
 
-  /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   readonly followed: FollowedContainers;
   readonly #shared: SharedStateWithEnds;

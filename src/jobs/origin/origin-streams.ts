@@ -27,7 +27,6 @@ export interface ClientStreams extends AttemptStreams {
   readonly jobOutlastsClient?: boolean;
 }
 
-/** The ids of a job's streams on one connection. */
 export interface AttemptStreams {
   readonly stdin: number | null;
   readonly stdout: number;
@@ -43,7 +42,6 @@ export interface OutputBytes {
  * What had gone through the streams of an earlier daemon, for a job that this daemon takes over.
  */
 export interface EarlierProgress {
-  /** How much output the client has. */
   readonly received: OutputBytes;
   /** How much of the received output came from earlier attempts. */
   readonly fromEarlierAttempts: OutputBytes;
@@ -145,7 +143,6 @@ export class OriginStreams {
     return this.#outputs.some(({ expectsMore }) => expectsMore);
   }
 
-  /** How much output of the present attempt has arrived. */
   get received(): OutputBytes {
     return { stdout: this.#stdout.bytesOfAttempt, stderr: this.#stderr.bytesOfAttempt };
   }

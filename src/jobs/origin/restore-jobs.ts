@@ -27,7 +27,6 @@ import {
   VARIABLES_LOST,
 } from './unplaced-results.ts';
 
-/** Whether an attempt of the job was on a node when the earlier daemon ended. */
 const wasSent = (entry: OpenEntry): boolean => entry.place !== null;
 
 export class OriginRestore {

@@ -82,7 +82,6 @@ export type SentVariables = Pick<
 >;
 
 export interface SentEnvironment {
-  /** The names of all variables that are sent. */
   readonly names: readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project

@@ -91,7 +91,6 @@ export interface OriginServiceOptions extends ThisNode {
     search: ContainerSearch,
   ) => Promise<Result<FoundContainer[], string>>;
   readonly askForUpkeep: (node: NodeId) => Promise<Upkeep>;
-  /** Knows where commands have passed. */
   readonly track: Pick<
     TrackStore,
     | 'isRuleOn'
@@ -129,12 +128,10 @@ export interface OriginServiceOptions extends ThisNode {
 
 /** What `OriginService` shares with the other files of this folder. */
 export interface SharedState extends OriginServiceOptions {
-  /** The unfinished jobs. */
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
   readonly copyLeases: CopyLeases;
   readonly followed: FollowedContainers;
-  /** Gives an input to the scheduler. */
   readonly post: (input: OriginInput) => void;
   /**
    * True once this daemon is ending: whatever is not in the journal by then is left to the next
@@ -144,7 +141,6 @@ export interface SharedState extends OriginServiceOptions {
   readonly answerWaits: (job: JobId) => void;
 }
 
-/** The facts that all records of a job have in common. */
 export function factsOfJob(
   shared: OriginServiceOptions,
   entry: OpenEntry,

@@ -185,7 +185,6 @@ export class StdinBuffer {
     this.#sink.write(chunk);
   }
 
-  /** Writes the kept bytes from `#writtenBytes` on. */
   #writeKept(sink: OutgoingStream): void {
     let chunkStart = this.#keptFrom;
     // A copy, because `write` may call `#dropOldest`, which removes chunks.

@@ -3,7 +3,6 @@
 import type { OtherPath } from '../../sync/index.ts';
 import { escapeControls } from '../../util/index.ts';
 
-/** Finds a path in output that comes in chunks. */
 export class PathInOutput {
   isFound = false;
   readonly #path: Buffer;

@@ -84,7 +84,6 @@ export function mayStillRunText(node: string, silentMs: number | null): string {
 
 export const backText = (node: string): string => `${node} is back`;
 
-/** Finds the job's last notice that advises `meshwork apply` or `meshwork wait`. */
 export const lastRemedyOf = ({ notice_facts: facts }: Pick<JobRecord, 'notice_facts'>) =>
   facts?.remedies?.at(-1);
 

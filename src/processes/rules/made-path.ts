@@ -4,7 +4,6 @@ import { parseJson } from '../../util/index.ts';
 /** The list's name in the folder of the workspaces. */
 export const MADE_LIST = 'folders-made';
 
-/** A folder or symlink that was made. */
 export interface MadePath {
   /** The topmost folder or link that was made for it. */
   readonly topmostMade: string;

@@ -31,7 +31,6 @@ const MESSAGE_CHARS_MAX = 500;
 const NO_EXIT: Exit = { code: null, signal: null };
 const ENCODER = new TextEncoder();
 
-/** What has ended a command: itself, its time limit, or a request. */
 export type Cause = 'exited' | 'timeout' | 'cancelled';
 
 /** The attempt, as each of its commands sees it. */
@@ -188,7 +187,6 @@ export class CommandRun {
     return { outcome: { kind: 'exited', code: why.code } };
   }
 
-  /** Connects the command's pipes, keeps its time limit, and waits until its process tree has ended. */
   async #follow(spawned: SpawnedProcess): Promise<CommandEnd> {
     const { launch, stdin } = this.#host;
     const started = this.#noteStart(spawned);
@@ -353,7 +351,6 @@ export class CommandRun {
     return { outcome: { kind: 'unknown', message } };
   }
 
-  /** Waits until the last output is in the log, and makes the result. */
   async #finish({
     outcome,
     leftRunning = 0,

@@ -16,7 +16,6 @@ import { pipesNeeded, spawnCommand, type Spawned } from '../spawn.ts';
 import { spawnTerminal } from '../terminal.ts';
 import type { ClusterLaunch } from './cluster/launch.ts';
 
-/** What the runner has for starting any command. */
 export interface StartResources {
   readonly pool: PipePool;
   readonly groups: ControlGroups;
@@ -34,7 +33,6 @@ interface WaitingCommand {
   readonly onSearchOver: () => void;
 }
 
-/** Finds the programs for the commands of one attempt, and starts their first processes. */
 export class CommandStarter {
   readonly #resources: StartResources;
   readonly #launch: ClusterLaunch | null;

@@ -75,10 +75,6 @@ export class DaemonConnection {
     this.#endIfIdle();
   }
 
-  /**
-   * Does nothing while an attempt runs. Ends the runner if it is stopping, else limits its time
-   * without a daemon.
-   */
   #endIfIdle(): void {
     if (!this.#attempts.isIdle) return;
     const daemon = this.#daemon;
@@ -231,10 +227,6 @@ export class DaemonConnection {
     this.#limitTimeWithoutDaemon(this.#options.daemonGraceMs);
   }
 
-  /**
-   * If no daemon connects within this time, ends foreground attempts, or the runner if no attempt
-   * runs.
-   */
   #limitTimeWithoutDaemon(forMs: number): void {
     clearTimeout(this.#noDaemonTimer);
     this.#noDaemonTimer = deadline(() => {

@@ -34,7 +34,6 @@ export class LogCursor {
   #at = 0;
   /** What is left of the present record's payload; 0 at a header. */
   #recordBytesLeft = 0;
-  /** Whether the present record belongs to the stream. */
   #isRecordWanted = false;
   #file: { readonly fd: number; readonly segment: Segment } | null = null;
 
@@ -112,7 +111,6 @@ export class LogCursor {
     this.moveTo({ segment, at: SEGMENT_HEADER_BYTES }, this.#offset);
   }
 
-  /** Whether the cursor is at the beginning of a segment that holds no byte of the stream. */
   #holdsNoneOfStream(segment: Segment): boolean {
     if (this.#at !== SEGMENT_HEADER_BYTES) return false;
     const next = this.#log.segments.find((each) => each.number === segment.number + 1);

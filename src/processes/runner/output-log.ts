@@ -84,7 +84,6 @@ export class OutputLog {
   /** How many bytes of stdout and of stderr have been appended, also those that were dropped since. */
   ends: Offsets = { stdout: 0, stderr: 0 };
   #diskBytes = 0;
-  /** The open file of the newest segment. */
   #fd: number | null = null;
   isEnded = false;
   /**

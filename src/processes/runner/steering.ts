@@ -23,10 +23,6 @@ const REACTION_MS = 80;
 const REACTION_WAITS_MAX = 6;
 const CTRL_Z = 0x1a;
 
-/**
- * Carries out what `attach` and Ctrl-Z ask of a running command: types, resizes, stops and
- * continues.
- */
 export class CommandSteering {
   readonly #command: SpawnedProcess;
   readonly #processTree: ProcessTree;

@@ -31,7 +31,6 @@ interface CachedView {
   usedAtMs: number;
 }
 
-/** An entry of the cache, with the view that its promise has given. */
 interface Entry {
   readonly key: string;
   readonly promised: Promise<CachedView>;
@@ -131,10 +130,6 @@ export class ViewCache {
     this.#mending = undefined;
   }
 
-  /**
-   * Closes unused views, except for the IDLE_MAX last used ones that are recent and whose trees
-   * still exist.
-   */
   async #closeIdle(): Promise<void> {
     const entries: Entry[] = [];
     await this.#forEachEntry((entry) => entries.push(entry));

@@ -39,11 +39,9 @@ export function journalEntryOfUnresolved({
  * can't disagree.
  */
 export class JobStoreState {
-  /** The unfinished jobs. */
   readonly open = new Map<JobId, OpenEntry>();
   /** In the order in which they finished. */
   readonly finished = new Map<JobId, JobRecord>();
-  /** The jobs whose records were deleted. */
   readonly dropped = new RecentMap<JobId, DroppedEntry>(DROPPED_KEPT_MAX);
   /** The parent job of each nested job, including finished ones. */
   readonly parents = new RecentMap<JobId, JobId>(NESTED_KNOWN_MAX);
@@ -116,7 +114,6 @@ export class JobStoreState {
     this.open.set(job, withChange(open, change));
   }
 
-  /** Assigns this mesh to the jobs that are stored without one. */
   assignMissingMesh(mesh: MeshId): void {
     for (const [job, entry] of this.open)
       this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });

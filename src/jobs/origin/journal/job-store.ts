@@ -58,7 +58,6 @@ export interface JobStoreOptions {
 export class JobStore {
   readonly #options: JobStoreOptions;
   readonly #state = new JobStoreState();
-  /** The unfinished jobs. */
   readonly open: ReadonlyMap<JobId, OpenEntry> = this.#state.open;
   readonly finished: ReadonlyMap<JobId, JobRecord> = this.#state.finished;
   readonly dropped: ReadonlyMap<JobId, DroppedEntry> = this.#state.dropped;
@@ -232,7 +231,6 @@ export class JobStore {
     this.note(journalEntryOfUnresolved(attempt));
   }
 
-  /** Notes that no more news of an unresolved attempt is expected. */
   noteResolved({ job, attempt }: AttemptKey): void {
     this.note({ e: 'settled', job, attempt });
   }

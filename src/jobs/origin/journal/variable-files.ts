@@ -32,9 +32,7 @@ const variablesSchema = z.strictObject({
 export type JobVariables = Readonly<z.infer<typeof variablesSchema>>;
 
 export interface SplitEntry {
-  /** The entry with its variables. */
   readonly forMemory: OriginEntry;
-  /** The entry without its variables. */
   readonly forJournal: OriginEntry;
   /** Null if the entry has no variables that could be secrets. */
   readonly variables: JobVariables | null;

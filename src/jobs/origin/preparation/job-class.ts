@@ -20,7 +20,6 @@ interface ClassSources {
   readonly probe: NodeProbe;
 }
 
-/** Records a long run that has passed here without a job. */
 export async function recordWorkWithoutJob(
   { spec, seconds, busy_share: busyShare }: ApiParams<'ran_long'>,
   sources: { readonly machineLists: MachineLists; readonly history: HistoryStore },

@@ -63,7 +63,6 @@ export interface PreparedJob extends Submission {
   readonly isCheckOrBuild?: boolean;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
-  /** It is a check that compiles. */
   readonly compiles?: boolean;
   /** Its project has builds, or sources that are compiled. */
   readonly isInCompiledProject?: boolean;
@@ -183,7 +182,6 @@ async function whyRepeatStays(
   return triesByHand.whyHere(trackedSpecOf(spec, checks), mayReplace);
 }
 
-/** Gathers what placement asks of a node, and notes the versions of the tools here for the sync. */
 async function requestForPlacement(
   findings: Findings,
   locks: readonly string[],

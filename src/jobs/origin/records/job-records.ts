@@ -182,7 +182,6 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
   };
 }
 
-/** Completes a record with what came back from the job's tree. */
 export function withChanges(record: JobRecord, returned: ReturnResult): JobRecord {
   const { changes } = returned;
   const error =
@@ -241,10 +240,6 @@ function commandTextOf({ command, group }: JobFacts['spec']): string {
   return `${group.commands.length} items: ${group.commands.map(shownCommand).join('; ')}`;
 }
 
-/**
- * The record's fields for the node, its system, the directory and the tools; none if no node is
- * chosen yet.
- */
 function placeFields(place: AttemptPlace | null, { factsOfNode }: Pick<JobFacts, 'factsOfNode'>) {
   if (place === null) return {};
   const nodeFacts = factsOfNode(place.node);

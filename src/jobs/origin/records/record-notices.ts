@@ -53,7 +53,6 @@ function whyItRanHere({ keptHereBy }: JobResult, { notShownRecently }: RecordCon
   return notShownRecently([withoutSizes]).length === 0 ? [] : [`ran here: ${keptHereBy.text}`];
 }
 
-/** Drops the notices that apply to every command of the project and were shown recently. */
 function withoutRecentlyShown(
   notices: readonly string[],
   place: AttemptPlace,

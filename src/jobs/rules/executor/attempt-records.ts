@@ -124,7 +124,6 @@ export class AttemptRecords {
     this.#running.delete(attemptName(key));
   }
 
-  /** Sets the mesh of the attempts that are stored without one. */
   assignMissingMesh(mesh: MeshId): void {
     for (const attempts of [this.#running, this.#ended]) {
       for (const [name, facts] of attempts)

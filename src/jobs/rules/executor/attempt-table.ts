@@ -51,7 +51,6 @@ export type Attempt =
     })
   | (GivenAttempt & {
       readonly kind: 'running';
-      /** Whether the command's process has been spawned. */
       readonly isStarted: boolean;
       readonly link: OriginLink;
       readonly killed: boolean;

@@ -11,7 +11,6 @@ import type {
 } from '../../../protocol/jobs/jobs.ts';
 import type { TerminalSize } from '../../../protocol/jobs/job-spec.ts';
 
-/** How an attempt ended. */
 export type AttemptResult = RunResult & {
   readonly check_codes?: number[] | undefined;
   readonly changed_dependencies?: string | undefined;
@@ -66,7 +65,6 @@ export type RunState =
   | { readonly kind: 'running' }
   | { readonly kind: 'ended'; readonly result: AttemptResult };
 
-/** The attempts that an earlier daemon has left. */
 export interface EarlierAttempts {
   readonly attempts: readonly RestoredAttempt[];
   /** Attempts that were handed to a runner and are over. They must never start again. */
@@ -114,9 +112,6 @@ export type ExecutorInput =
   | (AttemptKey & { readonly kind: 'started' })
   | (AttemptKey & { readonly kind: 'ended'; readonly result: AttemptResult })
   | (AttemptKey & { readonly kind: 'not_run'; readonly reason: Reason })
-  /**
-   * Answers an `attach` effect: the streams are connected.
-   */
   | (AttemptKey & {
       readonly kind: 'attach_ready';
       /** How many bytes of stdin had arrived. */

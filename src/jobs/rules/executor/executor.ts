@@ -40,7 +40,6 @@ import { SlotRequests } from './slot-requests.ts';
 
 export interface ExecutorOptions extends AdmissionOptions {
   readonly slots: number;
-  /** Returns the id of the current runner process. */
   readonly instance: () => string;
   /**
    * Returns an unguessable id. The caller supplies this function, because rules may not use
@@ -455,13 +454,11 @@ export class Executor {
     this.#endLease(leased, nowMs);
   }
 
-  /** The attempt with this valid lease, if files are sent for it. */
   #leaseWithFiles(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
     const leased = this.#attempts.leaseOf(key, nowMs);
     return leased?.reserve.workspace === true ? leased : null;
   }
 
-  /** Ends a lease that has expired, or an attempt whose origin has been away too long. */
   #endIfDue(attempt: GrantHolder, nowMs: number): void {
     if (dueMs(attempt, this.#reconnectMs) > nowMs) return;
     if (attempt.kind === 'running') {

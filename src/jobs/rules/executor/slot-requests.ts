@@ -19,7 +19,6 @@ import { newLease } from './leases.ts';
 import { Locks } from './locks.ts';
 import { WaitingOrigins, type WaitsFor } from './waiting-origins.ts';
 
-/** How many requests may be checked at once. */
 export const CHECKS_MAX = 256;
 /**
  * The limit for one origin, so that its flood of requests can't delay the checks for other origins.

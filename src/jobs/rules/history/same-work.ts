@@ -1,6 +1,5 @@
 import { median } from '../../../util/index.ts';
 
-/** A successful run of a command. */
 export interface MeasuredRun {
   readonly durationMs: number;
   readonly outputBytes: number;

@@ -114,11 +114,9 @@ export const waitsForRestart = (job: OriginJob): boolean =>
 export class JobTable {
   readonly #jobs = new Map<JobId, OriginJob>();
   readonly #queue = new JobQueue();
-  /** Queued jobs that another job submitted. */
   readonly #nested = new Map<JobId, OriginJob>();
   /** Queued jobs that need no slot, in the order in which they were queued. */
   readonly #slotless = new Map<JobId, OriginJob>();
-  /** Queued jobs that have locks. */
   readonly #locking = new Set<JobId>();
   /** By node, how many requests for a slot are unanswered. */
   readonly #reservations = new Map<NodeId, number>();
@@ -216,12 +214,10 @@ export class JobTable {
     return Math.min(...this.#deadlines.values());
   }
 
-  /** Jobs for which a slot of the node was requested, and jobs that were sent there. */
   at(node: NodeId): OriginJob[] {
     return [...this.#jobs.values()].filter(({ state }) => nodeOf(state) === node);
   }
 
-  /** Removes the job from all counts and deadlines, but not from the queue. */
   #unindex({ state, submission }: OriginJob): void {
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
     this.#countThreads(state, -1);

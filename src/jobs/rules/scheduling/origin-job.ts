@@ -70,7 +70,6 @@ export interface AttemptPlace extends Place {
   readonly load?: RunLoad | undefined;
   /** Present in a timing run: the node whose speed is in doubt. */
   readonly times?: NodeId | undefined;
-  /** When the slot was asked for. */
   readonly reservedAtMs: number;
   /**
    * How long it took to send the project's files and to prepare dependencies; 0 if none were sent.
@@ -179,7 +178,6 @@ export interface UnresolvedAttempt extends AttemptKey {
   readonly mustBeEnded: boolean;
 }
 
-/** A job that depends on another node. */
 export interface WatchedJob {
   readonly job: JobId;
   readonly node: NodeId;

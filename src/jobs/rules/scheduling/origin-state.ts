@@ -167,9 +167,6 @@ export class OriginState {
     this.emit({ kind: 'state', job, state, detail });
   }
 
-  /**
-   * If the job is queued, tells the user its position and why it waits, unless that is unchanged.
-   */
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
     if (job?.state.kind === 'queued')

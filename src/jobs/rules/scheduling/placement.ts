@@ -120,7 +120,6 @@ function placeOnNamed(
   return { kind: 'impossible', code: codeOf(UNSEEN_REASONS, node), message, rejected };
 }
 
-/** Places the job on `node` and no other, or says why that node can't take it. */
 function placeOn(
   node: Candidate,
   self: Candidate,
@@ -356,7 +355,6 @@ function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>):
   return 'no_capable_node';
 }
 
-/** An error text of several lines, which names each of these nodes with all its reasons. */
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {
   const isNameShared = (name: string): boolean =>
     rejected.filter((node) => node.name === name).length > 1;

@@ -88,14 +88,12 @@ export class QueueWatch {
     return this.#store(termsOf(job).parent === null ? job : withoutMemoryNeed(job));
   }
 
-  /** Reviews a job after a change, if it is queued. */
   reconsider(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job?.state.kind !== 'queued') return;
     this.review(job, placementOf(this.#shared, job, this.#shared.candidates()), nowMs);
   }
 
-  /** Reviews all queued jobs, and reports the positions of the first ones. */
   reconsiderAll(nowMs: number): void {
     const placementNow = sharedPlacements(this.#shared, this.#shared.candidates());
     for (const job of this.#shared.table.inState('queued')) {

@@ -106,7 +106,6 @@ function allWithLeast(items: readonly Scored[], value: (item: Scored) => number)
   return items.filter((item) => value(item) === least);
 }
 
-/** Sorts by estimated finish time, and resolves near ties for the first TIE_PLACES_MAX. */
 function order(items: readonly Scored[], self: Candidate, random: Random): Scored[] {
   const rest = [...items].sort((a, b) => a.score.finishS - b.score.finishS);
   const ordered: Scored[] = [];
@@ -123,7 +122,6 @@ function order(items: readonly Scored[], self: Candidate, random: Random): Score
   return [...ordered, ...rest];
 }
 
-/** Leaves out the overloaded nodes that yield to the soonest node that is not overloaded. */
 function withoutYielding(soonestFirst: readonly Scored[], self: Candidate): readonly Scored[] {
   const calm = soonestFirst.find((item) => !isOverloaded(item));
   if (calm === undefined) return soonestFirst;

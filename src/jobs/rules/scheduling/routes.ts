@@ -8,7 +8,6 @@ import { calledInRoute, leftOutText, listText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 import type { TimingRun } from './timing-runs.ts';
 
-/** Everything that placement has found out about a job. */
 export interface Findings {
   readonly request: PlacementRequest;
   readonly nodes: readonly Candidate[];

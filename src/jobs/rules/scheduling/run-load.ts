@@ -117,7 +117,6 @@ export function loadFactorOf(run: RunLoad): number {
   return timeShare(use, run.cores, otherThreadsOf(run)) / timeShare(use, run.cores);
 }
 
-/** A job that has just ended on a node. */
 export interface EndedRun {
   readonly load: RunLoad;
   readonly atMs: number;

@@ -27,7 +27,6 @@ export const RETRY_MS = 1000;
  */
 export const MEMORY_WAIT_MS_MAX = 600_000;
 
-/** A queued job, with the nodes that could take it. */
 interface PlaceableJob {
   readonly job: OriginJob;
   readonly placement: Possible;
@@ -75,7 +74,6 @@ export class SlotSearch {
     this.#askInOrder(withSlots, nodes, nowMs);
   }
 
-  /** If the job has waited for this answer, asks the next node. */
   onRefused(from: NodeId, refusal: JobMessageOf<'job.refused'>, nowMs: number): void {
     const job = this.#exchange.noteRefusal(from, refusal, nowMs);
     if (job === null) return;
@@ -105,17 +103,12 @@ export class SlotSearch {
     if (!isAsked) this.#shared.announceWaiting(job.submission.job, nowMs);
   }
 
-  /**
-   * If jobs wait, sets `retryAtMs` to about RETRY_MS from now, unless it is set. Called at the end
-   * of each step.
-   */
   scheduleRetry(nowMs: number): void {
     const { table, options } = this.#shared;
     if (table.queuedCount === 0) this.#retryAtMs = null;
     else this.#retryAtMs ??= nowMs + RETRY_MS * (0.75 + 0.5 * options.random.next());
   }
 
-  /** Once `retryAtMs` has passed, makes some full nodes worth asking again, and reviews the queue. */
   onTimer(nowMs: number): void {
     if (this.#retryAtMs === null || nowMs < this.#retryAtMs) return;
     this.#retryAtMs = null;
@@ -237,7 +230,6 @@ export class SlotSearch {
     return this.#shared.replies.locks.isBlocked(node, submission, this.#shared.table);
   }
 
-  /** Notes that a job waits for memory although a slot is free, and ends a long wait of that kind. */
   #noteWaitForMemory(job: OriginJob, nowMs: number): void {
     const { table } = this.#shared;
     if (job.lowMemorySinceMs === null) table.put({ ...job, lowMemorySinceMs: nowMs });

@@ -69,7 +69,6 @@ export class UnresolvedAttempts {
     this.#resumed.delete(attemptName(unresolved));
   }
 
-  /** Notes when to recheck a resumed attempt whose node is out of reach. */
   setAway({ unresolved }: ResumedAttempt, sinceMs: number, deadlineMs: number): void {
     this.#resumed.set(attemptName(unresolved), { unresolved, away: { sinceMs, deadlineMs } });
   }

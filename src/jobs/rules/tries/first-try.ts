@@ -140,7 +140,6 @@ export function isSingleCheck(
   return !hasLock && !runsInBackground(submitted) && submitted.retries === 0;
 }
 
-/** What is known of a first try that has ended. */
 export interface EndedTry {
   readonly attempt: number;
   /** As `outcomeOfChecks` gives it, or `LOST`. */
@@ -183,7 +182,6 @@ export function hasFailedByItself(outcome: Outcome): boolean {
   }
 }
 
-/** What a second try has shown of the node on which the first one failed. */
 type Verdict = 'wrong failure' | 'fails here too' | 'cut short' | 'none';
 
 /** @param second null if the second try did not run, or if nobody knows how it ended */

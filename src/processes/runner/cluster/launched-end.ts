@@ -32,7 +32,6 @@ interface LauncherExit {
   readonly sharedFolders: string;
 }
 
-/** Derives a command's outcome from the exit and the messages of its launcher. */
 export function launchedEnd(launcher: LauncherExit): LaunchedEnd {
   const { exit, hasBegun, srunOutput } = launcher;
   const complaints = complaintsIn(srunOutput ?? '');
