@@ -62,6 +62,23 @@ describe('GPUs', () => {
       expect(await looking).toEqual(['Arc A770']);
     },
   );
+
+  it('the search for GPUs on a Mac does not wait for osascript', async () => {
+    const root = folder();
+    writeTree(root, {
+      'dev/dri/renderD128': '',
+      'as-mac.cjs': "Object.defineProperty(process, 'platform', { value: 'darwin' });",
+    });
+    const card = '<dict><key>sppci_model</key><string>Apple M2</string></dict>';
+    const list = `<array><dict><key>_items</key><array>${card}</array></dict></array>`;
+    writeScript(join(root, 'system_profiler'), `echo '<plist version="1.0">${list}</plist>'`);
+    writeScript(join(root, 'osascript'), `touch ${root}/asked`);
+    const ofMac = { PATH: `${root}:${env.PATH}`, NODE_OPTIONS: `-r ${root}/as-mac.cjs` };
+
+    const gpus = await detectGpus({ root, nvidiaSmi: null, env: ofMac, timeoutMs: 60_000 });
+    expect(gpus).toEqual(['Apple M2']);
+    expect(existsSync(join(root, 'asked'))).toBe(false);
+  });
 });
 
 describe('available memory of macOS', () => {
