@@ -95,7 +95,10 @@ async function isRunByMeshwork(home: Home, words: readonly string[]): Promise<bo
 
 /** The lock tells this at once, also of a daemon that does not answer. */
 async function hasDaemon({ lock }: Home): Promise<boolean> {
-  return existsSync(lock) && (await import('../settings/daemon-lock.ts')).holderOf(lock) !== null;
+  return (
+    existsSync(lock) &&
+    (await import('../platform/storage/process-lock.ts')).holderOf(lock) !== null
+  );
 }
 
 const closesAnything = ({ listen, forbidsMdns }: NetworkLimits): boolean =>

@@ -16,7 +16,7 @@ import { basename, dirname, join } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { hasCode, managerOf, MeshError, MIB, namesOf } from '../util/index.ts';
 import { ifThere, textIn } from '../platform/files/if-there.ts';
-import { acquireLock, type Lock } from '../settings/daemon-lock.ts';
+import { acquireLock, type Lock } from '../platform/storage/process-lock.ts';
 
 /**
  * The size limit of the package, compressed or not. It is five times the size of the package as

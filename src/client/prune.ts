@@ -5,7 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { MeshError, nullOn, silentLogger, sumOf } from '../util/index.ts';
 import { diskBytesAt, keptOutputs, removeOutput } from '../platform/storage/kept-output.ts';
 import type { PrunedTree } from '../protocol/control-reports.ts';
-import { acquireLock, holderOf } from '../settings/daemon-lock.ts';
+import { acquireLock, holderOf } from '../platform/storage/process-lock.ts';
 import { writtenPaths } from '../settings/home-contents.ts';
 import { type Home, isOfNode } from '../settings/home-paths.ts';
 import { isDiskFull } from '../sync/files/file-content.ts';

@@ -41,7 +41,7 @@ import { openDaemonLog } from './daemon-log.ts';
 import { ensureHome, requireFreeNames } from '../settings/ensure-home.ts';
 import type { Home } from '../settings/home-paths.ts';
 import { givenName, ensureHostName } from '../settings/host-name.ts';
-import { acquireLock } from '../settings/daemon-lock.ts';
+import { acquireLock } from '../platform/storage/process-lock.ts';
 import type { NodeSetup } from './node-services.ts';
 import type { Config } from '../settings/config-schema.ts';
 import { withinWish } from './wished-network.ts';

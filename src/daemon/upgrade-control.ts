@@ -25,7 +25,7 @@ import {
   type UpgradeStep,
   UPGRADE_MESSAGE_CHARS_MAX,
 } from '../protocol/mesh/upgrade.ts';
-import { holderOf } from '../settings/daemon-lock.ts';
+import { holderOf } from '../platform/storage/process-lock.ts';
 import { AuditedRefusals, requireAdmin, type ThisNode } from '../mesh/index.ts';
 import { errorAnswer, errorOf, type PeerQuestions, type RunnerHost } from '../jobs/index.ts';
 import * as program from '../client/program-folder.ts';

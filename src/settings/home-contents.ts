@@ -105,7 +105,7 @@ const NAMED_BY_ID = [
   /^workspaces\/for\/p[0-9a-f]{4,}$/,
   /^workspaces\/projects\/[0-9a-f]{32}$/,
   /^identity\.(old|tmp)-[0-9a-f]{12}$/,
-  /^runner\.lock\.\d+(\.stale)?$/,
+  /^runner\.lock(\.[0-9a-f]+)+(\.new|\.stale)?$/,
 ];
 
 /**

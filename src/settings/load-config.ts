@@ -8,7 +8,7 @@
 // are read by `src/sync/origin/project-settings.ts`.
 //
 // `home-paths.ts` names every file of a node. `ensure-home.ts` makes their folder, `remove-home.ts`
-// removes it, and `daemon-lock.ts` lets one daemon at a time use it.
+// removes it.
 import { isDeepStrictEqual } from 'node:util';
 import { hasCode, isNodeName, MeshError, NODE_NAME_CHARS_MAX } from '../util/index.ts';
 import {

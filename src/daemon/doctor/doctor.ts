@@ -42,7 +42,7 @@ import { unprovenScriptsFinding } from './unproven-scripts.ts';
 import { upkeepChecks } from './upkeep.ts';
 import { platformChecks } from './platforms.ts';
 import { MISSING, textIn } from '../../platform/files/if-there.ts';
-import { holderOf } from '../../settings/daemon-lock.ts';
+import { holderOf } from '../../platform/storage/process-lock.ts';
 import { programHash } from '../../platform/program-hash.ts';
 import { type ApiClient, connectDaemon } from '../../client/api-client.ts';
 import { reportAfterDials } from '../../client/link-reports.ts';

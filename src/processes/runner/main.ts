@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { ControlGroups, leftoverGroups } from '../control-groups.ts';
-import { type LockResult, takeLock } from '../../platform/storage/instance-lock.ts';
+import { type Lock, takeRunnerLock } from '../../platform/storage/process-lock.ts';
 import { setHomeOfOutput } from '../../platform/storage/room.ts';
 import { PipePool } from '../pipe-pool.ts';
 import { BUILD, type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
@@ -71,13 +71,13 @@ function closeInherited(log: Logger): void {
 }
 
 /** @throws Error if another runner still holds the lock after LOCK_DEADLINE_MS */
-async function waitForLock(file: string): Promise<Extract<LockResult, { ok: true }>> {
+async function waitForLock(file: string): Promise<Lock> {
   const deadlineMs = performance.now() + LOCK_DEADLINE_MS;
   for (;;) {
-    const lock = takeLock(file);
-    if (lock.ok) return lock;
+    const taken = await takeRunnerLock(file);
+    if (taken.ok) return taken.value;
     if (performance.now() >= deadlineMs)
-      throw new Error(`the runner with pid ${lock.holder} holds ${file}`);
+      throw new Error(`the runner with pid ${taken.error?.pid ?? 'unknown'} holds ${file}`);
     await pause(LOCK_RETRY_MS);
   }
 }

@@ -14,7 +14,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AHEAD_BYTES_MAX } from '../../../../src/processes/runner/attempt-output.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
-import { takeLock } from '../../../../src/platform/storage/instance-lock.ts';
+import { takeRunnerLock } from '../../../../src/platform/storage/process-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import {
@@ -370,23 +370,13 @@ describe('the runner', () => {
   it('a runner holds the lock of its MESHWORK_HOME, so that no other can take it', async () => {
     const file = path.join(rig.home, 'runner.lock');
     expect(readFileSync(file, 'utf8')).toMatch(new RegExp(`^${rig.runner.pid} `));
-    expect(takeLock(file)).toEqual({ ok: false, holder: rig.runner.pid });
+    expect(await takeRunnerLock(file)).toMatchObject({ error: { pid: rig.runner.pid } });
     expect(await run(rig.runner, 'echo still').result).toMatchObject({ stdout: 'still\n' });
   });
 
   it('while a runner has its daemon, commands find no socket of it, and its key is private', () => {
     expect(readdirSync(rig.home).filter((name) => name.endsWith('.sock'))).toEqual([]);
     expect(statSync(path.join(rig.home, 'runner.key')).mode & 0o777).toBe(0o600);
-  });
-
-  it('the lock of a runner whose process is gone can be taken over', () => {
-    const file = path.join(folder, 'lock');
-    writeFileSync(file, '2147483000 12345\n');
-    const lock = takeLock(file);
-    expect(lock.ok).toBe(true);
-    expect(takeLock(file)).toEqual({ ok: false, holder: process.pid });
-    if (lock.ok) lock.release();
-    expect(readdirSync(folder).filter((name) => name.startsWith('lock'))).toEqual([]);
   });
 
   it('the runner serves only the client that has the key, whatever others have sent', async () => {

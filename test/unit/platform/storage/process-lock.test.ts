@@ -5,12 +5,16 @@ import { hostname } from 'node:os';
 import { join } from 'node:path';
 import { build } from 'esbuild';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { readPidNamespace } from '../../../src/platform/system/linux.ts';
-import { system } from '../../../src/platform/system/this-system.ts';
-import { acquireLock } from '../../../src/settings/daemon-lock.ts';
-import { fewer } from '../../fixtures/short-run.ts';
-import { temporaryFolders } from '../../fixtures/temporary-folder.ts';
-import { sized, thorough } from '../../fixtures/soak.ts';
+import { readPidNamespace } from '../../../../src/platform/system/linux.ts';
+import { system } from '../../../../src/platform/system/this-system.ts';
+import {
+  acquireLock,
+  runnerHolding,
+  takeRunnerLock,
+} from '../../../../src/platform/storage/process-lock.ts';
+import { fewer } from '../../../fixtures/short-run.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { sized, thorough } from '../../../fixtures/soak.ts';
 
 const folder = temporaryFolders();
 
@@ -166,10 +170,37 @@ describe('the daemon lock', () => {
   });
 });
 
+describe("the runner's lock", () => {
+  const ownText = (): string => `${process.pid} ${system.process(process.pid)?.startTag}\n`;
+
+  function fileWith(text: string): string {
+    const path = join(folder(), 'runner.lock');
+    writeFileSync(path, text);
+    return path;
+  }
+
+  it("the runner's lock is not taken from a living runner of any release", async () => {
+    const path = fileWith(ownText());
+    expect(await takeRunnerLock(path)).toMatchObject({ error: { pid: process.pid } });
+    expect(runnerHolding(path)).toBe(process.pid);
+  });
+
+  it.each([
+    ['a runner that is gone', '2147483000 12345\n'],
+    ['a power cut', ''],
+  ])("the runner's lock is taken, as every release writes it, after %s", async (_, text) => {
+    const path = fileWith(text);
+    const taken = await takeRunnerLock(path);
+    expect(readFileSync(path, 'utf8')).toBe(ownText());
+    if (taken.ok) taken.value.release();
+    expect(readdirSync(join(path, '..'))).toEqual([]);
+  });
+});
+
 describe.runIf(thorough)('the daemon lock between processes', () => {
   /** A program that tries once, says how it went, and keeps what it got until its stdin ends. */
   const PROGRAM = `
-    import { acquireLock } from './src/settings/daemon-lock.ts';
+    import { acquireLock } from './src/platform/storage/process-lock.ts';
     process.stdin.on('end', () => process.exit()).resume();
     try {
       await acquireLock(process.argv[2]);
