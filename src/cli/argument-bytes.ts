@@ -26,12 +26,6 @@ export function wordsAsTyped(words: readonly string[]): readonly string[] {
 }
 
 const SURROGATE = /\p{Surrogate}/u;
-const SURROGATES = /\p{Surrogate}/gu;
-
-export const isUtf8 = (text: string): boolean => !SURROGATE.test(text);
-
-/** Replaces bytes that are not UTF-8 by U+FFFD, for people and for JSON. */
-export const wellFormed = (text: string): string => text.replaceAll(SURROGATES, '\uFFFD');
 
 /**
  * The bytes of an argument as typed. Lone surrogates in the text stand for those that are not
@@ -50,5 +44,5 @@ export function bytesOfArgument(text: string): Buffer {
 export function commandText(words: readonly string[]): string {
   const [line, ...rest] = words;
   if (line === undefined || rest.length > 0) return words.map(quote).join(' ');
-  return isUtf8(line) ? line : `eval ${quote(line)}`;
+  return line.isWellFormed() ? line : `eval ${quote(line)}`;
 }

@@ -16,7 +16,7 @@ import type { Command, JobSpec, Requirements, Target } from '../client/types.ts'
 import { exportedFunctions } from '../protocol/jobs/inherited-variables.ts';
 import { environmentOf, jobTemplateOf, checkedLocks, sessionOf } from '../client/job-spec.ts';
 import { PRIORITY_MAX, RETRIES_MAX } from '../protocol/limits.ts';
-import { commandText, isUtf8, quote, wellFormed } from './argument-bytes.ts';
+import { commandText, quote } from './argument-bytes.ts';
 import { CAPABILITY } from './command-words.ts';
 import { badArgument, badCommand, clash, wholeNumber } from './bad-arguments.ts';
 import { syncSpecOf } from './sync-options.ts';
@@ -24,9 +24,9 @@ import type { JobOptions } from './job-options.ts';
 
 /** @param stdin whether the client will send stdin; otherwise the command reads an empty one */
 export function jobSpecOf(words: readonly string[], options: JobOptions, stdin = false): JobSpec {
-  const variables = (options.env ?? []).map(wellFormed);
+  const variables = (options.env ?? []).map((item) => item.toWellFormed());
   const command = jobCommandOf(words, options);
-  const cwd = directoryOf(options.cwd === undefined ? undefined : wellFormed(options.cwd));
+  const cwd = directoryOf(options.cwd === undefined ? undefined : options.cwd.toWellFormed());
 
   return {
     command,
@@ -73,9 +73,9 @@ export const helperJobSpec = (
 /** If a word or variable is not UTF-8, the command is a shell line that recreates the bytes. */
 export function jobCommandOf(words: readonly string[], options: JobOptions): Command {
   // JSON can't carry bytes that are not UTF-8, so the shell line sets such variables.
-  const nonUtf8Variables = (options.env ?? []).filter((item) => !isUtf8(item));
+  const nonUtf8Variables = (options.env ?? []).filter((item) => !item.isWellFormed());
   const command = commandOf(words, options);
-  if (nonUtf8Variables.length === 0 && words.every(isUtf8)) return command;
+  if (nonUtf8Variables.length === 0 && words.every((word) => word.isWellFormed())) return command;
 
   const exports = nonUtf8Variables
     .map(splitAtEquals)

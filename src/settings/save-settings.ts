@@ -14,7 +14,8 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { isDeepStrictEqual } from 'node:util';
-import { isTable, MeshError, normalisedText } from '../util/index.ts';
+import { markedEncoding, normalisedText, withLineFeeds } from '../platform/files/saved-text.ts';
+import { isTable, MeshError } from '../util/index.ts';
 import { closing } from '../platform/files/descriptors.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 import { editsOf, tomlValue } from './toml-edits.ts';
@@ -34,10 +35,12 @@ export interface Change {
  */
 export function saveSettings(file: string, changes: readonly Change[]): void {
   rewrite(file, (bytes) => {
-    const text = normalisedText(bytes);
+    const encoding = markedEncoding(Buffer.from(bytes, 'latin1'));
+    // Decoding a file without a mark would destroy a comment in Latin-1.
+    const text = encoding === null ? withLineFeeds(bytes) : normalisedText(bytes);
     const edited = changes.reduce((before, change) => withChange(file, before, change), text);
     if (edited === text) return bytes;
-    return bytes.startsWith(UTF8_BOM) ? UTF8_BOM + edited : edited;
+    return encoding === 'utf-8' ? UTF8_BOM + edited : edited;
   });
 }
 

@@ -4,17 +4,8 @@ import { parse as parseToml, TomlError } from 'smol-toml';
 import { closing } from '../platform/files/descriptors.ts';
 import { UNREADABLE, whenThere } from '../platform/files/if-there.ts';
 import { type FileStart, userFiles } from '../platform/files/user-files.ts';
-import {
-  err,
-  isTable,
-  messageOf,
-  MIB,
-  normalisedText,
-  ok,
-  type Result,
-  systemCodeOf,
-  textOfBytes,
-} from '../util/index.ts';
+import { err, isTable, messageOf, MIB, ok, type Result, systemCodeOf } from '../util/index.ts';
+import { savedText } from '../platform/files/saved-text.ts';
 
 const SETTINGS_FILE_BYTES_MAX = MIB;
 
@@ -60,10 +51,10 @@ export const readUserSettingsFile = (file: string): Promise<ReadResult> =>
 export async function maySet(file: string, key: string): Promise<boolean> {
   const start = await whenThere(userFiles.readStart(file, SETTINGS_FILE_BYTES_MAX), UNREADABLE);
   if (start?.isWhole !== true) return true;
-  const bytes = start.bytes.toString('latin1');
-  const parsed = parseSettingsBytes(file, bytes);
-  // In UTF-16, zeros stand between the letters.
-  return parsed.ok ? key in parsed.value : bytes.replaceAll('\0', '').includes(key);
+  const text = savedText(start.bytes);
+  const parsed = parseSettingsText(file, text);
+  // In UTF-16 without a mark, zeros stand between the letters.
+  return parsed.ok ? key in parsed.value : text.replaceAll('\0', '').includes(key);
 }
 
 const readFailure = (file: string, error: unknown): ReadResult =>
@@ -74,15 +65,15 @@ const readFailure = (file: string, error: unknown): ReadResult =>
 function parseSettings(file: string, start: FileStart | null): ReadResult {
   if (start === null) return err(`${file} is no file`);
   if (!start.isWhole) return err(`${file} is larger than ${SETTINGS_FILE_BYTES_MAX} bytes`);
-  return parseSettingsBytes(file, start.bytes.toString('latin1'));
+  return parseSettingsText(file, savedText(start.bytes));
 }
 
-/**
- * The one parser of meshwork's settings.
- * @param bytes the content of `file`, with one character for each byte
- */
-export function parseSettingsBytes(file: string, bytes: string): Result<Table, string> {
-  const text = textOfBytes(normalisedText(bytes));
+/** @param bytes the content of `file`, with one character for each byte */
+export const parseSettingsBytes = (file: string, bytes: string): Result<Table, string> =>
+  parseSettingsText(file, savedText(Buffer.from(bytes, 'latin1')));
+
+/** The one parser of meshwork's settings. */
+export function parseSettingsText(file: string, text: string): Result<Table, string> {
   if (text.includes('\0')) return err(`${file} is not saved as UTF-8`);
 
   const lines = text.split('\n');

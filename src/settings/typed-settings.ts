@@ -1,11 +1,11 @@
 // Reads the keys and values that a user gives to `meshwork config`.
-import { bytesOfText, MeshError } from '../util/index.ts';
+import { MeshError } from '../util/index.ts';
 import { configSchema, SETTINGS } from './config-schema.ts';
 import { KNOWN_SETTINGS, parseTexts } from './load-config.ts';
 import { type Change, withValue } from './save-settings.ts';
 import { describeFault, didYouMean } from './setting-faults.ts';
 import { asList, asNumber, asTable } from './setting-kinds.ts';
-import { parseSettingsBytes, type Table, tableOf } from './toml-file.ts';
+import { parseSettingsText, type Table, tableOf } from './toml-file.ts';
 
 /**
  * The place of a setting, or of one label, whose name may have dots of its own.
@@ -62,7 +62,7 @@ function valueOf(key: string, words: readonly string[]): unknown {
   if (key === 'labels') return asTable(words.join(','));
   if (words.length > 1) return words;
 
-  const asToml = parseSettingsBytes(key, bytesOfText(`list = ${word}`));
+  const asToml = parseSettingsText(key, `list = ${word}`);
   if (asToml.ok && Array.isArray(asToml.value['list'])) return asToml.value['list'];
 
   const { fromText } = SETTINGS.get(key) ?? { fromText: String };

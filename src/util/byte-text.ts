@@ -10,14 +10,12 @@ const ASCII = /^[\0-\x7f]*$/;
 const SEQUENCE =
   /[\xc2-\xdf][\x80-\xbf]|[\xe0-\xef][\x80-\xbf]{2}|[\xf0-\xf4][\x80-\xbf]{3}|[\x80-\xff]/g;
 
-function decoded(bytes: string, encoding: string): string {
-  const codes = Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
-  return new TextDecoder(encoding, { ignoreBOM: true }).decode(codes);
-}
-
 /** Decodes a UTF-8 byte string. Invalid bytes become U+FFFD. */
-export const textOfBytes = (bytes: string): string =>
-  ASCII.test(bytes) ? bytes : decoded(bytes, 'utf-8');
+export function textOfBytes(bytes: string): string {
+  if (ASCII.test(bytes)) return bytes;
+  const codes = Uint8Array.from(bytes, (byte) => byte.charCodeAt(0));
+  return new TextDecoder('utf-8', { ignoreBOM: true }).decode(codes);
+}
 
 /**
  * Decodes UTF-8. Each invalid byte becomes a lone surrogate (U+DC80 to U+DCFF), as in Python's
@@ -30,6 +28,7 @@ export const losslessText = (bytes: string): string =>
       : String.fromCharCode(...[...sequence].map((byte) => 0xdc00 + byte.charCodeAt(0))),
   );
 
+/** For byte strings and for pure code, neither of which `buffer.isUtf8` serves. */
 export function isUtf8(bytes: string): boolean {
   return ASCII.test(bytes) || bytesOfText(textOfBytes(bytes)) === bytes;
 }
@@ -41,18 +40,4 @@ export function bytesOfText(text: string): string {
   return encoded.replaceAll(/%(..)/g, (_, hex: string) =>
     String.fromCharCode(Number.parseInt(hex, 16)),
   );
-}
-
-/**
- * Converts a text file to UTF-8 without a byte-order mark. If its lines end with CR alone, they get
- * LF instead.
- */
-export function normalisedText(bytes: string): string {
-  const isLittleEndian = bytes.startsWith('\xff\xfe');
-  const isUtf16 = isLittleEndian || bytes.startsWith('\xfe\xff');
-  const text = isUtf16
-    ? bytesOfText(decoded(bytes.slice(2), isLittleEndian ? 'utf-16le' : 'utf-16be'))
-    : bytes.replace(/^\xef\xbb\xbf/, '');
-  // If there are LFs, a CR may belong to a name, such as macOS's `Icon\r`.
-  return text.includes('\n') ? text : text.replaceAll('\r', '\n');
 }

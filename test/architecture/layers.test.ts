@@ -100,7 +100,7 @@ const SYNC_THREAD = [
 /** The packages that each subject may use besides Node.js itself. */
 const MAY_USE: Record<string, RegExp> = {
   protocol: /^zod$/,
-  platform: /^zod$/,
+  platform: /^(zod|@exodus\/bytes.*)$/,
   settings: /^(zod|smol-toml|env-paths)$/,
   commands: /^(unbash|zod|smol-toml|jsonc-parser|yaml)$/,
   mesh: /^(zod|ws|bonjour-service.*|@peculiar\/x509|reflect-metadata)$/,

@@ -77,7 +77,6 @@ describe('lines of stdin', () => {
     ['CR alone', 'a\r\rü b\r'],
     ['UTF-16', utf16('\uFEFFa\r\nü b\r\n')],
     ['UTF-16, high byte first', utf16('\uFEFFa\rü b').swap16()],
-    ['UTF-16 without a mark', utf16('a\nü b\n')],
   ])('`map` reads lines of stdin with %s', async (_, input) => {
     expect(await map(['--', 'echo {#} "<{}>"'], input)).toMatchObject({
       code: 0,
@@ -86,6 +85,13 @@ describe('lines of stdin', () => {
   });
 
   const line = 'printf "<%s>" {}';
+
+  it('`map` refuses UTF-16 without a mark, and names that cause', async () => {
+    expect(await map(['--', line], utf16('a\nb\n'))).toMatchObject({
+      stdout: '',
+      stderr: expect.stringContaining('UTF-16'),
+    });
+  });
 
   it('a line of stdin keeps a CR within a name', async () => {
     expect((await map(['--', line], ' a\rb \n')).stdout).toBe('< a\rb >');

@@ -1,6 +1,7 @@
 // Reads the arguments of `map` from stdin, one per line or separated by NUL bytes.
 import type { Readable } from 'node:stream';
 import { TextDecoder } from 'node:util';
+import { markedEncoding } from '../../platform/files/saved-text.ts';
 import { losslessText, KIB, withoutBom } from '../../util/index.ts';
 
 /** Linux's limit for one argument. The rest of a longer line is dropped, and its job is refused. */
@@ -70,25 +71,17 @@ const bytesOf = (chunk: Uint8Array): Bytes => Buffer.from(chunk).toString('latin
 const isTooLong = (bytes: Bytes): boolean => bytes.length > ARGUMENT_BYTES_MAX;
 const bounded = (bytes: Bytes): Bytes => bytes.slice(0, ARGUMENT_BYTES_MAX + 1);
 
-/**
- * UTF-16 begins with a byte-order mark, or has a null byte beside each character of its first line.
- */
-const UTF16 = {
-  'utf-16le': /^(\xff\xfe|([^\0]\0)*[\r\n]\0)/,
-  'utf-16be': /^(\xfe\xff|(\0[^\0])*\0[\r\n])/,
-};
-
-/** Converts UTF-16, which PowerShell writes, to UTF-8. Other input stays as it is. */
+/** Converts UTF-16, which PowerShell writes, to UTF-8. Other input may name files, and stays bytes. */
 async function* asUtf8(stream: AsyncIterable<Buffer>): AsyncGenerator<Buffer, void, undefined> {
   // It is undefined before the first chunk, and null if that is not UTF-16.
   let decoder: TextDecoder | null | undefined;
   for await (const chunk of stream) {
-    if (decoder === undefined) decoder = utf16DecoderFor(bytesOf(chunk));
+    if (decoder === undefined) decoder = utf16DecoderFor(chunk);
     yield decoder === null ? chunk : Buffer.from(decoder.decode(chunk, { stream: true }));
   }
 }
 
-function utf16DecoderFor(beginning: Bytes): TextDecoder | null {
-  const [name] = Object.entries(UTF16).find(([, start]) => start.test(beginning)) ?? [];
-  return name === undefined ? null : new TextDecoder(name);
+function utf16DecoderFor(beginning: Buffer): TextDecoder | null {
+  const encoding = markedEncoding(beginning) ?? 'utf-8';
+  return encoding === 'utf-8' ? null : new TextDecoder(encoding);
 }

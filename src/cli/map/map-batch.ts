@@ -12,7 +12,7 @@ import { MeshError, NEWLINE, nothingRun, shortened } from '../../util/index.ts';
 import type { JobSpec, OutputHandler, RunReport, StopSignal } from '../../client/types.ts';
 import { Batch } from '../../client/batch/batch.ts';
 import type { BatchApi, BatchJob } from '../../client/batch/batch-job.ts';
-import { bytesOfArgument, commandText, wellFormed } from '../argument-bytes.ts';
+import { bytesOfArgument, commandText } from '../argument-bytes.ts';
 import { LinkReporter } from '../run/live-notices.ts';
 import { signalExitCode } from '../../platform/shared-signals.ts';
 import { JsonOutput, withOutput } from '../output/json-output.ts';
@@ -281,7 +281,7 @@ export class MapBatch {
       stderr: (bytes) => stderr.push(bytes),
       end: (run) => {
         const facts = run.job_id === null ? { error: run.error } : withOutput(run, stdout, stderr);
-        if (!printJson({ arg: wellFormed(arg), ...facts }, 0)) this.end('SIGPIPE');
+        if (!printJson({ arg: arg.toWellFormed(), ...facts }, 0)) this.end('SIGPIPE');
       },
     };
   }
@@ -302,7 +302,8 @@ function requireUsableArgument(item: Item, command: CommandTemplate): void {
     throw new MeshError('limit', text);
   }
   if (item.arg.includes('\0')) {
-    const text = 'the arguments end with null bytes: give `-0`';
+    const text =
+      'the arguments end with null bytes: give `-0`, or if they are UTF-16, save them as UTF-8';
     throw nothingRun('bad_argument', text);
   }
 

@@ -9,7 +9,6 @@ import { requireNode } from '../../client/nodes.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { directoryAsShown, shownFolder } from '../../platform/files/current-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
-import { wellFormed } from '../argument-bytes.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
 import { printError, printJson } from '../output/print.ts';
 import { type CopyOutcome, startCopyProcess } from './copy-process.ts';
@@ -86,7 +85,7 @@ function placesOf(paths: readonly string[], status: StatusReport) {
 /** As with scp, a colon before the first slash ends the name of a node. */
 function placeOf(word: string, status: StatusReport): Place {
   if (word === '') throw badArgument('a path is empty');
-  const typed = wellFormed(word);
+  const typed = word.toWellFormed();
 
   const [, nodeName, pathThere = ''] = /^([^/:]+):(.*)$/s.exec(word) ?? [];
   if (nodeName === undefined)

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import type { Readable } from 'node:stream';
 import { HeadAndTail, MIB } from '../../util/index.ts';
 import type { ApiClient, NodeReport } from '../../client/types.ts';
-import { isUtf8, quote } from '../argument-bytes.ts';
+import { quote } from '../argument-bytes.ts';
 import { COPY_ARGV } from '../../commands/rules/own-scripts.ts';
 import { helperJobSpec } from '../job-spec.ts';
 
@@ -70,7 +70,7 @@ function startJob(api: ApiClient, node: NodeReport, copy: ProcessSpec): CopyProc
 function startChild({ words, stdin, write }: ProcessSpec): CopyProcess {
   const argv = [...COPY_ARGV, ...words];
   // Only bash can pass on bytes that are not UTF-8.
-  const child = words.every(isUtf8)
+  const child = words.every((word) => word.isWellFormed())
     ? spawn('sh', argv.slice(1))
     : spawn('bash', ['-c', argv.map(quote).join(' ')]);
 

@@ -1,8 +1,8 @@
 // Reads the JUnit reports of test runners, and writes one for all parts.
-import { isUtf8 } from 'node:buffer';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
+import { markedEncoding } from '../../platform/files/saved-text.ts';
 import { append, MS_PER_SECOND, sumOf } from '../../util/index.ts';
 import type { JudgedCase } from './call-result.ts';
 import type { TestCase } from './test-runner.ts';
@@ -25,16 +25,12 @@ const CHARACTER_REFERENCE = /&#(x[\dA-Fa-f]+|\d+);/g;
 const CODE_POINT_MAX = 0x10_ff_ff;
 /** A colour of a terminal, whose escape character may be written as a reference. */
 const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g');
-const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["']([^"']+)/;
+/** A declaration of UTF-16 that can be read as ASCII is left over from a conversion to UTF-8. */
+const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["'](?!utf)([^"']+)/i;
 const DECLARATION_BYTES_MAX = 200;
-const BYTE_ORDER_MARKS = {
-  utf16le: '\u00FF\u00FE',
-  utf16be: '\u00FE\u00FF',
-  utf8: '\u00EF\u00BB\u00BF',
-} as const;
 
 /**
- * @param report bytes may be in any usual encoding
+ * @param report bytes are UTF-8, unless their mark or declaration names another encoding
  * @throws if it is not well-formed
  */
 export function readJunit(report: string | Buffer): JunitCase[] {
@@ -44,19 +40,9 @@ export function readJunit(report: string | Buffer): JunitCase[] {
 }
 
 /** @throws RangeError if the document declares an encoding that is not known */
-const decodeXml = (bytes: Buffer): string => new TextDecoder(encodingOf(bytes)).decode(bytes);
-
-/**
- * The first bytes count more than the declaration, which stays as it is when a file is converted
- * (XML 1.0, appendix F).
- */
-function encodingOf(bytes: Buffer): string {
-  const start = bytes.toString('latin1', 0, DECLARATION_BYTES_MAX);
-  if (start.startsWith(BYTE_ORDER_MARKS.utf16le) || start[1] === '\0') return 'utf-16le';
-  if (start.startsWith(BYTE_ORDER_MARKS.utf16be) || start[0] === '\0') return 'utf-16be';
-  if (start.startsWith(BYTE_ORDER_MARKS.utf8) || isUtf8(bytes)) return 'utf8';
-  const declared = DECLARED_ENCODING.exec(start)?.[1] ?? 'latin1';
-  return /^utf/i.test(declared) ? 'utf8' : declared;
+function decodeXml(bytes: Buffer): string {
+  const declared = DECLARED_ENCODING.exec(bytes.toString('latin1', 0, DECLARATION_BYTES_MAX))?.[1];
+  return new TextDecoder(markedEncoding(bytes) ?? declared).decode(bytes);
 }
 
 function withoutForbiddenCharacters(text: string): string {

@@ -1,7 +1,8 @@
 // Gathers what `rules/check/proofs.ts` needs besides the two walks. It reads ignore files and the
 // heads of built files anew, and takes the terms of the last round from their record.
 import { posix } from 'node:path';
-import { bytesOfText, holdsPath, normalisedText, sumOf } from '../../util/index.ts';
+import { normalisedText } from '../../platform/files/saved-text.ts';
+import { bytesOfText, holdsPath, sumOf } from '../../util/index.ts';
 import { PATHS_PER_CALL_MAX } from '../../protocol/sync/tree-calls.ts';
 import {
   childPath,

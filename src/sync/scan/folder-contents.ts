@@ -1,6 +1,7 @@
 // How the contents of a folder change the rules in it: by its ignore files, by a repository that
 // begins there, or by a file with which a tool marks its own folders.
-import { isUtf8, normalisedText } from '../../util/index.ts';
+import { normalisedText } from '../../platform/files/saved-text.ts';
+import { textOfBytes } from '../../util/index.ts';
 import {
   excludesBeside,
   isDependencyFolder,
@@ -109,7 +110,7 @@ export function withIgnoreFiles(
 
 function encodingProblem(folder: string, meshworkignore: string): string | null {
   const isGarbled = (line: string): boolean =>
-    !line.startsWith('#') && (line.includes('\0') || !isUtf8(line));
+    !line.startsWith('#') && /[\0\uFFFD]/.test(textOfBytes(line));
   const index = meshworkignore.split('\n').findIndex(isGarbled);
   if (index === -1) return null;
   return `${shownPath(childPath(folder, IGNORE_FILE))}, line ${index + 1}, is not saved as UTF-8`;

@@ -11,6 +11,7 @@ import {
   secretInFile,
 } from '../../commands/rules/secret-files.ts';
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
+import { savedText } from '../../platform/files/saved-text.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
 import { MIB, RecentMap } from '../../util/index.ts';
 import { lstatOrNull, readBytes, statOrNull } from '../files/byte-files.ts';
@@ -115,10 +116,9 @@ export class SecretFinder {
     const readMs = Date.now();
     const bytes = readBytes(`${this.#root}/${readFrom}`, SUSPECT_BYTES_MAX);
     if (bytes === null) return null;
-    const isRead = readsBinary || !bytes.includes(0);
-    const kind = isRead
-      ? secretInFile(path, bytes.toString('latin1').replaceAll('\0', '\n'))
-      : null;
+    const text = savedText(bytes);
+    const isRead = readsBinary || !text.includes('\0');
+    const kind = isRead ? secretInFile(path, text.replaceAll('\0', '\n')) : null;
     const finding = kind === null ? null : { kind, hash: hashOf(bytes) };
 
     // A second change in the same tick of the clock would leave the stamp as it is.

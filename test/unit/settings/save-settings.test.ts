@@ -47,6 +47,11 @@ it.each([
   expect(saved(before, 'name', 'new')).toBe(after);
 });
 
+it('a comment in Latin-1 keeps its bytes when a setting is written', () => {
+  saved(Buffer.from('# für mich\n', 'latin1'), 'name', 'new');
+  expect(readFileSync(file, 'latin1')).toContain('# für mich\n');
+});
+
 it.each([
   ['no file', null, '[route]\nos = "any"\n'],
   ['other settings', '# mine\n[log]\n', '# mine\n[log]\n\n[route]\nos = "any"\n'],

@@ -4,7 +4,8 @@
 import { classifySecret } from '../../../commands/rules/secret-files.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-rules.ts';
-import { bytesOfText, KIB, normalisedText } from '../../../util/index.ts';
+import { normalisedText } from '../../../platform/files/saved-text.ts';
+import { bytesOfText, KIB } from '../../../util/index.ts';
 import { lstatOrNull, readIgnoreFile } from '../../files/byte-files.ts';
 import { mayChooseSentFiles } from '../../origin/project-settings.ts';
 import { ignoreChange, onlyIgnoresMore } from '../../patterns/ignore-matcher.ts';

@@ -494,6 +494,12 @@ test.each(UNCLEAR_FORMS)(
   },
 );
 
+test.each(SAVED_FORMS)('a token in an .npmrc is found in %s', async (_, saved) => {
+  const made = project({ a: '' });
+  writeFileSync(made.at('.npmrc'), saved('//registry.example/:_authToken=k3J9xQ27mZp4Lw8v\n'));
+  expect((await made.scan()).facts.undecided).toEqual(['.npmrc']);
+});
+
 describe('a file that is named like a secret, and may be a copy of a tracked one', () => {
   const EXAMPLE = 'KEY=fill-me-in\n';
   const withCopy = (): Bench =>
