@@ -37,7 +37,6 @@ export const cmake: Toolchain = {
         /(?:^| )(?:(?:-D|--dashboard) ?(?:Experimental|Nightly|Continuous)(?:Submit|MemoryCheck)?|(?:-T|--test-action) ?[Ss]ubmit)\b/,
     },
     ninja: {
-      aliases: 'ninja-build',
       version: DASHED,
       isAlwaysInPath: true,
       valuedOptions: '-C -f -j -k -l -d -t -w',

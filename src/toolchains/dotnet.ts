@@ -9,7 +9,7 @@ const DOTNET_FILES =
   'global.json Directory.Build.props Directory.Build.targets Directory.Packages.props';
 
 export const dotnet: Toolchain = {
-  programs: { dotnet: { isAlwaysInPath: true, valuedOptions: '--project', leavesServer: true } },
+  programs: { dotnet: { isAlwaysInPath: true, valuedOptions: '--project' } },
   commands: {
     builds: of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
     checks: [],

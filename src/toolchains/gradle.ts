@@ -44,7 +44,6 @@ const SETTINGS_SCRIPT: Manifest = {
 export const gradle: Toolchain = {
   programs: {
     gradle: {
-      aliases: 'gradlew gw',
       needs: 'java',
       isAlwaysInPath: true,
       valuedOptions: `-p -x -b -c -I -g -D -P -F -M --project-dir --exclude-task
@@ -59,7 +58,6 @@ export const gradle: Toolchain = {
         plainName: gradleTask,
         checksOfPlugins: /^(?:ktlint|spotless)\w*Check$|^detekt(?:[A-Z]|$)/,
       },
-      leavesServer: true,
     },
   },
   commands: {

@@ -16,7 +16,6 @@ const MAKEFILE: Manifest = {
 export const make: Toolchain = {
   programs: {
     make: {
-      aliases: 'gmake bmake',
       version: DASHED,
       isAlwaysInPath: true,
       valuedOptions: '-C --directory -f --file --makefile -I -o -W',

@@ -35,7 +35,6 @@ const MAVEN_ARCHIVE = /<assembly>[^]*?(?:<\/assembly>|$)/g;
 export const maven: Toolchain = {
   programs: {
     mvn: {
-      aliases: 'mvnd mvnw',
       needs: 'java',
       isAlwaysInPath: true,
       valuedOptions: `-f -pl -P -s -gs -T -t -l -b -rf -D --file --projects --settings
@@ -47,7 +46,6 @@ export const maven: Toolchain = {
         isBuildTool: true,
         plainName: mavenGoal,
       },
-      leavesServer: true,
     },
   },
   commands: {

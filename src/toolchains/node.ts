@@ -54,7 +54,6 @@ const TEST_PATHS: PathRoles = { operands: ['name*'], text: ['-t', '-g', '--testN
 export const node: Toolchain = {
   programs: {
     node: {
-      aliases: 'nodejs',
       version: { args: ['--version'], pattern: /v(\d+(?:\.\d+)+)/ },
       comparesMajorOnly: true,
       printsVersionFor: '-v',

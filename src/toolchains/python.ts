@@ -63,7 +63,6 @@ const NO_REQUIREMENTS = /^\w.*\n +# via [\w.-]+$|#.*|\bkeywords[ \t]*=[ \t]*\[[^
 export const python: Toolchain = {
   programs: {
     python: {
-      aliases: 'pypy py',
       version: DASHED,
       printsVersionFor: '-V',
       valuedOptions: '-W -X',

@@ -17,7 +17,6 @@ const TSCONFIG: Manifest = {
 export const typescript: Toolchain = {
   programs: {
     tsc: {
-      aliases: 'tsc6',
       version: DASHED,
       script: /node_modules\/.+\/(tsc)\.m?js$/,
       paths: { ...READS, write: ['--tsBuildInfoFile'] },

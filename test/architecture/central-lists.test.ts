@@ -54,7 +54,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'sync/rules/tool-config-files.ts HARMLESS_NAMES npm': ONE_TOOL,
 
   'commands/rules/classes/default-class-patterns.ts builds make': OTHER_MEANING,
-  'commands/rules/environment/variable-tables.ts TOOLCHAIN ld': OTHER_MEANING,
+  'commands/rules/environment/variable-tables.ts isOfToolchain ld': OTHER_MEANING,
   'commands/rules/shell/inner-commands.ts SCRIPTS_OF_TOOLS py': OTHER_MEANING,
   'commands/tools/left-state.ts COVERAGE_FOLDERS': OTHER_MEANING,
   'mcp/tools/run-arguments.ts split': OTHER_MEANING,

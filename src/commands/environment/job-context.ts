@@ -144,27 +144,10 @@ const ITEMS: { readonly [K in keyof JobContext]-?: Item<NonNullable<JobContext[K
   // one refuses.
   ports: {
     capture: ({ ports }) => ports,
-    async check({ back, required, optional, silent }, { openBackPorts }) {
-      if (openBackPorts === undefined) return {};
-      const ownServer = await ownServerAt(silent);
-      if (ownServer !== null) return { refusals: [ownServer] };
-
-      const failed = await openBackPorts(back);
-      const missed = withoutPorts(failed, optional);
-      if (required && missed.length > 0) return { refusals: [notLedBack(missed)] };
-      const opened = back.filter((port) => !failed.map(numberOf).includes(port));
-      const tunnelPhrase =
-        opened.length === 0 ? undefined : `leads its ${onLocalhost(opened)} ${LED_BACK}`;
-      const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
-      return { notices: [...notices, ...missedServerNotices(failed)], tunnelPhrase };
-    },
-    async apply({ back, required, optional, silent }, { openBackPorts }) {
-      if (openBackPorts === undefined) return {};
-      const ownServer = await ownServerAt(silent);
-      if (ownServer !== null) throw new Error(`it ${ownServer}`);
-
-      const missed = withoutPorts(await openBackPorts(back), optional);
-      if (required && missed.length > 0) throw new Error(`it ${notLedBack(missed)}`);
+    check: checkPorts,
+    async apply(ports, at) {
+      const [refusal] = (await checkPorts(ports, at)).refusals ?? [];
+      if (refusal !== undefined) throw new Error(`it ${refusal}`);
       return {};
     },
   },
@@ -213,13 +196,28 @@ export const earlyTunnelNotice = (ports: readonly number[]): string =>
 const onLocalhost = (ports: readonly number[]): string =>
   namesOf(ports.map((port) => `localhost:${port}`));
 const numberOf = (one: UnopenedPort): number => (typeof one === 'number' ? one : one.port);
-const withoutPorts = (
-  ports: readonly UnopenedPort[],
-  numbers: readonly number[] = [],
-): UnopenedPort[] => ports.filter((one) => !numbers.includes(numberOf(one)));
 
 const notLedBack = (ports: readonly UnopenedPort[]): string =>
   `can't lead its ${onLocalhost(ports.map(numberOf))} back to this machine, since that is taken or not allowed there`;
+
+async function checkPorts(
+  { back, required, optional = [], silent }: NonNullable<JobContext['ports']>,
+  { openBackPorts }: ContextTarget,
+): Promise<CheckResult> {
+  if (openBackPorts === undefined) return {};
+  const ownServer = await ownServerAt(silent);
+  if (ownServer !== null) return { refusals: [ownServer] };
+
+  const failed = await openBackPorts(back);
+  const missed = failed.filter((one) => !optional.includes(numberOf(one)));
+  if (required && missed.length > 0) return { refusals: [notLedBack(missed)] };
+
+  const opened = back.filter((port) => !failed.map(numberOf).includes(port));
+  const tunnelPhrase =
+    opened.length === 0 ? undefined : `leads its ${onLocalhost(opened)} ${LED_BACK}`;
+  const notices = tunnelPhrase === undefined ? [] : [tunnelPhrase];
+  return { notices: [...notices, ...missedServerNotices(failed)], tunnelPhrase };
+}
 
 /** Null if nothing listens on any of these ports. */
 async function ownServerAt(ports: readonly number[] = []): Promise<string | null> {

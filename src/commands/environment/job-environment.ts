@@ -51,7 +51,7 @@ export function jobEnvironment(
   // `odd_env` has the variables with names such as `a.b`.
   for (const [name, value] of Object.entries({ ...spec.odd_env, ...spec.env })) {
     // Functions are accepted only in a job's context, where they are checked against `exec.deny`.
-    if (!isOfMeshwork(name) && !holdsFunction(name) && maySet(name, rules)) env[name] = value;
+    if (!isOfMeshwork(name) && functionIn(name) === '' && maySet(name, rules)) env[name] = value;
   }
 
   // The `named_locales` were set by `--env`, and are never replaced.
@@ -125,8 +125,6 @@ export const maySet = (name: string, rules: EnvironmentRules): boolean =>
   rules.env_allow.some((item) => allows(item, name, rules));
 
 const isOfMeshwork = (name: string): boolean => name.startsWith('MESHWORK_');
-
-const holdsFunction = (name: string): boolean => functionIn(name) !== '';
 
 const meshworkVariables = ({ job, home }: JobPlace): Record<string, string> =>
   home === null ? { MESHWORK_JOB_ID: job } : { MESHWORK_JOB_ID: job, MESHWORK_HOME: home };

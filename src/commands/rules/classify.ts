@@ -6,7 +6,7 @@ import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import { bounded } from '../../util/index.ts';
 import { onlyChecksBuildsAndTasks } from './classes/checks-and-builds.ts';
 import { type ClassLists, isStricter, matchClass } from './classes/class-lists.ts';
-import { type Containers, containersOf, type SeenCall } from './classes/containers.ts';
+import { type Containers, containersOf } from './classes/containers.ts';
 import { classifyInvocation, workingCommandsOf } from './classes/invocation-class.ts';
 import { type CoreUse, coreUseByWords } from './core-use.ts';
 import { servesOrWatches } from './classes/servers-and-watchers.ts';
@@ -22,6 +22,7 @@ import {
   type WalkContext,
 } from './shell/command-walk.ts';
 import type { ClassWithReason } from './classes/class-by-operands.ts';
+import type { SeenCall } from './classes/engine-use.ts';
 
 export const CLASS_REASON_CHARS_MAX = 200;
 

@@ -12,8 +12,6 @@ import type { NodeId } from '../../util/index.ts';
 import { type CoreUse, coreUseOfClass } from './core-use.ts';
 import type { ReasonToStay } from './reasons-to-stay.ts';
 
-export type JobClass = CommandClass;
-
 export type MustLeave =
   /** This machine fails a requirement of the job, which counts as naming a node. */
   | 'requirement'
@@ -27,7 +25,7 @@ export type MustLeave =
 export const SHORT_COMMAND_S = 1;
 
 export interface PlacementRequest {
-  readonly jobClass: JobClass;
+  readonly jobClass: CommandClass;
   /** One line for people that says why it has that class. */
   readonly classReason: string;
   readonly target: Target;

@@ -10,9 +10,9 @@ import { parse as parseToml, TomlError } from 'smol-toml';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import {
+  divideArguments,
   holdsPath,
   isTable,
-  itemsBefore,
   quoteWord,
   RecentMap,
   type Variables,
@@ -20,6 +20,7 @@ import {
 import { DOTENV_LINE } from '../rules/environment/dotenv.ts';
 import { choosesEngine } from '../rules/environment/variable-tables.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
+import { unlessTooDeep } from '../rules/shell/shell-line.ts';
 
 export interface TaskCall {
   readonly program: string;
@@ -107,11 +108,10 @@ export const withWords = (line: string, words: readonly string[]): string =>
 export const isComputed = (word: string): boolean => /[$`]/.test(word);
 
 export function splitArguments({ args }: Invocation): Pick<TaskCall, 'words' | 'passedOn'> {
-  const texts = args.map(({ text }) => text);
-  const own = itemsBefore(texts, (text) => text === '--');
+  const { own, rest } = divideArguments(args.map(({ text }) => text));
   return {
     words: own.flatMap((word) => /^(--?[\w-]+)=(.*)/.exec(word)?.slice(1) ?? word),
-    passedOn: texts.slice(own.length + 1),
+    passedOn: rest.slice(1),
   };
 }
 
@@ -137,16 +137,6 @@ export function jsonOf(text: string): Table {
   return faults.length === 0 ? tableOf(data) : {};
 }
 
-/** Null if the parser runs out of stack. */
-function unlessTooDeep<T>(parse: () => T): T | null {
-  try {
-    return parse();
-  } catch (error) {
-    if (error instanceof RangeError) return null;
-    throw error;
-  }
-}
-
 /** Parsing blocks the daemon, and YAML is slow to parse. */
 const YAML_CHARS_MAX = 128 * 1024;
 const YAML_TEXTS_KEPT_MAX = 16;
@@ -168,7 +158,8 @@ async function parseYaml(text: string): Promise<unknown> {
   }
 }
 
-function tomlOf(text: string): Table {
+/** Empty if the text is not valid TOML, which its tool will report. */
+export function tomlOf(text: string): Table {
   try {
     return parseToml(text);
   } catch (error) {

@@ -2,6 +2,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { type Variables, wordSet } from '../../util/index.ts';
 import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
+import { existingAmong } from '../tools/project-files.ts';
 import { stepsOfTaskipy } from './named-tasks.ts';
 import {
   findAbove,
@@ -117,8 +118,7 @@ async function stepsInIncluded(
   const [place] = textsOf(valueAt(included, 'taskfile') ?? included);
   const at = resolve(dirname(file.path), place ?? '');
   const paths = /\.ya?ml$/.test(at) ? [at] : TASKFILES.map((one) => join(at, one));
-  const exist = await Promise.all(paths.map((one) => call.reader.exists(one)));
-  const path = paths.find((_, index) => exist[index]);
+  const [path] = await existingAmong(paths, call.reader);
   if (place === undefined || path === undefined) return [];
 
   const [dir] = textsOf(valueAt(included, 'dir'));

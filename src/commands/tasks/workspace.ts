@@ -28,12 +28,9 @@ const KEPT_BYTES_MAX = 16 * 1024;
 const FROM_ANY_DEPTH = /(?:^|\/)[^/]*\*\*.*/;
 /** A glob that leads upwards, or into hidden folders at any depth. */
 const BEYOND_SEARCH = /\.\.|\*\*.*\/\./;
-const DEPENDENCY_KEYS = [
-  'dependencies',
-  'devDependencies',
-  'optionalDependencies',
-  'peerDependencies',
-];
+const DEPENDENCY_KEYS = wordsIn(
+  'dependencies devDependencies optionalDependencies peerDependencies',
+);
 
 export interface Package extends Listed {
   readonly name: string;

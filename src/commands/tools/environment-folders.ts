@@ -10,6 +10,7 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import { ENVIRONMENT_HASH_CHARS } from '../../protocol/jobs/job-spec.ts';
 import { holdsPath, type Variables } from '../../util/index.ts';
 import { isSystemPath } from '../rules/system-paths.ts';
+import { existingAmong } from './project-files.ts';
 
 /** How many links and `#!` lines are followed from a program. */
 const STEPS_MAX = 8;
@@ -72,8 +73,7 @@ async function fileOf(program: string, search: ProgramSearch): Promise<string | 
 
   // The reader remembers what a folder lacks, which spares most folders of the PATH a look.
   const files = pathDirectories(search.path).map((folder) => join(folder, program));
-  const isThere = await Promise.all(files.map((file) => search.reader.exists(file)));
-  for (const file of files.filter((_, at) => isThere[at])) {
+  for (const file of await existingAmong(files, search.reader)) {
     if ((await findExecutable(file, '')) !== null)
       return (await behindPyenvShim(file, search)) ?? file;
   }

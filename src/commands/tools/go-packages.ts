@@ -1,6 +1,6 @@
 // `go build` writes a program only if it builds a single package (`go help build`). With several,
 // it only checks that they compile, and only the sources for the system on which it runs.
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { UNREADABLE, whenThere } from '../../platform/files/if-there.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
@@ -8,6 +8,7 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import { KIB, type Variables, wordSet } from '../../util/index.ts';
 import type { Invocation } from '../rules/shell/command-walk.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
+import { findAbove } from '../tasks/task-call.ts';
 import { directoryOf, type ToolCall } from './tool-calls.ts';
 
 const PATHS_SEARCHED_MAX = 256;
@@ -97,9 +98,9 @@ export async function buildsGoByOs(
     if (invocation.directory?.includes(UNKNOWN_DIRECTORY) === true) return true;
 
     // The packages of a folder may import any other of their module.
-    const above = withParents(folder);
-    const isTop = await Promise.all(above.map((one) => reader.exists(join(one, 'go.mod'))));
-    if (await mayHaveSourceForOs(above[isTop.indexOf(true)] ?? folder, reader)) return true;
+    const manifest = await findAbove({ folder, reader }, ['go.mod']);
+    if (await mayHaveSourceForOs(manifest === null ? folder : dirname(manifest), reader))
+      return true;
   }
   return false;
 }

@@ -9,6 +9,14 @@ import { PIN_FILES, type PinFile } from '../rules/tools/compatible-versions.ts';
 /** How many parent folders are searched. No real project is nested deeper. */
 const LEVELS_UP_MAX = 32;
 
+export async function existingAmong(
+  paths: readonly string[],
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const exist = await Promise.all(paths.map((path) => reader.exists(path)));
+  return paths.filter((_, at) => exist[at]);
+}
+
 /** The scripts of the nearest package.json at or above `folder`, by name. */
 export async function readScripts(
   folder: string,

@@ -24,7 +24,7 @@ import { keyOfTasks, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts
 import { callsOf, FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { readScripts } from './project-files.ts';
-import { callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
+import { type Caller, callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
 
 const LINES_MAX = 512;
 const CALLS_MAX = 4096;
@@ -53,7 +53,7 @@ export async function surelyCallsContainerTool(
   const isCertain = ({ isGuess, isUnread, hasUnknownValues }: TaskWalk): boolean =>
     !isGuess && !isUnread && (acceptsUnknownValues || !hasUnknownValues);
 
-  const search = new Search(reader, env, lists, counts, isCertain);
+  const search = new Search({ reader, env, lists, counts, isCertain });
   const sure = await search.sureCallsOf(line, { cwd, inherited: {} });
   return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
 }
@@ -104,29 +104,21 @@ export async function withoutUnreachedSweeps(
 const isTypedContainerCall = (invocation: Invocation): boolean =>
   invocation.scripts.length === 0 && isContainerCall({ invocation });
 
+interface Terms extends Pick<Caller, 'reader' | 'env'> {
+  readonly lists: ClassLists | null;
+  readonly counts: Filter;
+  readonly isCertain: (walk: TaskWalk) => boolean;
+}
+
 class Search {
-  readonly #reader: SmallFileReader;
-  readonly #env: Variables;
-  readonly #lists: ClassLists | null;
-  readonly #counts: Filter;
-  readonly #isCertain: (walk: TaskWalk) => boolean;
+  readonly #terms: Terms;
   /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
   readonly #known = new Map<string, boolean>();
   readonly #tasksRead = new Set<string>();
   #callsLeft = CALLS_MAX;
 
-  constructor(
-    reader: SmallFileReader,
-    env: Variables,
-    lists: ClassLists | null,
-    counts: Filter,
-    isCertain: (walk: TaskWalk) => boolean,
-  ) {
-    this.#isCertain = isCertain;
-    this.#counts = counts;
-    this.#lists = lists;
-    this.#reader = reader;
-    this.#env = env;
+  constructor(terms: Terms) {
+    this.#terms = terms;
   }
 
   /** The calls of a line that, once they are reached, surely lead to a container tool. */
@@ -137,7 +129,7 @@ class Search {
       this.#callsLeft -= 1;
 
       const isSure = isContainerCall({ invocation })
-        ? this.#counts(invocation, course) &&
+        ? this.#terms.counts(invocation, course) &&
           hasSureProgram(course, invocation, (program) => CONTAINER_TOOLS.has(program))
         : await this.#runsSureSource(invocation, start);
       if (isSure) sure.add(invocation);
@@ -146,8 +138,8 @@ class Search {
   }
 
   async #runsSureSource(invocation: Invocation, start: LineStart): Promise<boolean> {
-    const call = callOf(invocation, start, this.#env['HOME'] ?? homedir());
-    const source = await sourceOf(call, this.#reader);
+    const call = callOf(invocation, start, this.#terms.env['HOME'] ?? homedir());
+    const source = await sourceOf(call, this.#terms.reader);
     if (source === null) return this.#areTasksSure(call, directoryOf(invocation, start.cwd));
 
     const subcommand = invocation.args[0]?.text;
@@ -164,16 +156,14 @@ class Search {
     { program, invocation, variables }: ToolCall,
     folder: string,
   ): Promise<boolean> {
+    const { reader, env, lists, isCertain } = this.#terms;
     const key = keyOfTasks(invocation, folder);
-    if (this.#lists === null || this.#tasksRead.has(key)) return false;
+    const mayRead = !this.#tasksRead.has(key) && this.#tasksRead.size < FILES_FOLLOWED_MAX;
+    if (lists === null || !mayRead) return false;
 
-    const context = { folder, reader: this.#reader, lists: this.#lists, env: this.#env };
-    const walks =
-      this.#tasksRead.size < FILES_FOLLOWED_MAX
-        ? await walkTasks(program, invocation, context)
-        : [];
+    const walks = await walkTasks(program, invocation, { folder, reader, lists, env });
     if (walks.length > 0) this.#tasksRead.add(key);
-    for (const walk of walks.filter(this.#isCertain)) {
+    for (const walk of walks.filter(isCertain)) {
       const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });
       if (surelyReaches(walk.asWalked.course, (call) => sure.has(call))) return true;
     }
@@ -185,8 +175,8 @@ class Search {
     start: LineStart,
     subcommand: string | undefined,
   ): Promise<boolean> {
-    const env = { ...this.#env, ...start.inherited };
-    const scripts = lookupIn(await readScripts(start.cwd, this.#reader));
+    const env = { ...this.#terms.env, ...start.inherited };
+    const scripts = lookupIn(await readScripts(start.cwd, this.#terms.reader));
     const isLineSure = async (line: string): Promise<boolean> => {
       const walk = walkCommand({ kind: 'line', line }, { env, scripts });
       const sure = await this.sureCallsOf(walk, start);

@@ -8,7 +8,7 @@ import type { Facts } from '../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../rules/operands.ts';
 import type { Variables } from '../../util/index.ts';
-import type { SeenCall } from '../rules/classes/containers.ts';
+import type { SeenCall } from '../rules/classes/engine-use.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import { type Recipes, splitMakeOption } from '../rules/recipes/recipes.ts';
 import type { Invocation, Step } from '../rules/shell/command-walk.ts';

@@ -1,6 +1,6 @@
 // Finds what a command needs from outside the project: the files that its words name, and what its
 // tools read besides, as TOOL_READS lists it.
-import { join, relative, resolve } from 'node:path';
+import { relative, resolve } from 'node:path';
 import { type Search, SSH_ADDRESS, type ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
@@ -10,6 +10,7 @@ import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { pathsOf } from '../rules/shell/word-paths.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
+import { findAbove } from '../tasks/task-call.ts';
 import { skippedRestoreOf } from './dotnet-restore.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import {
@@ -115,9 +116,7 @@ async function direnvApprovalOf(calls: readonly ToolCall[], search: NeedSearch):
   const execs = reachedAmong(calls, takesDefault).filter(isExec);
   const mayLoad = async (call: ToolCall): Promise<boolean> => {
     const folder = folderOfDirenv(call, calls);
-    if (folder === null) return true;
-    const found = withParents(folder).map((one) => search.reader.exists(join(one, '.envrc')));
-    return (await Promise.all(found)).includes(true);
+    return folder === null || (await findAbove({ ...search, folder }, ['.envrc'])) !== null;
   };
   if (!(await Promise.all(execs.map(mayLoad))).includes(true)) return null;
   return { text: '`direnv exec` needs the approval that `direnv allow` gave on this machine' };

@@ -18,6 +18,7 @@ import {
 } from './outside-needs.ts';
 import type { ToolCall } from './tool-calls.ts';
 import { settingsPaths } from './user-settings.ts';
+import { existingAmong } from './project-files.ts';
 
 type StoreCheck = (call: ToolCall, search: NeedSearch) => Promise<OutsideNeed | null>;
 
@@ -125,11 +126,6 @@ async function packagesAbove(call: ToolCall, search: NeedSearch): Promise<Outsid
     }
   }
   return null;
-}
-
-async function existingAmong(paths: readonly string[], reader: SmallFileReader): Promise<string[]> {
-  const exist = await Promise.all(paths.map((path) => reader.exists(path)));
-  return paths.filter((_, at) => exist[at]);
 }
 
 const hasPackages = async (store: string, reader: SmallFileReader): Promise<boolean> =>

@@ -1,7 +1,6 @@
 // Compares the settings that tools have in the submitter's home with those in the executor's. Only
 // hashes are sent.
 import { createHash } from 'node:crypto';
-import { parse as parseToml, TomlError } from 'smol-toml';
 import type { UserSettings } from '../../toolchains/forms/user-settings.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
@@ -9,6 +8,7 @@ import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protoc
 import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
+import { tomlOf } from '../tasks/task-call.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
 const HASH_CHARS = 16;
@@ -63,7 +63,7 @@ export function settingsIn(
   whose: Subject,
 ): Map<string, string> {
   const words = withRustTarget(whose);
-  const settings = form === 'toml' ? tomlEntries(text) : form(text);
+  const settings = form === 'toml' ? withDottedKeys(tomlOf(text)) : form(text);
 
   const hashes = new Map<string, string>();
   for (const [wholeKey, value] of settings) {
@@ -94,21 +94,9 @@ function extendedHash(earlier: string | undefined, value: string): string {
   return hash.digest('hex').slice(0, HASH_CHARS);
 }
 
-/**
- * Lists dotted keys with their values. Empty if the text is not valid TOML, which the tool itself
- * will report.
- */
-function tomlEntries(text: string): (readonly [string, string])[] {
-  const flat = (value: unknown, path: readonly string[]): (readonly [string, string])[] =>
-    isTable(value)
-      ? Object.entries(value).flatMap(([key, inner]) => flat(inner, [...path, key]))
-      : [[path.join('.'), JSON.stringify(value)]];
-  try {
-    return flat(parseToml(text), []);
-  } catch (error) {
-    if (error instanceof TomlError) return [];
-    throw error;
-  }
+function withDottedKeys(value: unknown, path: readonly string[] = []): [string, string][] {
+  if (!isTable(value)) return [[path.join('.'), JSON.stringify(value)]];
+  return Object.entries(value).flatMap(([key, inner]) => withDottedKeys(inner, [...path, key]));
 }
 
 /**

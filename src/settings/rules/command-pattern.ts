@@ -87,7 +87,7 @@ export interface Operands {
  * Makes a table that is safe to index with any word. A plain object would have a value for
  * `constructor`.
  */
-export function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
+function lookupTable<T>(entries: Readonly<Record<string, T>>): ReadonlyMap<string, T> {
   return new Map(Object.entries(entries));
 }
 

@@ -1,4 +1,4 @@
-// The form in which a toolchain says what its commands are for.
+// The forms in which a toolchain describes its commands.
 import { phrasesIn } from '../../util/index.ts';
 
 /**
@@ -88,4 +88,36 @@ export interface TestSyntax {
   readonly allPaths?: readonly string[];
   /** An option such as `--selectProjects` takes all the operands that follow it. */
   readonly hasListOptions?: true;
+}
+
+/**
+ * Behind a shim, the call of an editor runs here at once. Each of `linters` is known to be one with `-`,
+ * `--stdin…` or `--lsp`, and needs no entry for that. A command is a program and its subcommand or
+ * option, and commas separate commands.
+ */
+export interface EditorCalls {
+  /** Further commands for which those words count. */
+  readonly likeLinters?: string;
+  /** Language servers, and commands that read stdin by a word of their own. */
+  readonly always?: string;
+  /** The commands that read stdin unless they get a file, each with its options that take the next word. */
+  readonly withoutFile?: Readonly<Record<string, string>>;
+}
+
+export interface TestSummary {
+  /**
+   * The calls that run tests, which commas separate. Each is a program, and words that must be among
+   * its own. The output is searched whatever the line calls, since a script may hide the runner.
+   */
+  readonly of: string;
+  /**
+   * Matches the summary, also if no test was skipped. Each group has a number of skipped tests, or a
+   * word that stands for one such test. Colours are removed first. A task runner may put the name of
+   * a package before each line, so `^` is of no use.
+   */
+  readonly counts: RegExp;
+  /** At a terminal it prints its summary again and again while it runs. */
+  readonly isRedrawn?: true;
+  /** Matches the start of a word that picks tests by name. A runner with a `TestSyntax` needs none. */
+  readonly namesTests?: RegExp;
 }

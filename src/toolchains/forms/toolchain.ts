@@ -1,11 +1,16 @@
 // What meshwork can know of a toolchain. The files that this one imports explain the inner fields. In
 // a `string` that lists names, blanks separate them.
-import type { Commands, PackageScripts, Tasks, TestSyntax } from './commands.ts';
+import type {
+  Commands,
+  EditorCalls,
+  PackageScripts,
+  Tasks,
+  TestSummary,
+  TestSyntax,
+} from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
-import type { EditorCalls } from './editor-calls.ts';
 import type { PathRoles } from './path-roles.ts';
 import type { ServerClients } from './server-clients.ts';
-import type { TestSummary } from './test-summary.ts';
 import type { ToolReads } from './tool-reads.ts';
 import type { VersionProbe } from './version-probe.ts';
 import type { Wrapper } from './wrapper.ts';
@@ -46,12 +51,11 @@ export interface Toolchain {
   readonly installedIn?: string;
 }
 
+/**
+ * Short commands and the runner load no toolchain. So other names of a program stand in `ALIASES` of
+ * `src/settings/rules/command-pattern.ts`, and a server that it leaves running in `SERVER_TOOLS`.
+ */
 export interface Program {
-  /**
-   * Other names of it. Short commands need these, so they also stand in `ALIASES` of
-   * `src/settings/rules/command-pattern.ts`. A test compares the two.
-   */
-  readonly aliases?: string;
   /**
    * How a node asks for its version, so that a command avoids nodes with another one. Without this, any
    * version will do. Leave it out if the question may download something, as it may with yarn.
@@ -100,11 +104,6 @@ export interface Program {
   readonly isBoundBy?: RegExp;
   /** With `--browser`, it needs a browser, and stays here. */
   readonly hasBrowserOption?: true;
-  /**
-   * It leaves a server running. The runner needs to know that, so it also has a row in
-   * `src/commands/rules/environment/server-tools.ts`. A test compares the two.
-   */
-  readonly leavesServer?: true;
 }
 
 /**

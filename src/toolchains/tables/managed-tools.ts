@@ -13,13 +13,13 @@ export const FAMILIES = fromToolchains(({ family }) => (family === undefined ? [
 export const MANAGED_TOOLS: ReadonlyMap<string, readonly string[]> = new Map(
   FAMILIES.map(({ name, programs }) => [name, wordsIn(programs)]),
 );
-const COMPANIONS = new Map(FAMILIES.map(({ name, companions }) => [name, companions?.split(' ')]));
 const FAMILY_OF_TOOL = new Map(
   [...MANAGED_TOOLS].flatMap(([family, tools]) => tools.map((tool) => [tool, family])),
 );
 
 export const familyOf = (tool: string): string => FAMILY_OF_TOOL.get(tool) ?? tool;
-export const companionsOf = (family: string): readonly string[] => COMPANIONS.get(family) ?? [];
+export const companionsOf = (family: string): readonly string[] =>
+  FAMILIES.find(({ name }) => name === family)?.companions?.split(' ') ?? [];
 export const installedName = (family: string, version: string): string => `${family}@${version}`;
 
 export function managedVersions(tools: Readonly<Record<string, string>>, family: string): string[] {

@@ -1,21 +1,14 @@
 import { readdirSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { expect, it } from 'vitest';
-import { SERVER_TOOLS } from '../../../src/commands/rules/environment/server-tools.ts';
 import { VERSION_PROBES } from '../../../src/platform/machine/version-questions.ts';
-import { ALIASES } from '../../../src/settings/rules/command-pattern.ts';
 import { RECIPES, recipesFor } from '../../../src/sync/rules/dependency-recipes.ts';
 import * as index from '../../../src/toolchains/index.ts';
-import {
-  fromPrograms,
-  fromToolchains,
-  programsThat,
-} from '../../../src/toolchains/tables/collect.ts';
+import { fromToolchains } from '../../../src/toolchains/tables/collect.ts';
 import { RECIPE_ORDER, VERSION_ORDER } from '../../../src/toolchains/tables/orders.ts';
 import { wordsIn } from '../../../src/util/index.ts';
 
 const PROGRAMS = fromToolchains(({ programs }) => Object.keys(programs).flatMap(wordsIn));
-const ALIASES_OF = fromPrograms(({ aliases }) => aliases?.split(' '));
 
 it('src/toolchains/index.ts exports each toolchain under the name of its file', () => {
   const files = readdirSync(resolve(import.meta.dirname, '../../../src/toolchains'))
@@ -27,24 +20,6 @@ it('src/toolchains/index.ts exports each toolchain under the name of its file', 
 
 it('no program is described twice', () => {
   expect(PROGRAMS.filter((name, at) => PROGRAMS.indexOf(name) !== at)).toEqual([]);
-});
-
-it('ALIASES of command-pattern.ts has the same aliases of a program as its toolchain', () => {
-  const described = Object.entries(ALIASES_OF).flatMap(([name, aliases]) =>
-    aliases.map((alias) => `${alias} is ${name}`),
-  );
-  const listed = [...ALIASES]
-    .filter(([, name]) => PROGRAMS.includes(name))
-    .map(([alias, name]) => `${alias} is ${name}`);
-  expect(listed.toSorted()).toEqual(described.toSorted());
-});
-
-it('server-tools.ts has a row for just those programs of toolchains that leave a server', () => {
-  const rows = Object.keys(SERVER_TOOLS).map((name) => name.toLowerCase());
-  const withRow = PROGRAMS.filter((program) =>
-    [program, ...(ALIASES_OF[program] ?? [])].some((name) => rows.includes(name)),
-  );
-  expect(withRow).toEqual(programsThat(({ leavesServer }) => leavesServer === true));
 });
 
 it('nodes ask for versions in the stated order, and for those of other programs last', () => {

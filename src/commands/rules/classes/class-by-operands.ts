@@ -1,5 +1,5 @@
 // Classifies the commands whose class depends on their operands in ways that no pattern can express.
-import { byNames } from '../../../util/index.ts';
+import { byNames, wordSet } from '../../../util/index.ts';
 import { programsWith } from '../../../toolchains/tables/collect.ts';
 import type { CommandArg, CommandClass } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
@@ -57,14 +57,7 @@ export function classOfSourced([file]: readonly CommandArg[]): ClassWithReason |
   return { class: 'light', reason: 'activating a virtualenv takes no time' };
 }
 
-export const FETCHERS: ReadonlySet<string> = new Set([
-  'curl',
-  'wget',
-  'http',
-  'https',
-  'xh',
-  'httpie',
-]);
+export const FETCHERS = wordSet('curl wget http https xh httpie');
 const LOCAL_URL =
   /^(?:[a-z+]+:\/\/)?(?:[^/@\s]*@)?(?:localhost|[\w.-]+\.localhost|127(?:\.\d+){3}|0\.0\.0\.0|\[::1?\])(?::\d+)?(?:[/?#]|$)/i;
 /** HTTPie and xh take `:3000` for that port of localhost. */

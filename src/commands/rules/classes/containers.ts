@@ -2,13 +2,19 @@
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
 import { ARCH_NAMES, type ArchName, IMAGE_PLATFORMS } from '../../../protocol/mesh/facts.ts';
 import { canonicalName } from '../../../settings/rules/command-pattern.ts';
-import { type Variables, wordSet } from '../../../util/index.ts';
+import { wordSet } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { FETCHERS } from './class-by-operands.ts';
 import { type ClassLists, matchClass } from './class-lists.ts';
-import { type EngineUse, engineUseOf, hasOwnWordOf, isCompose } from './engine-use.ts';
+import {
+  type EngineUse,
+  engineUseOf,
+  hasOwnWordOf,
+  isCompose,
+  type SeenCall,
+} from './engine-use.ts';
 import { boundPatternOfProject, classifyInvocation } from './invocation-class.ts';
 import { UNREAD_VALUES } from './task-tools.ts';
 
@@ -23,17 +29,6 @@ const STARTS_WORK = wordSet('build up run exec');
 const ONLY_MANAGES = wordSet(`ps ls logs down stop kill rm rmi prune images inspect top stats port
   config pull version info wait`);
 const PORT_CLIENTS = wordSet('nc psql pg_isready mysql mysqladmin redis-cli mongosh');
-
-/** A program that a command runs, maybe by way of a makefile or a shell script. */
-export interface SeenCall {
-  readonly invocation: Invocation;
-  /** Those that the line or its recipe has set for it. */
-  readonly variables?: Variables;
-  /** Its makefile or script was read, and what that runs is among the calls, too. */
-  readonly isRead?: boolean;
-  /** Nothing shows that the goals of its makefile need it (see `Recipes.guessed`). */
-  readonly isGuess?: boolean;
-}
 
 export interface Containers {
   /** The names by which the command calls these tools on the PATH, without guesses. */

@@ -274,32 +274,19 @@ const light = [
     dig, nslookup, host, ping, traceroute, ffprobe, identify, mediainfo, zcat, zless, zgrep, bzcat, xzcat, zstdcat, unzip -l
     unzip -Z, zipinfo, tar -t, tar -tf, tar -tvf, tar -tzf, tar -tzvf, tar t, tar tf, tar tvf, tar tzf, tar tzvf, tar --list
     perl -v`),
-  ...of('git', 'status, log, diff, show, blame, annotate'),
-  ...of('git', 'grep, rev-parse, rev-list, describe, ls-files, ls-tree, cat-file'),
   ...of(
     'git',
-    'shortlog, reflog, name-rev, merge-base, for-each-ref, show-ref, show-branch, check-ignore, check-attr',
+    `status, log, diff, show, blame, annotate, grep, rev-parse, rev-list, describe, ls-files
+    ls-tree, cat-file, shortlog, reflog, name-rev, merge-base, for-each-ref, show-ref
+    show-branch, check-ignore, check-attr, count-objects, var, version, help, whatchanged
+    diff-tree, diff-index, diff-files, range-diff, cherry, branch $, branch --list, branch -l
+    branch --show-current, branch --contains, branch --merged, branch --no-merged, tag $, tag -l
+    tag --list, tag --contains, tag --points-at, remote $, remote -v, remote get-url, stash list
+    stash show, config --get, config --get-all, config --list, config -l, config get
+    config list, worktree list, submodule status, notes show, notes list, symbolic-ref --short
+    $, --version, verify-commit, verify-tag, column, get-tar-commit-id, bisect log, bisect view
+    hash-object`,
   ),
-  ...of(
-    'git',
-    'count-objects, var, version, help, whatchanged, diff-tree, diff-index, diff-files, range-diff, cherry',
-  ),
-  ...of(
-    'git',
-    'branch $, branch --list, branch -l, branch --show-current, branch --contains, branch --merged',
-  ),
-  ...of(
-    'git',
-    'branch --no-merged, tag $, tag -l, tag --list, tag --contains, tag --points-at, remote $, remote -v',
-  ),
-  ...of(
-    'git',
-    'remote get-url, stash list, stash show, config --get, config --get-all, config --list, config -l',
-  ),
-  ...of('git', 'config get, config list, worktree list'),
-  ...of('git', 'submodule status, notes show, notes list, symbolic-ref --short'),
-  ...of('git', '$, --version, verify-commit, verify-tag'),
-  ...of('git', 'column, get-tar-commit-id, bisect log, bisect view, hash-object'),
   ...of('hg', 'status, log, diff, annotate, branch, id, summary'),
   ...list(`conda list, terraform version, nvm ls, nvm current, pyenv versions, pyenv version, asdf list
     asdf current, mise ls, just --list, just -l, just --summary, eslint --print-config`),

@@ -1,5 +1,5 @@
 // How an editor calls formatters, linters and language servers.
-import type { EditorCalls } from '../../../toolchains/forms/editor-calls.ts';
+import type { EditorCalls } from '../../../toolchains/forms/commands.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
 

@@ -32,9 +32,14 @@ const SUBSTITUTION = /^(?:\$\(|`)/;
 /** A word such as `app-$TAG` is a name, whatever fills its rest. */
 const BEGINS_AS_NAME = /^\w\S*$/;
 
-interface ContainerCall {
+/** A program that a command runs, maybe by way of a makefile or a shell script. */
+export interface SeenCall {
   readonly invocation: Invocation;
+  /** Those that the line or its recipe has set for it. */
   readonly variables?: Variables;
+  /** Its makefile or script was read, and what that runs is among the calls, too. */
+  readonly isRead?: boolean;
+  /** Nothing shows that the goals of its makefile need it (see `Recipes.guessed`). */
   readonly isGuess?: boolean;
 }
 
@@ -42,7 +47,7 @@ interface ContainerCall {
  * A guess is a call that may not run, as when a makefile computes its prerequisites. A clean-up counts
  * even then: staying costs one failed command, but what it removes on another node is lost.
  */
-export function engineUseOf(calls: readonly ContainerCall[]): EngineUse {
+export function engineUseOf(calls: readonly SeenCall[]): EngineUse {
   const known = calls.filter(({ isGuess }) => isGuess !== true);
   if (calls.some(({ invocation }) => sweeps(invocation))) return 'sweeps';
   if (known.some(setsUpEngine)) return 'own';
@@ -72,7 +77,7 @@ const isUnknownValue = (value: string): boolean =>
 const mayStandForAll = (arg: CommandArg): boolean =>
   ALL_OPTION.test(arg.text) || SUBSTITUTION.test(arg.text) || pathsOf(arg).some(isUnknownValue);
 
-function setsUpEngine({ invocation: { args }, variables = {} }: ContainerCall): boolean {
+function setsUpEngine({ invocation: { args }, variables = {} }: SeenCall): boolean {
   const first = args[0]?.text ?? '';
   const namesOne = CHOOSES_ENGINE.test(first) || Object.keys(variables).some(choosesEngine);
   return namesOne || SETS_UP_CLIENT.has(first);

@@ -1,14 +1,17 @@
 // Finds the class of one call of a program, and the reason for it.
 import {
+  canonicalName,
   type CommandClass,
   patternMatches,
   sortWords,
 } from '../../../settings/rules/command-pattern.ts';
+import { fromPrograms } from '../../../toolchains/tables/collect.ts';
+import { byNames, wordsIn } from '../../../util/index.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import { type Invocation, isOwnFile, type Walk } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { literal } from '../shell/word-paths.ts';
-import { boundWordsOf } from './bound-words.ts';
+import { operandsOf } from '../operands.ts';
 import { asksForHelpOrVersion, CLASS_MEANINGS, type ClassWithReason } from './class-by-operands.ts';
 import {
   builtInPatterns,
@@ -89,6 +92,24 @@ function classWithoutProject(
   const words = boundWordsOf(invocation, found.class === 'heavy');
   if (words === null) return found;
   return { class: 'bound', reason: `\`${name} ${words}\` ${CLASS_MEANINGS.bound}` };
+}
+
+/** These mean the same to each build tool, test runner and linter that has them. */
+const BOUND_OPTIONS = wordsIn(`--open --serve --lsp --clearCache --clear-cache --inspect
+  --inspect-brk --inspectBrk --inspect-wait`);
+const BOUND_WORDS = byNames(fromPrograms(({ isBoundBy }) => isBoundBy));
+
+/**
+ * The words with which a call opens a window, clears a cache outside the project, serves, or uploads.
+ * @param isHeavy to any other program, an option may mean anything
+ */
+function boundWordsOf({ name, args }: Invocation, isHeavy: boolean): string | null {
+  const line = args.map(({ text }) => text).join(' ');
+  const ofProgram = BOUND_WORDS.get(canonicalName(name))?.exec(line)?.[0].trim();
+  if (ofProgram !== undefined || !isHeavy) return ofProgram ?? null;
+
+  const { options } = operandsOf(name, args);
+  return BOUND_OPTIONS.find((option) => options.has(option)) ?? null;
 }
 
 /** A file of the project, such as `scripts/test`, is not the system's light program of its name. */

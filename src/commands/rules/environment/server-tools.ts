@@ -2,6 +2,7 @@
 // between views. A command sees its project at the origin's path in a view. A server that was
 // started outside, or in another view, finds other files at that path. This table says for each
 // tool how its commands are kept from such a server.
+import { wordsIn } from '../../../util/index.ts';
 
 /**
  * Every command in a view has this variable. It names a folder with a short path that only this
@@ -45,7 +46,7 @@ interface ServerTool {
  */
 export const WITHOUT_NX_DAEMON = { NX_DAEMON: 'false' };
 
-export const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
+const SERVER_TOOLS: Readonly<Record<string, ServerTool>> = {
   sccache: {
     // The socket is abstract (it has no file), since under `make -j` each compiler would replace a
     // socket file with that of its own server. Old versions of sccache know only the port. Two
@@ -152,23 +153,9 @@ export function withoutServers(
 }
 
 /** These programs pass mount paths to a daemon, which runs outside of every view. */
-export const CONTAINER_CLIENTS = [
-  'docker',
-  'docker-compose',
-  'nerdctl',
-  'podman',
-  'podman-compose',
-];
+export const CONTAINER_CLIENTS = wordsIn('docker docker-compose nerdctl podman podman-compose');
 /**
  * These programs switch to other user ids, but a view that a non-root account made maps only that
  * account's id.
  */
-export const USER_SWITCHERS = [
-  'sudo',
-  'doas',
-  'su',
-  'pkexec',
-  'podman',
-  'podman-compose',
-  'buildah',
-];
+export const USER_SWITCHERS = wordsIn('sudo doas su pkexec podman podman-compose buildah');

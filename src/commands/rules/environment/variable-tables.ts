@@ -1,9 +1,18 @@
 // Tables of the environment variables that are not sent to other nodes, by the reason why not.
-import { fitsWildcards, type Variables } from '../../../util/index.ts';
+import { fitsWildcards, type Variables, wordsIn } from '../../../util/index.ts';
 import { variablesOfToolchains } from '../../../toolchains/tables/collect.ts';
 
+type NameTest = (name: string) => boolean;
+
+/** Each list has names with spaces between them. `*` stands for any text. */
+function matcherOf(...lists: readonly string[]): NameTest {
+  const whole = new Set(lists.flatMap(wordsIn));
+  const patterns = [...whole].filter((one) => one.includes('*'));
+  return (name) => whole.has(name) || patterns.some((one) => fitsWildcards(one, name));
+}
+
 /** These describe one machine, login or terminal, so they would be wrong on another node. */
-const MACHINE_OR_SESSION = [
+export const describesMachine = matcherOf(
   'HOME USER USERNAME LOGNAME MAIL SHELL SHLVL PWD OLDPWD _ HOSTNAME HOSTTYPE OSTYPE MACHTYPE INIT_CWD',
   'TMPDIR TMP TEMP XDG_* LESSOPEN LESSCLOSE PS1 PS2 PS3 PS4 PROMPT_COMMAND HISTFILE HISTSIZE HISTFILESIZE HISTCONTROL',
   'XONSH* SHELL_TYPE THREAD_SUBPROCS NU_VERSION LAST_EXIT_CODE CMD_DURATION_MS',
@@ -21,64 +30,64 @@ const MACHINE_OR_SESSION = [
   // The variables by which git describes this repository to its hooks.
   'GIT_DIR GIT_WORK_TREE GIT_INDEX_FILE GIT_OBJECT_DIRECTORY GIT_ALTERNATE_OBJECT_DIRECTORIES GIT_EXEC_PATH GIT_ASKPASS',
   'GIT_COMMON_DIR GIT_QUARANTINE_PATH',
-].join(' ');
+);
 
 /**
  * Folders of version managers and package managers. Another node has its own, so no notice mentions
  * them.
  */
-const TOOL_PLACES = [
+export const namesToolFolder = matcherOf(
   ...variablesOfToolchains('ownFolders'),
   'NVM_DIR NVM_BIN NVM_INC FNM_* VOLTA_HOME PYENV_* _PYENV_* RBENV_* ASDF_* MISE_* __MISE_* SDKMAN_* HOMEBREW_*',
   'CONDA_EXE CONDA_PYTHON_EXE _CE_CONDA MANPATH INFOPATH BROWSER',
   // A job that calls meshwork may have got these from its node. The git identity in them is sent
   // separately.
   'GIT_CONFIG_SYSTEM GIT_CONFIG_GLOBAL',
-].join(' ');
+);
 
 /**
  * If a login sets these, they say what its machine has: managers and their state, programs for the
  * user, hardware, and the way to the network and to containers. `__X` marks a profile as read.
  */
-const INSTALLED_HERE = [
+const isOfInstallation = matcherOf(
   ...variablesOfToolchains('ofMachine'),
   '__* NVM_* CONDA_* _CONDA_* _CE_* MAMBA_* NODENV_* GOENV_* JENV_* rvm_* NIX_* GUIX_*',
   'MODULE* LOADEDMODULES LMOD_* _LMFILES_ _ModuleTable* EDITOR VISUAL *PAGER MOTD_SHOWN DEBUGINFOD_URLS',
   '*_VISIBLE_DEVICES DOCKER_HOST DOCKER_CONTEXT CONTAINER_HOST BUILDKIT_HOST',
-].join(' ');
+);
 
 /**
  * Where tools, shells and desktops find their programs, caches, certificates and settings. Scripts
  * name many of these, and do without them on a node, whose tools have their own.
  */
-const TOOL_SETTINGS = [
+const isToolSetting = matcherOf(
   ...variablesOfToolchains('settings'),
   'PIXI_* PYDEVD_* *DEBUGPY* JUPYTER_* WORKON_HOME HF_HOME *_BROWSERS_PATH CHROME_BIN CHROME_PATH',
   '*CCACHE_* VCPKG_* CONAN_* CUDA_* ANDROID_* PERL*',
   'SSL_CERT_* *_CA_BUNDLE *_CA_CERTS KUBECONFIG DOCKER_CONFIG AWS_CONFIG_FILE CLOUDSDK_* GIT_*',
   'ENV BASH_ENV FPATH CDPATH INPUTRC LOCPATH FZF_* GTK_* GDK_* QT_*',
-].join(' ');
+);
 
 /** These name an entry in the settings of this machine's docker or podman. */
-const ENGINE_NAMES = 'DOCKER_CONTEXT CONTAINER_CONNECTION BUILDX_BUILDER';
-const ENGINE_ADDRESSES = 'DOCKER_HOST CONTAINER_HOST BUILDKIT_HOST';
+const isEngineName = matcherOf('DOCKER_CONTEXT CONTAINER_CONNECTION BUILDX_BUILDER');
+const isEngineAddress = matcherOf('DOCKER_HOST CONTAINER_HOST BUILDKIT_HOST');
 /** These are right only for the engine at DOCKER_HOST. */
-const OF_DOCKER_HOST = 'DOCKER_TLS_VERIFY DOCKER_CERT_PATH TESTCONTAINERS_*_OVERRIDE';
+const isOfDockerHost = matcherOf('DOCKER_TLS_VERIFY DOCKER_CERT_PATH TESTCONTAINERS_*_OVERRIDE');
 const ON_THIRD_MACHINE =
   /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
 
 /** These name programs that stand in for a compiler, or build for it. */
-const BUILD_HELPERS = variablesOfToolchains('buildHelpers').join(' ');
+const namesBuildHelper = matcherOf(...variablesOfToolchains('buildHelpers'));
 
 /**
  * These choose compilers, their flags, their targets and their libraries, which are right for one
  * platform only.
  */
-const TOOLCHAIN = [
+const isOfToolchain = matcherOf(
   ...variablesOfToolchains('ofPlatform'),
   'FC F77 F90 FFLAGS FCFLAGS LD_* DYLD_* SDKROOT DEVELOPER_DIR TOOLCHAINS *_DEPLOYMENT_TARGET',
   'CONDA_BUILD_SYSROOT LIBCLANG_PATH OPENSSL_DIR OPENSSL_*_DIR NIX_CC NIX_CFLAGS_*',
-].join(' ');
+);
 /**
  * Folders of installed programs, which other platforms have elsewhere or lack, and flags of Apple's
  * compilers.
@@ -90,10 +99,10 @@ const OF_ONE_PLATFORM =
  * Names of secrets, in any case. They are sent after `meshwork secrets send NAME`, or with
  * `--env NAME`.
  */
-const SECRET = [
+const isSecretName = matcherOf(
   '*TOKEN *TOKENS *_TOKEN_* *SECRET* *PASSWORD* *PASSWD* *PASSPHRASE* *_PASS *_PWD *CREDENTIAL*',
   'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_PAT *_AUTH *_COOKIE',
-].join(' ');
+);
 
 /**
  * Bundlers put these into what they build, so a dependency may use one that no source names.
@@ -103,24 +112,10 @@ const SECRET = [
 const FOR_BUNDLES = 'VITE_* NEXT_PUBLIC_*';
 
 /** Coding agents and the providers of their models. */
-const OF_AGENTS = [
-  '*ANTHROPIC* *OPENAI* *CLAUDE* *CODEX* *GEMINI* *COPILOT* CURSOR_* OPENCODE_* GOOGLE_API_KEY GOOGLE_GENERATIVE_AI_*',
-  'AWS_BEARER_TOKEN_BEDROCK OPENROUTER_* XAI_* GROQ_* MISTRAL_* DEEPSEEK_* OLLAMA_* GOOGLE_VERTEX_*',
-].join(' ');
+const OF_AGENTS =
+  wordsIn(`*ANTHROPIC* *OPENAI* *CLAUDE* *CODEX* *GEMINI* *COPILOT* CURSOR_* OPENCODE_* GOOGLE_API_KEY GOOGLE_GENERATIVE_AI_*
+  AWS_BEARER_TOKEN_BEDROCK OPENROUTER_* XAI_* GROQ_* MISTRAL_* DEEPSEEK_* OLLAMA_* GOOGLE_VERTEX_*`);
 
-/** Makes a test for names that are listed with spaces between them. `*` stands for any text. */
-const matcherOf = (names: string): ((name: string) => boolean) => {
-  const patterns = names.split(' ').filter((one) => one.includes('*'));
-  const whole = new Set(names.split(' '));
-  return (name) => whole.has(name) || patterns.some((one) => fitsWildcards(one, name));
-};
-
-const inAnyCase = (names: string): ((name: string) => boolean) => {
-  const fits = matcherOf(names.toUpperCase());
-  return (name) => fits(name.toUpperCase());
-};
-
-export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 /**
  * Machine-specific variables that a user may set for one command. A value inside the project
  * suggests that.
@@ -128,11 +123,11 @@ export const describesMachine = matcherOf(MACHINE_OR_SESSION);
 export const mayBeUserSet = matcherOf(
   '*_ASKPASS GNUPGHOME XDG_*_HOME TMPDIR TMP TEMP ZDOTDIR KRB5CCNAME',
 );
-export const namesToolFolder = matcherOf(TOOL_PLACES);
 export const isForBundles = matcherOf(FOR_BUNDLES);
 /** Whether a bundler takes this variable from a `.env` file into what it builds. */
 export const isReadByBundlers = matcherOf(
-  `${FOR_BUNDLES} REACT_APP_* VUE_APP_* NUXT_PUBLIC_* EXPO_PUBLIC_* GATSBY_* STORYBOOK_*`,
+  FOR_BUNDLES,
+  'REACT_APP_* VUE_APP_* NUXT_PUBLIC_* EXPO_PUBLIC_* GATSBY_* STORYBOOK_*',
 );
 
 /**
@@ -141,18 +136,13 @@ export const isReadByBundlers = matcherOf(
  */
 const NO_PLATFORM = /^(?:wasm\d+[\w-]*|[\w.-]+-none(?:-\w+)?)$/;
 
-const isOfToolchain = matcherOf(TOOLCHAIN);
 export const fitsOnePlatform = (name: string, value: string): boolean =>
   (isOfToolchain(name) && !NO_PLATFORM.test(value)) || OF_ONE_PLATFORM.test(value);
 
-const isOfInstallation = matcherOf(INSTALLED_HERE);
 /** Whether a variable that a login sets describes its machine. npm's are settings of the user. */
 export const describesLoginMachine = (name: string): boolean =>
   isOfInstallation(name) || (namesToolFolder(name) && !name.startsWith('npm_config_'));
 
-const isEngineName = matcherOf(ENGINE_NAMES);
-const isEngineAddress = matcherOf(ENGINE_ADDRESSES);
-const isOfDockerHost = matcherOf(OF_DOCKER_HOST);
 export const choosesEngine = (name: string): boolean => isEngineName(name) || isEngineAddress(name);
 
 /** Whether a variable leads to a container engine in a way that only this machine knows. */
@@ -161,28 +151,23 @@ export function isOfEngineHere(name: string, variables: Variables): boolean {
   return isEngineAddress(name) ? !ON_THIRD_MACHINE.test(variables[name] ?? '') : isEngineName(name);
 }
 
-const namesBuildHelper = matcherOf(BUILD_HELPERS);
 /** A login is written for its own machine, so less of it fits another platform. */
 export const loginFitsOnePlatform = (name: string, value: string): boolean =>
   fitsOnePlatform(name, value) || namesBuildHelper(name);
 
-const isToolSetting = matcherOf(TOOL_SETTINGS);
 /** Whether a variable is known to belong to a tool, and not to the project that names it. */
 export const isOfTool = (name: string): boolean =>
   [isToolSetting, namesToolFolder, isOfInstallation, isOfToolchain, namesBuildHelper].some((fits) =>
     fits(name),
   );
 
-export const isNamedLikeSecret = inAnyCase(SECRET);
+export const isNamedLikeSecret: NameTest = (name) => isSecretName(name.toUpperCase());
 /** An empty value, a digit or a word such as `true` is a switch, not a secret. */
 const SWITCH = /^(?:\d?|true|false|yes|no|on|off)$/i;
 
-const isOfAgent = inAnyCase(OF_AGENTS);
-
 /** The agent or provider to which a variable belongs, such as `openai` for OPENAI_BASE_URL. */
 export function providerOf(name: string): string | null {
-  if (!isOfAgent(name)) return null;
-  const pattern = OF_AGENTS.split(' ').find((one) => fitsWildcards(one, name.toUpperCase()));
+  const pattern = OF_AGENTS.find((one) => fitsWildcards(one, name.toUpperCase()));
   const words = pattern?.toLowerCase().match(/[a-z]+/g);
   return words?.at(-1) ?? null;
 }
@@ -193,7 +178,7 @@ export function providerOf(name: string): string | null {
  */
 export function isAgentCredential(name: string, env: Variables): boolean {
   if (isForBundles(name)) return false;
-  if (isOfAgent(name) && (isNamedLikeSecret(name) || describesMachine(name))) return true;
+  if (providerOf(name) !== null && (isNamedLikeSecret(name) || describesMachine(name))) return true;
 
   // The keys of a cloud count only if the environment shows that an agent logs in there.
   if (name.startsWith('AWS_')) return isNamedLikeSecret(name) && 'CLAUDE_CODE_USE_BEDROCK' in env;

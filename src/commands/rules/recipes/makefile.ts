@@ -122,66 +122,37 @@ export function readMakefile(
   assignments: readonly string[],
   env: Variables,
 ): Makefile {
-  const reader = new MakefileReader(env);
-  for (const [, name = '', body = ''] of text.matchAll(DEFINE)) reader.readDefinition(name, body);
+  const variables = new MakeVariables(env);
+  const rules = new Map<string, Rule[]>();
+  const shellCommands: string[] = [];
+  const budgetOfRules = { chars: ADDED_CHARS_MAX.rules };
+  const wordsOf = (list: string): string[] =>
+    variables.expand(list, budgetOfRules).text.match(/\S+/g) ?? [];
+
+  for (const [, name = '', body = ''] of text.matchAll(DEFINE))
+    variables.values.set(name, definedText(body));
 
   // The operands come last, since they win over what the makefile sets.
-  const lines = [
-    ...joinedLinesOf(text),
-    ...assignments.map((assignment) => `export ${assignment}`),
-  ];
-  for (const line of lines) reader.readLine(line.slice(0, LINE_CHARS_MAX));
-  return reader;
-}
-
-class MakefileReader implements Makefile {
-  readonly variables: MakeVariables;
-  readonly rules = new Map<string, Rule[]>();
-  readonly shellCommands: string[] = [];
-  readonly #budgetOfRules = { chars: ADDED_CHARS_MAX.rules };
-  /** A line that begins with a tab belongs to this rule. */
-  #latestRule: Rule | null = null;
-
-  constructor(env: Variables) {
-    this.variables = new MakeVariables(env);
-  }
-
-  readDefinition(name: string, body: string): void {
-    this.variables.values.set(name, definedText(body));
-  }
-
-  readLine(line: string): void {
+  const lines = [...joinedLinesOf(text), ...assignments.map((one) => `export ${one}`)];
+  let latestRule: Rule | undefined;
+  for (const line of lines.map((one) => one.slice(0, LINE_CHARS_MAX))) {
     if (line.startsWith('\t')) {
-      this.#latestRule?.lines.push(line);
-      return;
+      latestRule?.lines.push(line);
+      continue;
     }
-
-    const exported = EXPORT.exec(line)?.[1]?.split(' ') ?? [];
-    for (const name of exported) this.variables.exported.add(name);
+    for (const name of EXPORT.exec(line)?.[1]?.split(' ') ?? []) variables.exported.add(name);
 
     const [, name, operator = '', value = ''] = ASSIGNMENT.exec(line.trimStart()) ?? [];
-    if (name === undefined) this.#readRule(line);
-    else this.#readAssignment(name, operator, value);
-  }
+    if (name !== undefined) {
+      variables.assign(name, operator, value);
+      for (const [, command = ''] of value.matchAll(SHELL_FUNCTION)) shellCommands.push(command);
+      continue;
+    }
 
-  #readAssignment(name: string, operator: string, value: string): void {
-    this.variables.assign(name, operator, value);
-    for (const [, command = ''] of value.matchAll(SHELL_FUNCTION)) this.shellCommands.push(command);
-  }
-
-  #readRule(line: string): void {
     const [, targets, prerequisites = '', firstLine] = RULE.exec(line) ?? [];
-    if (targets === undefined) return;
-
-    const rule = {
-      prerequisites: this.#wordsOf(prerequisites),
-      lines: firstLine ? [firstLine] : [],
-    };
-    for (const target of this.#wordsOf(targets)) append(this.rules, target, rule);
-    this.#latestRule = rule;
+    if (targets === undefined) continue;
+    latestRule = { prerequisites: wordsOf(prerequisites), lines: firstLine ? [firstLine] : [] };
+    for (const target of wordsOf(targets)) append(rules, target, latestRule);
   }
-
-  #wordsOf(list: string): string[] {
-    return this.variables.expand(list, this.#budgetOfRules).text.match(/\S+/g) ?? [];
-  }
+  return { variables, rules, shellCommands };
 }

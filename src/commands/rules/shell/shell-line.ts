@@ -37,11 +37,15 @@ export function parseShellLine(text: string): ParsedScript | null {
 
 /** Null if bash would refuse the line, or if it can't be parsed. */
 export function parseWholeLine(text: string): ParsedScript | null {
+  const script = unlessTooDeep(() => parseShellLine(text));
+  return script?.errors === undefined ? script : null;
+}
+
+/** Null if the parser runs out of stack. */
+export function unlessTooDeep<T>(parse: () => T): T | null {
   try {
-    const script = parseShellLine(text);
-    return script === null || script.errors !== undefined ? null : script;
+    return parse();
   } catch (error) {
-    // The parser throws this for lines that nest too deeply.
     if (error instanceof RangeError) return null;
     throw error;
   }

@@ -2,7 +2,6 @@
 // `1.79.0-nightly`, `17.0.9+9`, `1.8.0_392`.
 import { programsWith, rowsFromToolchains } from '../../../toolchains/tables/collect.ts';
 import { FAMILIES, familyOfPlugin } from '../../../toolchains/tables/managed-tools.ts';
-import { lookupTable } from '../../../settings/rules/command-pattern.ts';
 import { byNames } from '../../../util/index.ts';
 import type { Family } from '../../../toolchains/forms/toolchain.ts';
 
@@ -120,7 +119,7 @@ const numericPrefix = (version: string): string | null =>
   /^v?(\d+(?:\.\d+)*)/.exec(version)?.[1] ?? null;
 
 /** Names of Node.js long-term releases: nodejs.org/en/about/previous-releases. */
-const NODE_LTS: ReadonlyMap<string, string> = lookupTable({
+const NODE_LTS: ReadonlyMap<string, string> = byNames({
   argon: '4',
   boron: '6',
   carbon: '8',

@@ -1,6 +1,7 @@
 import { timeShare } from '../../../commands/rules/core-use.ts';
-import type { JobClass, JobHistory } from '../../../commands/rules/placement-request.ts';
+import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 import { MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
+import type { CommandClass } from '../../../settings/rules/command-pattern.ts';
 import {
   freeSlots,
   hasSlotlessCapacity,
@@ -52,7 +53,12 @@ export interface Expectation {
 }
 
 /** The seconds that a command without earlier runs is assumed to take on one idle core. */
-const GUESSED_S: Readonly<Record<JobClass, number>> = { heavy: 60, other: 10, bound: 10, light: 1 };
+const GUESSED_S: Readonly<Record<CommandClass, number>> = {
+  heavy: 60,
+  other: 10,
+  bound: 10,
+  light: 1,
+};
 
 /**
  * How fast files are read, compressed and written. A link's measured speed is used instead if it is
@@ -67,7 +73,7 @@ const ROUND_TRIPS = { noFiles: 2, unchanged: 3, edited: 4 };
 const SYNC_SCAN_S = 0.3;
 
 export function expectationOf(
-  jobClass: JobClass,
+  jobClass: CommandClass,
   coresHere: number,
   history: JobHistory,
   bytesTo: Expectation['bytesTo'] = null,
