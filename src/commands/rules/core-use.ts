@@ -1,7 +1,7 @@
 // How many cores a command can use, and how long it therefore takes on a machine. The command's words
 // give a first guess, which holds until the load of a node has shown better.
 import { CORES_MAX } from '../../protocol/mesh/facts.ts';
-import { canonicalName, type CommandClass } from '../../settings/rules/command-pattern.ts';
+import type { CommandClass } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import { isParallelBuild } from './parallel-builds.ts';
 import type { Invocation } from './shell/command-walk.ts';
@@ -51,7 +51,7 @@ const WORKERS = /(?:^| )(?:-[jn]|--jobs|--parallel|--numprocesses|--(?:maxW|w)or
 const TEST_FILE = /(?<![a-z])(?:test|spec).*\.[a-z]+(?::.*)?$/i;
 
 function threadsByWords(invocation: Invocation): number | null {
-  const { name, args } = invocation;
+  const { program, args } = invocation;
   const isBuild = isParallelBuild(invocation);
   if (!isBuild && !isTestRunner(invocation)) return null;
 
@@ -60,7 +60,7 @@ function threadsByWords(invocation: Invocation): number | null {
   if (isBuild || workers === 'auto' || workers === 'logical') return CORES_MAX;
 
   // A test runner gives each file to one worker.
-  const { operands } = operandsOf(canonicalName(name), args);
+  const { operands } = operandsOf(program, args);
   const files = operands.filter((word) => TEST_FILE.test(word));
   const hasPattern = files.some((file) => /[*?$]/.test(file));
   return files.length === 0 || hasPattern ? null : files.length;

@@ -3,7 +3,7 @@
 //
 // This is no sandbox. What the line itself does not show passes: a script's content, a variable of
 // the caller, a link, or a line that is too long to parse.
-import { baseName, canonicalName, type CommandArg } from '../../settings/rules/command-pattern.ts';
+import { baseName, type CommandArg } from '../../settings/rules/command-pattern.ts';
 import { escapeControls, holdsPath, itemsBefore, wordSet } from '../../util/index.ts';
 import { isDiskDevice, wordsWrittenBy } from './disk-writes.ts';
 import { type Invocation, type OtherWord, walkCommand } from './shell/command-walk.ts';
@@ -90,7 +90,7 @@ const FINAL_STARS = /(?:\/\*+)+$/;
 
 function removalsBy(invocation: Invocation, locate: Locate, { home }: Place): Destruction[] {
   const program = invocation.name;
-  return treesRemovedBy(canonicalName(program), argsOf(invocation))
+  return treesRemovedBy(invocation.program, argsOf(invocation))
     .flatMap(locate)
     .map((path) => path.replace(FINAL_STARS, '') || '/')
     .flatMap((folder): Destruction[] => {

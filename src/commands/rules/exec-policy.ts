@@ -2,7 +2,6 @@
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../protocol/jobs/jobs.ts';
 import {
-  canonicalName,
   type CommandPattern,
   parsePattern,
   patternMatches,
@@ -76,12 +75,12 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
 }
 
 /** Whether this is a shell that takes commands from stdin. */
-function mayRunItsInput({ name, argv, args, hereDoc }: Invocation): boolean {
+function mayRunItsInput({ name, program, argv, args, hereDoc }: Invocation): boolean {
   const [fileThatRuns] = name === '.' || name === 'source' ? args : argv;
   if (STDIN.test(fileThatRuns?.text ?? '')) return true;
 
   // A program that a variable names may be a shell.
-  const mayBeShell = SHELLS.has(canonicalName(name)) || argv[0]?.dynamic === true;
+  const mayBeShell = SHELLS.has(program) || argv[0]?.dynamic === true;
   if (!mayBeShell || asksForHelpOrVersion(args)) return false;
 
   // A shell has a `classByArguments` only if it runs a program that another command writes, as into
@@ -115,15 +114,14 @@ function whyDenied(walk: Walk, deny: readonly string[]): string | null {
 
 function firstFitting(
   patterns: readonly CommandPattern[],
-  { name, args }: Invocation,
+  { name, program, args }: Invocation,
 ): CommandPattern | undefined {
-  const canonical = canonicalName(name);
-  const ofProgram = [...new Set([name, canonical])].flatMap((one) =>
+  const ofProgram = [...new Set([name, program])].flatMap((one) =>
     patterns.filter((pattern) => pattern.name === one),
   );
   if (ofProgram.length === 0) return undefined;
 
-  const spellings = goalsOf(canonical, args).flat();
+  const spellings = goalsOf(program, args).flat();
   return ofProgram.find((pattern) => spellings.some((one) => patternMatches(pattern, one)));
 }
 

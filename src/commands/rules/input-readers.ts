@@ -3,7 +3,6 @@
 import type { Redirection, SyntaxNode } from 'unbash';
 import { byNames, itemsBefore } from '../../util/index.ts';
 import type { Command } from '../../protocol/jobs/job-spec.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { wordsWrittenBy } from './disk-writes.ts';
 import { type Invocation, type Step, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers, SHELLS } from './shell/inner-commands.ts';
@@ -105,7 +104,7 @@ function readsInput(call: Invocation): boolean {
   if (call.pathsFromInput !== null || words.some((word) => ONLY_PRINTS.includes(word)))
     return false;
 
-  const name = canonicalName(call.name);
+  const name = call.program;
   const namesStdin = words.some((word) => STDIN_FILES.includes(word.replace(/^.*[=@]/, '')));
   if (name === 'tee' || namesStdin) return true;
   if (name !== 'cat') return SHELLS.has(name) && isShellWithoutScript(call);

@@ -1,7 +1,6 @@
 // Recognises long-running jobs, such as servers and shells: they may need no slot, and sync files
 // while they run.
 import { isItemOfBatch, type JobSpec } from '../../protocol/jobs/job-spec.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { Classification } from './classify.ts';
 import type { Invocation } from './shell/command-walk.ts';
 import { SHELLS } from './shell/inner-commands.ts';
@@ -74,10 +73,10 @@ const INTERACTIVE_OPTION = /^-[A-Za-z]*i/;
  * has a `classByArguments`.
  */
 function isInteractiveShell(
-  { name, args, onlyRunsOthers, classByArguments }: Invocation,
+  { program, args, onlyRunsOthers, classByArguments }: Invocation,
   hasTerminal: boolean,
 ): boolean {
-  if (!SHELLS.has(canonicalName(name)) || onlyRunsOthers || classByArguments !== null) return false;
+  if (!SHELLS.has(program) || onlyRunsOthers || classByArguments !== null) return false;
   if (args.some(({ text }) => ENDS_WITHOUT_PROMPT.test(text))) return false;
   return hasTerminal || args.some(({ text }) => INTERACTIVE_OPTION.test(text));
 }

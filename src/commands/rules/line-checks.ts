@@ -4,7 +4,7 @@ import { type Command as SimpleCommand, forEachChild, type SyntaxNode } from 'un
 import type { Command } from '../../protocol/jobs/job-spec.ts';
 import { durationMs, quoted, sumOf } from '../../util/index.ts';
 import { defaultClassLists } from './classes/class-lists.ts';
-import { workingCommandsOf } from './classes/invocation-class.ts';
+import { workIn } from './classes/invocation-class.ts';
 import { type Invocation, type Walk, walkCommand } from './shell/command-walk.ts';
 import { seeThroughWrappers } from './shell/inner-commands.ts';
 import { keepsShellPlain, startsProgram } from './shell/plain-shell.ts';
@@ -191,7 +191,7 @@ function asCheck(node: SimpleCommand, around: Surroundings): Check[] {
   if (node.name === undefined) return [];
   const argv = [node.name, ...node.args].map((word) => readWord(word).text);
   const walk = walkCommand({ kind: 'argv', argv }, { scripts: () => null });
-  if (workingCommandsOf(walk, defaultClassLists).every((one) => one.class === 'light')) return [];
+  if (workIn(walk.invocations, defaultClassLists).length === 0) return [];
 
   const hasHereDoc = node.redirects.some(({ type }) => type === 'HereDoc');
   return [{ ...around, mustStayBare: around.mustStayBare || hasHereDoc, node, walk }];

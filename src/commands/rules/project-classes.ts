@@ -2,7 +2,7 @@
 // less than those of config.toml: `bound` only keeps commands here, and `heavy` only stands for the
 // run that earns evidence.
 import type { Command } from '../../protocol/jobs/job-spec.ts';
-import { canonicalName, parsePattern } from '../../settings/rules/command-pattern.ts';
+import { parsePattern } from '../../settings/rules/command-pattern.ts';
 import { assert } from '../../util/index.ts';
 import {
   classListsWith,
@@ -10,7 +10,7 @@ import {
   type MachineLists,
   type ProjectLists,
 } from './classes/class-lists.ts';
-import { workingCommandsOf } from './classes/invocation-class.ts';
+import { workIn } from './classes/invocation-class.ts';
 import { fileRunBy } from './classes/named-work.ts';
 import { namesCheckOrBuild } from './classes/tasks.ts';
 import { spellingsOf } from './command-locks.ts';
@@ -62,12 +62,11 @@ export function isListedAsHeavy(
  * has them among its words, so a shim can pass over all other calls.
  */
 export function namesInLine(line: string): string[] {
-  return workingCommandsOf(typedCommandsOf({ kind: 'line', line }), defaultClassLists)
-    .filter((one) => one.class !== 'light')
-    .map(({ invocation }) => {
-      const program = canonicalName(invocation.name);
-      return scriptCallOf(program, invocation.args)?.name ?? fileRunBy(invocation) ?? program;
-    });
+  const { invocations } = typedCommandsOf({ kind: 'line', line });
+  return workIn(invocations, defaultClassLists).map(({ invocation }) => {
+    const { program, args } = invocation;
+    return scriptCallOf(program, args)?.name ?? fileRunBy(invocation) ?? program;
+  });
 }
 
 /** Only the typed words make a form, so package scripts count by their names and are not read. */

@@ -7,12 +7,11 @@ import {
   USUAL_SUBCOMMANDS,
 } from '../../toolchains/forms/toolchain.ts';
 import { programsThat, rowsFromToolchains } from '../../toolchains/tables/collect.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { TYPESCRIPT_COMPILERS } from '../../toolchains/typescript.ts';
 import { operandsOf } from './operands.ts';
 import { type ClassLists, isListedAmong } from './classes/class-lists.ts';
 import { CONTAINER_TOOLS, MAKES_IMAGES } from './classes/containers.ts';
-import { type WorkingCommand, workingCommandsOf } from './classes/invocation-class.ts';
+import { workIn, type WorkingCommand } from './classes/invocation-class.ts';
 import { FILE_RUNNERS, fileRunBy } from './classes/named-work.ts';
 import { saysBuild, saysCheck, saysLint } from './classes/names.ts';
 import { TASK_TOOLS, UNREAD_VALUES } from './classes/task-tools.ts';
@@ -79,7 +78,7 @@ export function purposeOfAll(
 
 /** As `make && ctest` and `make all test` do. */
 export function endsInCheck(invocations: readonly Invocation[], lists: ClassLists): boolean {
-  const last = workingCommandsOf({ invocations }, lists).findLast((one) => one.class !== 'light');
+  const last = workIn(invocations, lists).at(-1);
   if (last === undefined) return false;
   return purposeOf(last) === 'check' || isCheckTask(tasksOf(last.invocation)?.at(-1) ?? '');
 }
@@ -116,27 +115,24 @@ export function mayMakeBundle(
 ): boolean {
   const invocations = calls.map(({ invocation }) => invocation);
   const words = invocations.flatMap(({ argv }) => argv.map(({ text }) => text));
-  const onlyCompiles = workingCommandsOf({ invocations }, lists).every(isLightOrCompiles);
+  const onlyCompiles = workIn(invocations, lists).every(onlyCompilesSources);
   if (onlyCompiles && !USES_FRONT_END.test([buildRs, ...words].join())) return false;
 
   const hasBuildTask = invocations.some((one) => tasksOf(one)?.some(saysBuild) === true);
   if (hasBuildTask || runsBuildScript({ invocations })) return true;
 
   const unread = invocations.filter((_, at) => calls[at]?.isReadWhole !== true);
-  const work = workingCommandsOf({ invocations: unread }, lists).filter(
-    (one) => one.class !== 'light' && one.invocation.name !== UNREAD_VALUES,
-  );
+  const work = workIn(unread, lists).filter((one) => one.invocation.name !== UNREAD_VALUES);
   const makesNone = (one: WorkingCommand): boolean =>
     TYPESCRIPT_COMPILERS.includes(one.invocation.name) || (purposeOf(one) ?? 'check') === 'check';
   return work.length === 0 || !work.every(makesNone);
 }
 
 /** A back end's compiler does not read the variables of the front end beside it. */
-function isLightOrCompiles({ invocation, class: itsClass }: WorkingCommand): boolean {
-  const tool = canonicalName(invocation.name);
-  if (itsClass === 'light' || MAKERS.get(tool) === 'compiler') return true;
-  const [subcommand] = operandsOf(tool, invocation.args).operands;
-  return isSubcommandTo('onlyCompile', tool, subcommand);
+function onlyCompilesSources({ invocation: { program, args } }: WorkingCommand): boolean {
+  if (MAKERS.get(program) === 'compiler') return true;
+  const [subcommand] = operandsOf(program, args).operands;
+  return isSubcommandTo('onlyCompile', program, subcommand);
 }
 
 /** Their builds run the tests, too. */
@@ -152,17 +148,17 @@ export function buildsJavaWithoutTests(
   invocations: readonly Invocation[],
   lists: ClassLists,
 ): boolean {
-  const work = workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
+  const work = workIn(invocations, lists);
   return work.length > 0 && work.every(({ invocation }) => hasNoTestGoal(invocation));
 }
 
 function hasNoTestGoal(invocation: Invocation): boolean {
-  const tool = canonicalName(invocation.name);
   const tasks = tasksOf(invocation) ?? [];
-  if (!JAVA_BUILD_TOOLS.has(tool) || tasks.length === 0) return false;
+  if (!JAVA_BUILD_TOOLS.has(invocation.program) || tasks.length === 0) return false;
 
   // Gradle puts a project before the colon. Maven puts a plugin there, as in `flyway:clean`.
-  const goals = tool.startsWith('gradle') ? tasks.map((task) => task.replace(/.*:/, '')) : tasks;
+  const goals =
+    invocation.program === 'gradle' ? tasks.map((task) => task.replace(/.*:/, '')) : tasks;
   const skipsTests = SKIPS_TESTS.test(invocation.argv.map(({ text }) => text).join(' '));
   return goals
     .filter((goal) => !GOAL_OF_LINTER.test(goal))
@@ -170,7 +166,7 @@ function hasNoTestGoal(invocation: Invocation): boolean {
 }
 
 /** Whether a program builds what it needs before it does anything else, as `cargo run` does. */
-export const isToolchain = ({ name }: Invocation): boolean => hasSubcommands(canonicalName(name));
+export const isToolchain = ({ program }: Invocation): boolean => hasSubcommands(program);
 
 /** Of a check that links no program: whether it only reads sources, as `cargo clippy` does. */
 export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
@@ -180,10 +176,9 @@ export const isLinter = ({ invocation, pattern }: WorkingCommand): boolean =>
 
 /** Whether all the work of a line is done by tasks and scripts with names such as `lint`. */
 export function isNamedAsLinter(line: Line, lists: ClassLists): boolean {
-  const work = workingCommandsOf(line, lists).filter((one) => one.class !== 'light');
-  return work.every(({ invocation }) => {
-    const { name, args, scripts } = invocation;
-    const called = scriptCallOf(canonicalName(name), args)?.name ?? fileRunBy(invocation) ?? [];
+  return workIn(line.invocations, lists).every(({ invocation }) => {
+    const { program, args, scripts } = invocation;
+    const called = scriptCallOf(program, args)?.name ?? fileRunBy(invocation) ?? [];
     const names = scripts.length > 0 ? scripts : [tasksOf(invocation) ?? called].flat();
     return names.length > 0 && names.every(saysLint);
   });
@@ -191,20 +186,19 @@ export function isNamedAsLinter(line: Line, lists: ClassLists): boolean {
 
 /** Null for the call of a package script whose commands decide. */
 function purposeOf(command: WorkingCommand): Purpose | null {
-  const { name, args, scripts, onlyRunsOthers } = command.invocation;
-  const tool = canonicalName(name);
+  const { name, program, args, scripts, onlyRunsOthers } = command.invocation;
 
-  const calledScript = scriptCallOf(tool, args)?.name ?? '';
+  const calledScript = scriptCallOf(program, args)?.name ?? '';
   if ([...scripts, calledScript].some(saysCheck)) return 'check';
   if (calledScript !== '' && onlyRunsOthers) return null;
-  if (COMPILERS.has(tool)) return 'build';
+  if (COMPILERS.has(program)) return 'build';
 
-  const { operands } = operandsOf(tool, args);
+  const { operands } = operandsOf(program, args);
   const goals = (tasksOf(command.invocation) ?? []).filter((task) => task !== 'clean');
   if (goals.length > 0 && goals.every(isCheckTask)) return 'check';
-  if (TASK_TOOLS.get(tool)?.makesMachineCode === true) return 'build';
-  if (isSubcommandTo('build', tool, operands[0]))
-    return tool === 'zig' && operands[1] === 'test' ? 'check' : 'build';
+  if (TASK_TOOLS.get(program)?.makesMachineCode === true) return 'build';
+  if (isSubcommandTo('build', program, operands[0]))
+    return program === 'zig' && operands[1] === 'test' ? 'check' : 'build';
 
   if (looksLikeCheck(command)) return 'check';
   const isBuildScript = isCalledByPath(command.invocation) && BUILD_SCRIPT.test(name);
@@ -215,13 +209,13 @@ function looksLikeCheck({ invocation, pattern }: WorkingCommand): boolean {
   if (pattern !== null && isCheckTask(pattern)) return true;
   if (saysCheck(fileRunBy(invocation) ?? '')) return true;
 
-  const tool = canonicalName(invocation.name);
-  const { operands, options } = operandsOf(tool, invocation.args);
+  const { program, args } = invocation;
+  const { operands, options } = operandsOf(program, args);
   if (options.has('--noEmit')) return true;
-  if (isSubcommandTo('check', tool, operands[0])) return true;
+  if (isSubcommandTo('check', program, operands[0])) return true;
 
   // For other programs, such as `gzip`, the first operand is only data.
-  return (FILE_RUNNERS.has(tool) || hasSubcommands(tool)) && saysCheck(operands[0] ?? '');
+  return (FILE_RUNNERS.has(program) || hasSubcommands(program)) && saysCheck(operands[0] ?? '');
 }
 
 function taskWordOf(tool: string, args: Invocation['args']): string | undefined {
@@ -236,8 +230,8 @@ function taskWordOf(tool: string, args: Invocation['args']): string | undefined 
  * The arguments that may be paths. In `cargo build` or `npm run build`, `build` is a task and not a
  * path.
  */
-export function wordsWithoutTask({ name, args, argv }: Invocation): string[] {
-  const task = taskWordOf(canonicalName(name), args);
+export function wordsWithoutTask({ program, args, argv }: Invocation): string[] {
+  const task = taskWordOf(program, args);
   const at = argv.findIndex(({ text }) => text === task);
   return argv.flatMap(({ text }, index) => (index === at ? [] : [text]));
 }

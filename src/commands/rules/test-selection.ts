@@ -7,7 +7,6 @@
 import { byNames } from '../../util/index.ts';
 import type { TestSyntax } from '../../toolchains/forms/commands.ts';
 import { fromPrograms } from '../../toolchains/tables/collect.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { classifyInvocation } from './classes/invocation-class.ts';
 import type { Invocation } from './shell/command-walk.ts';
@@ -86,19 +85,17 @@ export function runnerCallOf(
     ...(one === call ? textsOf(call.argv).slice(0, 1) : ownWordsOf(one, counted[at + 1])),
     ';',
   ]);
-  const runner = canonicalName(call.name);
   const aroundInScript = aroundInTestScript(counted, folderOf(call));
   const variables = counted.flatMap((one) => Object.entries(one.assigned).flat());
-  const start = ['only', runner, folderOf(call), ...variables, ';'];
+  const start = ['only', call.program, folderOf(call), ...variables, ';'];
   const isAlone = counted.every((one) => one === call || one.onlyRunsOthers);
   const args = argsOf(call, syntax);
-  return { runner, call, around, aroundInScript, start, isAlone, syntax, args };
+  return { runner: call.program, call, around, aroundInScript, start, isAlone, syntax, args };
 }
 
-function argsOf({ name, args }: Invocation, { subcommand }: TestSyntax): Words {
+function argsOf({ program, args }: Invocation, { subcommand }: TestSyntax): Words {
   const words = textsOf(args);
-  const hasSubcommand =
-    subcommand !== undefined || (canonicalName(name) === 'vitest' && words[0] === 'run');
+  const hasSubcommand = subcommand !== undefined || (program === 'vitest' && words[0] === 'run');
   return words.slice(hasSubcommand ? 1 : 0);
 }
 
@@ -121,10 +118,9 @@ function aroundInTestScript(calls: readonly Invocation[], folder: string): Words
   return [folder, manager, 'test', ';', folder, call.name, ';'];
 }
 
-function syntaxOf({ name, args }: Invocation): TestSyntax | undefined {
-  const runner = canonicalName(name);
-  const syntax = SYNTAXES.get(runner);
-  if (runner === 'vitest' && args.some(({ text }) => OTHER_VITEST_COMMAND.test(text)))
+function syntaxOf({ program, args }: Invocation): TestSyntax | undefined {
+  const syntax = SYNTAXES.get(program);
+  if (program === 'vitest' && args.some(({ text }) => OTHER_VITEST_COMMAND.test(text)))
     return undefined;
   return syntax?.subcommand === undefined || syntax.subcommand === args[0]?.text
     ? syntax
@@ -139,7 +135,7 @@ function ownWordsOf(call: Invocation, inner: Invocation | undefined): Words {
   const words = textsOf(call.argv);
   if (!call.onlyRunsOthers) return words;
 
-  const handedOn = (scriptCallOf(canonicalName(call.name), call.args) ?? inner)?.args ?? [];
+  const handedOn = (scriptCallOf(call.program, call.args) ?? inner)?.args ?? [];
   const own = words.slice(0, Math.max(1, words.length - handedOn.length));
   // `npm run test --` is `npm test`.
   return own.filter((word) => word !== '--' && word !== 'run');

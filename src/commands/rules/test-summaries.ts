@@ -1,6 +1,5 @@
 // Reads from the summaries of test runners how many tests a run has skipped, and from a line's words
 // what its summary is good for.
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { phrasesIn, sumOf, wordsIn } from '../../util/index.ts';
 import type { Invocation } from './shell/command-walk.ts';
@@ -26,11 +25,10 @@ export interface TestRun {
 /** Undefined if no call is that of a test runner. */
 export function testRunOf(invocations: readonly Invocation[]): TestRun | undefined {
   const runners = invocations.flatMap((call) => {
-    const tool = canonicalName(call.name);
     const words = call.args.map(({ text }) => text);
     const summary = SUMMARIES.find(({ calls }) =>
       calls.some(
-        ([name, ...needed]) => name === tool && needed.every((one) => words.includes(one)),
+        ([name, ...needed]) => name === call.program && needed.every((one) => words.includes(one)),
       ),
     );
     return summary === undefined ? [] : { call, words, namesTests: summary.namesTests };

@@ -2,7 +2,7 @@
 // same whichever tests it is given. A build by name and an unknown program are the same only with
 // the same words, variables and input, since these choose what they do: `./build.py flash`.
 import { itemsBefore, wordSet } from '../../util/index.ts';
-import { baseName, canonicalName } from '../../settings/rules/command-pattern.ts';
+import { baseName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from './operands.ts';
 import type { ClassLists } from './classes/class-lists.ts';
 import { hasActingWord, isKnownTool, isNamedWork } from './classes/evidence.ts';
@@ -36,8 +36,8 @@ const CHOOSES_TASK =
   /^-[CFcdfpw]|^--(?:cwd|dir|directory|filter|prefix|projects?|scope|workspaces?|\w*file)(?:=|$)/;
 
 /** Whether a wrapper leaves it to the inner command what is done. */
-export const isOuterWrapper = ({ name, onlyRunsOthers }: Invocation): boolean =>
-  onlyRunsOthers && OUTER_WRAPPERS.has(canonicalName(name));
+export const isOuterWrapper = ({ program, onlyRunsOthers }: Invocation): boolean =>
+  onlyRunsOthers && OUTER_WRAPPERS.has(program);
 
 /** Undefined if the line has only light commands, or if it is not known where one of them runs. */
 export function workFormOf(
@@ -66,7 +66,7 @@ export function workFormOf(
   };
 }
 
-const scriptCalledBy = ({ name, args }: Invocation) => scriptCallOf(canonicalName(name), args);
+const scriptCalledBy = ({ program, args }: Invocation) => scriptCallOf(program, args);
 
 const isWrapper = (call: Invocation): boolean =>
   call.onlyRunsOthers && scriptCalledBy(call) === null;
@@ -110,7 +110,7 @@ interface NamedWork {
 }
 
 function namedWorkOf(call: Invocation, place: Place): NamedWork {
-  const { name, args, argv } = call;
+  const { name, program, args, argv } = call;
   const script = scriptCalledBy(call);
   if (script !== null) {
     const upToScript = textsOf(argv).slice(0, textsOf(argv).lastIndexOf(script.name) + 1);
@@ -120,12 +120,11 @@ function namedWorkOf(call: Invocation, place: Place): NamedWork {
     return { identity, names: [script.name], given: script.args };
   }
 
-  const tool = canonicalName(name);
   const tasks = tasksOf(call);
   if (tasks !== null) {
     // Nx names the project among its operands, as in `nx test web`.
-    const project = tool === 'nx' ? operandsOf(tool, args).operands.slice(0, 2) : [];
-    const identity = [place.cwd, tool, ...tasks, ...project, ...optionsThatChooseTask(call)];
+    const project = program === 'nx' ? operandsOf(program, args).operands.slice(0, 2) : [];
+    const identity = [place.cwd, program, ...tasks, ...project, ...optionsThatChooseTask(call)];
     const given = withoutJobs(args).filter(({ text }) => !tasks.includes(text));
     return { identity, names: tasks, given };
   }

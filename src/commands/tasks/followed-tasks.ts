@@ -84,12 +84,9 @@ export const keyOfTasks = ({ argv, assigned }: Invocation, folder: string): stri
   JSON.stringify([folder, assigned, ...argv.map(({ text }) => text)]);
 
 /** Empty if the call has no tasks that can be read, or if `[classes]` names it. */
-export async function walkTasks(
-  program: string,
-  invocation: Invocation,
-  context: TaskContext,
-): Promise<TaskWalk[]> {
+export async function walkTasks(invocation: Invocation, context: TaskContext): Promise<TaskWalk[]> {
   const { folder, reader, env, lists } = context;
+  const { program } = invocation;
   const readSteps = readerOf(program, invocation);
   const isUnclear =
     invocation.directory?.includes(UNKNOWN_DIRECTORY) === true ||

@@ -105,7 +105,7 @@ export async function callsOf(
     if (lists === null || readTasks.size >= TASK_CALLS_MAX) return false;
 
     const context = { folder, reader, lists, env: { ...env, ...call.variables } };
-    const walks = await walkTasks(call.program, call.invocation, context);
+    const walks = await walkTasks(call.invocation, context);
     if (walks.length === 0) return false;
     // What the recipe of a file runs is not judged, so it can't answer for a later call.
     readTasks.set(key, addFollowed(call, followedOf(walks), folder) && call.isOfTask !== false);

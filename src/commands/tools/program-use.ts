@@ -2,7 +2,7 @@
 // compiles them or only tests those that it finds, which matters on a node with a build of its own.
 import { asksForHelpOrVersion } from '../rules/classes/class-by-operands.ts';
 import { builtInPatterns, type ClassLists } from '../rules/classes/class-lists.ts';
-import { type WorkingCommand, workingCommandsOf } from '../rules/classes/invocation-class.ts';
+import { workIn, type WorkingCommand } from '../rules/classes/invocation-class.ts';
 import { TASK_TOOLS, taskToolsThat } from '../rules/classes/task-tools.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
 import {
@@ -108,7 +108,7 @@ export function workAmong(calls: readonly ToolCall[], lists: ClassLists): Workin
   const invocations = calls
     .filter(({ isRead, isGuess, invocation }) => !isRead && !isGuess && !invocation.onlyRunsOthers)
     .map(({ invocation }) => invocation);
-  return workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');
+  return workIn(invocations, lists);
 }
 
 /** These may start any program from a text that was not read. */
@@ -132,8 +132,8 @@ export function mayRunLanguage(
   // The calls of a makefile or script speak for themselves.
   if (invocation.onlyRunsOthers || (call.isRead && call.isReadWhole !== false)) return false;
 
-  const [work] = workingCommandsOf({ invocations: [invocation] }, lists);
-  if (work === undefined || work.class === 'light') return false;
+  const [work] = workIn([invocation], lists);
+  if (work === undefined) return false;
   if (programs.has(program) || RUNS_ANYTHING.has(program)) return true;
 
   const isListed = !isOwnFile(invocation) && builtInPatterns.get(program) !== undefined;

@@ -152,16 +152,13 @@ class Search {
     return this.#known.get(key) === true;
   }
 
-  async #areTasksSure(
-    { program, invocation, variables }: ToolCall,
-    folder: string,
-  ): Promise<boolean> {
+  async #areTasksSure({ invocation, variables }: ToolCall, folder: string): Promise<boolean> {
     const { reader, env, lists, isCertain } = this.#terms;
     const key = keyOfTasks(invocation, folder);
     const mayRead = !this.#tasksRead.has(key) && this.#tasksRead.size < FILES_FOLLOWED_MAX;
     if (lists === null || !mayRead) return false;
 
-    const walks = await walkTasks(program, invocation, { folder, reader, lists, env });
+    const walks = await walkTasks(invocation, { folder, reader, lists, env });
     if (walks.length > 0) this.#tasksRead.add(key);
     for (const walk of walks.filter(isCertain)) {
       const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });

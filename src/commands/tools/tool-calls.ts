@@ -5,7 +5,6 @@ import { dirname, join, resolve } from 'node:path';
 import { programsThat, programsWith } from '../../toolchains/tables/collect.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import type { Facts } from '../../protocol/mesh/facts.ts';
-import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../rules/operands.ts';
 import type { Variables } from '../../util/index.ts';
 import type { SeenCall } from '../rules/classes/engine-use.ts';
@@ -20,11 +19,7 @@ import { assignmentsAmong } from '../rules/shell/word-expansion.ts';
  * A program that a command runs, itself or by way of a package script, a makefile or a shell
  * script.
  */
-export interface ToolCall extends SeenCall {
-  /** The program as the command calls it. */
-  readonly name: string;
-  /** The program's canonical name. */
-  readonly program: string;
+export interface ToolCall extends SeenCall, Pick<Invocation, 'name' | 'program'> {
   readonly words: readonly string[];
   readonly operands: readonly string[];
   /** The absolute path of the folder in which it works. */
@@ -93,8 +88,7 @@ export interface LineStart {
 }
 
 export function callOf(invocation: Invocation, start: LineStart, home: string): ToolCall {
-  const { name, assigned, argv } = invocation;
-  const program = canonicalName(name);
+  const { name, program, assigned, argv } = invocation;
   const args = program === 'make' ? invocation.args.flatMap(splitMakeOption) : invocation.args;
   const words = args.map(({ text }) => text);
 

@@ -1,7 +1,6 @@
 // Recognises the calls of docker and its like that run until somebody ends them. Patterns can't, since
 // `-f` names a file before the subcommand, and says `--follow` after it.
 import { wordSet } from '../../../util/index.ts';
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import type { Invocation } from '../shell/command-walk.ts';
@@ -18,8 +17,8 @@ export const indexOfSubcommand = (words: readonly string[]): number =>
     (word, index) => !BEFORE_SUBCOMMAND.test(word) && !VALUED_OPTIONS.has(words[index - 1] ?? ''),
   );
 
-export function isContainerServer({ name, args }: Invocation): boolean {
-  if (!CONTAINER_CLIENTS.includes(canonicalName(name))) return false;
+export function isContainerServer({ name, program, args }: Invocation): boolean {
+  if (!CONTAINER_CLIENTS.includes(program)) return false;
 
   const words = args.map(({ text }) => text);
   const at = indexOfSubcommand(words);

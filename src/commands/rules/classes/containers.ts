@@ -1,7 +1,6 @@
 // Finds out what a command does with docker and its like. Such a command is bound, but it may go to
 // another node if this one has no such tool, and later ones have to follow the images that it makes.
 import { ARCH_NAMES, type ArchName, IMAGE_PLATFORMS } from '../../../protocol/mesh/facts.ts';
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import { wordSet } from '../../../util/index.ts';
 import { localPortsInWords } from '../environment/local-ports.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
@@ -80,7 +79,7 @@ export function containersOf(
 }
 
 export const isContainerCall = ({ invocation }: SeenCall): boolean =>
-  CONTAINER_TOOLS.has(canonicalName(invocation.name));
+  CONTAINER_TOOLS.has(invocation.program);
 
 const standsForPlainValues = ({ invocation: { name, args } }: SeenCall): boolean =>
   name === UNREAD_VALUES && args.length === 0;

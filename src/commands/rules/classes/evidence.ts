@@ -1,5 +1,4 @@
 // Tells what shows that a call only checks, builds or does bulk work, and so may leave unasked.
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { scriptCallOf } from '../shell/package-scripts.ts';
 import { KNOWN_BY_COMMANDS } from './class-by-operands.ts';
@@ -53,9 +52,9 @@ export function isNamedWork(
   lists: ClassLists,
   tasks = tasksOf(invocation),
 ): boolean {
-  const { name, args, hasOwnSearchPath } = invocation;
+  const { name, program, args, hasOwnSearchPath } = invocation;
   if (invocation.classByArguments === KNOWN_BY_COMMANDS) return true;
-  if (tasks !== null) return tasks.every((task) => isKnownTask(canonicalName(name), task));
+  if (tasks !== null) return tasks.every((task) => isKnownTask(program, task));
 
   // In `hatch run lint`, the inner program may be a task, unless the lists know better.
   const mayBeTask = hasOwnSearchPath && matchClass(builtInPatterns, name, args)?.class !== 'other';
@@ -82,9 +81,10 @@ export function kindOfEvidence(
   if (isReadWhole === true) return 'known';
 
   // The goals of make are the project's own, so only their recipes can tell.
-  const tool = canonicalName(invocation.name);
+  const { program } = invocation;
   const goals = tasks?.length === 0 ? ['default'] : tasks;
-  if (tool !== 'make' && goals?.every((goal) => isOwnGoal(tool, goal)) === true) return 'known';
+  if (program !== 'make' && goals?.every((goal) => isOwnGoal(program, goal)) === true)
+    return 'known';
   return isNamed ? 'name' : 'none';
 }
 

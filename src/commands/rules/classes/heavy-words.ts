@@ -3,7 +3,7 @@
 import { ALIASES, patternsOf, VERSIONED } from '../../../settings/rules/command-pattern.ts';
 import type { Variables } from '../../../util/index.ts';
 import { programsThatRunScripts } from '../shell/package-scripts.ts';
-import { WRAPPERS } from '../shell/wrapper-table.ts';
+import { wrappersThat } from '../shell/wrappers.ts';
 import { defaultClassPatterns } from './default-class-patterns.ts';
 import { VERBS } from './names.ts';
 import { taskToolsThat } from './task-tools.ts';
@@ -42,7 +42,7 @@ export function heavyWords(): HeavyWords {
     // The lists have all subcommands by which Cargo runs a task.
     ...taskToolsThat(({ isBuildTool }) => isBuildTool !== true).filter((name) => name !== 'cargo'),
     ...programsThatRunScripts(),
-    ...[...WRAPPERS].flatMap(([key, { runsTasks }]) => (runsTasks ? key.split(' ', 1) : [])),
+    ...wrappersThat('runsTasks'),
     ...patterns.filter(({ weight }) => weight === WEIGHT_OF_NAME_ALONE).map(({ name }) => name),
   ]);
 

@@ -1,6 +1,5 @@
 // Finds the class of one call of a program, and the reason for it.
 import {
-  canonicalName,
   type CommandClass,
   patternMatches,
   sortWords,
@@ -103,9 +102,9 @@ const BOUND_WORDS = byNames(fromPrograms(({ isBoundBy }) => isBoundBy));
  * The words with which a call opens a window, clears a cache outside the project, serves, or uploads.
  * @param isHeavy to any other program, an option may mean anything
  */
-function boundWordsOf({ name, args }: Invocation, isHeavy: boolean): string | null {
+function boundWordsOf({ name, program, args }: Invocation, isHeavy: boolean): string | null {
   const line = args.map(({ text }) => text).join(' ');
-  const ofProgram = BOUND_WORDS.get(canonicalName(name))?.exec(line)?.[0].trim();
+  const ofProgram = BOUND_WORDS.get(program)?.exec(line)?.[0].trim();
   if (ofProgram !== undefined || !isHeavy) return ofProgram ?? null;
 
   const { options } = operandsOf(name, args);
@@ -199,3 +198,7 @@ export function workingCommandsOf(
     return { invocation, class: found.class, pattern };
   });
 }
+
+/** The working commands that are not light. */
+export const workIn = (invocations: readonly Invocation[], lists: ClassLists): WorkingCommand[] =>
+  workingCommandsOf({ invocations }, lists).filter((one) => one.class !== 'light');

@@ -1,5 +1,5 @@
 // Finds the package script or the file that a call runs, and the class that follows from its name.
-import { baseName, canonicalName } from '../../../settings/rules/command-pattern.ts';
+import { baseName } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import { type Invocation, isOwnFile } from '../shell/command-walk.ts';
 import { INTERPRETERS } from '../shell/inner-commands.ts';
@@ -18,13 +18,13 @@ export const FILE_RUNNERS: ReadonlySet<string> = new Set([...INTERPRETERS, 'tsx'
 
 /** The name of the file in `./test.sh` or `node scripts/build.js`; null if the call runs none. */
 export function fileRunBy(invocation: Invocation): string | null {
-  const { name, args, onlyRunsOthers } = invocation;
-  const tool = canonicalName(name);
+  const { name, program, args, onlyRunsOthers } = invocation;
   if (onlyRunsOthers) return null;
-  if (!FILE_RUNNERS.has(tool)) return isOwnFile(invocation) || name.endsWith('.sh') ? name : null;
+  if (!FILE_RUNNERS.has(program))
+    return isOwnFile(invocation) || name.endsWith('.sh') ? name : null;
 
   // Without an extension it may be a folder: `node build` starts what was built.
-  const path = operandsOf(tool, args).operands.find((word) => word !== 'run') ?? '';
+  const path = operandsOf(program, args).operands.find((word) => word !== 'run') ?? '';
   return /\.\w+$/.test(path) ? baseName(path) : null;
 }
 
@@ -34,7 +34,7 @@ export const isToldMore = ({ args }: Invocation): boolean =>
 
 /** The class of a call such as `npm test`, whatever its text runs; null if its name says nothing. */
 export function classOfScriptCall(invocation: Invocation): ClassWithReason | null {
-  const call = scriptCallOf(canonicalName(invocation.name), invocation.args);
+  const call = scriptCallOf(invocation.program, invocation.args);
   if (call === null || mayStartServer(call.name)) return null;
   const isHeavy = saysCheckOrBuild(call.name) && !isToldMore(invocation);
   return isHeavy ? byName(call.label, 'heavy') : null;
@@ -42,7 +42,7 @@ export function classOfScriptCall(invocation: Invocation): ClassWithReason | nul
 
 /** The class of a program that no list knows better; null if no name says anything. */
 export function classOfUnknownProgram(invocation: Invocation): ClassWithReason | null {
-  const { name, args, scripts, hasOwnSearchPath } = invocation;
+  const { name, program, args, scripts, hasOwnSearchPath } = invocation;
   const boundScript = scripts.find((one) => classOfName(one) === 'bound' && saysMore(one));
   if (boundScript !== undefined) return byName(boundScript, 'bound');
 
@@ -54,7 +54,6 @@ export function classOfUnknownProgram(invocation: Invocation): ClassWithReason |
 
   // A tool among the project's dependencies or files: `npx nest build`, `./npmw test`.
   const subcommand = args[0]?.text ?? '';
-  const isTool =
-    (hasOwnSearchPath || isOwnFile(invocation)) && !FILE_RUNNERS.has(canonicalName(name));
+  const isTool = (hasOwnSearchPath || isOwnFile(invocation)) && !FILE_RUNNERS.has(program);
   return isTool && VERBS.has(subcommand) ? byName(`${name} ${subcommand}`, 'heavy') : null;
 }

@@ -1,5 +1,4 @@
 // Recognises the commands that serve or watch, and so run until somebody ends them.
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import { operandsOf } from '../operands.ts';
 import type { Variables } from '../../../util/index.ts';
 import type { Invocation } from '../shell/command-walk.ts';
@@ -21,14 +20,13 @@ export function servesOrWatches(
   invocation: Invocation,
   { isAttended = false, env }: Circumstances,
 ): boolean {
-  const { name, args } = invocation;
+  const { name, program, args } = invocation;
   if (asksForHelpOrVersion(args) || testsOnceInCi(invocation, env)) return false;
   if (isContainerServer(invocation)) return true;
 
-  const tool = canonicalName(name);
-  const script = scriptCallOf(tool, args);
+  const script = scriptCallOf(program, args);
   if (script !== null) return saysLive(script.name);
-  if (namedTasksOf(tool, args).some(saysLive)) return true;
+  if (namedTasksOf(program, args).some(saysLive)) return true;
 
   const match = matchClass(builtInPatterns, name, args);
   if (match?.class === 'bound') return isLivePattern(match.pattern);

@@ -1,6 +1,5 @@
 // Tells what is known of the tasks of a call before any makefile is read. A task can do anything,
 // so it is unknown unless its name says that it checks or builds.
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 import { type ClassLists, isListedAmong, matchClass } from './class-lists.ts';
 import { classifyInvocation } from './invocation-class.ts';
@@ -11,8 +10,8 @@ import { plainNameOf, TASK_TOOLS, tasksIn } from './task-tools.ts';
 const FROM_INPUT = '…';
 
 /** The tasks that a call asks for: none for its default task, and null if it runs no tasks. */
-export function tasksOf({ name, args, pathsFromInput }: Invocation): readonly string[] | null {
-  const tasks = tasksIn(canonicalName(name), args);
+export function tasksOf({ program, args, pathsFromInput }: Invocation): readonly string[] | null {
+  const tasks = tasksIn(program, args);
   const isInputAppended = pathsFromInput?.token === null;
   return tasks?.length === 0 && isInputAppended ? [FROM_INPUT] : tasks;
 }
@@ -47,8 +46,9 @@ export const isKnownTask = (tool: string, task: string): boolean =>
 
 /** Light calls, such as `make -n`, run no task. */
 export function unknownTasksOf(invocation: Invocation, lists: ClassLists): string[] {
-  const tool = canonicalName(invocation.name);
-  const unknown = [...new Set(tasksOf(invocation))].filter((task) => !isKnownTask(tool, task));
+  const unknown = [...new Set(tasksOf(invocation))].filter(
+    (task) => !isKnownTask(invocation.program, task),
+  );
   const isLight = unknown.length > 0 && classifyInvocation(invocation, lists)?.class === 'light';
   return isLight ? [] : unknown;
 }

@@ -1,7 +1,7 @@
 // Says for each word of a line what is done with it: whether it is read, written, removed or only
 // text, and at which folders it begins if it is a relative path.
 import type { PathRoles } from '../../../toolchains/forms/path-roles.ts';
-import { canonicalName, type CommandArg } from '../../../settings/rules/command-pattern.ts';
+import type { CommandArg } from '../../../settings/rules/command-pattern.ts';
 import { itemsBefore, splitAtEquals } from '../../../util/index.ts';
 import { CONTAINER_CLIENTS } from '../environment/server-tools.ts';
 import {
@@ -92,7 +92,7 @@ function asInTables(
   const withInputPaths = (words: Argv): Argv =>
     onlyRunsOthers ? words : withPathsFromInput(words, pathsFromInput);
 
-  const name = canonicalName(invocation.name);
+  const name = invocation.program;
   if (name === 'git' && args[0]?.text === 'grep')
     return { name: 'git:grep', args: withInputPaths(args.slice(1).filter(isOwn)) };
 

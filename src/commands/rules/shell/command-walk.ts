@@ -67,6 +67,8 @@ const LINE_CHARS_MAX = 131_072;
 export interface Invocation {
   /** The program's name, without its folder. */
   readonly name: string;
+  /** Its name in tables, as `canonicalName` gives it. */
+  readonly program: string;
   readonly argv: Argv;
   /** `argv` without the program. */
   readonly args: Argv;
@@ -476,6 +478,7 @@ class Walker implements Walk {
     const isSearchedFor = argv[0]?.text.includes('/') !== true && !scope.isPathUnknown;
     const call: Invocation = {
       name: nameOfProgram(argv),
+      program: canonicalName(nameOfProgram(argv)),
       argv,
       args: argv.slice(1),
       onPath: isSearchedFor && !scope.hasOwnSearchPath,

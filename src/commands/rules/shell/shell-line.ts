@@ -42,9 +42,9 @@ export function parseWholeLine(text: string): ParsedScript | null {
 }
 
 /** Null if the parser runs out of stack. */
-export function unlessTooDeep<T>(parse: () => T): T | null {
+export function unlessTooDeep<T>(read: () => T): T | null {
   try {
-    return parse();
+    return read();
   } catch (error) {
     if (error instanceof RangeError) return null;
     throw error;

@@ -5,6 +5,11 @@ import { nextOperand } from '../operands.ts';
 import { splitAtEquals } from '../../../util/index.ts';
 import { WRAPPERS } from './wrapper-table.ts';
 
+export const wrappersThat = (trait: keyof Wrapper): readonly string[] =>
+  [...WRAPPERS].flatMap(([key, wrapper]) =>
+    wrapper[trait] === true ? (key.split(' ')[0] ?? []) : [],
+  );
+
 const WRAPPER_WORDS_MAX = 3;
 const TOOL_IN_PACKAGE =
   /^(?:(?:nixpkgs|\.)#|[\w.-]+:)?(?:@[^/@]+\/)?([^/@#:=<>~![]+)(?:[@=<>~![][^/]*)?$/;

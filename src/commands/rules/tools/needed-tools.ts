@@ -1,7 +1,6 @@
 // Lists the executables that a node must have on its PATH to run a command line.
 import { byNames, wordSet, wordsIn } from '../../../util/index.ts';
 import { fromPrograms, programsWith } from '../../../toolchains/tables/collect.ts';
-import { canonicalName } from '../../../settings/rules/command-pattern.ts';
 import type { Invocation } from '../shell/command-walk.ts';
 
 /** If a line needs more tools, only the first ones are required of a node. */
@@ -38,8 +37,8 @@ export function toolsOf(invocations: readonly Invocation[]): string[] {
   return [...tools].slice(0, REQUIRED_TOOLS_MAX);
 }
 
-function toolsOfCall({ name, onPath, hasOwnSearchPath }: Invocation): readonly string[] {
-  const implied = IMPLIED.get(canonicalName(name)) ?? [];
+function toolsOfCall({ name, program, onPath, hasOwnSearchPath }: Invocation): readonly string[] {
+  const implied = IMPLIED.get(program) ?? [];
   const isNeeded = (onPath && !BUILTINS.has(name)) || (hasOwnSearchPath && NEVER_PRIVATE.has(name));
   return isNeeded ? [name, ...implied] : implied;
 }
