@@ -121,9 +121,6 @@ export interface ServerAccess {
 }
 
 export interface ServerNeeds {
-  /**
-   * The project's constraints on where the job may run, plus those that the local servers cause.
-   */
   readonly workspace: WorkspaceTerms | null;
   /** Set if no tunnel leads to a server that the command needs. */
   readonly reasonToStay: ReasonToStay | null;
@@ -135,10 +132,6 @@ export interface ServerNeeds {
 const listenerText = ({ by, port }: NamedPort): string =>
   `${escapeControls(by)} names port ${port} of localhost, where something listens`;
 
-/**
- * The addresses in the project's settings, and in the files of the project that the command's words
- * name.
- */
 async function addressesInFiles({ calls, sent }: OutgoingJob): Promise<Addresses[]> {
   if (sent === null) return [];
   const { root, settings } = sent;
@@ -226,7 +219,6 @@ const mayStartServer = ({ calls, classified, projectLists }: OutgoingJob): boole
 const mayGuess = (outgoing: OutgoingJob): boolean =>
   !outgoing.cannotRunHere && !(outgoing.isNamed && mayStartServer(outgoing));
 
-/** Adds the variables that the line sets. */
 const withVariablesOf = (calls: readonly ToolCall[], inherited: Variables): Variables => ({
   ...inherited,
   ...Object.fromEntries(calls.flatMap((call) => Object.entries(call.variables))),
@@ -398,10 +390,6 @@ function acceptsServersOfNode({
   return isNamed || classified.containers !== null || (mustLeave && classified.purpose === 'check');
 }
 
-/**
- * Finds the servers on localhost that a command's variables, words or files name, and picks the
- * ports to tunnel.
- */
 export async function findLocalServers(
   outgoing: OutgoingJob,
   access: ServerAccess,
@@ -455,7 +443,6 @@ export async function findLocalServers(
   };
 }
 
-/** Leaves out what is empty. */
 function portTermsOf({
   back,
   required,
@@ -483,7 +470,6 @@ const runsNoJavaTests = ({ calls, projectLists }: OutgoingJob): boolean =>
     projectLists,
   );
 
-/** The ports that the line's own variables, its words and the project's files name. */
 function portsOfCommand(
   { calls, classified }: OutgoingJob,
   inFiles: readonly Addresses[],

@@ -94,7 +94,6 @@ const onlyBuildsAssets = ({ operands }: ToolCall): boolean =>
 export const mayLoadRails = (call: ToolCall, lists: ClassLists): boolean =>
   mayRunLanguage(call, RUBY_PROGRAMS, lists) && !onlyBuildsAssets(call);
 
-/** Whether a call works in the application's folder, or names a file in it. */
 export const usesApplication = (
   { folder, invocation }: ToolCall,
   database: RailsDatabase,

@@ -136,7 +136,6 @@ function userSection(identity: Identity): string {
   return `[user]\n${lines.join('')}`;
 }
 
-/** The command that is to get an identity. */
 interface IdentityRecipient {
   readonly job: JobId;
   /** What the command gets so far. */
@@ -164,7 +163,6 @@ export class IdentityFiles {
     this.#isForOtherAccount = isForOtherAccount;
   }
 
-  /** Returns the environment variables that make git use the identity. */
   async variables(
     identity: Identity,
     { job, env, reader, keepsGlobal }: IdentityRecipient,

@@ -21,7 +21,6 @@ import { functionsToSend, refusalsOfFunctions, variablesOfFunctions } from './se
 import { replaceableTerminalType, variablesOfTerminal } from './terminal-type.ts';
 import { noticesOfZone, variablesOfZone, zoneOf } from './time-zone.ts';
 
-/** The submitter of a job. */
 interface ContextSource {
   readonly spec: JobSpec;
   /** The caller's whole environment. */

@@ -38,7 +38,6 @@ export function functionsToSend(
   return sent.size === 0 ? undefined : Object.fromEntries(sent);
 }
 
-/** A node refuses a command that names a function which it does not accept. */
 export function refusalsOfFunctions(
   functions: Functions,
   command: Command,
@@ -52,7 +51,6 @@ export function refusalsOfFunctions(
   return [`takes no shell functions of others, such as ${namesOf(named)} (exec.${setting})`];
 }
 
-/** The variables by which bash gets the functions that a node accepts. */
 export function variablesOfFunctions(functions: Functions, exec: ExecSettings): Variables {
   const accepted = Object.entries(functions).filter(
     ([name]) => settingAgainstFunction(name, exec) === null,

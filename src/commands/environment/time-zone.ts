@@ -72,7 +72,6 @@ async function nameOfZoneFile(
 const hasZoneData = async ({ name, rule }: Zone, reader: SmallFileReader): Promise<boolean> =>
   name !== null && (await ruleOfZone(name, reader)) === rule;
 
-/** Says if a command on this node won't get its submitter's zone as it is. */
 export async function noticesOfZone(
   zone: Zone,
   { env, reader, maySet }: Account,

@@ -100,7 +100,6 @@ function removalsBy(invocation: Invocation, locate: Locate, { home }: Place): De
     });
 }
 
-/** The words that name what a program removes with all that lies below it. */
 function treesRemovedBy(program: string, args: Argv): Argv {
   if (program === 'find') return findRemovesAll(args) ? startsOfFind(args) : [];
   return removesTrees(program, args) ? args.filter(({ text }) => !text.startsWith('-')) : [];
@@ -208,7 +207,6 @@ function withoutEmptyVariable(word: CommandArg, line: string, { variables }: Pla
   return isEmpty ? { ...word, paths: [rest] } : word;
 }
 
-/** Takes `.`, `..` and needless slashes out of an absolute path. */
 function normalised(path: string): string {
   const names: string[] = [];
   for (const name of path.split('/')) {

@@ -15,7 +15,6 @@ const DISK_DEVICE =
 /** @param path absolute, without `.` and `..` */
 export const isDiskDevice = (path: string): boolean => DISK_DEVICE.test(path);
 
-/** Picks the words that name what a program writes to. */
 type Written = (args: Argv) => Argv;
 
 const operands: Written = (args) => args.filter(({ text }) => !text.startsWith('-'));
@@ -69,7 +68,6 @@ const WRITERS = byNames<Written>({
   asr: valueAfter(/^--?target$/),
 });
 
-/** The words of a command that name a file or device to which it writes. */
 export function wordsWrittenBy(program: string, args: Argv): Argv {
   // These come in one variant for each file system: `mkfs.ext4`, `newfs_apfs`.
   const family = /^(mkfs|newfs)[._]/.exec(program)?.[1] ?? program;

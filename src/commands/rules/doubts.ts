@@ -71,7 +71,6 @@ const KINDS_OF_DOUBTS = {
     ...LACKS_PRODUCTS,
     whyAgain: (node) => `what it built can't be copied back while the clock of ${node} is off`,
   },
-  /** A build works only on the node that has made it. */
   'unfit build': WORKS_ONLY_THERE,
   /** A bundler has written the real path of the node's tree into a script. */
   'path in bundle': {

@@ -74,7 +74,6 @@ export function whyNoInput(command: Command, deny: readonly string[]): string | 
   return invocations.some(mayRunItsInput) ? PIPED_SHELL_REFUSAL : null;
 }
 
-/** Whether this is a shell that takes commands from stdin. */
 function mayRunItsInput({ name, program, argv, args, hereDoc }: Invocation): boolean {
   const [fileThatRuns] = name === '.' || name === 'source' ? args : argv;
   if (STDIN.test(fileThatRuns?.text ?? '')) return true;

@@ -60,7 +60,6 @@ function isFilter(call: Invocation): boolean {
   return operands.length <= (FILTERS.get(call.name) ?? -1);
 }
 
-/** The calls within a step that get the step's own stdin. */
 function callsWithOuterInput({ node, calls, steps }: Step): Invocation[] {
   if (node !== null && hasOtherInput(node)) return [];
   const withSameInput =

@@ -37,7 +37,6 @@ export interface LineChecks {
   readonly testRun?: TestRun | undefined;
 }
 
-/** What the syntax around a command means for it. */
 interface Surroundings {
   /** The line may end with 0 although the command fails. */
   readonly isHidden: boolean;

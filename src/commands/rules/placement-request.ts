@@ -119,7 +119,6 @@ export const hasRequirements = ({
 }: Requirements): boolean =>
   os !== null || arch !== null || capabilities.length > 0 || cpus !== null || memory !== null;
 
-/** The tools of a request that a node with these facts need not have. */
 export const optionalTools = (
   { platformTools = [] }: PlacementRequest,
   here: Facts,

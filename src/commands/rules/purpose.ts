@@ -36,7 +36,6 @@ export type ProgramUse = 'compiles' | 'tests';
  */
 export type ProgramMaking = 'by-products' | 'for tests' | 'unknown';
 
-/** The programs that make machine code. */
 const MAKERS = byNames<Maker>({
   'nasm yasm icc icx nvcc hipcc ghc ocamlopt fpc gfortran gnatmake dmd ldc2 valac nim': 'compiler',
   'cythonize nuitka pyinstaller mypyc qmake gn node-gyp cmake-js napi prebuildify maturin':

@@ -171,7 +171,6 @@ const variablesOf = ({ assigned }: Invocation): string[] =>
     OUTER_VARIABLES.has(name) ? [] : [name, value],
   );
 
-/** The file that a call runs, and which of its words names that. */
 function fileOf(call: Invocation, { cwd, resolve }: Place): { path: string; at: number } | null {
   const file = fileRunBy(call);
   const at = call.argv.findIndex(({ text }) => baseName(text) === file);

@@ -22,7 +22,6 @@ import {
   withWords,
 } from './task-call.ts';
 
-/** The data and the folder of the nearest file of a name. */
 async function nearest(call: TaskCall, file: string): Promise<{ data: Table; folder: string }> {
   const path = await findAbove(call, [file]);
   const data = path === null ? null : await readData(path, call.reader);

@@ -132,7 +132,6 @@ const executorOf = (layers: readonly unknown[]): string | undefined =>
     )
     .find((executor) => typeof executor === 'string');
 
-/** The steps of a target, and the entries of its `dependsOn`. */
 export function targetOf(
   project: Project,
   name: string,

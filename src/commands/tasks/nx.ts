@@ -41,7 +41,6 @@ const OPTIONS =
   private prefix watch`);
 const OF_MANY = /^(?:run-many|affected(?::.*)?)$/;
 
-/** What the words of a call ask for. */
 interface Request {
   readonly targets: readonly string[];
   /** The names, globs or tags of projects. None means every project. */
@@ -186,7 +185,6 @@ function projectsThatFit(patterns: readonly string[], all: readonly Project[]): 
   return isResolved ? [...new Set(found.flat())] : all;
 }
 
-/** Finds the tasks that the entries of `dependsOn` mean. */
 class Dependencies {
   readonly #projects: readonly Project[];
   readonly #seenByTarget = new Map<string, Set<Project>>();

@@ -184,7 +184,6 @@ export async function readDotenvs(
   return Object.keys(variables).some(choosesEngine) ? null : variables;
 }
 
-/** The nearest file at or above a folder that has one of these names. */
 export async function findAbove(
   { folder, reader }: Pick<TaskCall, 'folder' | 'reader'>,
   names: readonly string[],

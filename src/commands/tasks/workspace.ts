@@ -179,7 +179,6 @@ async function foldersWithManifests(starts: readonly string[]): Promise<string[]
   return [...new Set(output.split('\0').slice(0, -1).map(dirname))].toSorted();
 }
 
-/** The innermost package that holds a folder. */
 export const packageAround = <T extends Package>(
   packages: readonly T[],
   folder: string,

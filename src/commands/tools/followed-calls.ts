@@ -189,7 +189,6 @@ async function justfileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
 const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
 const INCLUDE = /^[-s]?include[ \t]+([^\s$]+)/gm;
 
-/** The makefile of a call, followed by the files that it includes. */
 async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Source> {
   const { words, operands, folder } = call;
   const read = (names: readonly string[]) =>

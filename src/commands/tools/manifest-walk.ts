@@ -12,7 +12,6 @@ const LEADS_OUT = /^\/|(?:^|\/)\.\.(?:\/|$)/;
 
 type Manifests = NonNullable<ToolReads['manifests']>;
 
-/** A file that may be a manifest. */
 interface Candidate {
   readonly folder: string;
   readonly name: string;
@@ -32,7 +31,6 @@ export class ManifestWalk {
     this.#search = search;
   }
 
-  /** Begins a check of each of a tool's manifests in a folder. */
   checksIn(folder: string, ofTool: Manifests): Promise<OutsideNeed | null>[] {
     return Object.entries(ofTool).map(([name, form]) =>
       this.#check({ folder, name, form }, ofTool),
@@ -68,7 +66,6 @@ export class ManifestWalk {
     return filesOutside({ ...this.#search.job, cwd: folder }, files);
   }
 
-  /** Checks the manifests at a path that another one names. */
   async #checkAt(
     path: string,
     from: Candidate,

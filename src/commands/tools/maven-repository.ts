@@ -70,7 +70,6 @@ export async function mavenArtefacts(
   return firstInstalledHere(needed, call, search);
 }
 
-/** The paths of a POM and of those of its modules, and of theirs in turn. */
 async function modulesFrom(top: string, reader: SmallFileReader): Promise<Set<string>> {
   const files = new Set([top]);
   for (const file of files) {

@@ -122,7 +122,6 @@ async function callThatChooses(job: JobFolders, { calls, reader }: Caller): Prom
 interface WaysOutside {
   /** The ways by which the command's calls lead into environments outside of the project. */
   readonly seen: readonly WayIntoEnvironment[];
-  /** The command also uses an environment of the project. */
   readonly usesProjectEnvironment: boolean;
 }
 

@@ -13,7 +13,6 @@ export interface OutsideNeed {
   readonly packagesOfCheckout?: string;
 }
 
-/** What the search for such needs works with. */
 export interface NeedSearch extends Omit<Caller, 'calls'> {
   readonly job: JobFolders;
 }
@@ -21,7 +20,6 @@ export interface NeedSearch extends Omit<Caller, 'calls'> {
 /** No other node has the keys of the submitter's ssh agent. */
 export const hasSshAgent = ({ env }: NeedSearch): boolean => Boolean(env['SSH_AUTH_SOCK']);
 
-/** A folder and those above it, as far as they lie in the project. */
 export const projectFoldersFrom = (folder: string, job: Pick<JobFolders, 'roots'>): string[] =>
   withParents(folder).filter((one) => isInProject(job, one));
 

@@ -147,7 +147,6 @@ interface CtestCalls {
   readonly withoutBuild: readonly ToolCall[];
 }
 
-/** Sorts a command's calls of ctest by whether it builds before them. */
 export function ctestCallsOf(allCalls: readonly ToolCall[]): CtestCalls {
   const calls = reachedAmong(allCalls);
   const builds = calls.filter((one) => compiles(one) && !isToolchain(one.invocation));

@@ -151,7 +151,6 @@ interface PytestSettings {
   readonly text: string;
 }
 
-/** The nearest file with settings of pytest, and its folder. */
 async function pytestSettingsAt(folder: string, reader: SmallFileReader): Promise<PytestSettings> {
   for (const top of withParents(folder)) {
     for (const [name, section] of Object.entries(PYTEST_INI)) {

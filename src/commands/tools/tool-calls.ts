@@ -74,13 +74,11 @@ const FOLDER_OPTION = /^(?:-C|--directory|--prefix|--dir|--cwd|--project-dir|--p
 export const MANIFEST_OPTION = /^(?:-f|--file|--manifest-path)$/;
 const ACCEPTS_VARIABLES = new Set(programsWith('takesVariables'));
 const VARIABLE_IN_WORD = /^(?:-D)?([A-Za-z_]\w*)(?::\w*)?=([^]*)/;
-/** These programs have an option such as `-C`, which names the folder in which they work. */
 export const ACCEPTS_FOLDER = new Set([...programsWith('changesFolderBy'), 'git']);
 const WORKS_AT_MANIFEST = new Set(
   programsThat(({ changesFolderBy }) => changesFolderBy === 'option or manifest'),
 );
 
-/** The state in which the line of a call begins. */
 export interface LineStart {
   readonly cwd: string;
   /** The variables that the makefiles and scripts around the line have set. */
@@ -140,7 +138,6 @@ export function plainOptionValue(words: readonly string[], option: RegExp): stri
   return split.find((word, at) => option.test(split[at - 1] ?? '') && !/[$\0]/.test(word));
 }
 
-/** The folder in which a program works that is started in `directory`. */
 function folderOf(program: string, words: readonly string[], directory: string): string {
   if (!ACCEPTS_FOLDER.has(program)) return directory;
 

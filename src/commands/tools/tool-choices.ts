@@ -58,7 +58,6 @@ export async function chosenFor(
   return valuesInFiles(settingsPaths(userSettings, env), choice, reader);
 }
 
-/** Those of these files that a folder has, with a text that matches their pattern. */
 export async function readFilesIn(folder: string, files: Files, reader: SmallFileReader) {
   const found = Object.entries(files).map(async ([name, pattern]) => {
     const path = join(folder, name);

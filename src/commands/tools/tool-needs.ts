@@ -29,10 +29,6 @@ import { readFilesIn } from './tool-choices.ts';
 
 const NEEDS_SHOWN_MAX = 3;
 
-/**
- * Why a command must stay here: its arguments name files outside the project, or its tools need
- * such files.
- */
 export async function whatIsOutside(
   job: JobFolders,
   files: readonly NamedFile[],
@@ -135,7 +131,6 @@ function folderOfDirenv(call: ToolCall, calls: readonly ToolCall[]): string | nu
   return resolve(call.folder, named.text);
 }
 
-/** Begins all checks that one entry of TOOL_READS asks for. */
 function checksOf(
   { above = [], manifests = {}, store }: ToolReads,
   call: ToolCall,

@@ -134,7 +134,6 @@ const hasPackages = async (store: string, reader: SmallFileReader): Promise<bool
 const DEPENDENCY_LIST = /(?<="\w*[dD]ependencies"\s*:\s*\{)[^}]*/g;
 const JSON_KEY = /(?<=")[^"]+(?="\s*:)/g;
 
-/** The packages that the project's package.json files at and above a folder depend on. */
 async function dependenciesOf(folder: string, { job, reader }: NeedSearch): Promise<string[]> {
   const manifests = await Promise.all(
     projectFoldersFrom(folder, job).map((one) => reader.text(join(one, 'package.json'))),

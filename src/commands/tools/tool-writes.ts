@@ -52,7 +52,6 @@ function changesThatLeadOut({ folder, changes = [] }: ToolCall, cwd: string): Na
   );
 }
 
-/** A place to which a tool writes its products. */
 interface Output {
   readonly tool: string;
   readonly path: string;

@@ -21,7 +21,6 @@ const UNREAD = 'too large to be compared';
 /** A pseudo key under which the settings that don't fit into a message are hashed together. */
 const FURTHER = 'further settings';
 
-/** Whose settings are read, and for which words of a command. */
 interface Subject {
   readonly env: Variables;
   readonly machine: Pick<Facts, 'os' | 'arch'>;

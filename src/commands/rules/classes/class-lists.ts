@@ -65,7 +65,6 @@ function compilePatterns(patterns: Partial<ClassPatterns>): Result<PatternTable,
   return ok(table);
 }
 
-/** The patterns of one tool, in a text with a pattern on each line. */
 function patternsOfTool(text: string, tool: string): string[] {
   const patterns: string[] = [];
   for (let at = text.indexOf(`\n${tool}`); at !== -1; at = text.indexOf(`\n${tool}`, at + 1)) {

@@ -18,7 +18,6 @@ interface HeavyWords {
   readonly goals: ReadonlySet<string>;
 }
 
-/** The weight of a pattern that is only a program's name. */
 const WEIGHT_OF_NAME_ALONE = 1;
 
 const capitalized = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);

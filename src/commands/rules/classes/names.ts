@@ -24,7 +24,6 @@ export const isUsualGoal = (goal: string): boolean =>
   USUAL_TASKS.has(goal) ||
   (/^(?:assemble|compile|test|lint)[A-Z]\w*$/.test(goal) && saysCheckOrBuild(goal));
 
-/** Names of servers and watchers. */
 const LIVE = wordSet('dev develop start serve server watch preview storybook');
 /** Names of other work that acts on this machine, or on the world. */
 const BOUND = wordSet(`deploy publish release upload push up down stop restart install migrate

@@ -53,7 +53,6 @@ export function unknownTasksOf(invocation: Invocation, lists: ClassLists): strin
   return isLight ? [] : unknown;
 }
 
-/** The call without its other tasks. */
 export function withOnlyTask(invocation: Invocation, task: string): Invocation {
   const others = [...new Set(tasksOf(invocation))].filter((one) => one !== task);
   const args = invocation.args.filter(

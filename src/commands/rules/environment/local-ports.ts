@@ -151,7 +151,6 @@ export function settingIn(line: string): [name: string, value: string] {
   return [name, value];
 }
 
-/** The lines of a file without comments and blank ones. */
 export const settingLinesOf = (text: string): string[] =>
   text.split('\n').filter((line) => !/^\s*(?:#|\/\/|;|$)/.test(line));
 
@@ -178,7 +177,6 @@ export function localPortsInFile(file: string, text: string): NamedPort[] {
   return found.slice(0, FOUND_MAX).map((one) => ({ ...one, by: file }));
 }
 
-/** The port on a host, if that host is this machine. */
 export const localPortOn = (by: string, host: string, port: number): NamedPort[] =>
   namedBy(by, host, ONLY_HOST.test(host) ? [port] : []);
 

@@ -56,9 +56,6 @@ export function missingLocales(
   return [...new Set(wanted)].filter(isMissing);
 }
 
-/**
- * Replaces the locales that the machine lacks, except in the variables that are named in `kept`.
- */
 export function withUsableLocales(
   env: Variables,
   present: readonly string[],

@@ -117,7 +117,6 @@ interface Variable {
 
 interface Verdict {
   readonly name: string;
-  /** The value as it would be sent. */
   readonly value: string;
   readonly fate: SentAs | WithheldAs;
   /** A path outside the project, because of which the variable is not sent, or not whole. */

@@ -76,7 +76,6 @@ const isOfDockerHost = matcherOf('DOCKER_TLS_VERIFY DOCKER_CERT_PATH TESTCONTAIN
 const ON_THIRD_MACHINE =
   /^(?:ssh|tcp):\/\/(?!(?:[^@/]*@)?(?:localhost\b|127\.|0\.0\.0\.0|\[::1\]))/;
 
-/** These name programs that stand in for a compiler, or build for it. */
 const namesBuildHelper = matcherOf(...variablesOfToolchains('buildHelpers'));
 
 /**

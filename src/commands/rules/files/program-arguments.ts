@@ -12,7 +12,6 @@ export interface WordWithRole {
   readonly role: Role;
 }
 
-/** How a kind of program reads its words. */
 interface Syntax {
   /**
    * The program is in UTILITIES, so its entry lists all its short options that take a path. `-rf` is
@@ -70,7 +69,6 @@ interface SortedWords {
 
 interface ValueSource {
   readonly takesValue: (option: string) => boolean;
-  /** Removes the next word from those that are yet to be read. */
   readonly takeNextWord: () => CommandArg | undefined;
 }
 

@@ -31,7 +31,6 @@ const OF_ENVIRONMENT = 'environment.';
 
 export interface Rule {
   readonly prerequisites: readonly string[];
-  /** The lines of its recipe. */
   readonly lines: string[];
 }
 

@@ -199,7 +199,6 @@ interface Lines extends Pick<Recipes, 'lines' | 'ofTasks' | 'reachedTasks'> {
   readonly mayCompile: boolean;
 }
 
-/** The recipes of these goals and their prerequisites. */
 function linesFor(
   goals: readonly string[],
   rules: RulesByTarget,
@@ -256,7 +255,6 @@ const withTargetFile = (line: string, file: string | null): string =>
 const COMPUTED_NAMES =
   /(?<!\$)\$\((?:\w+:|(?:wildcard|(?:pat)?subst|add(?:pre|suf)fix|(?:not)?dir|basename|filter(?:-out)?) )/g;
 
-/** Turns a line of a recipe into the line that make hands to the shell. */
 export const forShell = (line: string): string =>
   line
     .replace(/^[\s@+-]+/, '')

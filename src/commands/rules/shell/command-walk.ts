@@ -58,7 +58,6 @@ const INVOCATIONS_MAX = 65_536;
 const SCRIPTS_MAX = 64;
 const PASSED_CALLS_MAX = 16;
 const FUNCTION_CALLS_MAX = 16;
-/** The most functions that are tracked for one shell. */
 const FUNCTIONS_MAX = 64;
 /** Longest text that is parsed. Commands are always shorter, package scripts may not be. */
 const LINE_CHARS_MAX = 131_072;
@@ -294,7 +293,6 @@ class Walker implements Walk {
     }
   }
 
-  /** Notes the words and variables of the syntax that is no command. */
   private noteWords(node: SyntaxNode, scope: Scope): void {
     switch (node.type) {
       case 'Redirect':
@@ -411,7 +409,6 @@ class Walker implements Walk {
     if (assignments.length > 0) scope.assigned = assignedBefore;
   }
 
-  /** Follows the words of a command, which may call a function, a package script or a program. */
   followArgv(words: Argv, scope: Scope, input: Input, mayBeFunction = true): void {
     const argv = expandProgram(words, scope);
     const [program] = argv;

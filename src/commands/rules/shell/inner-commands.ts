@@ -50,7 +50,6 @@ const NOTHING: InnerCommands = {
   classByArguments: null,
 };
 
-/** What a command has on its standard input. */
 export interface Input {
   readonly isPiped: boolean;
   readonly hereDoc: string | null;
@@ -64,10 +63,6 @@ const FINDERS = byNames({
   'fd fdfind': new Set(['-x', '--exec', '-X', '--exec-batch']),
 });
 
-/**
- * Finds the commands that a command wraps, interprets or starts, or else the class that its words
- * tell.
- */
 export function seeThroughWrappers(
   name: string,
   args: readonly CommandArg[],
@@ -101,7 +96,6 @@ const classedAs = (classByArguments: ClassWithReason | null): InnerCommands => (
   classByArguments,
 });
 
-/** The outer command does nothing but run the inner ones. */
 const onlyRunning = (inner: Partial<InnerCommands>): InnerCommands => ({
   ...NOTHING,
   onlyRunsOthers: true,

@@ -77,7 +77,6 @@ export class LineTemplate {
   }
 }
 
-/** The text between a placeholder and the one before it. */
 const textBefore = (pieces: readonly string[], placeholder: number): string =>
   pieces[2 * placeholder] ?? '';
 

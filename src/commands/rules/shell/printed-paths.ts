@@ -145,7 +145,6 @@ function inputOfXargs(args: readonly CommandArg[], shell: ShellState): PathsFrom
   return { token, paths: capPaths(args.slice(listAt + 1).flatMap(pathsOf)) };
 }
 
-/** Adds the paths that `xargs` or `find` hands to a command to that command's arguments. */
 export function withPathsFromInput(
   args: readonly CommandArg[],
   pathsFromInput: PathsFromInput | null,

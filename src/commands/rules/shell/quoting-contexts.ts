@@ -3,7 +3,6 @@
 import { forEachChild, type SyntaxNode } from 'unbash';
 import { parseShellLine } from './shell-line.ts';
 
-/** The quoting context of one placeholder in a shell line. */
 export interface Quoting {
   /** The quotes that are open there, or what else surrounds the place. Empty if nothing does. */
   readonly within:
@@ -92,7 +91,6 @@ function plainTextOf(node: SyntaxNode): string {
   }
 }
 
-/** The context within a node, given the one within its parent. */
 function contextOf(node: SyntaxNode, parent: SyntaxNode, outer: Quoting): Quoting {
   if (node.type === 'Script') {
     const isInBackquotes = 'text' in parent && parent.text.startsWith('`');

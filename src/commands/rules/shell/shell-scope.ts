@@ -67,7 +67,6 @@ export interface Scope extends ShellState {
   readonly isPiped: boolean;
 }
 
-/** The scope in which a line begins. */
 export const startScope = (env: Variables = {}): Scope => ({
   source: '',
   depth: 0,
@@ -153,7 +152,6 @@ function plainValueOf(arg: CommandArg, scope: Scope): string | undefined {
   return isSetByLine ? scope.plainValues.get(name) : scope.callerEnv(name);
 }
 
-/** Sets the variables for the commands that follow in this scope. */
 export function assignForCommands(scope: Scope, assignments: readonly Assignment[]): void {
   for (const assignment of assignments)
     scope.assigned = withAssigned(scope.assigned, [expandWord(assignment, scope)]);
@@ -196,7 +194,6 @@ export function withParameters(scope: Scope, words: Argv): Scope {
   return inner;
 }
 
-/** All that `$@` may hold. */
 export const allParametersOf = (scope: Scope): Paths => scope.possibleValues.get('@') ?? UNKNOWN;
 
 export function withInput(scope: Scope, redirects: readonly Redirection[]): Scope {

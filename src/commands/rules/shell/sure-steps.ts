@@ -9,7 +9,6 @@ import { nodesOf, readWord } from './shell-line.ts';
 /** The worst that may come of a step. `returns` and `exits` skip what follows, without a failure. */
 type Outcome = 'reaches' | 'goes on' | 'returns' | 'exits';
 
-/** What is looked for. */
 interface Wanted {
   readonly isCall: (call: Invocation) => boolean;
   readonly isAssignment?: (assignment: Assignment) => boolean;
@@ -19,7 +18,6 @@ interface Wanted {
   readonly countsQuietCalls?: boolean;
 }
 
-/** What comes of calling a function. */
 interface Definition {
   readonly outcome: Outcome;
   readonly givesUp: boolean;

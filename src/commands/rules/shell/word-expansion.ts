@@ -55,7 +55,6 @@ export const assignmentsAmong = (words: readonly CommandArg[], form: RegExp) =>
     return name === undefined ? [] : [[name, value] as const];
   });
 
-/** Adds the assignments among these words to the variables of a command. */
 export function withAssigned(before: Variables, words: readonly CommandArg[]): Variables {
   const found = assignmentsAmong(words, ASSIGNMENT);
   if (found.length === 0) return before;
@@ -134,7 +133,6 @@ function valueOf(name: string, shell: ShellState): Paths | undefined {
   return capPaths([...(ofLine ?? []), ofCaller + PLACEHOLDER.ofCaller]);
 }
 
-/** What `${…}` may become. */
 function parameterPaths(
   { parameter, prefix, operation }: ParameterExpansionPart,
   shell: ShellState,

@@ -79,11 +79,9 @@ export function unwrap(wrapper: Wrapper, args: readonly CommandArg[]): Unwrapped
 }
 
 interface OwnWords extends Omit<Unwrapped, 'argv'> {
-  /** The words that follow the wrapper's own. */
   readonly rest: readonly CommandArg[];
 }
 
-/** Reads the options, assignments and operands that are meant for the wrapper itself. */
 function readOwnWords(wrapper: Wrapper, args: readonly CommandArg[]): OwnWords {
   const { valueOptions = [], lineOptions = [], commandOptions = [] } = wrapper;
   const knownOptions = new Set([...valueOptions, ...lineOptions, ...commandOptions]);

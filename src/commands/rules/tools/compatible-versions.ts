@@ -5,10 +5,6 @@ import { FAMILIES, familyOfPlugin } from '../../../toolchains/tables/managed-too
 import { byNames } from '../../../util/index.ts';
 import type { Family } from '../../../toolchains/forms/toolchain.ts';
 
-/**
- * Only the major versions of these are compared, because their minor releases promise to be
- * compatible.
- */
 const MAJOR_ONLY = new Set(programsWith('comparesMajorOnly'));
 const JAVA = new Set(['java', 'javac', 'jar']);
 
@@ -56,7 +52,6 @@ export const PIN_FILES: readonly string[] = [...PIN_READERS.keys()];
 const PIN_FILE_CHARS_MAX = 65_536;
 const PINS_MAX = 64;
 
-/** A pin of the first tool holds for the second, too. */
 const ALSO_PINNED = new Map(FAMILIES.map(({ name, alsoPins }) => [name, alsoPins]));
 
 /**

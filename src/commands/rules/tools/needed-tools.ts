@@ -16,16 +16,11 @@ const BUILTINS =
 
 export const isBuiltin = (name: string): boolean => BUILTINS.has(name);
 
-/** The tools that a program needs in turn. */
 const IMPLIED: ReadonlyMap<string, readonly string[]> = byNames({
   'sbt ant lein': ['java'],
   ...fromPrograms(({ needs }) => (needs === undefined ? undefined : [needs])),
 });
 
-/**
- * Tools that never come from node_modules or a virtualenv, so PATH must have them for package
- * scripts, too.
- */
 const NEVER_PRIVATE = new Set([
   ...programsWith('isAlwaysInPath'),
   ...wordsIn('docker podman git bash ffmpeg'),
