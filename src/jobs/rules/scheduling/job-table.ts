@@ -114,6 +114,8 @@ export const waitsForRestart = (job: OriginJob): boolean =>
 export class JobTable {
   readonly #jobs = new Map<JobId, OriginJob>();
   readonly #queue = new JobQueue();
+  /** The queue as users are told of it. A job stays in it while it asks a node again. */
+  readonly #line = new JobQueue();
   readonly #nested = new Map<JobId, OriginJob>();
   /** Queued jobs that need no slot, in the order in which they were queued. */
   readonly #slotless = new Map<JobId, OriginJob>();
@@ -134,6 +136,10 @@ export class JobTable {
     return this.#queue.size;
   }
 
+  get lineLength(): number {
+    return this.#line.size;
+  }
+
   get lockingCount(): number {
     return this.#locking.size;
   }
@@ -150,6 +156,7 @@ export class JobTable {
       this.#queue.take(queueEntryOf(before));
     else if (before?.state.kind === 'queued') this.#queue.remove(queueEntryOf(before));
     if (before !== undefined) this.#unindex(before);
+    this.#updateLine(before, job);
     this.#jobs.set(id, job);
     if (state.kind === 'queued') {
       this.#queue.put(queueEntryOf(job));
@@ -167,6 +174,8 @@ export class JobTable {
     assert(stored !== undefined, 'a job ended twice');
     if (stored.state.kind === 'queued') this.#queue.remove(queueEntryOf(stored));
     this.#queue.settled(stored.submission.job);
+    if (isInLine(stored)) this.#line.remove(queueEntryOf(stored));
+    this.#line.settled(stored.submission.job);
     this.#unindex(stored);
     this.#jobs.delete(job.submission.job);
   }
@@ -175,13 +184,9 @@ export class JobTable {
     return this.#queue.inOrder(nowMs, countMax).flatMap(({ job }) => this.#jobs.get(job) ?? []);
   }
 
-  /**
-   * The job's position in the queue, from 1; null if that is beyond `countMax`, or if the job is
-   * not queued.
-   */
-  positionOf(job: JobId, nowMs: number, countMax: number): number | null {
-    const index = this.#queue.inOrder(nowMs, countMax).findIndex((waiting) => waiting.job === job);
-    return index === -1 ? null : index + 1;
+  /** The first jobs of the line, in order. */
+  inLine(nowMs: number, countMax: number): JobId[] {
+    return this.#line.inOrder(nowMs, countMax).map(({ job }) => job);
   }
 
   nestedQueued(): OriginJob[] {
@@ -218,6 +223,13 @@ export class JobTable {
     return [...this.#jobs.values()].filter(({ state }) => nodeOf(state) === node);
   }
 
+  #updateLine(before: OriginJob | undefined, job: OriginJob): void {
+    const wasInLine = before !== undefined && isInLine(before);
+    if (isInLine(job) && !wasInLine) this.#line.put(queueEntryOf(job));
+    if (!isInLine(job) && wasInLine) this.#line.take(queueEntryOf(job));
+    if (job.state.kind !== 'reserving') this.#line.settled(job.submission.job);
+  }
+
   #unindex({ state, submission }: OriginJob): void {
     if (state.kind === 'reserving') this.#countReservation(state.node, -1);
     this.#countThreads(state, -1);
@@ -239,6 +251,13 @@ export class JobTable {
     else this.#reservations.set(node, count);
   }
 }
+
+/**
+ * Whether the job counts as waiting. Waiting jobs ask full nodes again each second, which must not
+ * change anybody's place. Nor must a new job that asks at once, since it will likely get its slot.
+ */
+export const isInLine = ({ state, submittedAtMs }: OriginJob): boolean =>
+  state.kind === 'queued' || (state.kind === 'reserving' && state.askedAtMs > submittedAtMs);
 
 function queueEntryOf(job: OriginJob): QueueEntry {
   const { priority, submitter } = termsOf(job);

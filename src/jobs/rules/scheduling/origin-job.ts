@@ -335,4 +335,5 @@ export interface JobStatus {
   readonly waitsAt?: readonly NodeId[];
   readonly awaitsNode?: true;
   readonly slotless?: true | undefined;
+  readonly locks?: readonly string[] | undefined;
 }

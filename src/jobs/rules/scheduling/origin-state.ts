@@ -9,7 +9,7 @@ import {
   RecentMap,
 } from '../../../util/index.ts';
 import type { Candidate, NodeView, UnseenMember } from './candidate.ts';
-import { JobTable, type OriginJob, termsOf } from './job-table.ts';
+import { isInLine, JobTable, type OriginJob, termsOf } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
 import { NONE_IN_REACH } from './wait-text.ts';
@@ -169,13 +169,18 @@ export class OriginState {
 
   announceWaiting(id: JobId, nowMs: number): void {
     const job = this.table.get(id);
-    if (job?.state.kind === 'queued')
-      this.#announcePosition(job, this.table.positionOf(id, nowMs, POSITIONS_MAX));
+    if (job?.state.kind !== 'queued') return;
+    const detail = this.#waitText(job, this.#positionOf(id, nowMs));
+    if (this.#reportedDetails.get(id) === detail) return;
+
+    this.#reportedDetails.set(id, detail);
+    const awaits = job.awaitedText !== undefined && { awaitsNode: true as const };
+    this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true, ...awaits });
   }
 
   announceProgress(nowMs: number): void {
-    const firstJobs = this.table.queued(nowMs, POSITION_UPDATES_MAX);
-    for (const [index, job] of firstJobs.entries()) this.#announcePosition(job, index + 1);
+    for (const id of this.table.inLine(nowMs, POSITION_UPDATES_MAX))
+      this.announceWaiting(id, nowMs);
   }
 
   noteWaitReason(job: OriginJob, why: WaitReason): void {
@@ -210,8 +215,7 @@ export class OriginState {
     return {
       state: reportedStateOf(state),
       detail: job.awaitedText ?? this.#reportedDetails.get(id) ?? '',
-      queuePosition:
-        state.kind === 'queued' ? this.table.positionOf(id, nowMs, POSITIONS_MAX) : null,
+      queuePosition: null,
       attempt: job.attempt,
       place: 'place' in state ? state.place : null,
       isSent: wasSent(state),
@@ -223,21 +227,28 @@ export class OriginState {
       reruns: job.reruns,
       ...(job.awaitedText !== undefined && { awaitsNode: true }),
       slotless: job.submission.placement.slotless,
-      waitsAt: state.kind === 'queued' ? (this.#waitReasons.get(job.signature)?.nodes ?? []) : [],
+      locks: job.submission.placement.locks,
+      ...(isInLine(job) && this.#statusInLine(job, nowMs)),
     };
   }
 
-  #announcePosition(job: OriginJob, position: number | null): void {
+  #statusInLine(job: OriginJob, nowMs: number): Partial<JobStatus> {
+    const queuePosition = this.#positionOf(job.submission.job, nowMs);
+    const waitsAt = this.#waitReasons.get(job.signature)?.nodes ?? job.firstCandidates ?? [];
+    return { queuePosition, detail: this.#waitText(job, queuePosition), waitsAt };
+  }
+
+  /** The job's position in the line, from 1; null if that is beyond POSITIONS_MAX. */
+  #positionOf(id: JobId, nowMs: number): number | null {
+    const index = this.table.inLine(nowMs, POSITIONS_MAX).indexOf(id);
+    return index === -1 ? null : index + 1;
+  }
+
+  #waitText(job: OriginJob, position: number | null): string {
     const where = position === null ? `behind ${POSITIONS_MAX} others` : ordinal(position);
     const why = this.#waitReasons.get(job.signature)?.text;
-    const forSlot = `waits for a slot: ${where} of ${this.table.queuedCount}${why === undefined ? '' : `; ${why}`}`;
-    const detail = job.awaitedText ?? (why === NONE_IN_REACH ? `waits: ${why}` : forSlot);
-
-    const id = job.submission.job;
-    if (this.#reportedDetails.get(id) === detail) return;
-    this.#reportedDetails.set(id, detail);
-    const awaits = job.awaitedText !== undefined && { awaitsNode: true as const };
-    this.emit({ kind: 'state', job: id, state: 'queued', detail, isWaiting: true, ...awaits });
+    const forSlot = `waits for a slot: ${where} of ${this.table.lineLength}${why === undefined ? '' : `; ${why}`}`;
+    return job.awaitedText ?? (why === NONE_IN_REACH ? `waits: ${why}` : forSlot);
   }
 }
 

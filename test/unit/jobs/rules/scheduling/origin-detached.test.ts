@@ -496,7 +496,8 @@ describe('what a waiting job is told', () => {
     world.refuse('beta', job, 'full', FULL, 'gives others 1 of its 2 slots');
     expect(detail()).toBe('waits for a slot: 1st of 1; beta gives others 1 of its 2 slots');
     world.waitFor(world.nowMs + 1300);
-    expect(detail()).toBe('asks beta for a slot');
+    expect(world.asked()).toEqual(['1@beta', '1@beta']);
+    expect(detail()).toBe('waits for a slot: 1st of 1; beta gives others 1 of its 2 slots');
     world.refuse('beta', job, 'full', FULL, 'has no free slot');
     expect(detail()).toBe('waits for a slot: 1st of 1; beta has no free slot');
   });
