@@ -34,6 +34,7 @@ import {
 import type { TreeMessage, TreeMessageOf } from '../protocol/sync/tree-session.ts';
 import { type ExecutorService, type OriginService, type ProjectSync } from '../jobs/index.ts';
 import type { Executor } from '../jobs/rules/executor/executor.ts';
+import { hasChangesToApply } from '../jobs/rules/run-object.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { ThisNode } from '../mesh/index.ts';
@@ -62,6 +63,8 @@ export interface LocalProjectsOptions extends ThisNode {
     | 'announce'
     | 'showNotice'
     | 'noteApplied'
+    | 'noteAllApplied'
+    | 'record'
     | 'parentOf'
     | 'followed'
   >;
@@ -291,6 +294,10 @@ export class LocalProjects implements ProjectSync {
     });
     this.returns.finished(job);
 
+    // Changes of a live job may have been applied while it ran.
+    const record = this.#options.originJobs().record(job);
+    if (record !== null && hasChangesToApply(record)) void this.noteAppliedJobs();
+
     const restoring = this.#timeRestorers.get(job)?.();
     this.#timeRestorers.delete(job);
     restoring?.catch((error: unknown) =>
@@ -299,6 +306,16 @@ export class LocalProjects implements ProjectSync {
         error: messageOf(error),
       }),
     );
+  }
+
+  /** Brings the records of ended jobs up to date with the shelf. Never rejects. */
+  async noteAppliedJobs(): Promise<void> {
+    const { files, originJobs, log } = this.#options;
+    try {
+      originJobs().noteAllApplied(new Set(await files.appliedJobs()));
+    } catch (error) {
+      log.warn('it is not known which held changes were applied', { error: messageOf(error) });
+    }
   }
 
   async outdateUntilEnd(job: JobId, spec: JobSpec, paths: readonly string[]): Promise<boolean> {

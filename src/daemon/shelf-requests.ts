@@ -76,6 +76,7 @@ export class ShelfRequests {
     const changes =
       taken === null ? ofRound : joinedChanges({ ...ofRound, held_back: [] }, taken.changes);
     if (paths === undefined && changeCounts(changes).heldBack === 0) originJobs.noteApplied(job);
+    await projects.noteAppliedJobs();
 
     const roundNotices =
       paths === undefined ? withoutAdvice(lateRound) : (lateRound?.notices ?? []);

@@ -132,7 +132,7 @@ export interface PortOfOtherNode {
 }
 
 export type ListedJob = JobRecord & {
-  /** The jobs that must end, or start, before a waiting one gets a slot. */
+  /** The jobs that have the lock or the slots that a waiting one needs. */
   readonly waits_for?: readonly string[];
 };
 

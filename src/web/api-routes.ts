@@ -68,7 +68,7 @@ export function createHandlers(
   const freshChecks = sharedRuns(examine);
   return {
     changes: checked(z.object({ version: z.int() }), ({ version }) => feed.changes(version)),
-    job: checked(z.object({ job }), async (question) => detailsOf(await api(), feed, question.job)),
+    job: checked(z.object({ job }), async (question) => detailsOf(await api(), question.job)),
     output: checked(z.object({ job, offset: z.int().nonnegative().optional() }), async (question) =>
       readOutput(await api(), question.job, question.offset),
     ),
@@ -79,9 +79,8 @@ export function createHandlers(
   };
 }
 
-async function detailsOf(api: ApiClient, feed: Feed, id: string): Promise<JobDetails> {
+async function detailsOf(api: ApiClient, id: string): Promise<JobDetails> {
   const record = await api.call('job', { job: id });
-  if (record.state === 'finished') feed.note(record);
   return { record: escapeDeep(record), row: rowOf(record, Date.now()), digest: digestOf(record) };
 }
 

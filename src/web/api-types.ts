@@ -5,7 +5,8 @@ import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
 import type { JobRecord } from '../protocol/jobs/job-record.ts';
 import type { LoadSample } from '../protocol/jobs/job-query.ts';
 
-export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled';
+/** A job is `unknown` if it had not ended when the last node that knew of it went out of reach. */
+export type Result = 'waiting' | 'running' | 'ok' | 'failed' | 'cancelled' | 'unknown';
 
 /** A job as lists and the time line need it. Times are in milliseconds since 1970. */
 export interface Row {
@@ -25,6 +26,8 @@ export interface Row {
   readonly endMs: number | null;
   /** The job takes no slot, so no other job waits for it. */
   readonly slotless?: true;
+  /** The locks that it holds, or waits for. */
+  readonly locks?: readonly string[];
   /** Its place in the queue of its origin, with the nodes that could run it. */
   readonly queue?: { readonly position: number; readonly nodes: readonly string[] };
   /** The split test suite of which the job is a part. */
@@ -33,7 +36,7 @@ export interface Row {
     readonly run: string;
     readonly command: string;
   };
-  /** The job has conflicts, or changes that were held back. */
+  /** Held changes of the job, or losers of its conflicts, wait for `apply`. */
   readonly needsLook?: true;
   /**
    * The job belongs in the banner of failures: it failed, and not by a mistyped name or because its

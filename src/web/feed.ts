@@ -12,7 +12,7 @@ import type {
   ApiResults,
 } from '../client/types.ts';
 import type { MeshUpdate, Row } from './api-types.ts';
-import { escapeDeep, rowOf } from './job-row.ts';
+import { asUnknown, escapeDeep, rowOf } from './job-row.ts';
 
 /** The most jobs that are kept. Beyond that, the oldest are dropped. */
 const ROWS_MAX = 20_000;
@@ -54,6 +54,8 @@ interface StoredRow {
 interface NodeState {
   /** The node has reported all jobs that ended before this time on its own clock. */
   sinceMs: number;
+  /** When it last listed its jobs, on its own clock. */
+  heardMs: number;
   /** The node is asked again for its latest ended jobs, since their origin may have gone away. */
   mustRepeatEnds: boolean;
   /** When it was last asked at all, and when for its load samples. */
@@ -69,6 +71,7 @@ interface NodeState {
 
 const unseenNode = (): NodeState => ({
   sinceMs: 0,
+  heardMs: 0,
   mustRepeatEnds: false,
   askedMs: -Infinity,
   sampledMs: -Infinity,
@@ -135,14 +138,6 @@ export class Feed {
     return { self, machines, nearby, notices: [...notices, ...this.#faultNotices()] };
   }
 
-  /**
-   * Updates a row from a record that the page fetched. The daemon's `watch` does not repeat a job
-   * after `apply`.
-   */
-  note(record: JobRecord): void {
-    if (this.#rows.has(record.job)) this.#store(record, record.origin_id, Date.now());
-  }
-
   /** Makes one notice for each reason why nodes don't list their jobs. */
   #faultNotices(): string[] {
     const namesByReason = new Map<string, string[]>();
@@ -168,6 +163,7 @@ export class Feed {
 
       const asked = status.nodes.filter(sharesJobs).map(({ id }) => this.#poll(api, id));
       await waitUpTo(Promise.all(asked), NODES_MS_MAX);
+      this.#markUnknownJobs(status);
       return null;
     } catch (error) {
       if (error instanceof MeshError) return error.message;
@@ -191,16 +187,24 @@ export class Feed {
     this.#status = status;
 
     const members = new Set(status.nodes.map(({ id }) => id));
-    for (const id of this.#nodes.keys()) if (!members.has(id)) this.#forgetNode(id);
+    for (const id of this.#nodes.keys()) if (!members.has(id)) this.#nodes.delete(id);
   }
 
-  #forgetNode(id: string): void {
-    this.#nodes.delete(id);
-    // Nobody will ever report the end of a job whose origin has left.
-    const unfinished = [...this.#rows].filter(
-      ([, { row }]) => row?.origin === id && row.endMs === null,
-    );
-    for (const [job] of unfinished) this.#set(job, { row: null, isOfOrigin: false });
+  /**
+   * Marks the unfinished jobs whose rows come from a node that can't be asked any more. The jobs of
+   * a daemon that restarts go on.
+   */
+  #markUnknownJobs({ nodes }: StatusReport): void {
+    const present = nodes.filter((node) => sharesJobs(node) || node.restarting === true);
+    for (const { row, isOfOrigin } of this.#rows.values()) {
+      if (row?.endMs !== null) continue;
+      const reporter = isOfOrigin ? row.origin : (row.node ?? '');
+      if (present.some(({ id }) => id === reporter)) continue;
+
+      // The row is then no longer the origin's, so that a record of the executor may replace it.
+      const heardMs = this.#nodes.get(reporter)?.heardMs ?? Date.now();
+      this.#set(row.id, { row: asUnknown(row, heardMs), isOfOrigin: false });
+    }
   }
 
   /** Asks a node for news, unless it is being asked, or was a moment ago. Never rejects. */
@@ -236,6 +240,7 @@ export class Feed {
       if (this.#nodes.get(node) !== watched) return;
 
       firstAnswerMs ??= answer.now_ms;
+      watched.heardMs = answer.now_ms;
       for (const record of answer.records) this.#store(record, node, answer.now_ms);
       this.#storeLoad(answer, watched);
 
@@ -271,11 +276,6 @@ export class Feed {
       if (knownRow !== null) this.#set(record.job, { row: null, isOfOrigin });
       return;
     }
-
-    // A queued job has no position while it asks for a slot. Its row is kept then, so that the page
-    // does not flicker.
-    const asksForSlot = record.state === 'queued' && record.queue_position === null;
-    if (asksForSlot && knownRow?.queue !== undefined) return;
 
     const row = withSteadyStart(rowOf(record, nowMs), knownRow);
     const isUnchanged =

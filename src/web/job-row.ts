@@ -3,7 +3,7 @@ import { escapeControls, shortened } from '../util/index.ts';
 import type { JobRecord } from '../client/types.ts';
 import type { Result, Row } from './api-types.ts';
 import { listedCommand, readPartTitle } from '../jobs/rules/part-title.ts';
-import { hasSucceeded } from '../jobs/rules/run-object.ts';
+import { hasChangesToApply, hasSucceeded } from '../jobs/rules/run-object.ts';
 
 const TEXT_CHARS_MAX = 300;
 
@@ -56,13 +56,12 @@ function textOf({ reason, return_code: code, signal, error, detail, state }: Job
  * @param nowMs the time on the clock of the node that reported the record
  */
 export function rowOf(record: JobRecord, nowMs: number): Row {
-  const { queue_position: position, changes, batch } = record;
+  const { queue_position: position, locks, batch } = record;
   const result = resultOf(record);
   const title = readPartTitle(record.command);
 
   const isPart = title !== null && batch !== undefined;
   const isFailure = result === 'failed' && !isHarmless(record);
-  const needsLook = changes !== null && changes.conflicts.length + changes.held_back.length > 0;
 
   return {
     id: record.job,
@@ -77,9 +76,16 @@ export function rowOf(record: JobRecord, nowMs: number): Row {
     ...timesOf(record, result, nowMs),
     ...(isFailure && { isFailure }),
     ...(record.slotless === true && { slotless: true }),
+    ...(locks !== undefined && { locks }),
     ...(position !== null && { queue: { position, nodes: record.waits_at ?? [] } }),
-    ...(needsLook && { needsLook }),
+    ...(hasChangesToApply(record) && { needsLook: true }),
   };
+}
+
+/** Ends the row of an unfinished job of which nothing was heard after `heardMs`. */
+export function asUnknown({ queue: _queue, ...row }: Row, heardMs: number): Row {
+  const endMs = Math.max(heardMs, row.startMs ?? row.submittedMs);
+  return { ...row, result: 'unknown', text: 'unknown', endMs };
 }
 
 function timesOf(

@@ -48,6 +48,8 @@ function jobAsJson({ job, ...fields }: ListedJob): object {
     mesh: undefined,
     port_notice: undefined,
     notice_facts: undefined,
+    all_applied: undefined,
+    revised_ms: undefined,
   };
 }
 

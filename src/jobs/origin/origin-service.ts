@@ -26,6 +26,7 @@ import {
 } from '../../util/index.ts';
 import { FollowedContainers } from '../containers/followed-containers.ts';
 import { droppedAt } from '../rules/executor/attempt-records.ts';
+import { hasChangesToApply } from '../rules/run-object.ts';
 import type {
   AttemptPlace,
   OriginEffect,
@@ -413,6 +414,14 @@ export class OriginService {
     const { store } = this.#shared;
     const record = store.finished.get(job);
     if (record !== undefined) store.replaceRecord(asReported(withoutApplyAdvice(record)));
+  }
+
+  /** Notes that nothing of these jobs or groups waits on the shelf any more. */
+  noteAllApplied(jobs: ReadonlySet<string>): void {
+    const { store } = this.#shared;
+    for (const record of [...store.finished.values()].filter(hasChangesToApply))
+      if (jobs.has(record.group ?? record.job))
+        store.replaceRecord({ ...record, all_applied: true });
   }
 
   /** The nesting depth of an unfinished job; null if the job is unknown or has finished. */

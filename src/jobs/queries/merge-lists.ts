@@ -4,6 +4,7 @@ import type { PlainQuestion, WatchQuestion } from '../../protocol/jobs/job-query
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { JOBS_LISTED_MAX } from '../../protocol/limits.ts';
 import { append, compareTexts, firstThatFit, type JobId, type NodeId } from '../../util/index.ts';
+import { blockersOf, type Claim } from '../rules/blockers.ts';
 
 /**
  * Size of a list of records as JSON. It leaves room for the rest of the message in a frame of 1
@@ -147,28 +148,23 @@ export function endText(record: JobRecord): string {
 
 const WAITS_FOR_MAX = 16;
 
-/**
- * Adds what each queued job waits for: the job before it or, for the first, jobs on the nodes that
- * could run it.
- */
+/** Adds to each queued job the jobs that have what it needs. */
 export function withWaits(records: readonly JobRecord[]): ListedJob[] {
-  const oldestFirst = records.toSorted((a, b) => (a.job < b.job ? -1 : 1));
-  const slotHolders = oldestFirst.filter(
-    ({ state, slotless }) => state !== 'queued' && state !== 'finished' && slotless !== true,
-  );
+  const unfinished = records.filter(({ state }) => state !== 'finished').map(claimOf);
   return records.map((record) => {
-    const { queue_position: position, origin_id: origin, waits_at: nodes = [] } = record;
-    if (position === null) return record;
-    const jobBefore = records.find(
-      (other) => other.origin_id === origin && other.queue_position === position - 1,
-    );
-    const holdersAtItsNodes = slotHolders.filter(
-      ({ executed_on_id: node }) => node !== null && nodes.includes(node),
-    );
-    const waitsFor = jobBefore === undefined ? holdersAtItsNodes : [jobBefore];
-    return { ...record, waits_for: waitsFor.slice(0, WAITS_FOR_MAX).map(({ job }) => job) };
+    if (record.queue_position === null) return record;
+    const blockers = blockersOf(claimOf(record), unfinished).slice(0, WAITS_FOR_MAX);
+    return { ...record, waits_for: blockers.map(({ id }) => id) };
   });
 }
+
+function claimOf({ job, executed_on_id, slotless, locks, waits_at: nodes }: JobRecord): Claim {
+  return { id: job, node: executed_on_id, slotless, locks, queue: nodes && { nodes } };
+}
+
+/** Whether a watcher that has seen the node's jobs at `sinceMs` may lack this record. */
+export const mayHaveChanged = (record: JobRecord, sinceMs: number): boolean =>
+  record.finished_ms === null || Math.max(record.finished_ms, record.revised_ms ?? 0) >= sinceMs;
 
 /** Size limit of a page of records. It leaves room in the same answer for a day's load samples. */
 const PAGE_BYTES_MAX = 512 * 1024;
@@ -178,10 +174,10 @@ export function watchedPage(
   records: readonly JobRecord[],
   { since_ms: sinceMs, before, only }: WatchQuestion,
 ) {
-  const isWanted = ({ job, finished_ms: atMs }: JobRecord): boolean =>
-    (atMs === null || atMs >= sinceMs) &&
-    (before === undefined || job < before) &&
-    (only === undefined || job === only);
+  const isWanted = (record: JobRecord): boolean =>
+    mayHaveChanged(record, sinceMs) &&
+    (before === undefined || record.job < before) &&
+    (only === undefined || record.job === only);
   const wanted = records.filter(isWanted).sort((a, b) => (a.job < b.job ? 1 : -1));
   const page = withinBytes(wanted.slice(0, JOBS_LISTED_MAX), PAGE_BYTES_MAX).records;
   return { records: page, more: wanted.length - page.length };

@@ -18,6 +18,7 @@ import { STREAM_WINDOW_BYTES } from '../../protocol/streams/stream-mux.ts';
 import {
   endText,
   listRecords,
+  mayHaveChanged,
   mergeReported,
   reportedBy,
   watchedPage,
@@ -79,7 +80,7 @@ export class LocalJobs {
           seconds === undefined ? undefined : await this.#options.loadReporter.loadOfDay(seconds);
         // `list` hides ended groups (`isListed`), but a watcher must also learn that a group has
         // ended.
-        const changed = origin.records(({ finished_ms: atMs }) => atMs === null || atMs >= sinceMs);
+        const changed = origin.records((record) => mayHaveChanged(record, sinceMs));
         const page = watchedPage(this.#merged(changed, ANY_PREFIX, sinceMs), question);
         return { kind: 'records', ...page, dropped_ms: null, now_ms: Date.now(), load };
       }

@@ -89,6 +89,10 @@ export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts' 
   return { ...shown, changes };
 }
 
+/** Whether held changes of the job, or losers of its conflicts, wait for `apply`. */
+export const hasChangesToApply = ({ changes, all_applied: areApplied }: JobRecord): boolean =>
+  changes !== null && changes.conflicts.length + changes.held_back.length > 0 && !areApplied;
+
 /** An error as users and their scripts get it. */
 export const shownError = ({ code, message }: JobError) => ({ code, message });
 

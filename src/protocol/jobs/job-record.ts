@@ -13,7 +13,7 @@ import { ARCH_NAMES, OS_NAMES } from '../mesh/facts.ts';
 import { changesSchema, LEFT_THERE_MAX, leftThereSchema } from '../sync/changes.ts';
 import { GROUP_ITEMS_MAX } from './groups.ts';
 import { ATTEMPTS_MAX, jobIdSchema, REASON_CHARS_MAX } from './jobs.ts';
-import { PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
+import { locksField, PATH_CHARS_MAX, PORTS_MAX, portSchema } from './job-spec.ts';
 import { SUBMITTER_CHARS_MAX } from '../limits.ts';
 import { meshIdSchema, nodeIdSchema } from '../mesh/trust.ts';
 
@@ -202,6 +202,8 @@ export const jobRecordSchema = z.object({
   awaits_node: z.literal(true).optional(),
   /** An unfinished job that takes no slot, so that no other job waits for it. */
   slotless: z.literal(true).optional(),
+  /** The locks that an unfinished job holds, or waits for. */
+  ...locksField,
   /**
    * Why a job that its node has started still waits in that node's cluster. Only that node knows
    * it.
@@ -252,5 +254,9 @@ export const jobRecordSchema = z.object({
    * yet.
    */
   untold: z.literal(true).optional(),
+  /** None of the held changes and losers of conflicts that `changes` lists waits any more. */
+  all_applied: z.literal(true).optional(),
+  /** When the record was last changed after the job's end, so that watchers get it again. */
+  revised_ms: wallMsSchema.optional(),
 });
 export type JobRecord = z.infer<typeof jobRecordSchema>;

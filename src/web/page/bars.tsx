@@ -72,7 +72,7 @@ export function AnyBar({ bar, view, zoomTo }: ViewProps & { readonly bar: Bar })
 }
 
 /** A bar of several jobs gets the colour of the first of these results that one of them has. */
-const SHARED_RESULTS = ['waiting', 'running', 'ok', 'cancelled'] as const;
+const SHARED_RESULTS = ['waiting', 'running', 'ok', 'cancelled', 'unknown'] as const;
 const LABEL_INDENT_PX = 4;
 
 interface SharedBarProps extends ViewProps, Place {

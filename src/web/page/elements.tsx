@@ -11,6 +11,7 @@ export const SIGNS: Readonly<Record<Result, string>> = {
   running: '▸',
   waiting: '…',
   cancelled: '–',
+  unknown: '?',
 };
 const COPIED_MS = 1500;
 

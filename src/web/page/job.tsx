@@ -3,6 +3,7 @@
 import type { JSX } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JobDetails, Row } from '../api-types.ts';
+import type { Mesh } from './mesh.ts';
 import { Output } from './output.tsx';
 import { linkTo, Message, Paragraph, Sign, tookText } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
@@ -51,11 +52,9 @@ const Verdict = ({ row }: { readonly row: Row }): JSX.Element => (
   </p>
 );
 
-/**
- * Shows one job in a dialog above the page.
- * @param self the id of this node
- */
-export function Job({ id, self }: { readonly id: string; readonly self: string }): JSX.Element {
+/** Shows one job in a dialog above the page. */
+export function Job({ id, mesh }: { readonly id: string; readonly mesh: Mesh }): JSX.Element {
+  const { self, rows } = mesh;
   const dialog = useRef<HTMLDialogElement>(null);
   const { info, diff, fault, reload } = useJob(id, self);
   useLayoutEffect(() => {
@@ -66,7 +65,9 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
     return () => shown?.close();
   }, []);
 
-  const { record, row } = info ?? {};
+  const record = info?.record;
+  // Nobody gives the record of an unknown job, so the last one that came is out of date.
+  const row = rows.find((one) => one.id === id && one.result === 'unknown') ?? info?.row;
   const close = (): void => dialog.current?.close();
   const isOnBackdrop = ({ target }: Event): boolean => target === dialog.current;
   const onClose = (): void => {
@@ -87,7 +88,7 @@ export function Job({ id, self }: { readonly id: string; readonly self: string }
         <header>
           <h2>
             {row !== undefined && <Sign result={row.result} />}{' '}
-            <code>{record?.command ?? `Job ${id}`}</code>
+            <code>{record?.command ?? row?.command ?? `Job ${id}`}</code>
           </h2>
           <button onClick={close}>Close</button>
         </header>

@@ -3,7 +3,8 @@ import type { JSX } from 'preact';
 import { useMemo, useState } from 'preact/hooks';
 import { formatDuration, groupedCountOf, sumOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
-import { blockersOf, type Mesh, offloadedTimesOf } from './mesh.ts';
+import { blockersOf } from '../../jobs/rules/blockers.ts';
+import { type Mesh, offloadedTimesOf } from './mesh.ts';
 import {
   Copyable,
   JobLink,

@@ -77,7 +77,7 @@ function Page(): JSX.Element {
           </div>
         </main>
       )}
-      {job !== undefined && <Job key={job} id={job} self={mesh.self} />}
+      {job !== undefined && <Job key={job} id={job} mesh={mesh} />}
     </>
   );
 }

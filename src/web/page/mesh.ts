@@ -62,21 +62,6 @@ export function matches(row: Row, words: readonly string[]): boolean {
 }
 
 /**
- * The jobs that a waiting one is behind: the one before it in its queue, or those on the nodes that
- * could run it.
- */
-export function blockersOf({ queue, origin }: Row, unfinished: readonly Row[]): Row[] {
-  if (queue === undefined) return [];
-  const before = unfinished.filter(
-    (other) => other.origin === origin && other.queue?.position === queue.position - 1,
-  );
-  if (before.length > 0) return before;
-
-  const takesSlot = (row: Row): boolean => row.queue === undefined && row.slotless !== true;
-  return unfinished.filter((row) => takesSlot(row) && queue.nodes.includes(row.node ?? ''));
-}
-
-/**
  * Whether a job counts as work. An interactive shell does not, since it mostly waits for its user.
  */
 export const isWork = ({ command }: Row): boolean => command !== 'shell';
@@ -135,7 +120,7 @@ export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
 /**
  * A split test suite gets the first of these results that any of its jobs has, and otherwise `ok`.
  */
-const RESULTS: readonly Result[] = ['running', 'waiting', 'failed', 'cancelled'];
+const RESULTS: readonly Result[] = ['running', 'waiting', 'failed', 'unknown', 'cancelled'];
 
 export interface ListedRow extends Row {
   /** The sign in front of the command of a split suite, or of one of its parts. */

@@ -18,6 +18,7 @@ test("`apply` repeats a round's notices, except the advice to apply what it has 
     },
     projects: {
       rounds: { rightOfWay: new RightOfWay() },
+      noteAppliedJobs: async () => undefined,
       packed: { noticesOn: async () => [] },
       returns: { catchUp: async () => late },
       service: { scanRequest: () => ({}), noteApplied: () => undefined },

@@ -6,6 +6,7 @@ import { offloadedTimesOf, NO_MESH, withChanges } from '../../../src/web/page/me
 import { watchedPage } from '../../../src/jobs/queries/merge-lists.ts';
 import type { WatchQuestion } from '../../../src/protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../../src/protocol/jobs/job-record.ts';
+import { NO_CHANGES } from '../../../src/protocol/sync/changes.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 import { sharedRun } from '../../fixtures/shared-run.ts';
 import { rowOf } from '../../../src/web/job-row.ts';
@@ -90,6 +91,7 @@ it('the page is told of no job if none has changed', async () => {
   expect((await pollsOfLargeMesh()).withoutNews.changed).toBe(0);
 });
 
+const B = 'b' as NodeId;
 const ENDED_AT_B = 1;
 const GOES_ON = 2;
 
@@ -97,7 +99,7 @@ const GOES_ON = 2;
 async function watchingDisagreement() {
   const jobs: Record<string, JobRecord[]> = {
     a: [jobOf(ENDED_AT_B, 'a'), jobOf(GOES_ON, 'a')],
-    b: [jobOf(ENDED_AT_B, 'a', ended(NOW_MS))],
+    b: [jobOf(ENDED_AT_B, 'a', ended(NOW_MS)), jobOf(GOES_ON, 'a', { executed_on_id: B })],
   };
   const { poll, away } = watching(jobs);
   const results = async () =>
@@ -125,13 +127,50 @@ it('the page learns of an end that came while a silent origin still seemed to be
   expect(await results()).toMatchObject({ [ENDED_AT_B]: 'ok' });
 });
 
-it('the page forgets the unfinished job of an origin that has left', async () => {
+it('the page marks a job as unknown once its origin has left and its executor is away', async () => {
   const { jobs, away, results } = await watchingDisagreement();
-  away.add('a');
+  delete jobs['a'];
   await results();
 
-  delete jobs['a'];
-  expect(await results()).toEqual({ [ENDED_AT_B]: 'ok' });
+  away.add('b');
+  expect(await results()).toEqual({ [ENDED_AT_B]: 'ok', [GOES_ON]: 'unknown' });
+});
+
+/** A page that has seen `b` with one unfinished job of its own, and has then lost `b`. */
+async function watchingLostNode(facts: Partial<JobRecord>) {
+  const watched = watching({ a: [], b: [jobOf(1, 'b', facts)] });
+  await watched.poll();
+  watched.away.add('b');
+  vi.advanceTimersByTime(60_000);
+  return { ...watched, rows: (await watched.poll()).rows };
+}
+
+it.each([
+  { state: 'running', executed_on_id: B },
+  { state: 'queued', executed_on_id: null, queue_position: 1 },
+] as const)(
+  'the page marks a $state job as unknown from the last answer of its only node on',
+  async (facts) => {
+    const { rows } = await watchingLostNode(facts);
+    expect(rows).toMatchObject([{ result: 'unknown', endMs: NOW_MS }]);
+  },
+);
+
+it('the page shows an unknown job as running again once its node is back', async () => {
+  const { poll, away } = await watchingLostNode({ executed_on_id: B });
+  away.delete('b');
+  expect((await poll()).rows).toMatchObject([{ result: 'running', endMs: null }]);
+});
+
+it('the page learns that no changes of a job wait any more, long after its end', async () => {
+  const changes = { ...NO_CHANGES, held_back: ['.envrc'] };
+  const held = jobOf(1, 'a', { ...ended(NOW_MS - 50_000), changes });
+  const jobs = { a: [held] };
+  const { poll } = watching(jobs);
+  expect((await poll()).rows[0]?.needsLook).toBe(true);
+
+  jobs.a = [{ ...held, all_applied: true, revised_ms: Date.now() }];
+  expect((await poll()).rows[0]?.needsLook).toBeUndefined();
 });
 
 it("the page lets no member take over another's job by telling its id", async () => {

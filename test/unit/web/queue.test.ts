@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
-import { blockersOf } from '../../../src/web/page/mesh.ts';
+import { blockersOf } from '../../../src/jobs/rules/blockers.ts';
 import { jobRecord } from '../../fixtures/job-record.ts';
 import { rowOf } from '../../../src/web/job-row.ts';
 

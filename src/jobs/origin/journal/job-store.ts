@@ -237,7 +237,7 @@ export class JobStore {
 
   /** Has no effect if the job is unfinished, or if its record has been dropped. */
   replaceRecord(record: JobRecord): void {
-    this.note({ e: 'late', record });
+    this.note({ e: 'late', record: { ...record, revised_ms: Date.now() } });
   }
 
   /**

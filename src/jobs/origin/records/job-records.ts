@@ -105,6 +105,7 @@ export function liveRecordOf(status: JobStatus | null, facts: JobFacts, nowMs: n
     waits_at: status.queuePosition === null ? undefined : status.waitsAt?.slice(0, WAITS_AT_MAX),
     awaits_node: status.awaitsNode,
     slotless: status.slotless,
+    locks: status.locks?.slice(),
   };
 }
 
@@ -186,7 +187,8 @@ export function withChanges(record: JobRecord, returned: ReturnResult): JobRecor
   const { changes } = returned;
   const error =
     record.error ?? missingChangesError(record.job, returned) ?? doubtError(record, returned);
-  return withNoticesOfRounds({ ...record, error, changes, finished_ms: Date.now() }, returned);
+  const completed = { ...record, error, changes, all_applied: undefined, finished_ms: Date.now() };
+  return withNoticesOfRounds(completed, returned);
 }
 
 function doubtError(record: JobRecord, { doubts = [], doubted }: ReturnResult): JobError | null {

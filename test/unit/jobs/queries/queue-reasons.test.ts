@@ -18,9 +18,9 @@ const queued = (id: string, position: number, facts: Parameters<typeof jobRecord
     ...facts,
   });
 
-test('a queued job waits for the one before it at its origin, or else for those in the slots of its nodes', () => {
+test('a queued job waits for the jobs in the slots of its nodes, wherever it stands in the queue', () => {
   const records = [
-    queued('5', 2),
+    queued('5', 2, { waits_at: [C] }),
     queued('4', 1),
     queued('6', 1, { origin_id: B }),
     job('3', { executed_on_id: B }),
@@ -31,7 +31,7 @@ test('a queued job waits for the one before it at its origin, or else for those 
   ];
   const waits = withWaits(records).map(({ job: id, waits_for: waitsFor }) => ({ id, waitsFor }));
   expect(waits).toEqual([
-    { id: '5', waitsFor: ['4'] },
+    { id: '5', waitsFor: ['1'] },
     { id: '4', waitsFor: ['2', '3'] },
     { id: '6', waitsFor: ['2', '3'] },
     { id: '3', waitsFor: undefined },
@@ -40,4 +40,20 @@ test('a queued job waits for the one before it at its origin, or else for those 
     { id: '1', waitsFor: undefined },
     { id: '0', waitsFor: undefined },
   ]);
+});
+
+test.each([
+  { locks: ['db'], behind: 'the holder of that lock on its node', waitsFor: ['2'] },
+  { locks: ['gpu'], behind: 'the earlier job for which that lock is kept', waitsFor: ['4'] },
+  { locks: ['free'], behind: 'the holders of the slots', waitsFor: ['1'] },
+])('a queued job with the lock $locks is behind $behind', ({ locks, waitsFor }) => {
+  const [waiting] = withWaits([
+    queued('6', 3, { waits_at: [A], locks }),
+    queued('5', 2, { waits_at: [A], locks: ['free'] }),
+    queued('4', 1, { waits_at: [A], locks: ['db', 'gpu'] }),
+    job('3', { executed_on_id: B, locks: ['db', 'free'] }),
+    job('2', { executed_on_id: A, locks: ['db'], slotless: true }),
+    job('1', { executed_on_id: A }),
+  ]);
+  expect(waiting?.waits_for).toEqual(waitsFor);
 });
