@@ -104,7 +104,6 @@ function cacheNameOf(bundle: string, source: Buffer, purpose: string): string {
   return `${bundle}-${version}-${platform}-${arch}-${checksum}`;
 }
 
-/** Saves the script's code at this process's exit or after SAVE_AFTER_MS, whichever comes first. */
 function saveLater(script: Script, folder: string, name: string): void {
   const save = (): void => {
     process.off('exit', save);

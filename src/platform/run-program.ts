@@ -7,6 +7,8 @@ import { messageOf, systemCodeOf } from '../util/index.ts';
 import { signalGroup } from './signals.ts';
 import { deadline } from './pause.ts';
 
+export type AccountIds = Readonly<Record<'uid' | 'gid', number>>;
+
 /** A program that meshwork runs for itself: git, a tool that tells its version, a login shell. */
 export interface Program {
   readonly file: string;
@@ -21,7 +23,7 @@ export interface Program {
   readonly isUrgent?: boolean;
   /** Aborting this signal ends the program as a timeout does. */
   readonly signal?: AbortSignal;
-  readonly user?: { readonly uid: number; readonly gid: number } | null | undefined;
+  readonly user?: AccountIds | null | undefined;
 }
 
 export type ProgramEnd =
@@ -152,6 +154,10 @@ export function whyFailed(name: string, end: ProgramEnd): string {
   const said = end.stderr.toString().trim().replaceAll('\n', ' ');
   return said || `${name} ended with ${end.code ?? 'a signal'}`;
 }
+
+/** Like `whyFailed`, but null if the program has succeeded. */
+export const failureOf = (name: string, end: ProgramEnd): string | null =>
+  outputOnSuccess(end) === null ? whyFailed(name, end) : null;
 
 export const outputOf = (program: Program): Promise<string | null> =>
   runProgram(program).then(outputOnSuccess);

@@ -35,7 +35,7 @@ export class PortHolders {
     // A job may begin or end while the system is asked, so jobs are looked at before and after.
     const tunnelsBefore = new Map(ports.map((port) => [port, tunnelAt(port)]));
     const hadJobs = running().length > 0;
-    const sockets = await system.listeningSockets(ports);
+    const sockets = await system.listeningPorts(ports);
     const mayBeOfJob = hadJobs || running().length > 0;
 
     const holders = new Map<number, Holder>();
@@ -56,7 +56,7 @@ export class PortHolders {
 
   async #find(sockets: ReadonlyMap<number, string>): Promise<ReadonlyMap<number, Holder>> {
     const found = await this.#search();
-    const socketsAfter = await system.listeningSockets([...sockets.keys()]);
+    const socketsAfter = await system.listeningPorts([...sockets.keys()]);
 
     const holders = new Map<number, Holder>();
     for (const [port, socket] of sockets) {

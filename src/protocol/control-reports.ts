@@ -406,7 +406,6 @@ export interface SecretsReport {
   }[];
 }
 
-/** The undecided secrets for which a job is refused. */
 export interface AwaitedSecrets {
   /** The error message of that job. */
   readonly refusal: string;

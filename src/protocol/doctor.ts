@@ -14,7 +14,6 @@ export interface Check {
   readonly remedy: string | null;
 }
 
-/** An identity that is on two machines. */
 export interface DoubleFinding {
   readonly name: string;
   readonly found: string;

@@ -1,5 +1,5 @@
 import type { z } from 'zod';
-import { err, ok, type Result } from '../util/index.ts';
+import { err, isTable, messageOf, ok, type Result } from '../util/index.ts';
 import { doublesMessageSchema } from './mesh/doubles.ts';
 import { queryMessageSchema } from './jobs/job-query.ts';
 import { jobMessageSchema } from './jobs/jobs.ts';
@@ -36,14 +36,11 @@ export function parsePeerMessage(json: string): Result<PeerMessage, string> {
   try {
     raw = JSON.parse(json);
   } catch (error) {
-    return err(
-      `not JSON: ${error instanceof Error ? error.message.slice(0, ISSUE_CHARS_MAX) : ''}`,
-    );
+    return err(`not JSON: ${messageOf(error).slice(0, ISSUE_CHARS_MAX)}`);
   }
   // `raw.t` is used only if it is a string: converting other values could throw or exhaust the
   // stack.
-  const type =
-    typeof raw === 'object' && raw !== null && 't' in raw && typeof raw.t === 'string' ? raw.t : '';
+  const type = isTable(raw) && typeof raw['t'] === 'string' ? raw['t'] : '';
   const family = type.slice(0, type.indexOf('.'));
   if (!isFamily(family)) return err(`an unknown message "${type.slice(0, SHOWN_TYPE_CHARS_MAX)}"`);
   const result = FAMILIES[family].safeParse(raw);

@@ -38,7 +38,6 @@ export function ensureHome(home: Home): void {
   }
 }
 
-/** Refuses a place at which another account could replace the folder. */
 function requireSafePlace(home: Home): void {
   const risk = homeRisk(home.path);
   if (risk === null) return;
@@ -47,7 +46,6 @@ function requireSafePlace(home: Home): void {
   throw notWritable(home, `is not made: ${risk.what}, and so could replace it${remedy}`);
 }
 
-/** Requires a folder that this account may use, and in which not everybody may write. */
 function requireOwnFolder(home: Home): void {
   const stats = statSync(home.path);
   if (!stats.isDirectory()) throw notWritable(home, 'is not a folder');

@@ -130,7 +130,6 @@ const isFolder = (path: string): boolean =>
 const isNodeFile = (path: string): boolean => NODE_FILES.has(path.replace(DRAFT_ENDING, ''));
 const isNamedById = (path: string): boolean => NAMED_BY_ID.some((form) => form.test(path));
 
-/** Whether a node would write at this path of its home. */
 const isNodePath = (path: string): boolean =>
   isNodeFile(path) || NODE_FOLDERS.has(path) || isNamedById(path) || AUDIT_SEGMENT.test(path);
 

@@ -11,10 +11,6 @@ import { isTreeOrShelf, JOURNALS, SHARED_FOLDERS, writtenPaths } from './home-co
 import { type Home, isOfNode } from './home-paths.ts';
 import { removeFolderForPath } from './path-folder.ts';
 
-/**
- * The paths that meshwork has written, relative to MESHWORK_HOME, which may be a folder of the
- * user's.
- */
 export const nodeOwnedPaths = (home: Home): string[] => writtenPaths(home.path, isOfNode(home));
 
 /**

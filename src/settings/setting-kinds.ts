@@ -1,7 +1,7 @@
 // The kinds of settings: numbers, flags, texts, lists and choices. Each function here makes a schema,
 // and notes what it accepts and how it is read from a text.
 import { z } from 'zod';
-import { durationMs, MS_PER_SECOND, parseSize, splitAtEquals } from '../util/index.ts';
+import { DAY_MS, durationMs, MS_PER_SECOND, parseSize, splitAtEquals } from '../util/index.ts';
 
 /**
  * What messages say about a setting, and how a text, such as that of an environment variable,
@@ -48,12 +48,10 @@ interface Unit {
   readonly read: (text: string) => number | null;
 }
 
-const SECONDS_PER_DAY = 86_400;
-
 const UNITS = {
   bytes: { example: '"2GB"', read: bytesIn },
-  seconds: { example: '"10min"', read: (text) => durationIn(text, 1) },
-  days: { example: '"2d"', read: (text) => durationIn(text, SECONDS_PER_DAY) },
+  seconds: { example: '"10min"', read: (text) => durationIn(text, MS_PER_SECOND) },
+  days: { example: '"2d"', read: (text) => durationIn(text, DAY_MS) },
 } satisfies Record<string, Unit>;
 
 function bytesIn(text: string): number | null {
@@ -61,9 +59,9 @@ function bytesIn(text: string): number | null {
   return size.ok ? size.value : null;
 }
 
-function durationIn(text: string, unitS: number): number | null {
+function durationIn(text: string, unitMs: number): number | null {
   const ms = durationMs(text);
-  return ms === null ? null : ms / MS_PER_SECOND / unitS;
+  return ms === null ? null : ms / unitMs;
 }
 
 interface NumberRange {

@@ -2,10 +2,7 @@
 import { system } from '../platform/system/this-system.ts';
 import { MeshError } from '../util/index.ts';
 
-/**
- * Size of `sun_path` (unix(7)) without its closing NUL. Some systems silently cut off a longer
- * path.
- */
+/** Some systems silently cut off a longer path. */
 export const SOCKET_PATH_BYTES_MAX = system.socketPathBytesMax;
 
 /** The address of a Unix socket. Throws if the path is too long: no daemon can listen there. */

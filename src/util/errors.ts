@@ -8,7 +8,6 @@ export type ErrorCode =
   | 'bad_command'
   | 'bad_config'
   | 'bad_token'
-  | 'later_stage'
   // trust
   | 'not_permitted'
   | 'token_expired'

@@ -17,10 +17,6 @@ export function setCommandHome(folder: string | null): void {
 /** Returns what `setCommandHome` has set, so that it can be passed on to another thread. */
 export const getCommandHome = (): string | null => commandHome;
 
-/**
- * Builds `meshwork WORDS` for a message, with `--home` if this node does not use the default
- * MESHWORK_HOME.
- */
 export const cliCommand = (words: string): string =>
   `meshwork ${commandHome === null ? words : words.replace(END_OF_OPTIONS, (end) => ` --home ${commandHome}${end}`)}`;
 

@@ -12,7 +12,7 @@ export const PORT_MAX = 65_535;
 const DURATION_UNITS: readonly (readonly [name: RegExp, ms: number])[] = [
   [/^(ms|milliseconds?)$/i, 1],
   [/^(s|secs?|seconds?)$/i, MS_PER_SECOND],
-  [/^(m|mins?|minutes?)$/i, 60 * MS_PER_SECOND],
+  [/^(m|mins?|minutes?)$/i, MINUTE_MS],
   [/^(h|hrs?|hours?)$/i, HOUR_MS],
   [/^(d|days?)$/i, DAY_MS],
 ];

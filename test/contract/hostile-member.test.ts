@@ -840,7 +840,7 @@ describe('what runs in a job', () => {
     ]) {
       const end = await runInJob(words);
       expect(end, words).toMatchObject({ return_code: 125, out: '' });
-      expect(end.err, words).toMatch(/refused inside job|not_permitted|later_stage/);
+      expect(end.err, words).toMatch(/refused inside job|not_permitted/);
     }
     await unharmed();
   });

@@ -220,7 +220,7 @@ async function checkPorts(
 
 /** Null if nothing listens on any of these ports. */
 async function ownServerAt(ports: readonly number[] = []): Promise<string | null> {
-  const taken = ports.length === 0 ? [] : [...(await system.listeningPorts(ports))];
+  const taken = ports.length === 0 ? [] : [...(await system.listeningPorts(ports)).keys()];
   if (taken.length === 0) return null;
   return `has a server of its own at ${onLocalhost(taken)}, whose data the command might change (name the node to use that server)`;
 }

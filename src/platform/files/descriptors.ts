@@ -31,7 +31,6 @@ export function writeWhole(fd: number, bytes: Uint8Array, position: number | nul
   return bytes.length;
 }
 
-/** A file descriptor, an object that holds one, or an object that closes itself. */
 type Resource = number | { readonly fd: number } | { close(): void };
 
 function close(resource: Resource): void {

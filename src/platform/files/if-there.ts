@@ -70,12 +70,10 @@ export async function whenThere<T>(read: Promise<T>, codes = ABSENT): Promise<T 
   }
 }
 
-/** Reads a file as UTF-8; null if that fails with one of these codes. */
 export const textIn = (file: string, codes = ABSENT): string | null =>
   ifThere(() => readFileSync(file, 'utf8'), codes);
 
 export const textIfReadable = (file: string): string | null => textIn(file, UNREADABLE);
 
-/** Lists a folder; empty if that fails with one of these codes. */
 export const namesIn = (folder: string, codes = ABSENT): string[] =>
   ifThere(() => readdirSync(folder), codes) ?? [];

@@ -3,7 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { isSettled } from './disk-clock.ts';
 import { MIB, RecentMap } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
-import { realPathOrNull, userFiles } from './user-files.ts';
+import { realPathOrNull, userFiles, userNamesIn } from './user-files.ts';
 
 /** At most this much of a file is read. Real manifests and settings have a few kilobytes. */
 const FILE_BYTES_MAX = MIB;
@@ -46,9 +46,7 @@ export class SmallFileReader {
 
   /** Empty if there is no such folder. */
   async names(folder: string): Promise<string[]> {
-    return (await this.exists(folder))
-      ? ((await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? [])
-      : [];
+    return (await this.exists(folder)) ? userNamesIn(folder) : [];
   }
 
   async #read(path: string, bytesMax: number): Promise<string | null> {

@@ -90,6 +90,10 @@ export const userFiles: UserFiles = {
 export const realPathOrNull = (path: string): Promise<string | null> =>
   whenThere(userFiles.realpath(path), UNREADABLE);
 
+/** Empty if this process can't list the folder. */
+export const userNamesIn = async (folder: string): Promise<string[]> =>
+  (await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? [];
+
 /**
  * Waits until opening a folder succeeds or fails. Call this before the sync thread accesses the
  * folder: there is only one such thread, so a folder that hangs would block all projects.

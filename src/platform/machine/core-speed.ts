@@ -20,7 +20,6 @@ const recordSchema = z.object({ processor: z.string(), speeds: z.array(z.number(
 export type Measurement = z.infer<typeof measurementSchema>;
 
 export interface CoreSpeedOptions {
-  /** Keeps the last measurements. */
   readonly file: string;
   readonly measure: () => Promise<Measurement | null>;
   readonly nowMs: () => number;

@@ -2,7 +2,7 @@
 import { join, relative } from 'node:path';
 import { holdsPath, sharedRuns } from '../../util/index.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
-import { type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
+import { type AccountIds, type ProgramEnd, runProgram, whyFailed } from '../run-program.ts';
 import { userFiles } from '../files/user-files.ts';
 import { withParents } from '../files/with-parents.ts';
 import { findExecutable } from './path-scan.ts';
@@ -30,7 +30,7 @@ export interface GitOptions {
    * The user that jobs run as, if not this process's own. Git runs as that user: repositories can
    * run programs.
    */
-  readonly user?: { readonly uid: number; readonly gid: number } | null;
+  readonly user?: AccountIds | null;
   readonly timeoutMs?: number;
 }
 
@@ -169,8 +169,7 @@ function fieldsBeforePath(entry: string): number {
  * `u XY sub m1 m2 m3 mW h1 h2 h3 path`.
  */
 function statusPathOf(entry: string): string {
-  const fieldsBefore = fieldsBeforePath(entry);
-  return entry.split(' ').slice(fieldsBefore).join(' ').slice(0, SHOWN_CHARS_MAX);
+  return entry.split(' ').slice(fieldsBeforePath(entry)).join(' ').slice(0, SHOWN_CHARS_MAX);
 }
 
 function whyGitFailed(name: string, end: ProgramEnd): string {
@@ -184,8 +183,7 @@ function whyGitFailed(name: string, end: ProgramEnd): string {
  */
 async function findWorkTreeRoot(real: string, home: string): Promise<string | null> {
   for (const directory of withParents(real)) {
-    const holdsHome = holdsPath(directory, home);
-    if (holdsHome) return null;
+    if (holdsPath(directory, home)) return null;
     if (await userFiles.exists(join(directory, '.git'))) return directory;
   }
   return null;

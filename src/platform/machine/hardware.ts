@@ -1,11 +1,9 @@
-import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { UNREADABLE, whenThere } from '../files/if-there.ts';
 import { libraryPath } from '../libraries.ts';
 import { outputOf } from '../run-program.ts';
 import { nodeForChildren } from '../service/lasting-node.ts';
 import LIST_CARDS_SCRIPT from './list-cards.program.cjs' with { type: 'text' };
-import { readProcAsync } from '../system/proc-files.ts';
+import { namesInAsync, readProcAsync } from '../system/proc-files.ts';
 import { system } from '../system/this-system.ts';
 import { GPUS_MAX } from '../../protocol/mesh/facts.ts';
 
@@ -42,7 +40,9 @@ async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> 
 
   // Containers see the host's /proc/driver/nvidia. Only a device file shows that they may use the
   // GPU.
-  const hasDevice = (await namesIn(join(root, 'dev'))).some((name) => /^nvidia\d+$/.test(name));
+  const hasDevice = (await namesInAsync(join(root, 'dev'))).some((name) =>
+    /^nvidia\d+$/.test(name),
+  );
   const ofDriver = hasDevice ? await modelsOfNvidiaDriver(root) : [];
   if (ofDriver.length > 0) return ofDriver;
   if (nvidiaSmi === null) return hasDevice ? ['NVIDIA GPU'] : [];
@@ -55,7 +55,7 @@ async function nvidiaGpus(options: HardwareOptions): Promise<readonly string[]> 
 async function modelsOfNvidiaDriver(root: string): Promise<string[]> {
   const folder = join(root, 'proc/driver/nvidia/gpus');
   const models: string[] = [];
-  for (const bus of (await namesIn(folder)).slice(0, GPUS_MAX)) {
+  for (const bus of (await namesInAsync(folder)).slice(0, GPUS_MAX)) {
     const information = await readProcAsync(join(folder, bus, 'information'));
     const model = /^Model:\s*(.+)$/m.exec(information)?.[1];
     if (model !== undefined) models.push(model);
@@ -65,7 +65,9 @@ async function modelsOfNvidiaDriver(root: string): Promise<string[]> {
 
 async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {
   if (!system.hasProc) return true;
-  return (await namesIn(join(options.root, 'dev/dri'))).some((name) => name.startsWith('renderD'));
+  return (await namesInAsync(join(options.root, 'dev/dri'))).some((name) =>
+    name.startsWith('renderD'),
+  );
 }
 
 /**
@@ -87,6 +89,3 @@ async function graphicsCards({
     .map((card) => card.model || card.vendor)
     .filter((name) => name.trim() !== '');
 }
-
-const namesIn = async (folder: string): Promise<readonly string[]> =>
-  (await whenThere(readdir(folder), UNREADABLE)) ?? [];

@@ -8,7 +8,7 @@ import {
 } from '../../toolchains/tables/managed-tools.ts';
 import type { VersionManager } from '../../toolchains/forms/toolchain.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
-import { userFiles } from '../files/user-files.ts';
+import { userFiles, userNamesIn } from '../files/user-files.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 import { findExecutable } from './path-scan.ts';
 
@@ -213,5 +213,4 @@ async function versionFoldersIn(parent: string, tool: string): Promise<VersionFo
   return (await namesIn(parent)).map((name) => ({ tool, folder: join(parent, name), name }));
 }
 
-const namesIn = async (folder: string): Promise<string[]> =>
-  ((await whenThere(userFiles.readdir(folder), UNREADABLE)) ?? []).toSorted();
+const namesIn = async (folder: string): Promise<string[]> => (await userNamesIn(folder)).toSorted();

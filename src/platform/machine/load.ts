@@ -46,7 +46,6 @@ interface Capacity {
   readonly limits: CgroupLimits;
 }
 
-/** Where the sampler gets its numbers. */
 interface Counters {
   capacity(): Capacity;
   busyTime(allowedCores: Capacity['allowedCores'], nowMs: number): BusyTime;
@@ -86,7 +85,6 @@ const COUNTERS_OF_NODE_JS: Counters = {
 
 const coresByNodeJs = (): number => Math.max(1, cpus().length);
 
-/** Measures the use of processor and memory, for which cgroup limits count, and CPU pressure. */
 export class LoadSampler {
   readonly #options: LoadSamplerOptions;
   readonly #counters: Counters;

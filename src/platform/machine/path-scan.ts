@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { isAbsolute, join } from 'node:path';
 import { isShimFolder } from '../../util/index.ts';
 import { UNREADABLE, whenThere } from '../files/if-there.ts';
-import { realPathOrNull, userFiles } from '../files/user-files.ts';
+import { realPathOrNull, userFiles, userNamesIn } from '../files/user-files.ts';
 import { TOOLS_MAX } from '../../protocol/mesh/facts.ts';
 import { KNOWN_TOOLS } from './version-questions.ts';
 
@@ -42,7 +42,7 @@ export async function scanTools(path: string): Promise<ReadonlyMap<string, strin
     const real = await realPathOrNull(dir);
     if (real === null || seen.has(real)) continue;
     seen.add(real);
-    const all = ((await orNull(userFiles.readdir(dir))) ?? []).slice(0, entriesLeft);
+    const all = (await userNamesIn(dir)).slice(0, entriesLeft);
     entriesLeft -= all.length;
     const names = all.filter((name) => KNOWN_TOOLS.has(name) && !found.has(name));
     for (const name of names) {

@@ -4,7 +4,7 @@ import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
 import type { VersionProbe } from '../../toolchains/forms/version-probe.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
-import { runProgram } from '../run-program.ts';
+import { type AccountIds, runProgram } from '../run-program.ts';
 import { throughShell, userFiles } from '../files/user-files.ts';
 import { QUIET_ENVIRONMENT, VERSION_PROBES } from './version-questions.ts';
 
@@ -12,7 +12,6 @@ const VERSION_TIMEOUT_MS = 3000;
 const CONCURRENCY = 2;
 const VERSION_CHARS_MAX = 64;
 
-/** The context in which a tool would be run. */
 export interface ToolCaller {
   readonly env: Readonly<Record<string, string>>;
   readonly cwd: string;
@@ -35,7 +34,7 @@ export interface ToolVersionsOptions {
    * the answer.
    */
   readonly cwd: string;
-  readonly user: { readonly uid: number; readonly gid: number } | null;
+  readonly user: AccountIds | null;
   readonly log: Logger;
   readonly timeoutMs?: number;
 }

@@ -24,14 +24,17 @@ interface WakeLockOptions {
 
 /** Runs a child process that keeps this machine from falling asleep. */
 export class WakeLock {
-  readonly #options: WakeLockOptions;
+  readonly #options: Required<WakeLockOptions>;
   #child: ChildProcessByStdio<Writable, null, Readable> | null = null;
   #notBeforeMs = Number.NEGATIVE_INFINITY;
-  readonly #nowMs: () => number;
 
   constructor(options: WakeLockOptions) {
-    this.#options = options;
-    this.#nowMs = options.nowMs ?? nowMs;
+    this.#options = {
+      words: system.keepAwakeCommand,
+      path: process.env['PATH'],
+      nowMs,
+      ...options,
+    };
   }
 
   /**
@@ -43,14 +46,14 @@ export class WakeLock {
       this.#child?.stdin.destroy();
       this.#child?.stderr.destroy();
       this.#child = null;
-    } else if (this.#child === null && this.#nowMs() >= this.#notBeforeMs) {
+    } else if (this.#child === null && this.#options.nowMs() >= this.#notBeforeMs) {
       this.#start();
     }
   }
 
   /** Takes the lock for a moment. If that works, the next job need not wait out an earlier failure. */
   async whyRefused(): Promise<string | null> {
-    const { words = system.keepAwakeCommand, path = process.env['PATH'] } = this.#options;
+    const { words, path } = this.#options;
     const [file, ...args] = [...words, 'true'];
     const env = { PATH: path };
     const end = await runProgram({ file, args, env, timeoutMs: TRIAL_MS_MAX, isUrgent: true });
@@ -61,7 +64,7 @@ export class WakeLock {
   }
 
   #start(): void {
-    const { words = system.keepAwakeCommand, path = process.env['PATH'] } = this.#options;
+    const { words, path } = this.#options;
     // `cat` exits when its stdin closes, which also happens if this process dies.
     const [program, ...args] = [...words, 'cat'];
     const child = spawn(program, args, {
@@ -95,6 +98,6 @@ export class WakeLock {
         program,
         why,
       });
-    this.#notBeforeMs = this.#nowMs() + RETRY_MS;
+    this.#notBeforeMs = this.#options.nowMs() + RETRY_MS;
   }
 }

@@ -1,7 +1,7 @@
 import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
-import { outputOnSuccess, type ProgramEnd, whyFailed } from '../run-program.ts';
+import { failureOf, outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import { waitUntil } from '../pause.ts';
 import {
   type ServiceCommand,
@@ -48,12 +48,9 @@ export class Launchd implements ServiceHost {
   }
 
   async whyUnusable(): Promise<string | null> {
-    const end = await launchctl('print-disabled', this.#domain);
-    if (outputOnSuccess(end) !== null) return null;
-    const reason = whyFailed('launchctl', end);
-    return this.#scope === 'system'
-      ? reason
-      : `${reason}. Its user must be logged in at the screen`;
+    const reason = failureOf('launchctl', await launchctl('print-disabled', this.#domain));
+    if (reason === null || this.#scope === 'system') return reason;
+    return `${reason}. Its user must be logged in at the screen`;
   }
 
   /**
@@ -96,8 +93,8 @@ export class Launchd implements ServiceHost {
     return { enabled, pid: pid === undefined ? null : Number(pid) };
   }
 
-  startsAtBoot(): Promise<boolean> {
-    return Promise.resolve(this.#scope === 'system');
+  async startsAtBoot(): Promise<boolean> {
+    return this.#scope === 'system';
   }
 
   /**

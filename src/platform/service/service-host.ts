@@ -43,7 +43,10 @@ export interface ServiceHost {
    * not be running.
    */
   enable(): Promise<void>;
-  /** @throws MeshError `daemon_start_failed` */
+  /**
+   * Does nothing if the service runs.
+   * @throws MeshError `daemon_start_failed`
+   */
   start(): Promise<void>;
   /** Ends the service if it runs, and any further attempts to start it. */
   stop(): Promise<void>;

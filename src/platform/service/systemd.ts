@@ -2,7 +2,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
 import { ownAccount } from '../own-account.ts';
-import { outputOnSuccess, type ProgramEnd, whyFailed } from '../run-program.ts';
+import { failureOf, outputOnSuccess, type ProgramEnd } from '../run-program.ts';
 import {
   type ServiceCommand,
   type ServiceHost,
@@ -72,8 +72,7 @@ export class Systemd implements ServiceHost {
   }
 
   async whyUnusable(): Promise<string | null> {
-    const end = await this.#systemctl('show', '--property=Version');
-    return outputOnSuccess(end) === null ? whyFailed('systemctl', end) : null;
+    return failureOf('systemctl', await this.#systemctl('show', '--property=Version'));
   }
 
   async enable(): Promise<void> {
@@ -83,7 +82,6 @@ export class Systemd implements ServiceHost {
     mustSucceed('systemctl', await this.#systemctl('enable', this.file), 'refused');
   }
 
-  /** Does nothing if the service runs. */
   async start(): Promise<void> {
     // Otherwise systemd does not start a service that has failed too often.
     await this.#systemctl('reset-failed', this.#unit);
@@ -129,7 +127,7 @@ export class Systemd implements ServiceHost {
       'enable-linger',
       ownAccount().name,
     ]);
-    return outputOnSuccess(end) === null ? whyFailed('loginctl', end) : null;
+    return failureOf('loginctl', end);
   }
 
   #systemctl(...args: readonly string[]): Promise<ProgramEnd> {

@@ -44,7 +44,7 @@ export function decodeJournal(content: Uint8Array) {
         damage.push({ line, offset: at, bytes: end - at, what: 'the last record is not whole' });
       return {
         entries,
-        damage: cappedList(damage),
+        damage: damage.slice(0, DAMAGE_LISTED_MAX),
         wholeBytes: at + wholeBytes,
         lacksLastNewline: wholeBytes > 0,
       };
@@ -53,7 +53,12 @@ export function decodeJournal(content: Uint8Array) {
       damage.push({ line, offset: at, bytes: end + 1 - at, what: found.what });
     at = end + 1;
   }
-  return { entries, damage: cappedList(damage), wholeBytes: at, lacksLastNewline: false };
+  return {
+    entries,
+    damage: damage.slice(0, DAMAGE_LISTED_MAX),
+    wholeBytes: at,
+    lacksLastNewline: false,
+  };
 }
 
 /**
@@ -94,14 +99,3 @@ function recordOf(line: Buffer): unknown {
 }
 
 const checksumOf = (json: Uint8Array | string): string => crc32(json).toString(16).padStart(8, '0');
-
-/** The first DAMAGE_LISTED_MAX entries. The last of them says how many more there are. */
-function cappedList(damage: JournalDamage[]): readonly JournalDamage[] {
-  const more = damage.length - DAMAGE_LISTED_MAX;
-  const last = damage[DAMAGE_LISTED_MAX - 1];
-  if (more <= 0 || last === undefined) return damage;
-  return [
-    ...damage.slice(0, DAMAGE_LISTED_MAX - 1),
-    { ...last, what: `${last.what}; ${more} more like it` },
-  ];
-}

@@ -3,7 +3,8 @@
 import { existsSync, lstatSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { type AttemptKey, attemptName, parseAttemptName, sumOf } from '../../util/index.ts';
-import { ifThere, namesIn, NO_ACCESS, orErrorCode, UNWRITABLE } from '../files/if-there.ts';
+import { ifThere, namesIn, NO_ACCESS, UNWRITABLE } from '../files/if-there.ts';
+import { isIdInUse } from '../signals.ts';
 
 /** In `jobs`. */
 export const COPIES_FOLDER = 'mcp-output';
@@ -52,14 +53,13 @@ export function keptOutputs(home: string): KeptOutput[] {
 
 function isBeingWritten(name: string): boolean {
   const pid = DRAFT_WRITER.exec(name)?.[1];
-  return pid !== undefined && orErrorCode(() => void process.kill(Number(pid), 0)) !== 'ESRCH';
+  return pid !== undefined && isIdInUse(Number(pid));
 }
 
 export function removeOutput({ path }: Pick<KeptOutput, 'path'>): void {
   rmSync(path, { recursive: true, force: true });
 }
 
-/** The room that a file or folder takes on its disk. */
 export function diskBytesAt(path: string): number {
   const stat = statOf(path);
   const inside = stat?.isDirectory() === true ? namesIn(path, NO_ACCESS) : [];

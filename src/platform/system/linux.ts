@@ -1,7 +1,7 @@
-import { promises, readlinkSync, statSync } from 'node:fs';
+import { readlinkSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { KIB } from '../../util/index.ts';
-import { ifThere, UNREADABLE, NO_ACCESS, whenThere } from '../files/if-there.ts';
+import { ifThere, NO_ACCESS } from '../files/if-there.ts';
 import {
   findListeners,
   findOwnConnections,
@@ -13,6 +13,7 @@ import { writtenInodes } from './linux-writers.ts';
 import {
   allPids,
   hasBusyThread,
+  namesInAsync,
   readEnvironment,
   readProc,
   readProcAsync,
@@ -128,12 +129,8 @@ export class Linux implements System {
     return LOCAL_DISKS.includes(type);
   }
 
-  async listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>> {
-    return new Set((await this.listeningSockets(among)).keys());
-  }
-
   /** Of several sockets on one port, the oldest stands for all, since workers come and go. */
-  async listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
+  async listeningPorts(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
     const rows = listeningRows(await readTcpTables());
     // The daemon itself listens, so a table without a server is one that a sandbox hides.
     if (rows.length === 0) return new Map((await portsNotFree(among)).map((port) => [port, '']));
@@ -160,7 +157,7 @@ export class Linux implements System {
 
   async isOnBattery(folder = '/sys/class/power_supply'): Promise<boolean> {
     let isDischarging = false;
-    for (const supply of (await whenThere(promises.readdir(folder), UNREADABLE)) ?? []) {
+    for (const supply of await namesInAsync(folder)) {
       const readSupply = (name: string): Promise<string> =>
         readProcAsync(join(folder, supply, name));
       const type = await readSupply('type');

@@ -45,7 +45,6 @@ const ZONE_MS_MAX = 56 * ZONE_STEP_MS;
  */
 const PRESSURE_NORMAL = 1;
 const PRESSURE_CRITICAL = 4;
-/** At most this many paths are put on a command line of lsof. */
 const PATHS_PER_LSOF_MAX = 256;
 const XCODE_STUBS = [
   'ar',
@@ -200,18 +199,18 @@ export class Macos implements System {
     return type === statfsSync('/').type;
   }
 
-  async listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>> {
+  async listeningPorts(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
+    return new Map((await this.#takenAmong(among)).map((port) => [port, '']));
+  }
+
+  async #takenAmong(among: readonly number[]): Promise<number[]> {
     const listed = await this.#portsInNetstat();
-    if (listed !== null) return new Set(among.filter((port) => listed.includes(port)));
+    if (listed !== null) return among.filter((port) => listed.includes(port));
 
     // lsof sees only the processes of this account, so the other ports are tried.
     const own = new Set((await this.#visibleListeners()).map(({ port }) => port));
     const ofOthers = await portsNotFree(among.filter((port) => !own.has(port)));
-    return new Set([...among.filter((port) => own.has(port)), ...ofOthers]);
-  }
-
-  async listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>> {
-    return new Map([...(await this.listeningPorts(among))].map((port) => [port, '']));
+    return [...among.filter((port) => own.has(port)), ...ofOthers];
   }
 
   async listenersFingerprint(): Promise<string> {

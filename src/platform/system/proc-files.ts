@@ -1,6 +1,7 @@
 // Reads the files of /proc, which may vanish or be closed to this account at any time.
-import { closeSync, openSync, promises, readdirSync, readSync } from 'node:fs';
+import { openSync, promises, readdirSync, readSync } from 'node:fs';
 import { MIB } from '../../util/index.ts';
+import { closing } from '../files/descriptors.ts';
 import { ifThere, namesIn, NO_ACCESS, textIn, UNREADABLE, whenThere } from '../files/if-there.ts';
 
 const DIGITS = /^[0-9]+$/;
@@ -20,6 +21,9 @@ export const readProc = (file: string): string => textIn(file, NO_ACCESS) ?? '';
 export const readProcAsync = async (file: string): Promise<string> =>
   (await whenThere(promises.readFile(file, 'utf8'), UNREADABLE))?.trim() ?? '';
 
+export const namesInAsync = async (folder: string): Promise<string[]> =>
+  (await whenThere(promises.readdir(folder), UNREADABLE)) ?? [];
+
 /**
  * The environment with which a process was started, with a NUL before and after each entry; '' if
  * it has none, or hides it. Null while `exec` replaces its program: Linux shows no variables then.
@@ -38,13 +42,8 @@ export function readEnvironment(pid: number): string | null {
 
 /** After an `exec` between two reads, the second one would find nothing, as at the file's end. */
 function readAtOnce(file: string): string {
-  environmentBuffer ??= Buffer.allocUnsafeSlow(ENVIRONMENT_BYTES_MAX);
-  const descriptor = openSync(file, 'r');
-  try {
-    return environmentBuffer.toString('utf8', 0, readSync(descriptor, environmentBuffer));
-  } finally {
-    closeSync(descriptor);
-  }
+  const buffer = (environmentBuffer ??= Buffer.allocUnsafeSlow(ENVIRONMENT_BYTES_MAX));
+  return closing(openSync(file, 'r'), (fd) => buffer.toString('utf8', 0, readSync(fd, buffer)));
 }
 
 export const allPids = (): number[] =>

@@ -153,13 +153,9 @@ export interface System {
   /**
    * Those of the TCP ports on which programs listen here. A port gets a connection only if the
    * system's lists can't tell, and counts as taken if that does not tell either.
+   * @returns for each a text that changes when it is closed and opened anew; always '' on macOS
    */
-  listeningPorts(among: readonly number[]): Promise<ReadonlySet<number>>;
-  /**
-   * The same ports, each with a text that changes when it is closed and opened anew. On macOS that
-   * text is always ''.
-   */
-  listeningSockets(among: readonly number[]): Promise<ReadonlyMap<number, string>>;
+  listeningPorts(among: readonly number[]): Promise<ReadonlyMap<number, string>>;
   /**
    * A cheap fingerprint that nearly always changes when a program starts or stops listening; '' if
    * it is unknown.

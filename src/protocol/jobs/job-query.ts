@@ -46,12 +46,12 @@ export const watchShape = {
   since_ms: wallMsSchema,
   /** For the next page: only jobs with smaller ids. */
   before: z.string().max(26).optional(),
-  /** Only the job with this id. */
   only: z.string().max(26).optional(),
   /** Also asks for the load of the last so many seconds. */
   samples_s: z.int().positive().optional(),
 };
 
+/** The answer has the kind of its question, unless a comment says that it has records. */
 export const jobQuestionSchema = z.discriminatedUnion('kind', [
   /**
    * Answered with `records` of jobs submitted or run there, unfinished first. Without `all`, few
@@ -80,7 +80,7 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
     stream_id: streamIdSchema,
     window_bytes: z.int().positive().max(STREAM_CREDIT_BYTES_MAX),
   }),
-  /** Sent to an executor. Answered by `steer`. */
+  /** Sent to an executor. */
   z.object({ kind: z.literal('steer'), ...attemptShape, steering: steeringSchema }),
   /** Answered with `records`, `now_ms` and, if asked for, `load`. */
   z.object({ kind: z.literal('watch'), ...watchShape }),
@@ -92,24 +92,23 @@ export const jobQuestionSchema = z.discriminatedUnion('kind', [
     /** Trees with only copies stay, unless the asker gives these up. */
     gives_up: z.boolean(),
   }),
-  /** Which files exist only in the asker's trees there. Answered by `only_copies`. */
+  /** Which files exist only in the asker's trees there. */
   z.object({ kind: z.literal('only_copies') }),
-  /** Where the shared tree of this project of the asker lies there. Answered by `tree_root`. */
+  /** Where the shared tree of this project of the asker lies there. */
   z.object({ kind: z.literal('tree_root'), project: projectKeySchema }),
-  /** Look afresh for these programs, which a command needs. Answered by `tools`, as in the facts. */
+  /** Look afresh for these programs, which a command needs. The answer is as in the facts. */
   z.object({
     kind: z.literal('tools'),
     names: z.array(z.string().min(1).max(TOOL_CHARS_MAX)).max(TOOLS_WANTED_MAX),
   }),
-  /** Sent by an admin: take no new jobs of others (`drain`), or take them again. Answered by `drain`. */
+  /** Sent by an admin: take no new jobs of others (`drain`), or take them again. */
   z.object({ kind: z.literal('drain'), drain: z.boolean() }),
-  /** How many jobs that wait there could only run on this node. Answered by `stranded`. */
+  /** How many jobs that wait there could only run on this node. */
   z.object({ kind: z.literal('stranded'), node: nodeIdSchema }),
-  /** Sent to an executor. Answered by `containers`: those that still run. */
+  /** Sent to an executor. Asks for those that still run. */
   z.object({ kind: z.literal('containers'), ...attemptShape, search: containerSearchSchema }),
-  /** Sent by an admin. Answered by `upgrade`. */
+  /** Sent by an admin. */
   z.object({ kind: z.literal('upgrade'), step: upgradeStepSchema }),
-  /** Answered by `upkeep`. */
   z.object({ kind: z.literal('upkeep') }),
 ]);
 export type JobQuestion = z.infer<typeof jobQuestionSchema>;

@@ -73,7 +73,6 @@ const jobPortSchema = z.object({
 });
 export type JobPort = z.infer<typeof jobPortSchema>;
 
-/** Describes a job whose node is out of reach. */
 const awaySchema = z.object({
   node: z.string().max(63),
   /**

@@ -131,9 +131,6 @@ function withoutPassword(url: string): string | null {
   return scheme === 'file' ? url : null;
 }
 
-/**
- * Writes a `.git/config` with the allowed settings.
- */
 export function writeGitConfig(settings: readonly GitSetting[]): string {
   const kept = allowedValues(settings).set('core.bare', ['false']);
   if (kept.get('core.repositoryformatversion')?.[0] !== '1')

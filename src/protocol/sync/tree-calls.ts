@@ -152,10 +152,7 @@ export const scanRequestSchema = z.object({
   installed: shortList(anyPath).optional(),
 });
 
-/**
- * The calls by their names on the wire: `look` scans the tree, and `writing` asks which files are
- * open for writing.
- */
+/** `look` scans the tree, and `writing` asks which files are open for writing. */
 export const treeCallSchema = z.discriminatedUnion('op', [
   z.object({
     op: z.literal('look'),

@@ -150,7 +150,7 @@ test('a program that is older than its daemon says to restart the agent', async 
 test('a daemon of this protocol is asked with the paths of `apply`', async () => {
   // The fake one refuses, since it has no projects.
   await expect(api.call('apply', { job: JOB, paths: ['/p/a'] })).rejects.toMatchObject({
-    code: 'later_stage',
+    code: 'refused',
   });
 });
 

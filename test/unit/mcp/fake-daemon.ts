@@ -61,7 +61,7 @@ export class FakeDaemon implements DaemonApi {
     this.calls.push({ method, params });
     if (method === 'settings')
       return { ...SETTINGS, mcp: { ...SETTINGS.mcp, ...this.mcpSettings } };
-    if (method === 'estimate') throw new MeshError('later_stage', 'nobody knows');
+    if (method === 'estimate') throw new MeshError('refused', 'nobody knows');
     const answer = this.#answers[method];
     if (answer === undefined) throw new MeshError('lost', 'gone');
     return answer(params);

@@ -28,7 +28,7 @@ it.each(['true', 'exit 1', 'echo "Active Internet connections (including servers
   async (netstat) => {
     const { port } = await listeningServer();
     const mac = macWith({ netstat, lsof: FINDS_NOTHING });
-    expect(await mac.listeningPorts([port])).toContain(port);
+    expect((await mac.listeningPorts([port])).has(port)).toBe(true);
   },
 );
 
@@ -36,14 +36,14 @@ it('a server that lsof shows is believed, although its port takes no connection'
   const { server, port } = await listeningServer();
   await once(server.close(), 'close');
   const mac = macWith({ netstat: 'true', lsof: `printf 'p1\\nf9\\ntIPv4\\nn*:${port}\\n'` });
-  expect(await mac.listeningPorts([port])).toContain(port);
+  expect((await mac.listeningPorts([port])).has(port)).toBe(true);
 });
 
 it('a port that neither netstat nor lsof shows is free if it refuses connections', async () => {
   const { server, port } = await listeningServer();
   await once(server.close(), 'close');
   const mac = macWith({ netstat: 'true', lsof: FINDS_NOTHING });
-  expect(await mac.listeningPorts([port])).not.toContain(port);
+  expect((await mac.listeningPorts([port])).has(port)).toBe(false);
 });
 
 it('the fingerprint of the listeners is empty, which means unknown, if netstat prints nothing', async () => {

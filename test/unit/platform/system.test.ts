@@ -162,9 +162,9 @@ describe.each([
 
   it('the adapter of the system finds a port for as long as something listens on it', async () => {
     const { server, port } = await listeningServer();
-    expect(await system.listeningPorts([port])).toContain(port);
+    expect((await system.listeningPorts([port])).has(port)).toBe(true);
     await once(server.close(), 'close');
-    expect(await system.listeningPorts([port])).not.toContain(port);
+    expect((await system.listeningPorts([port])).has(port)).toBe(false);
   });
 
   it('the adapter of the system knows which process listens on a port', async () => {

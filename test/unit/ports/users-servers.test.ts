@@ -34,7 +34,7 @@ it('the port of a job is told from that of another process', async () => {
 
 it('a port that is opened anew during the search for its process is taken for no server', async () => {
   onTestFinished(() => void vi.restoreAllMocks());
-  vi.spyOn(system, 'listeningSockets')
+  vi.spyOn(system, 'listeningPorts')
     .mockResolvedValueOnce(new Map([[PORT, 'first']]))
     .mockResolvedValueOnce(new Map([[PORT, 'second']]));
   const running = () => [{ job: HOLDER, attempt: 1, leaderPid: null }];

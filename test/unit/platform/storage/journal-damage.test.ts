@@ -149,9 +149,8 @@ describe('a journal with flipped bits', () => {
     expect(found.damage).toEqual([expect.objectContaining({ line: 1, offset: 0 })]);
   });
 
-  it('of 1,000 damaged lines a journal lists the first 100, and counts the rest', () => {
+  it('of 1,000 damaged lines a journal lists the first 100', () => {
     const found = decodeJournal(Buffer.from('rubbish\n'.repeat(1000)));
     expect(found.damage).toHaveLength(DAMAGE_LISTED_MAX);
-    expect(found.damage.at(-1)?.what).toContain('900 more like it');
   });
 });
