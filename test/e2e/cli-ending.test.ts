@@ -1,5 +1,5 @@
 import { execFileSync } from 'node:child_process';
-import { existsSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest';
 import {
@@ -12,6 +12,7 @@ import {
   type Running,
   type RunOptions,
 } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 import { someOf } from '../fixtures/soak.ts';
 
@@ -168,6 +169,21 @@ describe('a signal to the CLI', () => {
     await startJob('true', [], { cwd }).done;
     expect(existsSync(join(cwd, 'result'))).toBe(true);
     expect(await listed()).not.toContain('meshwork apply');
+  });
+
+  it.each([
+    { how: 'ends by itself', fate: 'comes home', next: 'exit 1', here: 'new\n' },
+    { how: 'is killed', fate: 'is held', next: sleepWords(), here: 'good\n' },
+  ])('an ignored file $fate if its command $how after Ctrl-C', async ({ next, here }) => {
+    const cwd = mesh.folder(`saving/${here.trim()}`);
+    writeTree(cwd, { '.gitignore': 'checkpoint\n', checkpoint: 'good\n' });
+    execFileSync('git', ['init', '-q'], { cwd });
+    const words = sleepWords();
+    const running = startJob(`trap 'echo new > checkpoint; ${next}' INT; ${words}`, [], { cwd });
+    await until('it runs', () => processesNamed(words).some(({ args }) => args === words));
+    running.child.kill('SIGINT');
+    await running.done;
+    expect(readFileSync(join(cwd, 'checkpoint'), 'utf8')).toBe(here);
   });
 
   it('a run with --json prints the run object although a signal ends it', async () => {

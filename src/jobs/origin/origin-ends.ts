@@ -4,7 +4,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
-import { hasPassed, type ItemEnd } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type ItemEnd, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId, type NodeId } from '../../util/index.ts';
 import { UnsentFolderNotices } from './records/unsent-folder-notices.ts';
@@ -68,6 +68,9 @@ interface DraftRecords {
 }
 
 type Returns = ProjectSync['returns'];
+
+const wasEndedByForce = (outcome: Outcome): boolean =>
+  outcome.kind === 'cancelled' && (outcome.signal === 'SIGTERM' || outcome.signal === 'SIGKILL');
 
 export class OriginEnds {
   readonly #shared: SharedState;
@@ -215,7 +218,8 @@ export class OriginEnds {
 
     const outcome =
       outcomeForChanges(this.#unrecordedItems(active, result)) ?? result.ended.outcome;
-    const end = { ...result.ended, outcome, isNodeDown: endedByShutdown(drafts.job) };
+    const wasKilled = active.stopSignal === 'SIGINT' && wasEndedByForce(result.ended.outcome);
+    const end = { ...result.ended, outcome, wasKilled, isNodeDown: endedByShutdown(drafts.job) };
     const stopsContainers = this.#shared.followed.of(active.job)?.verb === 'stop';
     // Containers that `cancel` stops write their last files before the round.
     const returning = stopsContainers

@@ -54,6 +54,7 @@ export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'> {
   readonly isNodeDown?: boolean;
   /** The job runs here again, so its changes are held, unless other jobs have made some of them. */
   readonly isFailedTry?: boolean;
+  readonly wasKilled?: boolean;
 }
 
 export interface ReturnResult {
@@ -139,13 +140,19 @@ export class JobEnds {
    * Brings home the changes of a job that has ended. Waits CHANGES_WAIT_MS for a lost node. Never
    * throws.
    */
-  async bringBack({ outcome, isNodeDown, isFailedTry, ...key }: JobEnd): Promise<ReturnResult> {
+  async bringBack(end: JobEnd): Promise<ReturnResult> {
+    const { outcome, isNodeDown, isFailedTry, wasKilled, ...key } = end;
     const beforeEnd = this.#jobs.get(key);
     if (beforeEnd === null) return { changes: NO_CHANGES, notices: [], missing: null };
     if (hadFinalRound(beforeEnd.stage)) return resultSoFar(beforeEnd, outcome);
 
     this.#noteEnd(beforeEnd, outcome, isNodeDown);
     if (isFailedTry === true) this.#jobs.update(key, { isFailedTry });
+    if (wasKilled === true)
+      this.#jobs.update(key, {
+        wasKilled,
+        whyInterrupted: 'it was killed, as Ctrl-C did not end it in time',
+      });
     if (!beforeEnd.returns) return resultSoFar(beforeEnd, outcome);
 
     const round = await this.#roundUnlessGivenUp(

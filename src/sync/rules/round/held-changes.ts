@@ -58,6 +58,8 @@ export interface JobInTree {
   readonly isFailedTry?: boolean | undefined;
   /** The job was cancelled or lost while its node was out of reach. */
   readonly isAbandoned?: boolean | undefined;
+  /** The job did not end in time after Ctrl-C, and may have saved only half of a file. */
+  readonly wasKilled?: boolean | undefined;
   /** Absent if the command is not known to be a check or a build. */
   readonly purpose?: JobPurpose | undefined;
 }
@@ -73,6 +75,7 @@ export function whyAllHeld(
   if (only === undefined) return 'no job';
   if (jobs.every(({ isFailedTry }) => isFailedTry === true)) return 'failed try';
   if (others.length > 0 || only.stage !== 'interrupted' || only.isLive) return null;
+  if (only.wasKilled === true) return 'abandoned';
   return only.isAbandoned === true && only.purpose !== undefined ? 'abandoned' : 'cut off';
 }
 
