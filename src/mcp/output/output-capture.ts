@@ -1,3 +1,4 @@
+import { stripVTControlCharacters } from 'node:util';
 import { HeadAndTail, KIB, messageOf } from '../../util/index.ts';
 import { RESULT_CHARS_MAX } from '../callers/clients.ts';
 import { bytesOfText, escaped, textCharsUpTo, decode } from '../results/shown-text.ts';
@@ -103,7 +104,8 @@ export class OutputCapture {
    * its beginning.
    */
   lastLine(): string {
-    const lines = new TextDecoder().decode(withoutPartialStart(this.#lastBytes)).split(/[\r\n]+/);
+    const text = new TextDecoder().decode(withoutPartialStart(this.#lastBytes));
+    const lines = stripVTControlCharacters(text).split(/[\r\n]+/);
     return escaped(lines.findLast((line) => line.trim() !== '')?.trim() ?? '');
   }
 

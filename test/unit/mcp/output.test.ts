@@ -59,6 +59,12 @@ describe('an output capture', () => {
     expect(capture.lastLine()).toBe('three four');
   });
 
+  it('an output capture takes no end of a colour for the last line', () => {
+    const capture = new OutputCapture(100, () => null);
+    capture.push(Buffer.from('\u001b[31merror\r\u001b[0m\n'));
+    expect(capture.lastLine()).toBe('error');
+  });
+
   it('an output capture keeps a long output in a file, byte for byte', () => {
     const { whole, bytes } = captureLongOutput();
     expect(whole?.truncated).toBe(false);
