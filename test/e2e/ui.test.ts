@@ -11,7 +11,9 @@ import { encodeEntry } from '../../src/platform/storage/journal-lines.ts';
 import { nullOn } from '../../src/util/errors.ts';
 import { makeJobId } from '../../src/util/ids.ts';
 import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
+import type { MeshUpdate } from '../../src/web/api-types.ts';
 import { startBrowser } from '../fixtures/browser.ts';
+import { contrastOf } from '../fixtures/contrast.ts';
 import { firefoxTab, lacksFirefox } from '../fixtures/firefox.ts';
 import { jobRecord } from '../fixtures/job-record.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -306,6 +308,23 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     onTestFinished(closeJob);
   }
 
+  /** The colours that the browser gives a piece of output and its ground, as red, green and blue. */
+  const coloursOf = (piece: Locator): Promise<{ text: number[]; ground: number[] }> =>
+    piece.evaluate((element) => {
+      const { ownerDocument: document, parentElement: box } = element;
+      const styleOf = document.defaultView.getComputedStyle;
+      const canvas = document.createElement('canvas').getContext('2d');
+      const paint = (colour: string): number[] => {
+        canvas.fillStyle = colour;
+        canvas.fillRect(0, 0, 1, 1);
+        const [red, green, blue] = canvas.getImageData(0, 0, 1, 1).data;
+        return [red, green, blue];
+      };
+      paint(styleOf(box).backgroundColor);
+      const ground = paint(styleOf(element).backgroundColor);
+      return { ground, text: paint(styleOf(element).color) };
+    });
+
   it('the page shows a machine with its load', async () => {
     await reads(card('desk')).toMatch(
       /^desk idle this machine · .* Processor 1 % Memory 10 % Slots 0 of 4$/,
@@ -394,7 +413,8 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         await openJob('green');
         const output = job().getByLabel('Output');
         await reads(output).toBe('at 100% red ');
-        expect(await output.getByText('red').getAttribute('style')).toContain('187, 0, 0');
+        const [red = 0, green = 0, blue = 0] = (await coloursOf(output.getByText('red'))).text;
+        expect(red).toBeGreaterThan(2 * Math.max(green, blue));
         writeFileSync(gate, '');
         await reads(output).toBe('at 100% red last ');
         await endOf(desk, first);
@@ -451,6 +471,49 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       }),
     );
   });
+
+  it('the page shows a line whose colour ends after its carriage return', async () => {
+    await run('laptop', String.raw`printf '\033[31merror\r\033[0m\n' # CRLF`);
+    await show('# CRLF');
+    await reads(job().getByLabel('Output')).not.toContain('Nothing so far');
+    expect(await textOf(job().getByLabel('Output'))).toBe('error ');
+  });
+
+  it.each(['light', 'dark'] as const)(
+    'the page shows badges and dark text with a contrast of 4.5 in the %s theme',
+    async (colorScheme) => {
+      const codes = ['7', '7;1;31', '30;42', '41', '30', '2', '38;5;16;48;5;208', '48;2;200;200;0'];
+      await page.emulateMedia({ colorScheme });
+      onTestFinished(() => page.emulateMedia({ colorScheme: 'light' }));
+      const words = codes.map((code) => `'${code}'`).join(' ');
+      await run('laptop', String.raw`printf '\033[%smbadge\033[0m\n' ${words} # ${colorScheme}`);
+      await show(`# ${colorScheme}`);
+
+      const badges = job().getByLabel('Output').getByText('badge');
+      await expect.poll(() => badges.count(), LOOK).toBe(codes.length);
+      for (const [at, code] of codes.entries()) {
+        const { text, ground } = await coloursOf(badges.nth(at));
+        expect(contrastOf(text, ground), code).toBeGreaterThanOrEqual(4.5);
+      }
+    },
+  );
+
+  it.each([
+    { button: 'Cancel', line: 'sleep 605', outcome: 'cancelled' },
+    { button: 'Undo', line: 'echo 1 > by-keys.txt', outcome: 'taken back' },
+  ])(
+    'the page keeps the focus at the buttons of a job after $button by keyboard',
+    async ({ button, line, outcome }) => {
+      await begin('laptop', line);
+      await show(line);
+      await job().getByRole('button', { name: button }).press('Enter');
+      await reads(job()).toContain(outcome);
+
+      expect(await job().locator(':focus').count()).toBe(1);
+      await page.keyboard.press('Tab');
+      await reads(page.locator(':focus')).toBe('Run again…');
+    },
+  );
 
   it('the daemon lets the page run no job again that had input or a variable of its own', async () => {
     await run('laptop', 'echo plain');
@@ -658,6 +721,83 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     await page.reload();
     await reads(region('Jobs')).toContain('exit 9');
     expect(await banner.count()).toBe(0);
+  });
+
+  it('the page lists as failed no job that only has that word in its command', async () => {
+    const failing = ['exit 11', 'exit 12', 'exit 13', 'exit 14'];
+    await Promise.all(failing.map((line) => run('laptop', line)));
+    await run('laptop', 'echo 0 failed');
+    await reads(region('Jobs')).toContain('echo 0 failed');
+
+    await page.getByRole('button', { name: 'List all that failed' }).click();
+    onTestFinished(async () => void (await page.reload()));
+
+    const listed = await textOf(region('Jobs'));
+    expect(listed).not.toContain('echo 0 failed');
+    for (const line of failing) expect(listed).toContain(`✕ ${line}`);
+  });
+
+  describe('while the daemon hangs', () => {
+    /** Stops the desk's daemon, at most until the end of the test. Returns what lets it go on. */
+    async function stopDaemon(): Promise<() => void> {
+      const { daemon_pid: pid } = await desk.status();
+      const resume = (): void => void process.kill(pid, 'SIGCONT');
+      process.kill(pid, 'SIGSTOP');
+      onTestFinished(async () => {
+        resume();
+        await mesh.linked();
+      });
+      return resume;
+    }
+
+    it('the page has an alert until a daemon that hangs answers again', async () => {
+      await reads(card('desk')).toContain('this machine');
+      const resume = await stopDaemon();
+      await reads(page.getByRole('alert')).toContain('The daemon does not answer');
+      resume();
+      await reads(page.getByRole('alert')).toBe('');
+    });
+
+    it('the page has the alert of a daemon that hangs in the job that covers it', async () => {
+      await run('laptop', 'echo covers');
+      await show('echo covers');
+      await stopDaemon();
+      await reads(job()).toContain('The daemon does not answer');
+    });
+  });
+
+  describe('with machines nearby', () => {
+    // These nodes have no mDNS, so the machines are added to the answers of the page's server.
+    let nearby: MeshUpdate['nearby'] = [];
+    async function addNearby(route: Route): Promise<void> {
+      const response = await route.fetch();
+      await route.fulfill({ response, json: { ...(await response.json()), nearby } });
+    }
+    beforeEach(async () => {
+      nearby = [
+        { name: 'attic', address: '192.0.2.7:47470' },
+        { name: MARKUP, address: '192.0.2.8:47470' },
+      ];
+      await page.route('**/api/changes', addNearby);
+      return () => page.unrouteAll({ behavior: 'wait' });
+    });
+
+    it('the page has a card for a machine nearby, until that is gone', async () => {
+      await reads(card('attic')).toBe('attic nearby, has not joined 192.0.2.7:47470 Invite');
+      nearby = [];
+      await expect.poll(() => card('attic').count(), LOOK).toBe(0);
+    });
+
+    it('the page shows markup in the name of a machine nearby as text', async () => {
+      await reads(card(MARKUP)).toContain(`${MARKUP} nearby`);
+    });
+
+    it('the page invites a machine nearby by a token in its card alone', async () => {
+      await card('attic').getByRole('button', { name: 'Invite' }).click();
+      await reads(card('attic')).toMatch(/run meshwork join on attic and paste .* mw1\S+ Copy/);
+      await reads(card(MARKUP)).toMatch(/ Invite$/);
+      await page.reload();
+    });
   });
 
   describe('after a trial of doctor and a shell', () => {

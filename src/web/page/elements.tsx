@@ -99,6 +99,11 @@ export const Paragraph = ({
   </p>
 );
 
+/** It is there also without a fault, since screen readers tell only what changes in it. */
+export const Alert = ({ fault }: { readonly fault: string | null }): JSX.Element => (
+  <div role="alert">{fault !== null && <Paragraph kind="fault box" text={fault} />}</div>
+);
+
 export function Copyable({ text }: { readonly text: string }): JSX.Element {
   const [label, setLabel] = useState('Copy');
   const copy = async (): Promise<void> => {

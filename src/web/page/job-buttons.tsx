@@ -1,6 +1,6 @@
 // The buttons in the dialog of one job: to cancel it, run it again, or apply or undo its changes.
 import type { JSX } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
 import type { Act, JobDetails } from '../api-types.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
@@ -108,11 +108,15 @@ export function Buttons({
   // The messages from the last action; null while the server carries one out.
   const [messages, setMessages] = useState<readonly string[] | null>([]);
   const [isConfirmingRerun, setConfirmingRerun] = useState(false);
+  const group = useRef<HTMLDivElement>(null);
 
   const act = async (
     action: Act['action'],
     more: { readonly path?: string } = {},
   ): Promise<void> => {
+    // The button is disabled now, and then goes, so it would lose the focus. The one that takes its
+    // place must not get that, since a second Enter would revert an Undo.
+    group.current?.focus({ preventScroll: true });
     setMessages(null);
     setConfirmingRerun(false);
 
@@ -137,7 +141,7 @@ export function Buttons({
   );
 
   return (
-    <>
+    <div class="buttons" ref={group} tabIndex={-1} role="group" aria-label="Actions">
       <div class="tools">
         {offersFor(record, diff, isOwn).map(({ action, label, help }) => (
           <button
@@ -167,6 +171,6 @@ export function Buttons({
           <Paragraph text={line} />
         ))}
       </div>
-    </>
+    </div>
   );
 }

@@ -24,12 +24,11 @@ const ROW_PX = 44;
 const VISIBLE_ROWS = 10;
 const OVERSCAN_ROWS = 8;
 
-/**
- * Narrows the list of jobs to those that match a search, or to those of one bar of the time line.
- */
+/** Narrows the list of jobs to those that match a search. */
 export interface Filter {
   readonly text: string;
-  readonly only?: ReadonlySet<string>;
+  /** Narrows it further, such as to the jobs that failed, or to one bar of the time line. */
+  readonly only?: (row: Row) => boolean;
 }
 
 const KEY_STEPS: Readonly<Record<string, number>> = {
@@ -112,7 +111,7 @@ function JobRow({ row, nowMs, onToggle }: JobRowProps): JSX.Element {
 function listedRowsOf(all: readonly Row[], filter: Filter, open: ReadonlySet<string>): ListedRow[] {
   const words = filter.text.toLowerCase().split(/\s+/).filter(Boolean);
   const rows = all.filter(
-    (row) => filter.only?.has(row.id) !== false && (words.length === 0 || matches(row, words)),
+    (row) => filter.only?.(row) !== false && (words.length === 0 || matches(row, words)),
   );
   // A split test suite is folded into one row only in the unfiltered list. A search shows each
   // matching job.

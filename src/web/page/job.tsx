@@ -5,7 +5,7 @@ import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { JobDetails, Row } from '../api-types.ts';
 import type { Mesh } from './mesh.ts';
 import { Output } from './output.tsx';
-import { linkTo, Message, Paragraph, Sign, tookText } from './elements.tsx';
+import { Alert, linkTo, Message, Paragraph, Sign, tookText } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import type { DiffReport } from '../../protocol/control-reports.ts';
 import { Buttons } from './job-buttons.tsx';
@@ -52,8 +52,15 @@ const Verdict = ({ row }: { readonly row: Row }): JSX.Element => (
   </p>
 );
 
+interface JobProps {
+  readonly id: string;
+  readonly mesh: Mesh;
+  /** Why the page is not kept up to date. The dialog shows that, since it covers the page. */
+  readonly pageFault: string | null;
+}
+
 /** Shows one job in a dialog above the page. */
-export function Job({ id, mesh }: { readonly id: string; readonly mesh: Mesh }): JSX.Element {
+export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
   const { self, rows } = mesh;
   const dialog = useRef<HTMLDialogElement>(null);
   const { info, diff, fault, reload } = useJob(id, self);
@@ -92,7 +99,7 @@ export function Job({ id, mesh }: { readonly id: string; readonly mesh: Mesh }):
           </h2>
           <button onClick={close}>Close</button>
         </header>
-        {fault !== null && <Paragraph kind="fault" text={fault} />}
+        <Alert fault={pageFault ?? fault} />
         {info !== null && record !== undefined && row !== undefined && (
           <>
             <Verdict row={row} />

@@ -1,17 +1,21 @@
 // The entry point and the top-level layout of the page of `meshwork ui`.
 import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
+import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
 import { OffloadedTimes, Health, Queue } from './lists.tsx';
-import { NO_MESH, withChanges } from './mesh.ts';
+import { type Mesh, NO_MESH, withChanges } from './mesh.ts';
 import { Now } from './now.tsx';
-import { Paragraph } from './elements.tsx';
+import { Alert, Paragraph } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
 import { TimeLine } from './time-line.tsx';
 import { type Filter, Jobs } from './job-list.tsx';
 import { Summary } from './summary.tsx';
 // oxlint-disable-next-line import/no-unassigned-import -- The build makes page.css of it.
 import './page.css';
+
+/** The page's server answers within a fraction of this time, unless it or the daemon hangs. */
+const SILENCE_MS_MAX = 4000;
 
 const jobInAddress = (): string | undefined => /^#job=(\w+)$/.exec(location.hash)?.[1];
 
@@ -29,46 +33,62 @@ const Header = (): JSX.Element => (
   </header>
 );
 
-function Page(): JSX.Element {
+/** Polls for the changes of the mesh. `fault` says why they don't come, and is null if they do. */
+function useMesh(): { readonly mesh: Mesh; readonly fault: string | null } {
   const [mesh, setMesh] = useState(NO_MESH);
-  const [job, setJob] = useState(jobInAddress);
-  const [filter, setFilter] = useState<Filter>({ text: '' });
+  const [isSilent, setSilent] = useState(false);
   const latest = useRef(mesh);
-  useEffect(() => window.addEventListener('hashchange', () => setJob(jobInAddress())), []);
 
   const serverFault = usePolling(async () => {
-    const changes = await callApi('changes', { version: latest.current.version });
-    latest.current = withChanges(latest.current, changes, Date.now());
-    setMesh(latest.current);
-    return changes.hasMore ? 0 : POLL_MS;
+    // A late request is not given up, so that none pile up, and its answer ends the alert at once.
+    const timer = setTimeout(setSilent, SILENCE_MS_MAX, true);
+    try {
+      const changes = await callApi('changes', { version: latest.current.version });
+      latest.current = withChanges(latest.current, changes, Date.now());
+      setMesh(latest.current);
+      return changes.hasMore ? 0 : POLL_MS;
+    } finally {
+      clearTimeout(timer);
+      setSilent(false);
+    }
   }, []);
 
+  const why = mesh.fault ?? (isSilent ? 'it hangs, or `meshwork ui` does' : null);
+  const daemonFault =
+    why && `The daemon does not answer (${why}). This page comes back by itself when it does.`;
+  return { mesh, fault: serverFault ?? daemonFault };
+}
+
+function Page(): JSX.Element {
+  const { mesh, fault } = useMesh();
+  const [job, setJob] = useState(jobInAddress);
+  const [filter, setFilter] = useState<Filter>({ text: '' });
+  useEffect(() => window.addEventListener('hashchange', () => setJob(jobInAddress())), []);
+
   const unfinished = useMemo(() => mesh.rows.filter(({ endMs }) => endMs === null), [mesh.rows]);
-  const showInList = (wanted: Filter): void => {
-    setFilter(wanted);
+  const listOnly = (only: (row: Row) => boolean): void => {
+    setFilter({ text: '', only });
     document.querySelector('#jobs')?.scrollIntoView();
   };
+  const listFailed = (): void => listOnly(({ result }) => result === 'failed');
+  const showAsList = (rows: readonly Row[]): void => {
+    const ids = new Set(rows.map(({ id }) => id));
+    listOnly(({ id }) => ids.has(id));
+  };
 
-  const fault =
-    serverFault ??
-    (mesh.fault &&
-      `The daemon does not answer (${mesh.fault}). This page comes back by itself when it does.`);
   const reachability = mesh.machines.map(({ id, reachable }) => `${id} ${reachable}`).join();
   return (
     <>
       <Header />
-      <div role="alert">{fault !== null && <Paragraph kind="fault box" text={fault} />}</div>
+      {job === undefined && <Alert fault={fault} />}
       {mesh.machines.length > 0 && (
         <main class={fault === null ? '' : 'stale'}>
-          <Summary mesh={mesh} unfinished={unfinished} search={(text) => showInList({ text })} />
+          <Summary mesh={mesh} unfinished={unfinished} listFailed={listFailed} />
           {mesh.notices.map((text) => (
             <Paragraph kind="notice" text={text} />
           ))}
           <Now mesh={mesh} unfinished={unfinished} />
-          <TimeLine
-            mesh={mesh}
-            showAsList={(rows) => showInList({ text: '', only: new Set(rows.map(({ id }) => id)) })}
-          />
+          <TimeLine mesh={mesh} showAsList={showAsList} />
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />
           <div class="pair">
@@ -77,7 +97,7 @@ function Page(): JSX.Element {
           </div>
         </main>
       )}
-      {job !== undefined && <Job key={job} id={job} mesh={mesh} />}
+      {job !== undefined && <Job key={job} id={job} mesh={mesh} pageFault={fault} />}
     </>
   );
 }

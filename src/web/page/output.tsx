@@ -1,46 +1,13 @@
 // The output of one job in its dialog, with its colours.
-import Anser from 'anser';
 import type { JSX } from 'preact';
 import { useLayoutEffect, useMemo, useRef, useState } from 'preact/hooks';
-import { escapeControls } from '../../util/index.ts';
 import { Paragraph } from './elements.tsx';
 import { callApi, POLL_MS, usePolling } from './server.tsx';
+import { piecesOf } from './terminal-text.ts';
 
 const OUTPUT_CHARS_MAX = 100_000;
 /** The box follows new output, unless the reader has scrolled further up than this. */
 const FOLLOWS_PX = 40;
-
-/* oxlint-disable no-control-regex -- Escape sequences begin with a control character. */
-
-/**
- * Matches all escape sequences but colours: window titles, hyperlinks, cursor movements and mode
- * changes.
- */
-const NOT_COLOUR =
-  /\x1b[\]P^_X][^\x07\x1b\n]*(?:\x07|\x1b\\)?|\x1b\[(?![\d;]*m)[0-?]*[ -/]*[@-~]|\x1b[ -/]*[0-Z\\^-~]/g;
-
-/**
- * Strips all escape sequences but colours. Of a line that was redrawn after a CR, only the last
- * version is kept.
- */
-function withColoursAlone(output: string): string {
-  const lines = output.replaceAll(NOT_COLOUR, '').split('\n');
-  const lastDrawn = lines.map((line) => line.split('\r').findLast((drawn) => drawn !== '') ?? '');
-  return escapeControls(lastDrawn.join('\n'), '\n\t\x1b');
-}
-
-/**
- * Terminal colours are meant for a black or white background, so they are mixed to be readable on
- * this one.
- */
-const styleOf = ({ fg, bg, decorations }: Anser.AnserJsonEntry): Record<string, string> => ({
-  color: fg ? `color-mix(in srgb, rgb(${fg}) 60%, white)` : '',
-  background: bg ? `color-mix(in srgb, rgb(${bg}) 35%, black)` : '',
-  fontWeight: decorations.includes('bold') ? 'bold' : '',
-  fontStyle: decorations.includes('italic') ? 'italic' : '',
-  textDecoration: decorations.includes('underline') ? 'underline' : '',
-  opacity: decorations.includes('dim') ? '0.75' : '',
-});
 
 /** Polls for the end of the output of one attempt of a job, until that has ended. */
 function useOutput(job: string) {
@@ -77,10 +44,7 @@ function useOutput(job: string) {
 export function Output({ job }: { readonly job: string }): JSX.Element {
   const { text, isCut, hasEnded, fault } = useOutput(job);
   const pieces = useMemo(
-    () =>
-      Anser.ansiToJson(withColoursAlone(text), { remove_empty: true }).map((piece) => (
-        <span style={styleOf(piece)}>{escapeControls(piece.content, '\n\t')}</span>
-      )),
+    () => piecesOf(text).map((piece) => <span style={piece.style}>{piece.text}</span>),
     [text],
   );
 

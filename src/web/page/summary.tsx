@@ -18,14 +18,14 @@ const DISMISSED = 'dismissed';
 
 interface FailuresProps {
   readonly mesh: Mesh;
-  readonly search: (text: string) => void;
+  readonly listFailed: () => void;
 }
 
 /**
  * The banner of recent failures. One is shown until its command succeeds, it is dismissed, or an
  * hour has passed.
  */
-function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element | null {
+function Failures({ mesh: { rows, nowMs }, listFailed }: FailuresProps): JSX.Element | null {
   const [dismissed, setDismissed] = useState(
     () => new Set(localStorage.getItem(DISMISSED)?.split(' ')),
   );
@@ -53,7 +53,7 @@ function Failures({ mesh: { rows, nowMs }, search }: FailuresProps): JSX.Element
         />
       ))}
       {failed.length > FAILED_SHOWN_MAX && (
-        <button onClick={() => search('failed')}>List all that failed</button>
+        <button onClick={listFailed}>List all that failed</button>
       )}
     </div>
   );
@@ -63,7 +63,7 @@ interface SummaryProps extends FailuresProps {
   readonly unfinished: readonly Row[];
 }
 
-export function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element {
+export function Summary({ mesh, unfinished, listFailed }: SummaryProps): JSX.Element {
   const { machines, nowMs } = mesh;
   const work = unfinished.filter(isWork);
   const shells = unfinished.length - work.length;
@@ -83,7 +83,7 @@ export function Summary({ mesh, unfinished, search }: SummaryProps): JSX.Element
         {shells > 0 && ` · ${groupedCountOf(shells, 'shell')}`}
         {busy.length > 0 && ` · busy: ${namesOf(busy, busy.length, BUSY_SHOWN_MAX)}`}
       </p>
-      <Failures mesh={mesh} search={search} />
+      <Failures mesh={mesh} listFailed={listFailed} />
     </>
   );
 }
