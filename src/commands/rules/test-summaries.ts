@@ -15,6 +15,9 @@ const SUMMARIES = fromToolchains(({ testSummaries }) => testSummaries).map((summ
 const REPORT_FORMAT =
   / -(?:[\w-]*[-= ])?(?:json|junit|tap|teamcity|trx|xml|xunit)[\w-]*(?![\w./-])/i;
 
+/** As in `react-scripts test -t login` and `nx test shop -t login`, whose runner no call shows. */
+const PASSES_NAME_ON = / test(?: .*)? (?:-t|--testNamePattern)[ =]/;
+
 export interface TestRun {
   /** Some runners count all tests that were not picked as skipped, so such a count tells nothing. */
   readonly picksByName: boolean;
@@ -22,7 +25,7 @@ export interface TestRun {
   readonly namesReportFormat: boolean;
 }
 
-/** Undefined if no call is that of a test runner. */
+/** Undefined if no call is known to run tests. */
 export function testRunOf(invocations: readonly Invocation[]): TestRun | undefined {
   const runners = invocations.flatMap((call) => {
     const words = call.args.map(({ text }) => text);
@@ -33,7 +36,12 @@ export function testRunOf(invocations: readonly Invocation[]): TestRun | undefin
     );
     return summary === undefined ? [] : { call, words, namesTests: summary.namesTests };
   });
-  if (runners.length === 0) return undefined;
+  if (runners.length === 0) {
+    const picksByName = invocations.some(({ args }) =>
+      PASSES_NAME_ON.test(` ${args.map(({ text }) => text).join(' ')}`),
+    );
+    return picksByName ? { picksByName, namesReportFormat: false } : undefined;
+  }
 
   return {
     picksByName: runners.every(

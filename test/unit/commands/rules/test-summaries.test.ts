@@ -109,6 +109,9 @@ it.each([
   ['pytest tests/test_a.py', false],
   ['npx mocha | grep -f words', false],
   ['pytest -k adds && pytest', false],
+  ['npx react-scripts test --watchAll=false -t login', true],
+  ['npx nx test shop --testNamePattern=login', true],
+  ['npx nx run-many -t test', undefined],
 ])('whether `%s` picks tests by name is %s', (line, expected) => {
   expect(runOf(line)?.picksByName).toBe(expected);
 });
