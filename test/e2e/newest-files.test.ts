@@ -88,6 +88,21 @@ describe('ignored files beyond the budget', () => {
       data: false,
     });
   });
+
+  it('are not fetched by a later build, once --out has left them there', async () => {
+    const p = project();
+    p.write({ 'convert.sh': `${fills('out/data')}; echo 42 > result` });
+    await p.run('sh convert.sh', '--out', 'result');
+    expect(leftBy(await p.run('make build'))).toEqual(['out']);
+  });
+
+  it('come home from a build that finds them made by a check', async () => {
+    const p = project();
+    p.write({ Makefile: `build test: dist/app.js\ndist/app.js:\n\t@${fills('dist/app.js')}\n` });
+    expect(leftBy(await p.run('make test'))).toEqual(['dist']);
+    await p.run('make build');
+    expect(p.has('dist/app.js')).toBe(true);
+  });
 });
 
 describe('a check that has left large files on a node', () => {
@@ -172,6 +187,15 @@ describe('a file that was sent, is left out now, and has changed here', () => {
 
   it('keeps no command from that node once the only copy is gone', async () => {
     expect((await kept()).afterRemoval.executed_on).toBe('tower');
+  });
+
+  it('keeps no command from that node if it is an old product', async () => {
+    const p = project();
+    p.write({ 'dist/app-1.js': 'old' });
+    await p.run('make check');
+    p.write({ '.meshworkignore': 'dist\n' });
+    p.remove('dist/app-1.js');
+    expect((await p.run('make check')).executed_on).toBe('tower');
   });
 
   const withoutSlots = sharedRun(async () => {

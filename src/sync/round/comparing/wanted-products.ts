@@ -12,7 +12,7 @@ import type { SyncState } from '../state/sync-state.ts';
 
 /** Makes a function that tells the files in the tree for which the round's jobs were run. */
 export function wantedProductMatcher(
-  { jobs, budget }: RoundRequest,
+  { jobs, budget, areNewerFoldersOfChecks }: RoundRequest,
   syncState: SyncState,
   { there, skewMs }: Scans,
 ): (path: string, entry: Entry) => boolean {
@@ -21,7 +21,8 @@ export function wantedProductMatcher(
   if (makers.length === 0 || budget === null || skewMs !== 0) return () => false;
 
   // A build writes nothing if an earlier check has left its products up to date.
-  if (makers.some(({ purpose }) => purpose === 'build')) return isNoScratch;
+  if (areNewerFoldersOfChecks && makers.some(({ purpose }) => purpose === 'build'))
+    return isNoScratch;
 
   const sinceMs = firstStartMs(makers);
   // After a restart, only the times of files tell what the command wrote.

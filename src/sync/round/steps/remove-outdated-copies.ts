@@ -1,6 +1,7 @@
 // Before a job starts, a round takes the copies of left-out files out of the tree once the files
 // have changed here. A command then fails on a missing file, and does not pass on an old one.
-import { hasSameContent, sizeOf } from '../../rules/round/path-states.ts';
+import { isProductEntry } from '../../../protocol/sync/file-entry.ts';
+import { hasSameContent, isLog, sizeOf } from '../../rules/round/path-states.ts';
 import { fillInHashes } from '../contents/hash-and-back-up.ts';
 import { remedyForCopy } from '../notices/outdated-copies.ts';
 import { pluralize, Report } from '../notices/report.ts';
@@ -43,10 +44,13 @@ export async function removeOutdatedCopies(
   const removed = new Set([...toRemove.keys()].filter((path) => !obstacles.has(path)));
   const kept = [...differing].filter((path) => !removed.has(path));
   const notices = noticesOf(round.request.nodeName, [...removed], kept);
+  // Products and logs differ as soon as both sides work, and would close the node for good.
+  const isSource = (path: string): boolean =>
+    !isProductEntry(syncState.agreed.get(path)) && !isLog(path);
   return {
     ...conclusion,
     startNotices: [...conclusion.startNotices, ...notices],
-    isTreeOutdated: conclusion.isTreeOutdated === true || kept.length > 0,
+    isTreeOutdated: conclusion.isTreeOutdated === true || kept.some(isSource),
   };
 }
 
