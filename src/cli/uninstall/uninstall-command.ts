@@ -4,6 +4,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { escapeControls, messageOf, nothingChanged, nullOn, cliCommand } from '../../util/index.ts';
 import { codeCacheFolder } from '../../platform/code-cache.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import {
   bringDown,
   ensureDaemon,
@@ -140,8 +141,13 @@ async function uninstall(
   const { messages, faults } = await removeTraces(onMachine.traces, context.home);
 
   // This process writes to the code cache when it exits, so the cache is deleted after that.
-  process.on('exit', () => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }));
+  process.on('exit', removeCodeCache);
   return reportRemoval(context, plan, [...meshNotices, ...messages], faults);
+}
+
+/** Another node of this account may write to the cache meanwhile, and then keeps it. */
+function removeCodeCache(): void {
+  ifThere(() => rmSync(codeCacheFolder() ?? '', { recursive: true, force: true }), ['ENOTEMPTY']);
 }
 
 function planOf(found: NodeFindings, { traces, notices, npm }: MachineTraces): Plan {
