@@ -78,7 +78,9 @@ async function installPacked(): Promise<void> {
 async function installFromGit(): Promise<void> {
   // The `npm ci` of this checkout has left there all packages that the build needs.
   const cache = execFileSync('npm', ['config', 'get', 'cache'], { encoding: 'utf8' }).trim();
-  await must('git', ['clone', '--quiet', '--depth=1', pathToFileURL(process.cwd()).href, clone]);
+  const checkout = pathToFileURL(process.cwd()).href;
+  const quietly = ['--quiet', '--config=advice.detachedHead=false'];
+  await must('git', ['clone', ...quietly, '--depth=1', checkout, clone]);
   await must('npm', [
     'install',
     '-g',
