@@ -208,6 +208,7 @@ export function buildServices(
     backPorts: new BackPortsFile({ ...node, store }),
     askForContainers: (...question) => later().jobs.askForContainers(...question),
     askForUpkeep: (id) => later().jobs.askForUpkeep(id),
+    readLog: (...asked) => later().jobs.readLog(...asked),
     busyShareOf: (job) => later().executorJobs.memory.busyShareOf(job),
   });
   const explain = new ExplainService(origin, basis, originJobs.send);

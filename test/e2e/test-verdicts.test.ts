@@ -141,6 +141,56 @@ describe('skipped tests', () => {
   });
 });
 
+describe('skipped tests without a client', () => {
+  async function inBackground({ options }: ReturnType<typeof project>): Promise<RunObject> {
+    const job = await desk.must(['run', '--background', '--', 'bin/pytest'], options);
+    const { stdout } = await desk.run(['wait', '--json', job.trim()], options);
+    return JSON.parse(stdout.toString()) as RunObject;
+  }
+
+  it('a red test that skips itself fails in the background', async () => {
+    const made = project(skips(1), RED);
+    expect(await inBackground(made)).toMatchObject({ ...TWICE, return_code: 1 });
+  });
+
+  it('so it does on a node that has passed the line, behind much output on stderr', async () => {
+    const made = project(GREEN);
+    expect(await inBackground(made)).toMatchObject({ ...ONCE, return_code: 0 });
+    made.prints(`{ yes | head -c 5000000; ${skips(1)}; } >&2`, RED);
+    expect(await inBackground(made)).toMatchObject({ ...TWICE, return_code: 1 });
+  });
+
+  it('an agent whose call has stopped waiting learns of the red test', async () => {
+    const gate = join(mesh.folder('gates'), 'open');
+    const { cwd, prints, run } = project(GREEN);
+    await run();
+    prints(`until [ -e '${gate}' ]; do sleep 0.05; done; ${skips(1)}`, RED);
+
+    const agent = await McpSession.start(desk.home, cwd);
+    const left = await agent.call('cluster_bash', { command: 'bin/pytest', cwd, wait_s: 1 });
+    writeFileSync(gate, '');
+    const ended = await agent.call('job_output', { job_id: left.document['job_id'], until: 'end' });
+    await agent.close();
+
+    expect(ended.document).toMatchObject({
+      return_code: 1,
+      output: expect.stringContaining('1 failed'),
+    });
+  });
+
+  it('tests that skip here too cost one second try', async () => {
+    const made = project(skips(2));
+    expect(await inBackground(made)).toMatchObject({ ...TWICE, return_code: 0 });
+    expect(await inBackground(made)).toMatchObject({ ...ONCE, return_code: 0 });
+  });
+
+  it('a node is left out if the test that it skips is green here', async () => {
+    const made = project(skips(1), GREEN);
+    await inBackground(made);
+    expect(await made.run()).toMatchObject(ONLY_HERE);
+  });
+});
+
 describe('a line that its node has passed', () => {
   async function passed(line = 'bin/pytest', output = GREEN) {
     const made = project(output);

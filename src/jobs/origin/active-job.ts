@@ -168,7 +168,7 @@ export interface ActiveJob {
   treePathInOutput?: PathInOutput | null;
   /** One of these is found once ctest has run tests in the present attempt. */
   signsOfCtest?: readonly PathInOutput[];
-  /** What the present attempt has printed, if it is a check or a build. */
+  /** What the present attempt has printed, if it is a check or a build. See also `logged-output.ts`. */
   testOutput?: TestOutput | undefined;
   /** The notices that the job's result will have, whichever attempt ends it. */
   resultNotices: readonly string[];

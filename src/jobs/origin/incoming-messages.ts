@@ -8,6 +8,7 @@ import {
 } from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
+import { isJudgedByLog, readLoggedOutput } from './logged-output.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 
@@ -94,7 +95,11 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
     return;
   }
 
-  if (active.streams === null) return tellScheduler(shared, from, ended);
+  if (active.streams === null) {
+    if (isJudgedByLog(active, ended)) void tellEndAfterLog(shared, active, from, ended);
+    else tellScheduler(shared, from, ended);
+    return;
+  }
 
   const attempt = connectedAttemptOf(active);
   const tellEnd = (): void => {
@@ -102,6 +107,20 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
     if (isStillConnected(shared, active, attempt)) tellScheduler(shared, from, ended);
   };
   active.streams.whenOutputsClosed(tellEnd, { isCancelled: ended.outcome.kind === 'cancelled' });
+}
+
+async function tellEndAfterLog(
+  shared: SharedState,
+  active: ActiveJob,
+  from: NodeId,
+  ended: JobEnded,
+): Promise<void> {
+  const output = await readLoggedOutput(shared, active, ended);
+  // The executor may have repeated the end over a new link meanwhile.
+  if (shared.isDaemonEnding() || isAlreadyRecorded(shared, ended)) return;
+
+  if (output !== null) active.testOutput = output;
+  tellScheduler(shared, from, ended);
 }
 
 function isAlreadyRecorded({ jobs, store }: SharedState, { job, attempt }: AttemptKey): boolean {

@@ -62,6 +62,7 @@ import {
   doubtfulSkips,
   judgeSkips,
   learnFromOutput,
+  mayCountSkips,
   mayLackSomething,
   outputOf,
 } from './test-verdicts.ts';
@@ -94,6 +95,9 @@ export function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: No
   return mayHaveFirstTry(shared, active) && shared.origin.canRunHere(prepared.placement);
 }
 
+const isJudgedByOutput = (active: ActiveJob): boolean =>
+  outputOf(active) !== null || mayCountSkips(active);
+
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
   nodesWithFullDisk(origin.candidates()).includes(node);
 
@@ -118,7 +122,7 @@ export function beginTry(shared: SharedState, active: ActiveJob, node: NodeId): 
   // Such an attempt may fail although its node has passed the command before.
   const isHampered = beganOnFullDisk || wasLinkPending;
   const isPassedLine = !isHampered && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
-  if (isPassedLine && outputOf(active) === null) return;
+  if (isPassedLine && !isJudgedByOutput(active)) return;
 
   const endWait = (): void => {
     firstTry.holdsStdout = false;
@@ -208,7 +212,7 @@ export function firstTryForReaders(
 ): JobRecord['first_try'] {
   const { stage, spec } = active;
   const firstTry = firstTryOf(active);
-  if (firstTry?.isPassedLine === true && outputOf(active) === null) return undefined;
+  if (firstTry?.isPassedLine === true && !isJudgedByOutput(active)) return undefined;
   if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
   if (stage.at === 'returning' || state === 'running') return undefined;
 

@@ -2,6 +2,7 @@
 import type { ThisNode } from '../../mesh/index.ts';
 import type { OriginPorts, PortService } from '../../ports/index.ts';
 import type { ContainerSearch, FoundContainer } from '../../protocol/jobs/containers.ts';
+import type { LogRead, ReadQuestion } from '../../protocol/jobs/job-query.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
@@ -91,6 +92,12 @@ export interface OriginServiceOptions extends ThisNode {
     search: ContainerSearch,
   ) => Promise<Result<FoundContainer[], string>>;
   readonly askForUpkeep: (node: NodeId) => Promise<Upkeep>;
+  /** Reads an output from an offset on, as `logs` does. Throws a MeshError if it can't. */
+  readonly readLog: (
+    request: AttemptKey & Pick<ReadQuestion, 'stream' | 'offset' | 'follow'>,
+    onData: (bytes: Uint8Array) => void,
+    signal: AbortSignal,
+  ) => Promise<LogRead>;
   readonly track: Pick<
     TrackStore,
     | 'isRuleOn'

@@ -6,7 +6,7 @@ import { type SignsOfLack, signsOfLackIn } from '../rules/tries/signs-of-lack.ts
 import type { OutputBytes } from './origin-streams.ts';
 
 /** So much of the start and of the end of each output is searched. */
-const KEPT_BYTES_MAX = 4 * MIB;
+export const KEPT_BYTES_MAX = 4 * MIB;
 // oxlint-disable-next-line no-control-regex -- An escape sequence begins with a control character.
 const ESCAPE_SEQUENCE = /\u001B(?:\[[\d;?]*[a-z]|\(B)/gi;
 

@@ -11,9 +11,15 @@ import { type ActiveJob, type SecondTry, trackedOf } from './active-job.ts';
 import type { SharedState } from './shared-state.ts';
 import type { TestOutput } from './test-output.ts';
 
-/** Null if a part of it has not come through this daemon, as when the job has gone to the background. */
-export const outputOf = ({ streams, testOutput }: ActiveJob): TestOutput | null =>
-  streams === null ? null : (testOutput ?? null);
+/** Null if a part of it has not come through this daemon, unless the end of its log has been read. */
+export const outputOf = ({ testOutput }: ActiveJob): TestOutput | null => testOutput ?? null;
+
+/** Whether a count of skipped tests is worth a read of the job's log. */
+export function mayCountSkips({ prepared }: ActiveJob): boolean {
+  if (prepared?.checks === undefined) return false;
+  const { testRun } = prepared.checks;
+  return testRun === undefined ? prepared.isRunToCheck === true : testRun.picksByName !== true;
+}
 
 /** Null if the output has no count, or none that can be compared with that of another run. */
 function skippedIn(active: ActiveJob): number | null {
@@ -106,7 +112,7 @@ export function judgeSkips(
   const { node, lockfiles } = failed;
   const { skipped: there = 0 } = failed.outcome;
   const tracked = trackedOf(active);
-  // Without a verdict, a suite that outlasts its caller's patience here would always run twice.
+  // Without a verdict, a suite whose log can't be read here would always run twice.
   const isUnreadPass = outputOf(active) === null && hasPassed(outcome);
   const here = isUnreadPass ? there : (skippedIn(active) ?? 0);
   if (here < there) {

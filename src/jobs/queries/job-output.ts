@@ -12,7 +12,7 @@ import {
   type JobDirectoryOptions,
 } from './job-directory.ts';
 import { errorOf } from './peer-questions.ts';
-import type { OutputSink } from './output-sink.ts';
+import type { LogSink } from './output-sink.ts';
 import { errorAnswer, type OutputRequest } from './own-jobs.ts';
 
 const RECHECK_MS = 300;
@@ -26,7 +26,7 @@ type LogsResult = ApiResults['logs'];
 /** One request for a log. It is served in pieces, at least one for each link. */
 interface Reading {
   readonly params: LogsParams;
-  readonly sink: OutputSink;
+  readonly sink: LogSink;
   readonly signal: AbortSignal;
   /** The newest that is known of the job. */
   record: JobRecord;
@@ -63,7 +63,7 @@ export class JobOutput {
    * link comes at once. If the job is run again, the answer names the new attempt.
    * @throws MeshError as JobDirectory.find, and `offset_out_of_range`, `job_unreachable`, `io`
    */
-  async read(params: LogsParams, sink: OutputSink, signal: AbortSignal): Promise<LogsResult> {
+  async read(params: LogsParams, sink: LogSink, signal: AbortSignal): Promise<LogsResult> {
     const { directory } = this.#options;
     const { job, attempt, offset } = params;
     if (offset < 0) {
@@ -189,7 +189,7 @@ export class JobOutput {
   async #readAt(
     record: JobRecord,
     request: OutputRequest,
-    sink: OutputSink,
+    sink: LogSink,
     signal: AbortSignal,
   ): Promise<JobAnswer> {
     const { self, own, link } = this.#options;
@@ -218,7 +218,7 @@ export class JobOutput {
   async #readFromPeer(
     { node, mux }: { readonly node: NodeId; readonly mux: StreamMux },
     request: OutputRequest,
-    sink: OutputSink,
+    sink: LogSink,
     signal: AbortSignal,
   ): Promise<JobAnswer> {
     const stream = { stream_id: mux.nextId(), window_bytes: STREAM_WINDOW_BYTES };

@@ -16,7 +16,7 @@ import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
 import type { QueryMessage } from '../../protocol/jobs/job-query.ts';
 import { PeerAnswers, type JobAnswersOptions } from './peer-answers.ts';
 import { JobDirectory } from './job-directory.ts';
-import { OutputSink, type LogsTarget } from './output-sink.ts';
+import { callbackSink, OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput, type LogsParams } from './job-output.ts';
 import type { RunnerHost } from '../executor/runner-host.ts';
 import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
@@ -118,6 +118,18 @@ export class MeshJobs {
     } finally {
       signal.removeEventListener('abort', stopReading);
     }
+  }
+
+  /**
+   * Reads a log for this daemon itself.
+   * @throws MeshError as `logs`
+   */
+  readLog(
+    request: LogsParams,
+    onData: (bytes: Uint8Array) => void,
+    signal: AbortSignal,
+  ): Promise<ApiResults['logs']> {
+    return this.#output.read(request, callbackSink(onData, signal), signal);
   }
 
   /**

@@ -32,6 +32,40 @@ export interface LogsTarget {
   readonly creditBytes: number;
 }
 
+/** Takes the bytes of a log that is read. */
+export type LogSink = Pick<OutputSink, 'bytes' | 'switchTo'>;
+
+/** Hands a log to a function of this daemon, until `signal` aborts. */
+export function callbackSink(onData: (bytes: Uint8Array) => void, signal: AbortSignal): LogSink {
+  const sink = {
+    bytes: 0,
+    switchTo(mux: StreamMux, id: number): SourceTransfer {
+      let settle: (end: SourceEnd) => void;
+      const done = new Promise<SourceEnd>((resolve) => {
+        settle = resolve;
+      });
+      const source: IncomingStream = mux.openIncoming(id, STREAM_WINDOW_BYTES, {
+        onData: (data) => {
+          sink.bytes += data.byteLength;
+          onData(data);
+          source.consumed(data.byteLength);
+        },
+        onEnd: () => settle('ended'),
+        onAbort: () => settle('lost'),
+      });
+
+      const stop = (end: SourceEnd): void => {
+        source.abort();
+        settle(end);
+      };
+      if (signal.aborted) stop('gone');
+      signal.addEventListener('abort', () => stop('gone'));
+      return { done, stop: () => stop('lost') };
+    },
+  };
+  return sink;
+}
+
 /**
  * Writes a log to a client from a series of source streams, one for each link, with back pressure.
  */

@@ -24,7 +24,7 @@ import {
   watchedPage,
   withinBytes,
 } from './merge-lists.ts';
-import type { OutputSink } from './output-sink.ts';
+import type { LogSink } from './output-sink.ts';
 import type { ExecutorService } from '../executor/executor-service.ts';
 import type { GroupItems } from '../executor/group-items.ts';
 import type { OriginService } from '../origin/origin-service.ts';
@@ -109,7 +109,7 @@ export class LocalJobs {
   /** Sends output into `sink`, and leaves the sink open. */
   async read(
     question: OutputRequest,
-    sink: OutputSink,
+    sink: LogSink,
     reader: NodeId = this.#options.self(),
   ): Promise<JobAnswer> {
     const { job, attempt, stream, offset, follow } = question;
@@ -249,7 +249,7 @@ export class RunnerOutput {
   /**
    * Leaves `sink` open, and ends early if its reader leaves. The job does not wait for this reader.
    */
-  async read(request: OutputRequest, sink: OutputSink): Promise<ReadEnd> {
+  async read(request: OutputRequest, sink: LogSink): Promise<ReadEnd> {
     const runner = await this.#runner();
     if (runner === null) return ioFailure('the runner is starting again');
     const { mux } = runner;
