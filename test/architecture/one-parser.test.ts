@@ -73,7 +73,6 @@ it('only one file parses TOML, besides those that read the settings of other pro
   const ofOthers = [
     'agents/setup/codex-config.ts',
     'commands/tasks/task-call.ts',
-    'commands/tools/user-settings.ts',
     'sync/packages/python.ts',
   ];
   expect(filesWith(/from 'smol-toml'/)).toEqual([...ofOthers, 'settings/toml-file.ts'].toSorted());
