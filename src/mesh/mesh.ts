@@ -1,12 +1,4 @@
-import {
-  ID_CHARS_SHOWN,
-  type Logger,
-  type MeshId,
-  messageOf,
-  type NodeId,
-  type Random,
-} from '../util/index.ts';
-import type { LoadedIdentity } from './identity/identity.ts';
+import { ID_CHARS_SHOWN, type MeshId, messageOf, type NodeId } from '../util/index.ts';
 import { type Identity, isSignedBy, signText } from './identity/signatures.ts';
 import { WebSocketTransport } from './transport/peer-transport.ts';
 import type {
@@ -17,23 +9,11 @@ import type {
 import { Membership } from './rules/membership/membership.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import type { DiscoveryState, PeerHint } from './discovery/discovery-interface.ts';
-import type { Discovery } from './discovery/discovery.ts';
-import type {
-  Address,
-  PairContext,
-  PeerLink,
-  PeerRefusal,
-  Trust,
-} from './transport/link-interface.ts';
+import type { Address, PeerLink, PeerRefusal, Trust } from './transport/link-interface.ts';
 import type { Facts, Load } from '../protocol/mesh/facts.ts';
-import type { Homes } from '../protocol/mesh/hello.ts';
 import type { MemberMessage } from '../protocol/mesh/membership.ts';
-import type { QueryMessage } from '../protocol/jobs/job-query.ts';
-import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
 import { PROTOCOL, PROTOCOLS } from '../protocol/version.ts';
-import type { TunnelMessage } from '../protocol/ports.ts';
-import type { TreeMessage } from '../protocol/sync/tree-session.ts';
 import { addressInUse } from './address-in-use.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
 import { LinkObstacles } from './link-obstacles.ts';
@@ -51,10 +31,9 @@ import { OtherProtocols } from './other-protocols.ts';
 import { PeerDiagnostics, withClock } from './peer-diagnostics.ts';
 import { loadAddresses, nextIncarnation, saveIncarnation, AddressSaver } from './stored-state.ts';
 import { TrustService } from './trust-service.ts';
-import { type MachineLoop, nowMs, type RunningMachine } from '../platform/machine-loop.ts';
-import type { Home } from '../settings/home-paths.ts';
-import type { VerifiedStatement } from './rules/trust/authority.ts';
+import { nowMs, type RunningMachine } from '../platform/machine-loop.ts';
 import { expiryNotice, noAdminNotice } from './mesh-notices.ts';
+import type { MeshOptions } from './mesh-options.ts';
 
 /**
  * How long to wait for the first links after a start. Both ends dial at once, so most take less
@@ -66,43 +45,6 @@ const FIRST_LINKS_MS = 5000;
  * and NetworkManager keeps the route of an unplugged cable for 6 s.
  */
 const MOVE_MS = 10_000;
-
-export interface MeshOptions {
-  readonly home: Home;
-  readonly loop: MachineLoop;
-  readonly log: Logger;
-  readonly random: Random;
-  readonly identity: LoadedIdentity;
-  readonly meshId: MeshId;
-  readonly statements: readonly VerifiedStatement[];
-  /**
-   * The user's decision when this node joined: it takes no jobs of others, whatever its grant says.
-   */
-  readonly submitOnly: boolean;
-  readonly name: string;
-  readonly productVersion: string;
-  /** Whether commands on this node see a project at the same path as on its origin. */
-  readonly ownPaths: () => boolean;
-  readonly homes: Homes;
-  readonly listen: Address;
-  readonly peers: readonly Address[];
-  /** Null with `--no-mdns`. */
-  readonly discovery: Discovery | null;
-  readonly onPair: (request: unknown, context: PairContext) => unknown;
-  readonly onJob: (from: NodeId, message: JobMessage) => void;
-  readonly onQuery: (from: NodeId, message: QueryMessage) => void;
-  readonly onWorkspace: (from: NodeId, message: TreeMessage) => void;
-  readonly onPort: (from: NodeId, message: TunnelMessage) => void;
-  /** Like all messages but those of an upgrade, these two come only for peers of this protocol. */
-  readonly onPeerUp: (peer: NodeId) => void;
-  readonly onPeerDown: (peer: NodeId, heardAtMs: number) => void;
-  /** The link to a peer of another protocol has ended, maybe during a step of its upgrade. */
-  readonly onOtherPeerDown: (peer: NodeId) => void;
-  /** A member, its load or a link changed, so jobs that wait may find a node now. */
-  readonly onChanged: () => void;
-  /** Members lost their rights: their jobs here must end at once. */
-  readonly onRevoked: () => void;
-}
 
 /**
  * This node's membership in one mesh: its links, members and trust. A join or leave replaces it by

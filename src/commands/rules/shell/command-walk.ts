@@ -18,9 +18,10 @@ import {
 } from '../../../settings/rules/command-pattern.ts';
 import { byName, type ClassWithReason, KNOWN_BY_COMMANDS } from '../classes/class-by-operands.ts';
 import { classOfName } from '../classes/names.ts';
-import { type InnerCommands, type Input, seeThroughWrappers, SHELLS } from './inner-commands.ts';
+import { type InnerCommands, type Input, seeThroughWrappers } from './inner-commands.ts';
+import { scopeWithin } from './inner-scope.ts';
 import { isRunAtTopLevel, lineOfScript, type ScriptCall, scriptCallOf } from './package-scripts.ts';
-import { type PathsFromInput, pathsFromInputOf, withPathsFromInput } from './printed-paths.ts';
+import { type PathsFromInput, withPathsFromInput } from './printed-paths.ts';
 import { hasParenthesisAfter, parseShellLine } from './shell-line.ts';
 import { assignmentsOf, hereDocOf, scriptOnInput, setsPath } from './simple-command.ts';
 import {
@@ -210,8 +211,6 @@ const IN_SAME_SHELL = new Set(['builtin', 'command', 'eval', 'time']);
  * `rm() { command rm -v "$@"; }`.
  */
 const CALLS_FUNCTIONS = new Set(['time', 'parallel', 'env_parallel', 'sem']);
-/** These set the assignments among their words for the command that they run. */
-const SETS_FOR_COMMAND = new Set(['env', 'cross-env', 'sudo']);
 
 class Walker implements Walk {
   tree: ParsedScript | null = null;
@@ -587,31 +586,3 @@ class Walker implements Walk {
 const nameOfProgram = (argv: Argv): string => baseName(argv[0]?.text ?? '');
 
 const deeper = (scope: Scope): Scope => ({ ...fork(scope), depth: scope.depth + 1 });
-
-/** The scope of the commands that a program runs, which was called with these words in `outer`. */
-function scopeWithin(name: string, args: Argv, commands: InnerCommands, outer: Scope): Scope {
-  const { parameters, launcher, assignsPath } = commands;
-  const input = pathsFromInputOf(canonicalName(name), args, outer) ?? outer.pathsFromInput;
-  // `xargs sh -c LINE` appends its input as the shell's parameters, so the commands of LINE are not
-  // fed with it.
-  const isInputUsedUp = parameters !== undefined && input?.token === null;
-
-  const copy =
-    parameters === undefined
-      ? fork(outer)
-      : withParameters(outer, withPathsFromInput(parameters, input));
-  // A new shell knows only the functions that were exported.
-  const exported = [...copy.functions].filter(([, defined]) => defined.exported === true);
-
-  return {
-    ...copy,
-    depth: outer.depth + 1,
-    via: outer.via ?? launcher,
-    assigned: SETS_FOR_COMMAND.has(name) ? withAssigned(outer.assigned, args) : outer.assigned,
-    functions: SHELLS.has(name) ? new Map(exported) : copy.functions,
-    pathsFromInput: isInputUsedUp ? null : input,
-    isPathUnknown: outer.isPathUnknown || assignsPath,
-    hasOwnSearchPath: outer.hasOwnSearchPath || launcher !== null,
-    isPiped: false,
-  };
-}
