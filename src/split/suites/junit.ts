@@ -1,4 +1,5 @@
 // Reads the JUnit reports of test runners, and writes one for all parts.
+import { isUtf8 } from 'node:buffer';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { parseXml, XmlElement } from '@rgrove/parse-xml';
@@ -25,12 +26,12 @@ const CHARACTER_REFERENCE = /&#(x[\dA-Fa-f]+|\d+);/g;
 const CODE_POINT_MAX = 0x10_ff_ff;
 /** A colour of a terminal, whose escape character may be written as a reference. */
 const COLOUR = new RegExp(String.raw`(?:\x1B|&#0*27;|&#x0*1[Bb];)\[[\d;]*m`, 'g');
-/** A declaration of UTF-16 that can be read as ASCII is left over from a conversion to UTF-8. */
+/** A declaration of UTF-16 that can be read as ASCII is left over from a conversion. */
 const DECLARED_ENCODING = /^\s*<\?xml[^>]*\sencoding\s*=\s*["'](?!utf)([^"']+)/i;
 const DECLARATION_BYTES_MAX = 200;
 
 /**
- * @param report bytes are UTF-8, unless their mark or declaration names another encoding
+ * @param report bytes that are not UTF-8 need a mark or a declaration of their encoding
  * @throws if it is not well-formed
  */
 export function readJunit(report: string | Buffer): JunitCase[] {
@@ -41,6 +42,8 @@ export function readJunit(report: string | Buffer): JunitCase[] {
 
 /** @throws RangeError if the document declares an encoding that is not known */
 function decodeXml(bytes: Buffer): string {
+  // Some runners write UTF-8 whatever they declare.
+  if (isUtf8(bytes)) return new TextDecoder().decode(bytes);
   const declared = DECLARED_ENCODING.exec(bytes.toString('latin1', 0, DECLARATION_BYTES_MAX))?.[1];
   return new TextDecoder(markedEncoding(bytes) ?? declared).decode(bytes);
 }

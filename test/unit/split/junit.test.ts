@@ -14,6 +14,7 @@ describe('a JUnit report', () => {
     ['UTF-8 with a BOM', Buffer.from(BOM + declared('UTF-8'))],
     ['UTF-8 after an empty line', Buffer.from(`\n${declared('UTF-8')}`)],
     ['UTF-8 that calls itself UTF-16', Buffer.from(declared('utf-16'))],
+    ['UTF-8 that calls itself Latin-1', Buffer.from(declared('ISO-8859-1'))],
     ['UTF-16 with a BOM', Buffer.from(BOM + declared('UTF-16'), 'utf16le')],
     ['UTF-16 that calls itself UTF-8', Buffer.from(BOM + declared('UTF-8'), 'utf16le')],
     ['big-endian UTF-16', Buffer.from(BOM + BODY, 'utf16le').swap16()],
