@@ -5,6 +5,8 @@ import {
   SilentInterrupts,
 } from '../../../../src/cli/run/silent-interrupts.ts';
 
+vi.mock('../../../../src/cli/output/print.ts');
+
 beforeEach(() => void vi.useFakeTimers());
 afterEach(() => void vi.useRealTimers());
 
