@@ -1,7 +1,7 @@
 // An item whose outcome was unknown may have run, so `--resume-failed` looks up its job first.
 import type { BatchApi } from '../../client/batch/batch-job.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
-import { lateText } from '../../jobs/rules/node-away-text.ts';
+import { lastRemedyOf, lateText } from '../../jobs/rules/node-away-text.ts';
 import { hasSucceeded, runObjectOf } from '../../jobs/rules/run-object.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { countOf, namesOf } from '../../util/index.ts';
@@ -71,7 +71,8 @@ export class UnknownItems {
         .catch(nullIfRefused);
       const isKnown = found?.state === 'finished' && found.reason !== 'unknown';
       this.#records.set(job, isKnown ? found : null);
-      if (isKnown && found.reason !== 'refused') printError(lateText(found));
+      // The project's next job tells the end, but none may follow, and changes may wait for `apply`.
+      if (isKnown && lastRemedyOf(found) !== undefined) printError(lateText(found));
     }
     return this.#records.get(job) ?? null;
   }

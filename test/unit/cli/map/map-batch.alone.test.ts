@@ -14,6 +14,7 @@ import { until } from '../../../fixtures/until.ts';
 import { sized, thorough } from '../../../fixtures/soak.ts';
 import type { JobOptions } from '../../../../src/cli/job-options.ts';
 import { jobSpecOf } from '../../../../src/cli/job-spec.ts';
+import { lateText } from '../../../../src/jobs/rules/node-away-text.ts';
 import { MapBatch, type MapPlan } from '../../../../src/cli/map/map-batch.ts';
 
 // Messages of meshwork go straight to descriptor 2, and so into the output of the test run.
@@ -24,6 +25,7 @@ vi.mock('node:fs', async (original) => {
     args[0] === 2 ? Buffer.byteLength(args[1]) : fs.writeSync(...args);
   return { ...fs, writeSync };
 });
+vi.mock('../../../../src/jobs/rules/node-away-text.ts', { spy: true });
 
 const KIB = 1024;
 /** How many jobs are under way at once, unless a test says otherwise. */
@@ -451,6 +453,18 @@ describe('--joblog and --resume-failed', () => {
     logUnknown([0, 1, 2, 3]);
     api.records.set(JOB, { ...PASSED, items_passed: [true, false, true] });
     expect((await resume(4)).ran).toEqual(['2', '4']);
+  });
+
+  test.each([
+    { remedies: [], times: 0 },
+    { remedies: ['its changes are held'], times: 1 },
+  ])('--resume-failed itself tells a late result only for its advice: $remedies', async (row) => {
+    logUnknown([0, 1]);
+    const facts = { items_passed: [true, true], notice_facts: { remedies: row.remedies } };
+    api.records.set(JOB, { ...PASSED, ...facts });
+    vi.mocked(lateText).mockClear();
+    await resume(2);
+    expect(lateText).toHaveBeenCalledTimes(row.times);
   });
 
   test('a late pass stays in the log when its job is forgotten', async () => {
