@@ -103,7 +103,7 @@ export function Job({ id, mesh, pageFault }: JobProps): JSX.Element {
         {info !== null && record !== undefined && row !== undefined && (
           <>
             <Verdict row={row} />
-            {[record.error?.message ?? [], record.notices].flat().map((text) => (
+            {[...new Set([record.error?.message ?? [], record.notices].flat())].map((text) => (
               <Paragraph kind="notice" text={text} />
             ))}
             <Buttons info={info} diff={diff} isOwn={record.origin_id === self} onDone={reload} />
