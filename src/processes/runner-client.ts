@@ -41,8 +41,6 @@ import { leftoverGroups } from './control-groups.ts';
 const CLOSE_DEADLINE_MS = 8000;
 const REFUSALS_LOGGED_MAX = 32;
 const NOT_UNDERSTOOD = 'the runner, of another version, does not understand this';
-const TOO_OLD =
-  "this node's jobs from before its upgrade keep a runner that is too old for this command. Nothing was run. Try again once they have ended.";
 const NOT_ALIVE = 'the runner is not running. Nothing was run.';
 
 const readFailed = (message: string): ReadEnd => ({ ok: false, kind: 'io', end: 0, message });
@@ -54,12 +52,7 @@ const NO_RUNNER_READ = readFailed('the runner is not running');
 export type RunRequest = Omit<RunnerRun, 't' | 'log_bytes_max' | 'contain'> &
   Partial<Pick<RunnerRun, 'log_bytes_max'>>;
 export type ReadRequest = Omit<RunnerRead, 't'>;
-type SteerEnd =
-  | Steered
-  /** The attempt is over. */
-  | 'ended'
-  /** The runner does not know this request. */
-  | 'older';
+type SteerEnd = Steered | 'ended';
 
 export interface RunHandlers {
   /**
@@ -89,7 +82,6 @@ export type Runner = Omit<
   RunnerClient,
   | 'pid'
   | 'isOutdated'
-  | 'knowsAllOrders'
   | 'difference'
   | 'isIdle'
   | 'authenticate'
@@ -137,8 +129,6 @@ export class RunnerClient {
   readonly kept: KeptAttempt[] = [];
   /** True for a runner that has another build or Node.js, or has a `difference`. */
   isOutdated = false;
-  /** False if its key names no build. Such a runner may ignore the optional fields of a run. */
-  knowsAllOrders = true;
   difference: RunnerDifference | null = null;
   readonly #frames: FrameSocket;
   readonly #process: WatchedProcess;
@@ -213,7 +203,6 @@ export class RunnerClient {
     if (this.#state !== 'alive') return reportNotRun(NOT_ALIVE);
     if (this.#openAttempts.has(attemptName(key)))
       return reportNotRun('this attempt is running already.');
-    if (!this.knowsAllOrders && hasOptionalField(request)) return reportNotRun(TOO_OLD);
 
     this.#openAttempts.set(attemptName(key), { key, handlers, result: null, reportNotRun });
     const { logBytesMax, contain = true } = this.#options;
@@ -493,7 +482,7 @@ export class RunnerClient {
       this.#openAttempts.delete(name);
       open?.reportNotRun?.(`${NOT_UNDERSTOOD}. Nothing was run.`);
     }
-    if (order === 'runner.steer') this.#steers.settleAll('older');
+    if (order === 'runner.steer') this.#steers.settleAll('ended');
     if (streamId !== null) this.#failRequestOfStream(streamId);
     return null;
   }
@@ -561,9 +550,6 @@ export class RunnerClient {
     this.#onIdle?.();
   }
 }
-
-const hasOptionalField = ({ keeps_leftovers, links, items, launch }: RunRequest): boolean =>
-  [keeps_leftovers, links, items, launch].some((field) => field !== undefined);
 
 function keptAttemptOf(message: FromRunnerOf<'runner.kept' | 'runner.ended'>): KeptAttempt {
   const key = attemptKey(message);

@@ -32,8 +32,6 @@ const CONNECT_RETRY_MS = 5;
 const END_DEADLINE_MS = 8000;
 const LOG_BYTES_MAX = 1024 * 1024;
 const HASH_CHARS = 12;
-/** The form of BUILD: a version and a commit. */
-const BUILD_NAME = /^\d.*\+/;
 /**
  * The runner's memory is mostly short-lived. A small young generation saves 12 MB under load
  * (measured).
@@ -91,8 +89,7 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
   runner.kill('SIGCONT');
   try {
     const client = await handshake(options, runner, ANSWER_DEADLINE_MS);
-    const [build = '', , launchdJob, nodeJs] = keyOf(options).split(' ');
-    client.knowsAllOrders = BUILD_NAME.test(build);
+    const [build, , launchdJob, nodeJs] = keyOf(options).split(' ');
     client.difference = differenceOf(runner.pid, launchdJob);
     client.isOutdated = build !== BUILD || nodeJs !== ownNodeJs() || client.difference !== null;
     return client;
@@ -109,11 +106,9 @@ async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerCli
 /**
  * Jobs inherit from the runner what it has inherited from the daemon that started it. The control
  * group decides whether they end with a login, and launchd's job whether they have the keychain.
- * @param launchdJob undefined if the runner's key does not name it
  */
 function differenceOf(pid: number, launchdJob: string | undefined): RunnerDifference | null {
-  const hasOtherJob = launchdJob !== undefined && launchdJob !== ownLaunchdJob();
-  if (hasOtherJob || !sharesControlGroup(pid)) return 'login or service';
+  if (launchdJob !== ownLaunchdJob() || !sharesControlGroup(pid)) return 'login or service';
   // A process has no list of groups on macOS, which looks them up when they are needed.
   return groupsOfProcess(pid)?.join() === groupsOfProcess(process.pid)?.join() ? null : 'groups';
 }

@@ -43,8 +43,7 @@ export class LocalSteering {
     const runner = this.#options.runner();
     const checks = runner?.kept.map(async (attempt) => {
       const steered = await runner.steer(attempt, { act: 'look' });
-      if (typeof steered !== 'string' && steered.stopped)
-        this.#stopped.set(attemptName(attempt), true);
+      if (steered !== 'ended' && steered.stopped) this.#stopped.set(attemptName(attempt), true);
     });
     await Promise.all(checks ?? []);
   }
@@ -72,7 +71,6 @@ export class LocalSteering {
     const steered = await runner.steer({ job, attempt }, steering);
     if (steered === 'ended')
       return errorAnswer('job_finished', `the command of job ${job} has ended`);
-    if (steered === 'older') return olderRunnerAnswer(nodeName);
 
     if (steered.stopped) this.#stopped.set(attemptName({ job, attempt }), true);
     else this.#stopped.delete(attemptName({ job, attempt }));
@@ -85,12 +83,4 @@ export class LocalSteering {
     this.#audited.set(jobAndTypist, true);
     this.#options.audit.append({ event: 'typed', job, attempt, by });
   }
-}
-
-function olderRunnerAnswer(nodeName: string): JobAnswer {
-  const remedy = '`meshwork down` and `meshwork up` there replace it, and end its jobs';
-  return errorAnswer(
-    'protocol_mismatch',
-    `an earlier release still runs the commands of ${nodeName}: ${remedy}`,
-  );
 }

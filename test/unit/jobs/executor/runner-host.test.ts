@@ -10,7 +10,7 @@ import { homeAt } from '../../../../src/settings/home-paths.ts';
 import { BUILD } from '../../../../src/util/index.ts';
 import { isLacking, lacks } from '../../../fixtures/needs.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
-import { makeRig, newJob, run, type RunOptions } from '../../processes/runner/rig.ts';
+import { makeRig, newJob, run } from '../../processes/runner/rig.ts';
 
 /** Does something with the runner before the host finds it, and returns the id of its job. */
 type Use = (old: RunnerClient) => Promise<string>;
@@ -74,17 +74,6 @@ describe.skipIf(lacks('Linux'))('the runner of an earlier daemon', () => {
   it('a runner of another release stays while it has an attempt', async () => {
     const { earlier, runner } = await hostAfter('0.9.0+abc', { use: withAttempt });
     expect(runner).toMatchObject({ pid: earlier.pid, isOutdated: true });
-  });
-
-  it('a runner whose key names no build gets plain commands, and none that it might run wrongly', async () => {
-    const { runner } = await hostAfter('', { use: withAttempt });
-    const outcomeWith = async (options: RunOptions) =>
-      (await run(runner as RunnerClient, 'true', options).result).outcome;
-    expect(await outcomeWith({})).toEqual({ kind: 'exited', code: 0 });
-    expect(await outcomeWith({ links: [] })).toMatchObject({
-      kind: 'spawn_failed',
-      message: expect.stringContaining('too old'),
-    });
   });
 
   it('a runner of another release stays while a process lives that a job has left', async () => {
