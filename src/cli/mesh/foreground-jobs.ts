@@ -46,10 +46,17 @@ async function lossesAt(api: ApiClient, ids: readonly string[]): Promise<string[
       ({ job, command, origin }) =>
         `the upgrade ends job ${job} (\`${command}\`), since it runs in the foreground of ${origin}`,
     );
+  // An old origin gives up a queued job if the only nodes that could take it are upgraded first.
+  const queued = unfinished
+    .filter((job) => job.state === 'queued' && job.origin_id !== ownId && job.background)
+    .map(
+      ({ job, command, origin }) =>
+        `the upgrade may end job ${job} (\`${command}\`), since it waits in the queue of ${origin}`,
+    );
 
   // Once this node has the new protocol, the others tell it only how many jobs they run.
   const silentNodes = api.daemon.protocol === PROTOCOL ? changing : [];
-  return [...listed, ...silentNodes.flatMap((node) => unlistedJobs(node, unfinished))];
+  return [...listed, ...queued, ...silentNodes.flatMap((node) => unlistedJobs(node, unfinished))];
 }
 
 function unlistedJobs({ id, name, jobs_running: running }: NodeReport, listed: JobRecord[]) {
