@@ -54,6 +54,7 @@ export interface JobEnd extends Pick<JobEnded, 'job' | 'attempt' | 'outcome'> {
   readonly isNodeDown?: boolean;
   /** The job runs here again, so its changes are held, unless other jobs have made some of them. */
   readonly isFailedTry?: boolean;
+  /** SIGTERM or SIGKILL has ended it after Ctrl-C. */
   readonly wasKilled?: boolean;
 }
 
@@ -149,10 +150,7 @@ export class JobEnds {
     this.#noteEnd(beforeEnd, outcome, isNodeDown);
     if (isFailedTry === true) this.#jobs.update(key, { isFailedTry });
     if (wasKilled === true)
-      this.#jobs.update(key, {
-        wasKilled,
-        whyInterrupted: 'it was killed, as Ctrl-C did not end it in time',
-      });
+      this.#jobs.update(key, { wasKilled, whyInterrupted: 'it was killed after Ctrl-C' });
     if (!beforeEnd.returns) return resultSoFar(beforeEnd, outcome);
 
     const round = await this.#roundUnlessGivenUp(
