@@ -18,6 +18,8 @@ main.o: main.c
 \tcc -c $<
 test: app
 \ttest -x app && sleep 1
+run: app
+\ttest -x app
 lint:
 \tcc -fsyntax-only main.c
 `,
@@ -84,6 +86,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     const beforeEdit = await machines.bash(root, 'make test');
     await edit(root, 7);
     const endsInCheck = await machines.on('laptop', root, 'make && make test');
+    const runsIt = await machines.on('laptop', root, 'make run');
     const idleTest = await machines.on('laptop', root, 'make test');
     const idleBuild = await machines.on('laptop', root, 'make');
     const withOs = await machines.bash(root, 'make -s test', { requires_os: 'darwin' });
@@ -99,7 +102,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
 
     const quiet = { withOs, withoutCompiler, afterBuildHere };
     const routed = { routedBuild, beforeEdit, linter, routedTest, codeHere, nextTest };
-    return { ...routed, endsInCheck, idleTest, idleBuild, namedBuild, ...quiet };
+    return { ...routed, endsInCheck, runsIt, idleTest, idleBuild, namedBuild, ...quiet };
   });
 
   it('a task that leaves a program here outdated runs again here', async () => {
@@ -138,7 +141,7 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     ]);
   });
 
-  it.each(['endsInCheck', 'idleTest'] as const)(
+  it.each(['endsInCheck', 'runsIt', 'idleTest'] as const)(
     'one line names the outdated program here after a named check that compiles: %s',
     async (step) => {
       const run = (await buildsThere())[step];

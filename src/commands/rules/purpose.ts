@@ -75,11 +75,15 @@ export function purposeOfAll(
   return purposes.length > 0 && purposes.every((one) => one === 'check') ? 'check' : 'other';
 }
 
-/** As `make && ctest` and `make all test` do. */
+/** These are given for what a program prints, like a check, and not for the program. */
+const RUNNING_TASKS = wordSet('run bench benchmark');
+
+/** As `make && ctest` and `make all test` do. `make run` counts, too. */
 export function endsInCheck(invocations: readonly Invocation[], lists: ClassLists): boolean {
   const last = workIn(invocations, lists).at(-1);
   if (last === undefined) return false;
-  return purposeOf(last) === 'check' || isCheckTask(tasksOf(last.invocation)?.at(-1) ?? '');
+  const task = tasksOf(last.invocation)?.at(-1) ?? '';
+  return purposeOf(last) === 'check' || isCheckTask(task) || RUNNING_TASKS.has(task);
 }
 
 interface Line {

@@ -66,6 +66,8 @@ test.each([
   { line: 'cmake --build build && ctest --test-dir build | tail', ends: true },
   { line: 'make all test', ends: true },
   { line: 'npm run build && npm test', ends: true },
+  { line: 'make run', ends: true },
+  { line: 'make && make bench', ends: true },
   { line: 'make test && make', ends: false },
   { line: 'make && ./app', ends: false },
 ])('$line ends in a check: $ends', async ({ line, ends }) => {
