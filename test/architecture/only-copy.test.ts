@@ -19,7 +19,7 @@ const MAY_DESTROY: Record<string, string> = {
   'whole trees, by the limits of their node': 'sync/trees/tree-registry',
   'the folder of a project whose last tree the registry has removed': 'sync/trees/project-folders',
   'records, contents and staged files in MESHWORK_HOME': `sync/thread/origin-operations sync/files/appended-file sync/files/change-list sync/files/chunk-lists
-    sync/shelf/* sync/trees/tree sync/trees/first-copy-mark sync/trees/replaced-dependencies sync/trees/scan-request-file sync/trees/sibling-files sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies`,
+    sync/shelf/* sync/trees/tree sync/trees/first-copy sync/trees/replaced-dependencies sync/trees/scan-request-file sync/trees/sibling-files sync/round/contents/fetcher sync/endpoint/receipts sync/round/contents/merge-texts sync/round/state/project-store sync/round/shelving/conflict-copies`,
   'a file of their own, to learn about the disk': 'sync/scan/disk-facts',
   'a file that their caller names, who is checked in turn':
     'sync/files/sparse-files sync/files/file-content',

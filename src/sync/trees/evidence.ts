@@ -46,21 +46,22 @@ export async function evidenceOf(tree: Tree, env: Variables): Promise<Evidence> 
   });
   if (record.version !== null)
     return evidenceOfRecord(record, new DependencyRecord(tree), repositories);
-  const { sentUntilMs } = tree.firstCopy;
-  if (sentUntilMs !== null) return evidenceOfFirstCopy(sentUntilMs);
+  const sent = tree.firstCopy.readSent();
+  if (sent !== null) return evidenceOfFirstCopy(sent);
   if (tree.removal !== null && tree.isUnsettled) return evidenceAfterFirstJob(tree, repositories);
   return evidenceOfHashCache(tree);
 }
 
-/** The round was cut off, so even a repository may be only half there. */
-function evidenceOfFirstCopy(sentUntilMs: number): Evidence {
-  const wasSent = ({ stat }: FoundContent): Promise<boolean> =>
-    Promise.resolve(stat.ctimeMs <= sentUntilMs);
+/**
+ * A round makes the refs of a repository last. So one that is half there has only its HEAD, and
+ * any other ref or reflog may be somebody's work.
+ */
+function evidenceOfFirstCopy(sent: ReadonlySet<string>): Evidence {
   return {
     isRemakeable: () => false,
-    isCopy: wasSent,
+    isCopy: (found) => hasOneOf(sent, found),
     isCopiedRepository: () => Promise.resolve(true),
-    isCopiedRef: wasSent,
+    isCopiedRef: ({ path }) => Promise.resolve(path.endsWith('.git/HEAD')),
   };
 }
 
@@ -88,10 +89,10 @@ function asUnproved(error: unknown): false {
   return false;
 }
 
-async function hasOneOf(contents: readonly string[], found: FoundContent): Promise<boolean> {
-  if (contents.length === 0) return false;
+async function hasOneOf(contents: ReadonlySet<string>, found: FoundContent): Promise<boolean> {
+  if (contents.size === 0) return false;
   const content = found.kind === 'link' ? contentOfLink(found.target) : await found.hash();
-  return content !== null && contents.includes(content);
+  return content !== null && contents.has(content);
 }
 
 /** What a tree's two records prove of its files, those of git aside. */
@@ -106,7 +107,7 @@ export function evidenceOfFiles(
     isRemakeable: (found) =>
       (isWithin(found.path, remakeable) && !agreedAndAbove.has(found.path)) ||
       dependencies.isRemakeable(found),
-    isCopy: (found) => hasOneOf(record.contentsAt(found.path), found),
+    isCopy: (found) => hasOneOf(new Set(record.contentsAt(found.path)), found),
   };
 }
 
@@ -185,7 +186,7 @@ async function wasCachedBefore(
   if (cached.hash === null && cached.size > AHEAD_FILE_BYTES_MAX) return false;
 
   if (isSameStamp(cached, found.stat)) return true;
-  return cached.hash !== null && hasOneOf([cached.hash], found);
+  return cached.hash !== null && hasOneOf(new Set([cached.hash]), found);
 }
 
 /**

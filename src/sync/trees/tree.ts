@@ -8,7 +8,7 @@ import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.t
 import { onlyCopiesSchema } from '../../protocol/sync/only-copies.ts';
 import { type RoundCounts, roundCountSchema } from '../../protocol/sync/tree-calls.ts';
 import type { Budget } from '../rules/round/carried-products.ts';
-import { FirstCopyMark } from './first-copy-mark.ts';
+import { FirstCopy } from './first-copy.ts';
 
 export const PRIVATE_FOLDER_MODE = 0o700;
 const LEASE = 'lease-';
@@ -79,7 +79,7 @@ export class Tree {
   readonly parentFolder: string;
   /** The folder `NAME.slot` with the tree's records. */
   readonly meta: string;
-  readonly firstCopy: FirstCopyMark;
+  readonly firstCopy: FirstCopy;
   /** This thread has made the tree, and no round has scanned it since. */
   isUnscanned = false;
   #record: TreeRecord;
@@ -96,7 +96,7 @@ export class Tree {
     this.name = key.name;
     this.parentFolder = join(projectFolder, key.name);
     this.meta = `${this.parentFolder}.slot`;
-    this.firstCopy = new FirstCopyMark(this.meta, () => Number.isFinite(this.settledMs));
+    this.firstCopy = new FirstCopy(this.meta);
     this.#record = record;
     const gone = [record.gone, record.removal].find((note) => note?.usedMs === record.usedMs);
     this.update({ gone, removal: undefined });

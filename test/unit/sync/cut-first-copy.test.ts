@@ -1,7 +1,6 @@
 import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { waitForDiskClock } from '../../../src/platform/files/disk-clock.ts';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
 import { addressedCallSchema } from '../../../src/protocol/sync/tree-calls.ts';
@@ -25,22 +24,28 @@ async function cutFirstCopy() {
     return made;
   });
   let isCut = false;
+  let lastOp = 'place';
   trips.link = async (frame, serve) => {
     if (isCut) throw new Error('the link is cut');
-    isCut = addressedCallSchema.parse(decodeCallFrame(frame).value).call.op === 'place';
+    isCut = addressedCallSchema.parse(decodeCallFrame(frame).value).call.op === lastOp;
     const answer = await serve(frame);
     if (isCut) throw new Error('the link is cut');
     return answer;
   };
   // A node keeps its trees in the folder of this name.
   const node = 'workspaces';
-  await expect(trips.begin(root, { node })).rejects.toThrow();
-  trips.restart(node);
-  await trips.releaseAll(node);
+  const sendUntilCut = async (op = 'place'): Promise<void> => {
+    isCut = false;
+    lastOp = op;
+    await expect(trips.begin(root, { node })).rejects.toThrow();
+    trips.restart(node);
+    await trips.releaseAll(node);
+  };
+  await sendUntilCut();
 
   const tree = join(projectFoldersOf({ home })[0] ?? '', '1', 'project');
   expect(existsSync(join(tree, 'b.c'))).toBe(true);
-  return { tree, removeSpare: () => executors.at(-1)?.remove(null) };
+  return { root, tree, sendUntilCut, removeSpare: () => executors.at(-1)?.remove(null) };
 }
 
 it('a tree whose first copy was cut off is spare', async () => {
@@ -51,10 +56,26 @@ it('a tree whose first copy was cut off is spare', async () => {
 
 it('a tree whose first copy was cut off stays for what somebody has written into it since', async () => {
   const { tree, removeSpare } = await cutFirstCopy();
-  await waitForDiskClock(Date.now(), join(temporary(), 'clock'));
   appendFileSync(join(tree, 'b.c'), 'by hand\n');
   writeFileSync(join(tree, 'notes'), 'by hand\n');
   expect(await removeSpare()).toMatchObject({
     kept: [{ paths: [{ path: 'b.c' }, { path: 'notes' }] }],
   });
+});
+
+it('a tree that is cut off twice is spare', async () => {
+  const { root, sendUntilCut, removeSpare } = await cutFirstCopy();
+  writeTree(root, { 'c.c': 'c\n' });
+  await sendUntilCut();
+  expect(await removeSpare()).toMatchObject({ kept: [] });
+});
+
+it.each([
+  { work: 'echo by hand > notes', path: 'notes' },
+  { work: 'git -c user.name=a -c user.email=a@b commit -q --allow-empty -m mine', path: '.git' },
+])('a tree stays for $path that was written between two cut-off rounds', async ({ work, path }) => {
+  const { tree, sendUntilCut, removeSpare } = await cutFirstCopy();
+  sh(tree, work);
+  await sendUntilCut('look');
+  expect(await removeSpare()).toMatchObject({ kept: [{ paths: [{ path }] }] });
 });
