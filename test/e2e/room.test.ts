@@ -79,11 +79,15 @@ async function diskCheckOfTower(): Promise<Check | undefined> {
 const step = stepsInOrder();
 
 const afterLargeOutputs = step(async () => {
+  const read = (job: string) => mesh.node('desk').run(['logs', job]);
+  const unread = await ended('echo result');
   const oldest = await ended(print(12));
+  await read(oldest);
   const older = await ended(print(12));
-  const newest = await ended(print(12));
-  const { stdout } = await mesh.node('desk').run(['logs', newest]);
-  return { kept: [oldest, older].map(hasLog), newestBytes: stdout.byteLength };
+  await read(older);
+  const { stdout } = await read(await ended(print(12)));
+  const kept = [oldest, older].map(hasLog);
+  return { kept, keptUnread: hasLog(unread), newestBytes: stdout.byteLength };
 });
 
 it('the output of a job is kept whole on a disk that old output has filled', async () => {
@@ -92,6 +96,10 @@ it('the output of a job is kept whole on a disk that old output has filled', asy
 
 it('only the oldest output goes to make room', async () => {
   expect((await afterLargeOutputs()).kept).toEqual([false, true]);
+});
+
+it('the output of a background job that nobody has read stays although room is short', async () => {
+  expect((await afterLargeOutputs()).keptUnread).toBe(true);
 });
 
 const afterLargeCall = step(async () => {

@@ -12,6 +12,8 @@ export const COPIES_FOLDER = 'mcp-output';
 export const RUNNER_JOBS_FOLDER = 'runner-jobs';
 /** An empty file in the folder of a log, from then on until the origin has acknowledged that end. */
 const UNFETCHED = 'unfetched';
+/** An empty file in the folder of a log that a reader has got from its start to its end. */
+const READ = 'read';
 const DRAFT_WRITER = /\.(\d+)\.part$/;
 const BLOCK_BYTES = 512;
 
@@ -28,6 +30,14 @@ export function markLog(jobs: string, key: AttemptKey, mark: 'unfetched' | 'fetc
   const file = join(jobs, attemptName(key), UNFETCHED);
   ifThere(() => (mark === 'unfetched' ? writeFileSync(file, '') : rmSync(file)), UNWRITABLE);
 }
+
+export function markAsRead(logFolder: string): void {
+  ifThere(() => writeFileSync(join(logFolder, READ), ''), UNWRITABLE);
+}
+
+/** Only `prune` removes such output, since somebody may still come for it. */
+export const isUnread = ({ kind, path }: KeptOutput): boolean =>
+  kind === 'log' && !existsSync(join(path, READ));
 
 /** Lists the oldest first. */
 export function keptOutputs(home: string): KeptOutput[] {

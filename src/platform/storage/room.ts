@@ -5,7 +5,13 @@ import { join } from 'node:path';
 import { KIB } from '../../util/index.ts';
 import { freeDiskSpace } from '../files/disk-space.ts';
 import { ifThere } from '../files/if-there.ts';
-import { diskBytesAt, type KeptOutput, keptOutputs, removeOutput } from './kept-output.ts';
+import {
+  diskBytesAt,
+  isUnread,
+  type KeptOutput,
+  keptOutputs,
+  removeOutput,
+} from './kept-output.ts';
 
 /** Listing all output is slow, so this share of the reserve is freed beyond what is needed. */
 const EXTRA_SHARE = 1 / 4;
@@ -19,7 +25,8 @@ export function setHomeOfOutput(home: string): void {
 }
 
 /**
- * Removes the oldest spare output until `bytes` fit into the folder, unless even all would not do.
+ * Removes the oldest spare output that was read until `bytes` fit into the folder, unless even all
+ * would not do.
  * @returns whether they fit beside the reserve
  * @throws a system error
  */
@@ -32,7 +39,7 @@ export function makeRoom(folder: string, bytes: number): boolean {
   let goingBytes = 0;
   for (const output of outputOnDiskOf(folder)) {
     if (goingBytes >= lackingBytes + space.reserveBytes * EXTRA_SHARE) break;
-    if (!output.isSpare()) continue;
+    if (isUnread(output) || !output.isSpare()) continue;
     going.push(output);
     goingBytes += diskBytesAt(output.path);
   }

@@ -1,3 +1,4 @@
+import { markAsRead } from '../../platform/storage/kept-output.ts';
 import { messageOf } from '../../util/index.ts';
 import { LogCursor } from './log-cursor.ts';
 import {
@@ -196,6 +197,8 @@ export class LogReader implements LogFollower {
     const offsetIfUncut = this.#nextOffset ?? this.sentOffset;
     const ended = this.#log.isEnded && offsetIfUncut >= offsetIn(this.#log.ends, this.stream);
     const nextOffset = cutBy === null ? offsetIfUncut : this.sentOffset;
+    const hasGotAll = ended && cutBy === null && this.#firstOffset === 0;
+    if (hasGotAll && nextOffset > 0) markAsRead(this.#log.folder);
     this.#reportEnd({ ok: true, from: this.#firstOffset, next_offset: nextOffset, ended }, cutBy);
   }
 
