@@ -181,6 +181,16 @@ describe('a job that has to leave', () => {
     expect(ran).toMatchObject({ code: 0, out: 'dsn=\n' });
   });
 
+  it.each([
+    { gets: 'no variable of an undecided file', words: '--', out: 'shop-theme\n' },
+    { gets: 'the one that `--env` names', words: '--env SHOP_DSN --', out: `${DSN}\nshop-theme\n` },
+    { gets: 'those of an included file', words: '--include .env --', out: `${DSN}\nshop-theme\n` },
+  ])('a light command gets $gets', async ({ words, out }) => {
+    const project = shop({ SHOP_DSN: DSN, THEME: 'shop-theme' });
+    const ran = await project.meshwork(`run --on tower ${words} printenv SHOP_DSN THEME`);
+    expect(ran).toMatchObject({ out });
+  });
+
   it('a variable that is only named like a secret does not stop it', async () => {
     const project = shop({ MAPS_KEY: drawn() }, { 'app.js': 'process.env.MAPS_KEY' });
     await project.meshwork('secrets skip .env');

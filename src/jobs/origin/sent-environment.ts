@@ -138,16 +138,15 @@ export class EnvironmentFilter {
     this.#ofSkippedFiles.set(environment, byDirectory.set(cwd, names));
   }
 
-  /** Call this before a job's variables are picked, once its project is known. */
+  /** Withholds the variables that the secrets of `--exclude` set, and those of `undecided`. */
   async readExcludedFiles(
     { spec: { sync }, environment }: SubmittedJob,
     root: string,
+    undecided: readonly string[],
   ): Promise<void> {
-    if (environment === null || sync === null || sync.exclude.length === 0) return;
-    this.#ofExcludedFiles.set(
-      sync,
-      await variablesOfExcludedFiles(root, sync.exclude, environment),
-    );
+    if (environment === null || sync === null) return;
+    const files = [...sync.exclude, ...undecided];
+    this.#ofExcludedFiles.set(sync, await variablesOfExcludedFiles(root, files, environment));
   }
 
   /**

@@ -58,7 +58,7 @@ import {
   whyProjectStays,
 } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
-import { decisionsOf, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
+import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { ScanQueue } from './scan-queue.ts';
@@ -401,6 +401,8 @@ export class ProjectService {
     /** The absolute paths of sent files that may hold addresses of servers. */
     readonly settings: readonly string[];
     readonly withheldSecrets: readonly string[];
+    /** The secrets that await a decision, relative to `root`. */
+    readonly undecided: readonly string[];
     readonly lockfileHash: string;
   } | null {
     const scanned = this.#jobs.get(job);
@@ -414,6 +416,7 @@ export class ProjectService {
       folder: relative(ownRoot, cwd),
       settings,
       withheldSecrets,
+      undecided: survey.undecided.map((path) => fromOwnFolder(project, path)),
       lockfileHash,
     };
   }

@@ -95,13 +95,14 @@ export async function variablesOfSkippedFiles(
   return [...secrets];
 }
 
-/** The same for the secrets that `--exclude` names by their paths, and so skips for one command. */
+/** The same for the secrets that one command goes without, since they are excluded or undecided. */
 export async function variablesOfExcludedFiles(
   root: string,
   excluded: readonly string[],
   env: Variables,
 ): Promise<string[]> {
   const secrets = await secretsAmong(root, excluded, new SmallFileReader());
+  if (secrets.length === 0) return [];
   const decisions = Object.fromEntries(secrets.map((path) => [path, 'skip'] as const));
   return variablesOfSkippedFiles([{ root, otherWorkTrees: [], decisions }], root, env);
 }

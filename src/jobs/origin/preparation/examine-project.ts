@@ -100,7 +100,8 @@ export async function examineProject(
   if (hasNodeToGoTo && scan === null) reasonOfCommand = await whyCommandStays(command, null);
 
   const sent = projects.placeOf(job);
-  if (sent !== null) await environments.readExcludedFiles(command, sent.root);
+  if (sent !== null)
+    await environments.readExcludedFiles(command, sent.root, isPlacedByUser ? sent.undecided : []);
   const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
   const outgoing = {
     ...command,
