@@ -78,6 +78,13 @@ describe.each(['pnpm', 'pnpm-12'])('%s in a view', (name) => {
       expect(await run(line)).toMatch(/storeDir.*\.pnpm-store/);
     });
 
+    it.skipIf(name === 'pnpm')('a script gets no variable of which npm would warn', async () => {
+      const line = 'cd web; pnpm install --offline >&2; pnpm exec env';
+      const variables = await run(line);
+      expect(variables).toMatch(/^PATH=/m);
+      expect(variables).not.toMatch(/^npm_config_store_dir=/m);
+    });
+
     it('a store that the user has set counts', async () => {
       const settings = '"$XDG_CONFIG_HOME/pnpm"';
       const line = `export XDG_CONFIG_HOME=$PWD/config; mkdir -p ${settings}

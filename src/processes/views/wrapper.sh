@@ -149,6 +149,10 @@ mw_choose_pnpm_store() {
   mw_sets_store "$mw_settings/config.yaml" pnpm-workspace.yaml "$@" && return
   [ -n "${PNPM_CONFIG_STORE_DIR-}" ] || export pnpm_config_store_dir="${pnpm_config_store_dir:-$mw_store}"
   mw_sets_store "$mw_settings/rc" .npmrc "$HOME" "$@" && return
+
+  # An npm in a script warns of the next variable, so a project that a later version has installed does not get it.
+  mw_store_line='packageManager.*pnpm@1[1-9]'
+  mw_sets_store /dev/null node_modules/.modules.yaml "$@" && return
   [ -n "${NPM_CONFIG_STORE_DIR-}" ] || export npm_config_store_dir="${npm_config_store_dir:-$mw_store}"
 }
 
