@@ -4,7 +4,7 @@ import { locksFor } from '../commands/rules/command-locks.ts';
 import type { ProjectClasses } from '../commands/rules/project-classes.ts';
 import { PROJECT_CLASSES_MAX } from '../protocol/limits.ts';
 import { parsePattern } from '../settings/rules/command-pattern.ts';
-import { readSettingsFile, tableOf } from '../client/settings-file.ts';
+import { readSettingsFile, tableOf } from '../client/settings/settings-file.ts';
 import { rootWithSettings, settingsFileOf } from './shims/lock-notes.ts';
 
 interface SettingsForHook {

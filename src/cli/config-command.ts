@@ -1,12 +1,12 @@
 // `meshwork config`: lists, prints and changes the settings of this node.
 import { isDeepStrictEqual } from 'node:util';
 import { cliCommand, isTable } from '../util/index.ts';
-import type { SettingState } from '../client/node-settings.ts';
+import type { SettingState } from '../client/settings/node-settings.ts';
 import type { CliCommand, CliContext } from './command-context.ts';
 import { marked, printAnswer, printError } from './output/print.ts';
 
 /** It is loaded late, since it needs the schema of the settings, and most commands don't. */
-export const loadSettings = () => import('../client/node-settings.ts');
+export const loadSettings = () => import('../client/settings/node-settings.ts');
 
 /** The exit code for a label that is not there, as that of `git config`. */
 const EXIT_ABSENT = 1;

@@ -55,7 +55,7 @@ const START_REPORT_BYTES_MAX = 8192;
  * replaced. A daemon of another protocol does not tell its flags, so its address is not tried.
  */
 export async function checkSettings(home: Home, flags: ConfigFlags): Promise<void> {
-  const { checkSuccessor, readStartSettings } = await import('./start-settings.ts');
+  const { checkSuccessor, readStartSettings } = await import('./settings/start-settings.ts');
   const api = await connectDaemon(home.controlSocket).catch(nullOn('daemon_not_running'));
   try {
     ensureHome(home);

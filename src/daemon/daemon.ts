@@ -32,7 +32,7 @@ import { fileFault } from '../platform/files/file-fault.ts';
 import { replaceFile } from '../platform/files/replace-file.ts';
 import { dieIfBlocked } from '../platform/files/held-threads.ts';
 import { connectDaemon } from '../client/api-client.ts';
-import { readStartSettings } from '../client/start-settings.ts';
+import { readStartSettings } from '../client/settings/start-settings.ts';
 import { HistoryStore, openLauncher } from '../jobs/index.ts';
 import { type ControlServer, serveControl } from './control/server.ts';
 import { type Ending, LocalNode } from './local-node.ts';

@@ -1,7 +1,7 @@
 // Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
 import { resolve } from 'node:path';
 import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
-import type { SecretDecision } from '../commands/rules/secret-files.ts';
+import type { SecretDecision } from '../commands/rules/secrets/secret-files.ts';
 import type { EnvironmentFilter } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';

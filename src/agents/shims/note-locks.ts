@@ -12,7 +12,7 @@ import {
 } from '../../settings/rules/command-pattern.ts';
 import { ifThere, namesIn, UNREADABLE } from '../../platform/files/if-there.ts';
 import { resolveHome } from '../../client/home-paths.ts';
-import { checkProjectSettings } from '../../client/project-settings.ts';
+import { checkProjectSettings } from '../../client/settings/project-settings.ts';
 import { namesInLine } from '../../commands/rules/project-classes.ts';
 import { BEFORE_HEAVY_NAMES, contentOf, noteFileOf, settingsFileOf } from './lock-notes.ts';
 

@@ -2,7 +2,7 @@
 // has to leave.
 import { join } from 'node:path';
 import { MeshError, MS_PER_SECOND, nothingRun } from '../../util/index.ts';
-import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, SecretsReport } from '../../client/types.ts';
 import { pause } from '../../platform/pause.ts';

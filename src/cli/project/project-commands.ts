@@ -8,7 +8,7 @@ import {
   nothingChanged,
   sumOf,
 } from '../../util/index.ts';
-import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import { currentFolder } from '../../platform/files/current-folder.ts';
 import type { SecretsReport, WorkspacesReport } from '../../client/types.ts';
 import { askDaemon, type CliCommand, type CliContext, withApi } from '../command-context.ts';

@@ -15,7 +15,7 @@ import type { PreparedJob } from './preparation/job-preparation.ts';
 import type { StepTimes } from './records/job-trace.ts';
 import type { Loss } from './records/record-context.ts';
 import type { SentEnvironment } from './sent-environment.ts';
-import type { TestOutput } from './test-output.ts';
+import type { TestOutput } from './doubts/test-output.ts';
 import type { PathInOutput } from './tree-path-notice.ts';
 import { type TrackedSpec, trackedSpecOf } from '../rules/tries/first-try.ts';
 

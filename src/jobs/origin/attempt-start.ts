@@ -32,7 +32,7 @@ import { beginPortAdvice } from './port-advice.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
 import type { SentEnvironment, SentVariables } from './sent-environment.ts';
 import { signsOfCtestFor } from './left-states.ts';
-import { TestOutput } from './test-output.ts';
+import { TestOutput } from './doubts/test-output.ts';
 import { PathInOutput } from './tree-path-notice.ts';
 
 interface PlacedAttempt extends AttemptKey {

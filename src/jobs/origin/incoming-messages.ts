@@ -8,7 +8,7 @@ import {
 } from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
-import { isJudgedByLog, readLoggedOutput } from './logged-output.ts';
+import { isJudgedByLog, readLoggedOutput } from './doubts/logged-output.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 

@@ -65,7 +65,7 @@ import {
   mayCountSkips,
   mayLackSomething,
   outputOf,
-} from './test-verdicts.ts';
+} from './doubts/test-verdicts.ts';
 
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;

@@ -30,7 +30,7 @@ import {
   markIfChangesHeld,
   withDoubtOfLocale,
   withDoubtsOfJob,
-} from './job-doubts.ts';
+} from './doubts/job-doubts.ts';
 import {
   endTry,
   isDueForSecondTry,

@@ -17,8 +17,8 @@ import {
 } from '../../commands/rules/environment/undecided-variables.ts';
 import { isAgentCredential } from '../../commands/rules/environment/variable-tables.ts';
 import { noticesOf, withheldNames } from '../../commands/rules/environment/variable-notices.ts';
-import type { SecretDecision } from '../../commands/rules/secret-files.ts';
-import type { UndecidedSecret } from '../../commands/rules/undecided-secrets.ts';
+import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
+import type { UndecidedSecret } from '../../commands/rules/secrets/undecided-secrets.ts';
 import type { AttemptSpec, ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { LoginReport } from '../../protocol/jobs/jobs.ts';
 import {
@@ -38,7 +38,7 @@ import {
   SKIPPED_FOR_PROGRAMS,
   SKIPPED_FOR_TEXTS,
   VariableMentions,
-} from './variable-mentions.ts';
+} from './doubts/variable-mentions.ts';
 import { textOf } from '../rules/history/command-key.ts';
 
 /**

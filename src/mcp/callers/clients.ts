@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { MS_PER_SECOND } from '../../util/index.ts';
 import { codexHome } from '../../agents/codex-hook.ts';
-import { readSettingsFile, tableOf } from '../../client/settings-file.ts';
+import { readSettingsFile, tableOf } from '../../client/settings/settings-file.ts';
 
 export interface Client {
   /**

@@ -2,7 +2,7 @@
 // the one around its `cwd`, so such a line would work outside of its project, and could never leave.
 import { isAbsolute, resolve } from 'node:path';
 import { jobTemplateOf } from '../../client/job-spec.ts';
-import { checkProjectSettings } from '../../client/project-settings.ts';
+import { checkProjectSettings } from '../../client/settings/project-settings.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import { leadingCdOf } from '../../commands/rules/shell/leading-cd.ts';
 import { parseWholeLine } from '../../commands/rules/shell/shell-line.ts';

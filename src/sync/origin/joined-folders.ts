@@ -2,7 +2,7 @@
 // the common root.
 import { join, relative } from 'node:path';
 import { bytesOfText, literalGlob, quoteWord } from '../../util/index.ts';
-import type { SecretDecision } from '../../commands/rules/secret-files.ts';
+import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { type ProjectSettings, readProjectSettings } from './project-settings.ts';
 import type { SecretDecisions } from './secret-decisions.ts';

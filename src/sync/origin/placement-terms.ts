@@ -14,7 +14,10 @@ import type { WorkspaceTerms, WhyAvoided } from '../../commands/rules/placement-
 import type { Purpose } from '../../commands/rules/purpose.ts';
 import { firstReason, type ReasonToStay } from '../../commands/rules/reasons-to-stay.ts';
 import { pathsOf, PLACEHOLDER } from '../../commands/rules/shell/word-paths.ts';
-import { type UndecidedSecret, WHY_SECRET } from '../../commands/rules/undecided-secrets.ts';
+import {
+  type UndecidedSecret,
+  WHY_SECRET,
+} from '../../commands/rules/secrets/undecided-secrets.ts';
 import { isInProduct } from '../rules/newest-products.ts';
 import { mentionsPath } from '../rules/own-path.ts';
 import type { PrepareRefusal } from '../rules/prepare-steps.ts';

@@ -21,8 +21,8 @@ import {
   isSearched,
   SEARCHED_BYTES_MAX,
   secretInFile,
-} from '../../commands/rules/secret-files.ts';
-import { secretsCommand } from '../../commands/rules/undecided-secrets.ts';
+} from '../../commands/rules/secrets/secret-files.ts';
+import { secretsCommand } from '../../commands/rules/secrets/undecided-secrets.ts';
 import { realPathOf, SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import type { Project } from '../thread/executor-interface.ts';

@@ -1,6 +1,6 @@
 // Rules for products (ignored files) that a job left on its node, so that only that node has their
 // newest version.
-import { isEditorsCopy } from '../../commands/rules/secret-files.ts';
+import { isEditorsCopy } from '../../commands/rules/secrets/secret-files.ts';
 import type { LeftThere } from '../../protocol/sync/changes.ts';
 import { nameOf } from '../../protocol/sync/tree-path.ts';
 import { isCacheName } from './tool-caches.ts';

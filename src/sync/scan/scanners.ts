@@ -1,7 +1,7 @@
 // Makes the two scanners. The one here reads the ignore rules from the project, and the one there
 // applies the rules that the origin sent, so that both classify a path alike.
 import { bytesOfText, err, ok, type Variables } from '../../util/index.ts';
-import { DecidedSecrets } from '../../commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../commands/rules/secrets/secret-files.ts';
 import type { ScanRefusal, ScanRequest } from '../thread/executor-interface.ts';
 import { ignoredRootOfEntry } from '../../protocol/sync/file-entry.ts';
 import { folderOf } from '../../protocol/sync/tree-path.ts';

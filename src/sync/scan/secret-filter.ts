@@ -12,7 +12,7 @@ import {
   mayHoldLogin,
   originalsOf,
   type SecretDecision,
-} from '../../commands/rules/secret-files.ts';
+} from '../../commands/rules/secrets/secret-files.ts';
 import { editableFolderOf, storeEntryOf } from '../rules/sent-dependencies.ts';
 import type { ScanRequest } from '../thread/executor-interface.ts';
 import {

@@ -1,7 +1,7 @@
 // Says whether a file of the project is a secret, and why. All that judges files asks here, through
 // a scan. What follows from the user's decisions is left to `secret-filter.ts`.
 import type { Stats } from 'node:fs';
-import type { SecretKind } from '../../commands/rules/secret-contents.ts';
+import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import {
   classifySecret,
   isOfAgentOrEditor,
@@ -9,7 +9,7 @@ import {
   originalsOf,
   SEARCHED_BYTES_MAX,
   secretInFile,
-} from '../../commands/rules/secret-files.ts';
+} from '../../commands/rules/secrets/secret-files.ts';
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { savedText } from '../../platform/files/saved-text.ts';
 import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';

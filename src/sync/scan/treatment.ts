@@ -1,6 +1,6 @@
 // How a scan treats a path: as a source (`src/a.c`), as a product (`build/a.o`), or as excluded
 // with a reason (a cache, or a match of `.meshworkignore`).
-import type { SecretKind } from '../../commands/rules/secret-contents.ts';
+import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import type { ExclusionReason } from '../../protocol/sync/file-entry.ts';
 import type { Scope } from './scope.ts';
 

@@ -3,7 +3,7 @@
 import { lstatSync, readdirSync, readlinkSync, type Stats } from 'node:fs';
 import { systemCodeOf } from '../../util/index.ts';
 import { isDependencyFolder, RECIPES } from '../rules/dependency-recipes.ts';
-import { classifySecret } from '../../commands/rules/secret-files.ts';
+import { classifySecret } from '../../commands/rules/secrets/secret-files.ts';
 import { syncThreadPosition } from '../../platform/thread-position.ts';
 import type { ScanRefusal } from '../thread/executor-interface.ts';
 import { childPath, nameOf, shownPath } from '../../protocol/sync/tree-path.ts';

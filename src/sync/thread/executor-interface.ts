@@ -1,5 +1,5 @@
 // The requests and answers of the executor's file operations (`ExecutorFiles`).
-import type { SecretKind } from '../../commands/rules/secret-contents.ts';
+import type { SecretKind } from '../../commands/rules/secrets/secret-contents.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import type { InstalledPackage, PrepareStep, WsFailure } from '../../protocol/sync/tree-session.ts';

@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
-import { changeSetting, readSettings } from '../../../src/client/node-settings.ts';
+import { changeSetting, readSettings } from '../../../src/client/settings/node-settings.ts';
 import { type Home, homeAt } from '../../../src/settings/home-paths.ts';
 import { noteUnmet } from '../../../src/settings/network-wish.ts';
 import { temporaryFolders } from '../../fixtures/temporary-folder.ts';

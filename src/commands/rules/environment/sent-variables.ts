@@ -11,7 +11,7 @@ import {
   PATH_FIRST_MAX,
 } from '../../../protocol/jobs/job-spec.ts';
 import type { Variables } from '../../../util/index.ts';
-import type { SecretDecision } from '../secret-files.ts';
+import type { SecretDecision } from '../secrets/secret-files.ts';
 import { isSystemPath } from '../system-paths.ts';
 import { isNoProxy, isProxy, isProxyOnThisMachine } from './local-ports.ts';
 import {

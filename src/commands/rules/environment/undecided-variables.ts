@@ -4,7 +4,7 @@
 import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-requests.ts';
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { holdsPath, type Variables } from '../../../util/index.ts';
-import { secretsCommand, type UndecidedSecret, WHY_SECRET } from '../undecided-secrets.ts';
+import { secretsCommand, type UndecidedSecret, WHY_SECRET } from '../secrets/undecided-secrets.ts';
 import { hasUrlWithPassword } from './secret-values.ts';
 import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {

@@ -25,7 +25,7 @@ import {
   type FoundReasons,
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
-import type { UndecidedSecret } from '../../../commands/rules/undecided-secrets.ts';
+import type { UndecidedSecret } from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
 import {

@@ -1,7 +1,10 @@
 // Whether undecided secrets keep a job here, or stop one that has to leave.
 import { onlyAsksAboutMachine } from '../../../commands/rules/machine-questions.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
-import { stayForSecrets, type UndecidedSecret } from '../../../commands/rules/undecided-secrets.ts';
+import {
+  stayForSecrets,
+  type UndecidedSecret,
+} from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { undecidedFilesOf } from '../../../sync/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
 import { canRunHere, variableNeedsOf } from './variable-needs.ts';

@@ -11,7 +11,7 @@ import { nameOf } from '../../../protocol/sync/tree-path.ts';
 import type { PrepareStep } from '../../../protocol/sync/tree-session.ts';
 import type { Project } from '../../thread/executor-interface.ts';
 import type { Survey } from '../../thread/origin-interface.ts';
-import { secretsCommand } from '../../../commands/rules/undecided-secrets.ts';
+import { secretsCommand } from '../../../commands/rules/secrets/undecided-secrets.ts';
 
 const SETTINGS_BYTES_MAX = MIB;
 const SHOWN_MAX = 5;

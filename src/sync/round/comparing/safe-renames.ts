@@ -1,6 +1,6 @@
 // Decides which renames of folders may be repeated on the other endpoint. A rename also moves what
 // rounds leave out, so it could expose a secret, or get around the rules that hold changes.
-import { DecidedSecrets } from '../../../commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../../commands/rules/secrets/secret-files.ts';
 import {
   type Entry,
   type ExclusionReason,

@@ -1,7 +1,7 @@
 // For some changed files there, the content decides whether they are held. A job could edit
 // `.meshworkignore` so that the next round sends a secret, or write a dot file that a tool here
 // runs. So these files are fetched and read before the plan is made.
-import { classifySecret } from '../../../commands/rules/secret-files.ts';
+import { classifySecret } from '../../../commands/rules/secrets/secret-files.ts';
 import { childPath, folderOf, isWithin, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { RULES_CHARS_MAX } from '../../../protocol/sync/tree-rules.ts';
 import { normalisedText } from '../../../platform/files/saved-text.ts';

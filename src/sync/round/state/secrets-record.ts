@@ -1,7 +1,7 @@
 // The origin's record of the secrets that a tree may have got. A path enters it before it is sent,
 // and leaves it only when the tree is seen without it. So it does not matter what becomes of the
 // file meanwhile, or of the agreed state. `steps/withdraw-secrets.ts` acts on the record.
-import { DecidedSecrets } from '../../../commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../../commands/rules/secrets/secret-files.ts';
 import { hashOfEntry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { isWithin } from '../../../protocol/sync/tree-path.ts';
 import { fileOf, isFileOrLink, pathsWhere, type Plan } from '../../rules/round/path-states.ts';

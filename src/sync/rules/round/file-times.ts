@@ -6,7 +6,7 @@
 // Apple's make compares whole seconds, and no round knows which tool will run. So a raised source
 // always gets the next second, and the round waits until that has begun. All times are microseconds
 // since 1970.
-import { isEditorsCopy } from '../../../commands/rules/secret-files.ts';
+import { isEditorsCopy } from '../../../commands/rules/secrets/secret-files.ts';
 import {
   type Entries,
   type ExclusionReason,

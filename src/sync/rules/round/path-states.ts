@@ -1,6 +1,6 @@
 // The three states that a round compares (agreed, here and there), and the helpers that all its
 // rules use.
-import { isEditorsCopy } from '../../../commands/rules/secret-files.ts';
+import { isEditorsCopy } from '../../../commands/rules/secrets/secret-files.ts';
 import {
   type Entries,
   type Entry,

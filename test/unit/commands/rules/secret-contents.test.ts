@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { secretIn } from '../../../../src/commands/rules/secret-contents.ts';
-import { originalsOf, secretInFile } from '../../../../src/commands/rules/secret-files.ts';
+import { secretIn } from '../../../../src/commands/rules/secrets/secret-contents.ts';
+import { originalsOf, secretInFile } from '../../../../src/commands/rules/secrets/secret-files.ts';
 import { KIB } from '../../../../src/util/index.ts';
 import { randomKey } from '../../../fixtures/random-key.ts';
 

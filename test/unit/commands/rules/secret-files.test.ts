@@ -1,5 +1,8 @@
 import { expect, test } from 'vitest';
-import { classifySecret, secretInFile } from '../../../../src/commands/rules/secret-files.ts';
+import {
+  classifySecret,
+  secretInFile,
+} from '../../../../src/commands/rules/secrets/secret-files.ts';
 
 const secrecyOfUnignored = (path: string) => classifySecret(path, false);
 

@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest';
 import type { ActiveJob } from '../../../../src/jobs/origin/active-job.ts';
-import { isJudgedByLog, readLoggedOutput } from '../../../../src/jobs/origin/logged-output.ts';
+import {
+  isJudgedByLog,
+  readLoggedOutput,
+} from '../../../../src/jobs/origin/doubts/logged-output.ts';
 import type { SharedState } from '../../../../src/jobs/origin/shared-state.ts';
 import type { JobEnded } from '../../../../src/protocol/jobs/jobs.ts';
 

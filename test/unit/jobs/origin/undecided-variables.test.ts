@@ -2,8 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import type { SecretDecision } from '../../../../src/commands/rules/secret-files.ts';
-import { stayForSecrets } from '../../../../src/commands/rules/undecided-secrets.ts';
+import type { SecretDecision } from '../../../../src/commands/rules/secrets/secret-files.ts';
+import { stayForSecrets } from '../../../../src/commands/rules/secrets/undecided-secrets.ts';
 import {
   EnvironmentFilter,
   type VariableNeeds,

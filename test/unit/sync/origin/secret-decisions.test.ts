@@ -2,7 +2,7 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../../../src/commands/rules/secrets/secret-files.ts';
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import { SecretConsent } from '../../../../src/sync/scan/secret-filter.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { bytesOfText } from '../../../../src/util/byte-text.ts';
-import { DecidedSecrets } from '../../../../src/commands/rules/secret-files.ts';
+import { DecidedSecrets } from '../../../../src/commands/rules/secrets/secret-files.ts';
 
 const DECIDED = new DecidedSecrets({
   '.env': 'send',

@@ -1,9 +1,9 @@
 // Reads the output of a check or build for what its exit code does not tell: skipped tests, and signs
 // that its node lacks something. It only keeps bytes while they flow, and searches them at the end.
-import { skippedTestsIn } from '../../commands/rules/test-summaries.ts';
-import { HeadAndTail, MIB } from '../../util/index.ts';
-import { type SignsOfLack, signsOfLackIn } from '../rules/tries/signs-of-lack.ts';
-import type { OutputBytes } from './origin-streams.ts';
+import { skippedTestsIn } from '../../../commands/rules/test-summaries.ts';
+import { HeadAndTail, MIB } from '../../../util/index.ts';
+import { type SignsOfLack, signsOfLackIn } from '../../rules/tries/signs-of-lack.ts';
+import type { OutputBytes } from '../origin-streams.ts';
 
 /** So much of the start and of the end of each output is searched. */
 export const KEPT_BYTES_MAX = 4 * MIB;

@@ -1,11 +1,11 @@
 // Reads the end of a check's output from its node's log, if no client has drawn that output through
 // this daemon. So skipped tests are judged in the background as in the foreground.
-import { hasPassed, type JobEnded } from '../../protocol/jobs/jobs.ts';
-import { messageOf, MS_PER_SECOND } from '../../util/index.ts';
-import { type ActiveJob, firstTryOf, secondTryOf } from './active-job.ts';
-import { outcomeOfTry } from './job-tries.ts';
-import type { OutputBytes } from './origin-streams.ts';
-import type { SharedState } from './shared-state.ts';
+import { hasPassed, type JobEnded } from '../../../protocol/jobs/jobs.ts';
+import { messageOf, MS_PER_SECOND } from '../../../util/index.ts';
+import { type ActiveJob, firstTryOf, secondTryOf } from '../active-job.ts';
+import { outcomeOfTry } from '../job-tries.ts';
+import type { OutputBytes } from '../origin-streams.ts';
+import type { SharedState } from '../shared-state.ts';
 import { KEPT_BYTES_MAX, TestOutput } from './test-output.ts';
 import { mayCountSkips } from './test-verdicts.ts';
 

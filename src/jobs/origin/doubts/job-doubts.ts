@@ -5,20 +5,20 @@ import {
   type Doubt,
   effectsOfDoubt,
   judgeDoubts,
-} from '../../commands/rules/doubts.ts';
-import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
-import { hasPassed } from '../../protocol/jobs/jobs.ts';
-import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
-import type { ReturnResult } from '../../sync/index.ts';
-import { cliCommand } from '../../util/index.ts';
-import { needsSecondTry, trackedSpecOf } from '../rules/tries/first-try.ts';
-import { whyDoubtStays } from '../rules/tries/try-texts.ts';
-import type { ActiveJob } from './active-job.ts';
-import { recordOfActive } from './client-answers.ts';
-import type { EndedResult } from './groups.ts';
-import { factsOfTry, mayRunHereAgain } from './job-tries.ts';
-import type { SentEnvironment } from './sent-environment.ts';
-import type { SharedState } from './shared-state.ts';
+} from '../../../commands/rules/doubts.ts';
+import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../../protocol/jobs/job-spec.ts';
+import { hasPassed } from '../../../protocol/jobs/jobs.ts';
+import { NONE_OMITTED } from '../../../protocol/sync/changes.ts';
+import type { ReturnResult } from '../../../sync/index.ts';
+import { cliCommand } from '../../../util/index.ts';
+import { needsSecondTry, trackedSpecOf } from '../../rules/tries/first-try.ts';
+import { whyDoubtStays } from '../../rules/tries/try-texts.ts';
+import type { ActiveJob } from '../active-job.ts';
+import { recordOfActive } from '../client-answers.ts';
+import type { EndedResult } from '../groups.ts';
+import { factsOfTry, mayRunHereAgain } from '../job-tries.ts';
+import type { SentEnvironment } from '../sent-environment.ts';
+import type { SharedState } from '../shared-state.ts';
 
 export function withDoubtsOfJob(
   shared: SharedState,

@@ -1,14 +1,14 @@
 // Judges a run of tests by its output, and notes what that shows. A pass is in doubt if it has skipped
 // more tests than this machine does, and a failure if it tells of something that is missing.
-import { mayFilterOutput } from '../../commands/rules/line-checks.ts';
-import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
-import { sharePlatform } from '../../protocol/mesh/facts.ts';
-import type { NodeId } from '../../util/index.ts';
-import { hasFailedByItself } from '../rules/tries/first-try.ts';
-import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
-import { fewerSkipHereText, noVerdictText, skipsHereTooText } from '../rules/tries/try-texts.ts';
-import { type ActiveJob, type SecondTry, trackedOf } from './active-job.ts';
-import type { SharedState } from './shared-state.ts';
+import { mayFilterOutput } from '../../../commands/rules/line-checks.ts';
+import { hasPassed, type Outcome } from '../../../protocol/jobs/jobs.ts';
+import { sharePlatform } from '../../../protocol/mesh/facts.ts';
+import type { NodeId } from '../../../util/index.ts';
+import { hasFailedByItself } from '../../rules/tries/first-try.ts';
+import { isPlainFailure } from '../../rules/tries/signs-of-lack.ts';
+import { fewerSkipHereText, noVerdictText, skipsHereTooText } from '../../rules/tries/try-texts.ts';
+import { type ActiveJob, type SecondTry, trackedOf } from '../active-job.ts';
+import type { SharedState } from '../shared-state.ts';
 import type { TestOutput } from './test-output.ts';
 
 /** Null if a part of it has not come through this daemon, unless the end of its log has been read. */

@@ -1,9 +1,9 @@
 // Many of a shell's variables are not sent to other nodes, and few of those matter to a command. So
 // only those withheld variables count that the command, its output or its project mention.
 import { dirname } from 'node:path';
-import { MIB, RecentMap, wordsIn } from '../../util/index.ts';
-import { nowMs } from '../../platform/machine-loop.ts';
-import { outputOf, type Program, runProgram } from '../../platform/run-program.ts';
+import { MIB, RecentMap, wordsIn } from '../../../util/index.ts';
+import { nowMs } from '../../../platform/machine-loop.ts';
+import { outputOf, type Program, runProgram } from '../../../platform/run-program.ts';
 
 const SEARCH_MS_MAX = 10_000;
 const FOUND_BYTES_MAX = 4 * MIB;

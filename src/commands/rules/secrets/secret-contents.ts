@@ -1,6 +1,6 @@
 // Finds secrets in a text of any format. Every repetition in a pattern is bounded, or ends at the
 // first character of the next match, so that no text takes long.
-import { isNamedLikeSecret } from './environment/variable-tables.ts';
+import { isNamedLikeSecret } from '../environment/variable-tables.ts';
 
 /** Why a file counts as a secret: by its name, or by what it holds. */
 export type SecretKind = 'name' | 'private key' | 'url password' | 'named value';

@@ -1,8 +1,8 @@
 // Words the one notice that names all secrets about which the user has yet to decide, files and
 // variables alike, with why each counts.
-import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
-import { cliCommand, namesOf, quoteWord } from '../../util/index.ts';
-import type { ReasonToStay } from './reasons-to-stay.ts';
+import type { AwaitedSecrets } from '../../../protocol/control-reports.ts';
+import { cliCommand, namesOf, quoteWord } from '../../../util/index.ts';
+import type { ReasonToStay } from '../reasons-to-stay.ts';
 import type { SecretKind } from './secret-contents.ts';
 import { ASK_YOUR_USER, type SecretDecision } from './secret-files.ts';
 

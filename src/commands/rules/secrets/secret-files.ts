@@ -1,8 +1,8 @@
 // Recognises untracked files that look like secrets; tracked ones are in every clone. The scan's
 // `SecretFinder` applies these rules. Paths are bytes (TreePath).
-import { anyOfNames, namesFromToolchains } from '../../toolchains/tables/collect.ts';
-import { childPath, folderOf, nameOf } from '../../protocol/sync/tree-path.ts';
-import { bytesOfText, isUtf8, KIB, wordSet, wordsIn } from '../../util/index.ts';
+import { anyOfNames, namesFromToolchains } from '../../../toolchains/tables/collect.ts';
+import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
+import { bytesOfText, isUtf8, KIB, wordSet, wordsIn } from '../../../util/index.ts';
 import { secretIn, type SecretKind } from './secret-contents.ts';
 
 const KEY_FILE = /\.(?:key|p12|pfx|pkcs12|p8|ppk|jks|keystore|kdbx|asc\.key|ovpn|mobileprovision)$/;

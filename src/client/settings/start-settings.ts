@@ -1,14 +1,14 @@
 // The checks that a daemon's settings must pass at its start. `restart` makes them beforehand, while
 // the old daemon goes on.
-import { MeshError } from '../util/index.ts';
-import { classListsWith } from '../commands/rules/classes/class-lists.ts';
-import { resolveExecUser } from '../platform/machine/exec-user.ts';
-import type { Config } from '../settings/config-schema.ts';
-import type { Home } from '../settings/home-paths.ts';
-import { obstacleAt } from '../settings/listen-address.ts';
-import { type ConfigFlags, loadConfig } from '../settings/load-config.ts';
-import { addressOf, allowsAddress, notedLimits, requestIn } from '../settings/network-wish.ts';
-import type { ApiClient } from './types.ts';
+import { MeshError } from '../../util/index.ts';
+import { classListsWith } from '../../commands/rules/classes/class-lists.ts';
+import { resolveExecUser } from '../../platform/machine/exec-user.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import type { Home } from '../../settings/home-paths.ts';
+import { obstacleAt } from '../../settings/listen-address.ts';
+import { type ConfigFlags, loadConfig } from '../../settings/load-config.ts';
+import { addressOf, allowsAddress, notedLimits, requestIn } from '../../settings/network-wish.ts';
+import type { ApiClient } from '../types.ts';
 
 /**
  * Reads the settings, with the lists of classes and the account that follow from them.

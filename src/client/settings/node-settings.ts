@@ -2,21 +2,26 @@
 // whether the daemon goes by that.
 import { accessSync, constants } from 'node:fs';
 import { isDeepStrictEqual } from 'node:util';
-import { hasCode, MeshError, messageOf, withSequel } from '../util/index.ts';
-import { ASK_YOUR_USER } from '../commands/rules/secret-files.ts';
-import { ifThere } from '../platform/files/if-there.ts';
-import { type Config, configSchema, formatHostPort, SETTINGS } from '../settings/config-schema.ts';
-import { ensureHome } from '../settings/ensure-home.ts';
-import { loadConfig } from '../settings/load-config.ts';
-import { saveSettings } from '../settings/save-settings.ts';
-import { valueAt } from '../settings/toml-file.ts';
-import { changesOf, pathOf } from '../settings/typed-settings.ts';
-import { connectNextDaemon } from './api-client.ts';
-import type { Home } from './daemon-control.ts';
+import { hasCode, MeshError, messageOf, withSequel } from '../../util/index.ts';
+import { ASK_YOUR_USER } from '../../commands/rules/secrets/secret-files.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
+import {
+  type Config,
+  configSchema,
+  formatHostPort,
+  SETTINGS,
+} from '../../settings/config-schema.ts';
+import { ensureHome } from '../../settings/ensure-home.ts';
+import { loadConfig } from '../../settings/load-config.ts';
+import { saveSettings } from '../../settings/save-settings.ts';
+import { valueAt } from '../../settings/toml-file.ts';
+import { changesOf, pathOf } from '../../settings/typed-settings.ts';
+import { connectNextDaemon } from '../api-client.ts';
+import type { Home } from '../daemon-control.ts';
 import { findRivals } from './setting-rivals.ts';
-import type { SettingsReport } from './types.ts';
+import type { SettingsReport } from '../types.ts';
 
-export { tomlValue } from '../settings/toml-edits.ts';
+export { tomlValue } from '../../settings/toml-edits.ts';
 export const SETTING_KEYS: readonly string[] = [...SETTINGS.keys()];
 
 /** The form of `--json`. A label that is not there has the value null. */

@@ -1,16 +1,16 @@
 // Finds the flags and variables that win over a setting of config.toml, or add to it.
-import { cliCommand } from '../util/index.ts';
-import type { Config } from '../settings/config-schema.ts';
-import { optionsIn } from '../settings/daemon-flags.ts';
-import { FLAG_NAMES, variableOf } from '../settings/load-config.ts';
+import { cliCommand } from '../../util/index.ts';
+import type { Config } from '../../settings/config-schema.ts';
+import { optionsIn } from '../../settings/daemon-flags.ts';
+import { FLAG_NAMES, variableOf } from '../../settings/load-config.ts';
 import {
   allowsAddress,
   type NetworkLimits,
   notedLimits,
   unmetLimits,
-} from '../settings/network-wish.ts';
-import { type Home, installedService } from './daemon-control.ts';
-import type { SettingsReport } from './types.ts';
+} from '../../settings/network-wish.ts';
+import { type Home, installedService } from '../daemon-control.ts';
+import type { SettingsReport } from '../types.ts';
 
 interface Rival {
   /** Such as `--slots 4` or `MESHWORK_SLOTS=4`. */
