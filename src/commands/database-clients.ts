@@ -13,11 +13,12 @@ import { smallSteps } from './rules/classes/default-class-patterns.ts';
 import { fileRunBy } from './rules/classes/named-work.ts';
 import { saysMakes } from './rules/classes/names.ts';
 import { tasksOf } from './rules/classes/tasks.ts';
+import type { Classification } from './rules/classify.ts';
 import { DATABASE_SERVERS, type NamedPort, usualPortOf } from './rules/environment/local-ports.ts';
 import {
   buildsJavaWithoutTests,
+  isNamedAsLinter,
   JAVA_BUILD_TOOLS,
-  type Purpose,
   purposeOfAll,
 } from './rules/purpose.ts';
 import { programUseOf, reachedAmong, workAmong } from './tools/program-use.ts';
@@ -43,9 +44,13 @@ interface DatabaseUse {
 
 export function databaseUseOf(
   allCalls: readonly ToolCall[],
-  purpose: Purpose,
+  line: Pick<Classification, 'purpose' | 'invocations'>,
   lists: ClassLists,
 ): DatabaseUse {
+  const { purpose } = line;
+  if (purpose === 'check' && isNamedAsLinter(line, lists))
+    return { tests: [], mayUseDatabase: false };
+
   const calls = reachedAmong(allCalls);
   // Then nothing shows what a check's makefile or script runs.
   if (purpose === 'check' && workAmong(calls, lists).length === 0)

@@ -91,7 +91,10 @@ interface OutgoingJob {
   readonly calls: readonly ToolCall[];
   readonly cannotRunHere?: boolean;
   readonly hasNoSlots?: boolean;
-  readonly classified: Pick<Classification, 'servesOrWatches' | 'purpose' | 'containers'>;
+  readonly classified: Pick<
+    Classification,
+    'servesOrWatches' | 'purpose' | 'containers' | 'invocations'
+  >;
   readonly projectLists: ClassLists;
   /** Null if no files are sent. */
   readonly sent: SentFiles | null;
@@ -401,7 +404,7 @@ export async function findLocalServers(
 
   const inherited = await inheritedPorts(outgoing, access);
   const ofCommand = portsOfCommand(outgoing, inFiles);
-  const use = databaseUseOf(outgoing.calls, outgoing.classified.purpose, outgoing.projectLists);
+  const use = databaseUseOf(outgoing.calls, outgoing.classified, outgoing.projectLists);
   const ofDependencies = await portsOfDependencies(outgoing, use.tests, inFiles, access);
   const portsWith = (variables: Variables): NamedPort[] => [
     ...ofCommand,

@@ -290,7 +290,8 @@ describe('a port on which nothing listens here', () => {
     'package.json': JSON.stringify({
       scripts: { test: 'node suite.js', build: 'node pack.js && vite build', lint: 'eslint .' },
     }),
-    Makefile: 'all:\n\t./generate\n\tcc -o app app.c\nreport:\n\tpython3 report.py\n',
+    Makefile:
+      'all:\n\t./generate\n\tcc -o app app.c\nreport lint check-format test:\n\tpython3 report.py\n',
   };
   const silentFor = async (desk: Desk) =>
     (await serversOf(FILES, { line: 'pytest', env: REDIS, listening: [], isNamed: false, ...desk }))
@@ -313,6 +314,8 @@ describe('a port on which nothing listens here', () => {
     'mvn package',
     'python3 report.py',
     'make report',
+    'make lint test',
+    'make lint && python3 report.py',
     'npm run build && npm test',
   ])('must be silent on the node for `%s`', async (line) =>
     expect(await silentFor({ line })).toEqual([6379]),
@@ -321,6 +324,8 @@ describe('a port on which nothing listens here', () => {
   test.each([
     'ruff check',
     'npm run lint',
+    'make lint',
+    'make check-format',
     'npm run build',
     'make',
     'cargo clippy',
