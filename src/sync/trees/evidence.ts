@@ -46,7 +46,8 @@ export async function evidenceOf(tree: Tree, env: Variables): Promise<Evidence> 
   });
   if (record.version !== null)
     return evidenceOfRecord(record, new DependencyRecord(tree), repositories);
-  const sent = tree.firstCopy.readSent();
+  const wasUsed = Number.isFinite(tree.settledMs);
+  const sent = wasUsed ? null : tree.firstCopy.readSent();
   if (sent !== null) return evidenceOfFirstCopy(sent);
   if (tree.removal !== null && tree.isUnsettled) return evidenceAfterFirstJob(tree, repositories);
   return evidenceOfHashCache(tree);

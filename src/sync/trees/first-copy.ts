@@ -33,7 +33,7 @@ export class FirstCopy {
   /** In the form of `contentOf`. Null once a round has ended. */
   readSent(): ReadonlySet<string> | null {
     const text = textIn(this.#file);
-    return text === null ? null : new Set(text.split(SEPARATOR));
+    return text === null ? null : new Set(text.split(SEPARATOR).slice(1));
   }
 
   end(): void {
