@@ -1,6 +1,8 @@
-import { expect, it } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { warnOfForegroundJobs } from '../../../../src/cli/mesh/foreground-jobs.ts';
 import type { ApiClient } from '../../../../src/client/types.ts';
+
+vi.mock('../../../../src/cli/output/print.ts');
 
 const OLD_PROTOCOL = 13;
 const NAMES = ['desk', 'tower'];
