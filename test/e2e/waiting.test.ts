@@ -47,6 +47,7 @@ const RAN_AGAIN = /its run on tower was lost, so it ran again locally/;
 const BACK = /tower is back/;
 const MAY_STILL_RUN = /the command may still run there/;
 const HAS_ENDED = /the command has ended there/;
+const STOPPED_WAITING = /do not start it again/;
 const APPLY = /`meshwork apply \w+/;
 const ON_TOWER = /passed on tower/;
 const ON_DESK = /passed on desk/;
@@ -83,9 +84,11 @@ const TABLE: readonly Row[] = [
   [AT_END, 'waits',      RUNS,                  125,  ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['map'],               1,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
   [AT_END, 'waits',      ['known client'],      0,    ['tower'],         'tower',        [SILENT, HAS_ENDED, ON_TOWER, APPLY]],
-  [AT_END, 'waits',      ['unknown client'],    0,    ['tower'],         'tower',        [SILENT, HAS_ENDED, APPLY]],
   [AT_END, 'interrupts', SHELL_LINES,           130,  ['tower'],         'not asserted', [SILENT, HAS_ENDED, APPLY]],
-  [AT_END, 'interrupts', CLIENTS,               null, ['tower'],         'not asserted', [SILENT, HAS_ENDED]],
+  [AT_END, 'interrupts', ['known client'],      null, ['tower'],         'not asserted', [SILENT, HAS_ENDED]],
+  // This client has stopped waiting, so the output that shows skipped tests is still on tower.
+  [AT_END, 'waits',      ['unknown client'],    0,    ['tower', 'desk'], 'desk',         [SILENT, WILL_RUN_HERE, RAN_AGAIN, ON_DESK]],
+  [AT_END, 'interrupts', ['unknown client'],    null, ['tower'],         'nobody',       [SILENT, MAY_STILL_RUN, APPLY]],
 ];
 
 const CASES = TABLE.flatMap(([moment, act, ways, code, ranOn, changedBy, told]) =>
@@ -280,6 +283,8 @@ const asleep = sharedRun(async () => {
   const trapping = await noteSignalsOnTower(scene);
   const sent = await begin(scene, DURING, AT_END);
   await untilEach(sent, hasBegun);
+  for (const { waiter } of sent.filter(({ way }) => way === 'unknown client'))
+    await untilShown(waiter, STOPPED_WAITING);
   for (const { check } of sent) check.letEndOn('desk');
 
   await endAndFallAsleep(

@@ -115,9 +115,11 @@ async function tellEndAfterLog(
   from: NodeId,
   ended: JobEnded,
 ): Promise<void> {
+  const attempt = connectedAttemptOf(active);
   const output = await readLoggedOutput(shared, active, ended);
-  // The executor may have repeated the end over a new link meanwhile.
-  if (shared.isDaemonEnding() || isAlreadyRecorded(shared, ended)) return;
+  // The scheduler would take an end from a lost link for a sign that the node is back. The executor
+  // repeats the end over the next link.
+  if (shared.isDaemonEnding() || !isStillConnected(shared, active, attempt)) return;
 
   if (output !== null) active.testOutput = output;
   tellScheduler(shared, from, ended);
