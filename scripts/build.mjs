@@ -51,9 +51,12 @@ const loadsLate = {
       const functions = names.map(
         (name) => `export const ${name} = (...args) => loaded().${name}(...args);`,
       );
-      return {
-        contents: `const loaded = () => process.getBuiltinModule('${path}');\n${functions.join('\n')}`,
-      };
+      const lines = [
+        `const loaded = () => process.getBuiltinModule('${path}');`,
+        ...functions,
+        'export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => loaded()[name] });',
+      ];
+      return { contents: lines.join('\n') };
     });
   },
 };
@@ -97,7 +100,7 @@ const OPTIONS = {
   platform: 'node',
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
-  target: 'node20.19',
+  target: 'node26',
   define: {
     'import.meta.url': '__filename',
     LIBRARY_FILES: JSON.stringify(LIBRARIES),
@@ -204,8 +207,13 @@ const files = Object.fromEntries(
   await Promise.all(Object.entries(making).map(async ([key, name]) => [key, await name])),
 );
 // dist/cli.js contains the hashed names of all these files, so its own hash identifies the build.
-const define = { FILES: JSON.stringify(files), HOOK_FILE: JSON.stringify(files.codex) };
-await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define });
+const define = {
+  FILES: JSON.stringify(files),
+  HOOK_FILE: JSON.stringify(files.codex),
+  NODE_VERSION_MIN: String((await exportsOf('src/util/version.ts')).NODE_VERSION_MIN),
+};
+// The version of Node.js that a project pins may start this file, which then looks for a newer one.
+await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define, target: 'node18' });
 await build({
   ...OPTIONS,
   entryPoints: { 'codex-hook': 'src/agents/codex-main.ts' },
@@ -224,11 +232,10 @@ await writeFile(
 builds.push(
   await build({
     ...OPTIONS,
-    entryPoints: { systeminformation: fileURLToPath(import.meta.resolve('systeminformation')) },
+    entryPoints: { systeminformation: fileURLToPath(import.meta.resolve('systeminformation/gpu')) },
     outExtension: { '.js': '.cjs' },
-    // The library uses these where they are installed, for temperatures, which meshwork does not
-    // read.
-    external: ['osx-temperature-sensor', 'macos-temperature-sensor'],
+    // The library uses this where it is installed, for temperatures, which meshwork does not read.
+    external: ['macos-smc'],
   }),
   await build({
     entryPoints: { page: 'src/web/page/main.tsx', icon: 'src/web/page/icon.svg' },

@@ -15,7 +15,7 @@ export async function loadSources(...paths) {
     bundle: true,
     format: 'esm',
     platform: 'node',
-    target: 'node20.19',
+    target: 'node26',
     // The bundle has no file of its own. What the first source reads beside itself is still to be
     // found.
     define: { 'import.meta.dirname': JSON.stringify(dirname(join(CHECKOUT, paths[0]))) },

@@ -1,6 +1,7 @@
 #!/usr/bin/env node
 import { firstWord, mayDropInput, QUICK, runsDaemon } from './cli/first-word.ts';
 import { loadBundle } from './platform/code-cache.ts';
+import { handOverToNewerNode } from './platform/service/newer-node.ts';
 import type { main } from './main.ts';
 
 // This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of
@@ -13,6 +14,8 @@ import type { main } from './main.ts';
 declare const FILES: Readonly<
   Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
 >;
+/** That of src/util/version.ts. */
+declare const NODE_VERSION_MIN: number;
 
 /** As in src/cli/run/exit-code.ts, which this file does not import so that it stays small. */
 const EXIT_MESHWORK = 125;
@@ -28,9 +31,9 @@ function fileFor(words: readonly string[]): string {
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 
-// Node.js 21.0 to 22.2 came out before 20.19. Of the functions that they lack, this one came last.
-if (typeof process.getBuiltinModule !== 'function') {
-  const remedy = 'Install 22.3 or newer, or 20.19 or a later 20.x';
+if (Number.parseInt(process.versions.node, 10) < NODE_VERSION_MIN) {
+  handOverToNewerNode(__filename);
+  const remedy = `Install ${NODE_VERSION_MIN} or newer, and start meshwork with that`;
   console.error(
     `meshwork: Node.js ${process.versions.node} is too old; nothing was done. ${remedy}`,
   );

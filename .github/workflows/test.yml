@@ -27,7 +27,6 @@ jobs:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-26]
-        node: ['20.19.0', '26']
     runs-on: ${{ matrix.os }}
     timeout-minutes: 20
     steps:
@@ -36,19 +35,18 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           package-manager-cache: false
       - run: scripts/test
       - run: scripts/demo
         if: ${{ !cancelled() }}
 
   parts:
-    name: ${{ matrix.mode }} ${{ matrix.part }} (${{ matrix.os }}, ${{ matrix.node }})
+    name: ${{ matrix.mode }} ${{ matrix.part }} (${{ matrix.os }})
     strategy:
       fail-fast: false
       matrix:
         os: [ubuntu-24.04, macos-26]
-        node: ['20.19.0', '26']
         mode:
           - ${{ (github.event_name == 'schedule' || inputs.soak) && 'soak' || 'all' }}
         part: [1/4, 2/4, 3/4, 4/4]
@@ -65,13 +63,13 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v6
         with:
-          node-version: ${{ matrix.node }}
+          node-version: 26
           package-manager-cache: false
       - name: Keep the tools that tests fetch
         uses: actions/cache@v5
         with:
           path: ${{ runner.os == 'Linux' && '/var/tmp/cache' || '~/Library/Caches' }}/meshwork-tests
-          key: tools-${{ matrix.os }}-${{ matrix.node }}-${{ hashFiles('scripts/test-run/tools.mjs') }}
+          key: tools-${{ matrix.os }}-${{ hashFiles('scripts/test-run/tools.mjs') }}
 
       - name: Prepare Linux
         if: runner.os == 'Linux'

@@ -8,7 +8,7 @@ import {
 } from './system-packages.mjs';
 import { needsOf } from './test-files.mjs';
 import { ToolCache, toolsFrom } from './tool-cache.mjs';
-import { CONDA_TOOLS, DEBIAN_13, DEBIAN_TOOLS, NEWEST_NODE, NPM_TOOLS } from './tools.mjs';
+import { CONDA_TOOLS, DEBIAN_13, DEBIAN_TOOLS, OLD_NODES, NPM_TOOLS } from './tools.mjs';
 
 /** The tools that the suites of `--all` run for real, as far as this machine can fetch them. */
 function toolsOfSuites() {
@@ -18,7 +18,7 @@ function toolsOfSuites() {
   const fromConda = hasMicromamba ? toolsFrom('conda-forge', CONDA_TOOLS) : [];
   const fromDebian = canUseApt() ? toolsFrom('Debian', DEBIAN_TOOLS) : [];
   const debian13 = canBootstrapDebian13() ? toolsFrom('Debian 13', DEBIAN_13) : [];
-  return [...fromNpm, ...toolsFrom('npm', NEWEST_NODE), ...fromConda, ...fromDebian, ...debian13];
+  return [...fromNpm, ...toolsFrom('npm', OLD_NODES), ...fromConda, ...fromDebian, ...debian13];
 }
 
 function announce(packages, tools, cache) {

@@ -23,20 +23,11 @@ import { missingPackages } from './system-packages.mjs';
 import { builtTests, inProcessTests, pathOf, recordTimes } from './test-files.mjs';
 import { makeTestSurroundings } from './test-surroundings.mjs';
 import { toolsFrom } from './tool-cache.mjs';
-import { ARM64_NODE, CODING_AGENTS, NODE_NEWEST, OPENCODE_PACKAGE } from './tools.mjs';
+import { ARM64_NODE, CODING_AGENTS, OPENCODE_PACKAGE } from './tools.mjs';
 import { testsTouchedBy } from './touched-tests.mjs';
 
 const IMPORTING_SOURCE = ['--project=unit', '--project=alone', '--project=simulation'];
 const IN_PROCESS = ['--project=architecture', ...IMPORTING_SOURCE];
-/** Tests that `--all` repeats on the newest Node.js, because that could break them. */
-const ON_NEWEST = [
-  'test/unit/processes/runner/fidelity',
-  'test/unit/processes/runner/terminal',
-  'test/unit/platform/',
-  'test/unit/sync/files/file-time',
-  'test/unit/sync/one-folder',
-  'test/e2e/mcp-stdio',
-];
 /** The calls by which a test has a longer form: see test/fixtures/soak.ts. */
 const LENGTHENED = /\b(sized|someOf|seedsOf|shareOfSeeds)\(|\bseeds\.ts'/;
 
@@ -75,17 +66,11 @@ async function runAsMac({ steps }) {
 }
 
 async function runAll(run, { part }) {
-  const { steps, skippedList, toolsFolder } = run;
+  const { steps, skippedList } = run;
   await installFor(run, allTests());
   if (part.index === 1) await runStaticChecks(steps, skippedList);
   await steps.test(TITLE, shardOf(part), { workers: LONG_WORKERS, showsSlowest: true });
   if (part.index === part.count) await runAsMac(run);
-
-  const isNewestToTry = process.platform === 'linux' && process.versions.node !== NODE_NEWEST;
-  if (isNewestToTry && part.index === part.count) {
-    const node = join(toolsFolder, 'newest-node/node_modules/.bin/node');
-    await steps.test(`tests on Node.js ${NODE_NEWEST}`, ON_NEWEST, { node, workers: LONG_WORKERS });
-  }
 }
 
 async function runSoak(run, { part }) {
@@ -119,7 +104,7 @@ function printLeftOut({ touched, leftOut }) {
   for (const [which, names] of Object.entries(lists))
     if (names.length > 0)
       console.log(`\nLeft out for lack of time, of the files ${which}:\n  ${names.join(' ')}`);
-  console.log('\n`scripts/test --all` runs all files, and a few again on the newest Node.js.');
+  console.log('\n`scripts/test --all` runs all files.');
 }
 
 async function runCi(run) {

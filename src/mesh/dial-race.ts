@@ -49,10 +49,10 @@ export async function raceDials(race: DialRace): Promise<Address | null> {
     race.onWon(address, dialled.value);
   };
 
-  const first = dialLane(race.first, firstOver, dialAt);
+  const first = dialLane(race.first, firstOver.signal, dialAt);
   const dialDetours = async (detours: Lane): Promise<void> => {
     await waitUpTo(first, HEAD_START_MS);
-    await dialLane(detours, detoursOver, dialAt);
+    await dialLane(detours, detoursOver.signal, dialAt);
   };
   await Promise.all([first, race.detours && dialDetours(race.detours)]);
   return winner;
@@ -61,11 +61,11 @@ export async function raceDials(race: DialRace): Promise<Address | null> {
 /** @param over ends the dials of this lane, as `stopped` does */
 async function dialLane(
   { addresses, stopped }: Lane,
-  over: AbortController,
+  over: AbortSignal,
   dialAt: (address: Address, signal: AbortSignal) => Promise<void>,
 ): Promise<void> {
   if (stopped.aborted) return;
-  const { signal } = over;
+  const signal = AbortSignal.any([over, stopped]);
   setMaxListeners(0, signal);
 
   const dialInTurn = async (address: Address, index: number): Promise<void> => {
@@ -73,13 +73,5 @@ async function dialLane(
     if (!signal.aborted) await dialAt(address, signal);
   };
 
-  // No `AbortSignal.any`: in Node.js 20, `stopped` would keep an entry for each such signal until
-  // it is aborted itself.
-  const callOff = (): void => over.abort();
-  stopped.addEventListener('abort', callOff);
-  try {
-    await Promise.all(addresses.map(dialInTurn));
-  } finally {
-    stopped.removeEventListener('abort', callOff);
-  }
+  await Promise.all(addresses.map(dialInTurn));
 }

@@ -12,7 +12,7 @@ import { crc32 } from 'node:zlib';
 import { freeDiskSpace } from './files/disk-space.ts';
 
 // Keeps what V8 compiles of a bundle for the next start, which saves an eighth of a short command's
-// processor time. `module.enableCompileCache` does the same, but Node.js 20 lacks it.
+// processor time. `module.enableCompileCache` does the same, but never removes an old build's files.
 
 /** Older files are removed. A build of meshwork needs about twenty. */
 const FILES_MAX = 64;

@@ -1,4 +1,3 @@
-/// <reference lib="es2024.arraybuffer" />
 import { STREAM_CHUNK_BYTES_MAX } from '../protocol/streams/stream-frame.ts';
 
 /**

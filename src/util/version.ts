@@ -17,5 +17,5 @@ export function isOlderVersion(one: string, other: string): boolean {
   return sortable(one).localeCompare(sortable(other), 'en', { numeric: true }) < 0;
 }
 
-/** Oldest Node.js that runs this program; a test compares it with package.json. */
-export const NODE_VERSION_MIN = '20.19';
+/** The oldest major version of Node.js that runs this program, as in package.json. */
+export const NODE_VERSION_MIN = 26;

@@ -24,7 +24,7 @@ import {
   CONDA_TOOLS,
   DEBIAN_13,
   DEBIAN_TOOLS,
-  NEWEST_NODE,
+  OLD_NODES,
   NPM_TOOLS,
 } from '../../scripts/test-run/tools.mjs';
 import { testsTouchedBy } from '../../scripts/test-run/touched-tests.mjs';
@@ -93,7 +93,7 @@ describe('test/tools.json', () => {
   const table = readTable('tools');
 
   it('each tool that a run can install is listed with the tests that need it', () => {
-    const tables = [PACKAGES, NPM_TOOLS, NEWEST_NODE, CONDA_TOOLS, DEBIAN_TOOLS, DEBIAN_13];
+    const tables = [PACKAGES, NPM_TOOLS, OLD_NODES, CONDA_TOOLS, DEBIAN_TOOLS, DEBIAN_13];
     const needs = ['earlier releases', 'basic tools, at length', ...tables.flatMap(Object.keys)];
     expect(new Set(Object.keys(table))).toEqual(new Set(needs));
   });

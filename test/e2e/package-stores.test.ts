@@ -124,12 +124,10 @@ class User {
 }
 
 describe.each(['pnpm', 'pnpm-11', 'pnpm-12'])('installed by %s', (name) => {
-  // pnpm 11 does not run on Node.js 20.
-  const tools = [toolFolder(name), ...(name === 'pnpm-11' ? [toolFolder('node-26')] : [])];
-  const found = tools.filter((folder) => folder !== null);
-  const isLacking = found.length < tools.length;
+  const pnpm = toolFolder(name);
+  const isLacking = pnpm === null;
   const newUser = async (): Promise<User> =>
-    new User(await mockedAccount(), ['pnpm', 'pnpm/bin', ...found]);
+    new User(await mockedAccount(), ['pnpm', 'pnpm/bin', pnpm ?? '']);
 
   it.skipIf(isLacking)(
     'the service, the shims and the agents lead to the next version once the store is pruned',

@@ -1,6 +1,6 @@
 /**
  * `run --split` with the test runner of Node.js, on the version that runs these tests and on the
- * newest.
+ * oldest that a project may pin.
  */
 import { execFileSync } from 'node:child_process';
 import { existsSync, rmSync, writeFileSync } from 'node:fs';
@@ -15,7 +15,7 @@ import { BOTH, type Files, LONG, SplitMesh, type SplitRan } from '../fixtures/sp
 import { splitOver } from '../fixtures/split-outcome.ts';
 
 const tsx = toolFolder('tsx');
-const newest = toolFolder('node-26');
+const oldest = toolFolder('node-20');
 
 const testFile = (
   body: string,
@@ -237,15 +237,18 @@ describe('a suite of `node --test`', LONG, () => {
   );
 });
 
-describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () => {
+describe.runIf(oldest !== null)('a suite of `node --test` of Node.js 20', LONG, () => {
   // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
   const profile = (): string => join(bareHome(), '.profile');
-  beforeAll(() => writeFileSync(profile(), `PATH="${newest}:$PATH"\n`));
+  beforeAll(() => writeFileSync(profile(), `PATH="${oldest}:$PATH"\n`));
   afterAll(() => rmSync(profile()));
-  const mesh = new SplitMesh({ path: [newest ?? ''], tools: { node: versionIn(newest) } });
-  testEachVersion(mesh);
+  testEachVersion(new SplitMesh({ path: [oldest ?? ''], tools: { node: versionIn(oldest) } }));
+});
 
-  it('a suite of the newest `node --test` runs whole and fails if it misses the threshold of a config file', async () => {
+describe('options that Node.js 20 lacks', LONG, () => {
+  const mesh = new SplitMesh();
+
+  it('a suite of `node --test` runs whole and fails if it misses the threshold of a config file', async () => {
     const test = { 'experimental-test-coverage': true, 'test-coverage-functions': 100 };
     const project = mesh.project({
       ...COVERING,
@@ -256,7 +259,7 @@ describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () 
     expect(split).toMatchObject({ code: 1, notices: [expect.stringMatching(WHOLE_FOR_COVERAGE)] });
   });
 
-  it('a suite of the newest `node --test` brings the snapshots of all parts home', async () => {
+  it('a suite of `node --test` brings the snapshots of all parts home', async () => {
     const project = mesh.project(
       filesOf(['a', 'b'], (name) => `test('t', (t) => t.assert.snapshot('${name}'));`),
     );
@@ -266,7 +269,7 @@ describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () 
     expect(snapshots.filter((path) => existsSync(join(project.root, path)))).toEqual(snapshots);
   });
 
-  it('a suite of the newest `node --test` runs whole if its global teardown may check the files of all tests', async () => {
+  it('a suite of `node --test` runs whole if its global teardown may check the files of all tests', async () => {
     const writes = (name: string): string =>
       `test('t', () => require('node:fs').writeFileSync('${name}.out', ''));`;
     const teardown = 'exports.globalTeardown = () => {};';
@@ -275,7 +278,7 @@ describe.runIf(newest !== null)('a suite of the newest `node --test`', LONG, () 
     expect(splitOver(split)).toContain('the module of --test-global-setup may check the files');
   });
 
-  it('a suite of the newest `node --test` is left alone without isolation, so that its global setup runs once', async () => {
+  it('a suite of `node --test` is left alone without isolation, so that its global setup runs once', async () => {
     const setup =
       "exports.globalSetup = () => require('node:fs').appendFileSync('setups', 'once');";
     const project = mesh.project({ ...PASSING, 'setup.cjs': setup });

@@ -1,5 +1,4 @@
 /** `run --split` with the real vitest: each split run is compared with the plain one. */
-import { execFileSync } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
@@ -18,7 +17,6 @@ import {
 const TOOLS = process.env['TEST_TOOLS'] ?? '';
 const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
 const COVERAGE_FROM_VITEST = '../../@vitest/coverage-v8/dist/index.js';
-const NEWEST_NODE = toolFolder('node-26');
 const PNPM = toolFolder('pnpm');
 const FAILING = `says "no" & 'never' (1)`;
 /** Tests that are not about the way to the test runner spare themselves the start of npm. */
@@ -344,15 +342,6 @@ describe.runIf(!lacksVitest(2))('a split suite of vitest 2', LONG, () => {
   testEachVersion('vitest 2', (files) => projectOf(files, { vitest: installedVitest(2) }));
 });
 
-describe.runIf(NEWEST_NODE !== null && !lacksVitest(5))('a split suite of vitest 5', LONG, () => {
-  const node = execFileSync(join(NEWEST_NODE ?? '', 'node'), ['-p', 'process.versions.node'])
-    .toString()
-    .trim();
-  const newest = {
-    on: new SplitMesh({ path: [NEWEST_NODE ?? ''], tools: { node }, env }),
-    vitest: installedVitest(5),
-  };
-  const ignoring = { '.gitignore': 'coverage\nnode_modules/.*\n!node_modules/.bin\n' };
-
-  testEachVersion('vitest 5', (files) => projectOf({ ...files, ...ignoring }, newest));
+describe.runIf(!lacksVitest(4))('a split suite of vitest 4', LONG, () => {
+  testEachVersion('vitest 4', (files) => projectOf(files, { vitest: installedVitest(4) }));
 });

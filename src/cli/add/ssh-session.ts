@@ -280,22 +280,19 @@ export class SshSession {
       ...(this.#stop === undefined ? {} : { cancelSignal: this.#stop }),
     });
 
-    const fault = await whyLoginFailed(master, this.#host);
+    const fault = await whyLoginFailed(master.nodeChildProcess, master.stderr, this.#host);
     master.stderr.destroy();
     if (fault === null) return;
 
-    await throwIfInterrupted({ signal: master.signalCode }, this.#stop);
+    await throwIfInterrupted({ signal: master.nodeChildProcess.signalCode }, this.#stop);
     throw new MeshError('node_unreachable', `${this.#host}: ${fault}. Nothing was changed`);
   }
 }
 
 /** Waits until ssh has gone to the background, and then gives null, or until it has failed. */
-function whyLoginFailed(
-  ssh: Pick<ChildProcess, 'once'> & { readonly stderr: Readable },
-  host: string,
-): Promise<string | null> {
+function whyLoginFailed(ssh: ChildProcess, stderr: Readable, host: string): Promise<string | null> {
   let errorOutput = '';
-  ssh.stderr.setEncoding('utf8').on('data', (text: string) => {
+  stderr.setEncoding('utf8').on('data', (text: string) => {
     errorOutput += text;
     // ssh asks the user to touch a security key, so this message must be shown.
     if (/user presence/i.test(text)) process.stderr.write(text);

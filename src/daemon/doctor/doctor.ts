@@ -3,7 +3,6 @@ import {
   isOlderVersion,
   isTable,
   messageOf,
-  NODE_VERSION_MIN,
   cliCommand,
   parseJson,
   VERSION,
@@ -68,7 +67,8 @@ export async function examine(
     const self: CheckedNode = daemon.report ?? { name: nameWithoutDaemon(home, config) };
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
-    const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
+    const nodeJs = pass('Node.js', `version ${process.versions.node}`);
+    const own = [nodeJs, daemon.finding, ...settings.findings, ...ofMachine];
     const ofMesh = await meshChecks(daemon, self);
     const tried = trial === null ? [] : await tryNodes(daemon, self, config, trial);
     return groupedByNode([...own.map((one) => checkOf(self, one)), ...ofMesh, ...tried]);
@@ -269,18 +269,4 @@ function lastStartFailure(home: Home): string | null {
   if (last === undefined || last === '') return null;
   const entry = parseJson(last);
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
-}
-
-/** Node.js 20 has had no fixes since April 2026, and those for 22 end a year later. */
-const NODE_VERSION_RECOMMENDED = '24';
-
-export function nodeVersionFinding(version = process.versions.node): Finding {
-  const isOlderThan = (other: string): boolean =>
-    version.localeCompare(other, 'en', { numeric: true }) < 0;
-  if (isOlderThan(NODE_VERSION_MIN))
-    return fault('Node.js', `is version ${version}; meshwork needs ${NODE_VERSION_MIN} or newer`);
-  const hint = isOlderThan(NODE_VERSION_RECOMMENDED)
-    ? `; ${NODE_VERSION_RECOMMENDED} or newer is recommended`
-    : '';
-  return pass('Node.js', `version ${version}${hint}`);
 }

@@ -226,9 +226,8 @@ function notWritable(path: string, cause: unknown): MeshError {
 const VALID_YEARS = 20;
 
 /**
- * Returns PEM. The X.509 library is loaded only here, since that takes 190 ms. It would sign
- * through WebCrypto, whose Ed25519 prints a warning in early releases of Node.js 20, so `sign` of
- * `node:crypto` takes its place.
+ * Returns PEM. The X.509 library is loaded only here, since that takes 190 ms. It signs through a
+ * stand-in for WebCrypto, since an identity does not hand out its private key.
  */
 async function selfSignedCertificate(identity: Identity, nowWallMs: number): Promise<string> {
   // The X.509 library fails to load without this polyfill.

@@ -48,7 +48,8 @@ export function openSshPipe(
   child.stdout.on('error', (error) => tls.destroy(error)).pipe(tls);
   tls.once('close', () => child.stdout.destroy());
 
-  const stream = Duplex.from({ readable: tls, writable: child.stdin });
+  // The types of Node.js know such a pair only of web streams, although both kinds are documented.
+  const stream = Duplex.from({ readable: tls, writable: child.stdin } as unknown as Duplex);
   child.once('error', (error) => onEnd(notStarted(error, at)));
   child.once('close', (code) => onEnd(failureOfSsh(code, greeting(), stderrText, at)));
 

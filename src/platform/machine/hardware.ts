@@ -70,10 +70,7 @@ async function mayHaveGraphics(options: HardwareOptions): Promise<boolean> {
   );
 }
 
-/**
- * `systeminformation` runs programs synchronously here, so it gets its own process instead of
- * blocking the daemon.
- */
+/** `systeminformation` can't be told to stop, so it gets a process of its own with a time limit. */
 async function graphicsCards({
   env,
   timeoutMs = PROBE_TIMEOUT_MS,

@@ -306,7 +306,7 @@ export function declareLasting(rig: ContainerRig): void {
     const project = rig.project(SERVICE);
     const waits = `docker run --rm --name other -v "$PWD":/app ${IMAGE} sh -c 'until [ -e /app/gate ]; do sleep 0.1; done'`;
     const other = rig.desk.start(['run', '--', waits], { cwd: project });
-    await expect.poll(running).toEqual(['other']);
+    await expect.poll(() => running()).toEqual(['other']);
 
     const run = await rig.bash(project, `docker run --rm -v "$PWD":/app ${IMAGE} true`);
 

@@ -79,7 +79,7 @@ it.runIf(thorough)(
 
 it.runIf(thorough)(
   'the filter for Codex passes over no heavy command that is quoted, wrapped or joined in another way',
-  () => {
+  async () => {
     const words = `make ma ke gcc-12 aarch64-linux-gnu-gcc python3.12 -m build pytest npm run test node --test cat echo git rg
     cd x FOO=1 bash -c time env`;
     const signs = [
@@ -108,9 +108,8 @@ it.runIf(thorough)(
       ...words.split(/\s+/).flatMap((word) => [word, `${word} `]),
       ...signs,
     );
-    const lines = sample(array(piece, { minLength: 1, maxLength: 9 }), 2_000).map((pieces) =>
-      pieces.join(''),
-    );
+    const drawn = await sample(array(piece, { minLength: 1, maxLength: 9 }), { numRuns: 2_000 });
+    const lines = drawn.map((pieces) => pieces.join(''));
     const known = [
       'node\techo --test',
       'node rg }echo --test',

@@ -37,9 +37,9 @@ it('a search gives context as grep does: each line once, with a mark at each bre
   ]);
 });
 
-it('a search finds the same lines in whatever pieces the output comes', () => {
+it('a search finds the same lines in whatever pieces the output comes', async () => {
   const piece = fc.string({ unit: fc.constantFrom('a', 'x', '\n') });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(piece), (pieces) => {
       expect(found(pieces, 'ax', 1)).toEqual(found([pieces.join('')], 'ax', 1));
     }),

@@ -149,13 +149,13 @@ describe('the document of a batch', () => {
     });
   });
 
-  it('the document of a batch is bounded whatever the commands print', () => {
+  it('the document of a batch is bounded whatever the commands print', async () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 200 });
     const output = fc
       .tuple(text, fc.integer({ min: 0, max: 100 }))
       .map(([part, times]) => part.repeat(times));
     const entry = fc.record({ command: text, stdout: output, stderr: output, ok: fc.boolean() });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(entry, { maxLength: 120 }), (given) => {
         const entries = given.map(({ command, stdout, stderr, ok }, index) => ({
           index,

@@ -78,12 +78,12 @@ describe('the run object of a tool', () => {
     },
   );
 
-  it('the run object of a tool is bounded whatever the output and whatever other nodes say', () => {
+  it('the run object of a tool is bounded whatever the output and whatever other nodes say', async () => {
     const text = fc.string({ unit: anyCharacter, maxLength: 3000 });
     const long = fc
       .tuple(text, fc.integer({ min: 1, max: 60 }))
       .map(([part, times]) => part.repeat(times));
-    fc.assert(
+    await fc.assert(
       fc.property(
         long,
         long,

@@ -49,8 +49,8 @@ describe('what a model reads', () => {
     });
   });
 
-  it('what a model reads never takes more room within JSON than it has, whatever the text', () => {
-    fc.assert(
+  it('what a model reads never takes more room within JSON than it has, whatever the text', async () => {
+    await fc.assert(
       fc.property(
         anyText,
         fc.option(anyText),
@@ -65,8 +65,8 @@ describe('what a model reads', () => {
     );
   });
 
-  it('`prefixWithin` gives the longest beginning of a text that fits into its room', () => {
-    fc.assert(
+  it('`prefixWithin` gives the longest beginning of a text that fits into its room', async () => {
+    await fc.assert(
       fc.property(anyText, fc.integer({ min: 0, max: 300 }), (text, room) => {
         const kept = prefixWithin(text, room);
         expect(text.startsWith(kept)).toBe(true);

@@ -63,8 +63,8 @@ describe('text cut from bytes', () => {
     expect(bytesOfText(Uint8Array.of(0xe2, 0x61), 1)).toBe(1);
   });
 
-  it('text cut from bytes gives, read on piece by piece, the text of the whole', () => {
-    fc.assert(
+  it('text cut from bytes gives, read on piece by piece, the text of the whole', async () => {
+    await fc.assert(
       fc.property(anyBytes, fc.integer({ min: 1, max: 9 }), (bytes, step) => {
         let text = '';
         for (let at = 0, tries = 0; at < bytes.byteLength; tries++) {
@@ -80,8 +80,8 @@ describe('text cut from bytes', () => {
     );
   });
 
-  it('text cut from bytes says of every beginning of a text how many bytes it stands for', () => {
-    fc.assert(
+  it('text cut from bytes says of every beginning of a text how many bytes it stands for', async () => {
+    await fc.assert(
       fc.property(anyBytes, (bytes) => {
         const characters = Array.from(decoded(bytes));
         for (let count = 0; count <= characters.length; count++) {

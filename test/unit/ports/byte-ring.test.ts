@@ -5,12 +5,12 @@ import { STREAM_CHUNK_BYTES_MAX } from '../../../src/protocol/streams/stream-fra
 import { TUNNEL_WINDOW_BYTES } from '../../../src/protocol/ports.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 
-it('a copy in the byte ring stays as it is for a whole window, and for the piece after that', () => {
+it('a copy in the byte ring stays as it is for a whole window, and for the piece after that', async () => {
   const size = fc.oneof(
     fc.integer({ min: 1, max: STREAM_CHUNK_BYTES_MAX }),
     fc.constant(STREAM_CHUNK_BYTES_MAX),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(size, { minLength: 30, maxLength: 60 }), (sizes) => {
       const ring = new ByteRing(TUNNEL_WINDOW_BYTES);
       let kept: { copy: Buffer; value: number; endsAt: number }[] = [];

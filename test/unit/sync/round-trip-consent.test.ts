@@ -91,10 +91,7 @@ describe('the next command gets no file that was withheld', () => {
       const command = fc
         .shuffledSubarray(DEEDS, { minLength: 1, maxLength: 6 })
         .map((deeds) => deeds.join('; '));
-      const property = fc.asyncProperty(
-        fc.array(command, { minLength: 1, maxLength: 3 }),
-        expectNoLeak,
-      );
+      const property = fc.property(fc.array(command, { minLength: 1, maxLength: 3 }), expectNoLeak);
       await fc.assert(property, { numRuns: sized(40, 5) });
     },
     600_000,

@@ -353,7 +353,7 @@ describe.runIf(thorough)('any commands, one after the other, with edits in betwe
     'any commands with edits in between leave the same trees as here, in %s',
     async (_, setUp, ignored) => {
       await fc.assert(
-        fc.asyncProperty(fc.array(anyRound, { minLength: 1, maxLength: 4 }), async (rounds) => {
+        fc.property(fc.array(anyRound, { minLength: 1, maxLength: 4 }), async (rounds) => {
           const here = temporaryFolder();
           const there = temporaryFolder();
           const mesh = new RoundTrips(temporaryFolder());

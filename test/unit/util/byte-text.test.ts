@@ -5,8 +5,8 @@ import { anyCharacter } from '../../fixtures/any-text.ts';
 import { fewer } from '../../fixtures/short-run.ts';
 
 describe('byte strings', () => {
-  it('byte strings are decoded as the platform decodes UTF-8, damage included', () => {
-    fc.assert(
+  it('byte strings are decoded as the platform decodes UTF-8, damage included', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 40 }), (array) => {
         const bytes = Buffer.from(array).toString('latin1');
         expect(textOfBytes(bytes)).toBe(
@@ -17,8 +17,8 @@ describe('byte strings', () => {
     );
   });
 
-  it('byte strings are encoded as the platform encodes UTF-8', () => {
-    fc.assert(
+  it('byte strings are encoded as the platform encodes UTF-8', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 40 }), (text) => {
         const bytes = bytesOfText(text);
         expect(bytes).toBe(Buffer.from(text, 'utf8').toString('latin1'));

@@ -24,8 +24,8 @@ describe('escapeControls', () => {
     expect(escapeControls('a\n\tb\r', '\n\t')).toBe('a\n\tb\\u000d');
   });
 
-  test('escapeControls leaves no control in any text', () => {
-    fc.assert(
+  test('escapeControls leaves no control in any text', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
         expect(shown).not.toMatch(
@@ -36,8 +36,8 @@ describe('escapeControls', () => {
     );
   });
 
-  test('escapeControls changes nothing in a text that it has escaped', () => {
-    fc.assert(
+  test('escapeControls changes nothing in a text that it has escaped', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter }), (text) => {
         const shown = escapeControls(text);
         expect(escapeControls(shown)).toBe(shown);

@@ -9,8 +9,8 @@ function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 describe('HeadAndTail', () => {
-  test('HeadAndTail keeps the first and the last bytes of the whole, and tells how many are missing', () => {
-    fc.assert(
+  test('HeadAndTail keeps the first and the last bytes of the whole, and tells how many are missing', async () => {
+    await fc.assert(
       fc.property(
         fc.nat({ max: 40 }),
         fc.nat({ max: 40 }),

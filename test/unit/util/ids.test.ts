@@ -25,8 +25,8 @@ describe('base32', () => {
     expect(base32(Buffer.from(text))).toBe(encoded);
   });
 
-  test('base32 spells every value in its own way, five bits a character', () => {
-    fc.assert(
+  test('base32 spells every value in its own way, five bits a character', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         const text = base32(bytes);
         const bits = [...text].map((char) =>
@@ -53,16 +53,16 @@ describe('a job id', () => {
   const anyTimeMs = fc.nat({ max: 2 ** 47 });
   const anyRandomness = fc.uint8Array({ minLength: 16, maxLength: 20 });
 
-  test('a job id is always of its form', () => {
-    fc.assert(
+  test('a job id is always of its form', async () => {
+    await fc.assert(
       fc.property(anyTimeMs, anyRandomness, (timeMs, random) => {
         expect(isJobId(makeJobId(timeMs, random))).toBe(true);
       }),
     );
   });
 
-  test('job ids sort by their times', () => {
-    fc.assert(
+  test('job ids sort by their times', async () => {
+    await fc.assert(
       fc.property(anyTimeMs, anyTimeMs, anyRandomness, (oneMs, otherMs, random) => {
         expect(makeJobId(oneMs, random) < makeJobId(otherMs, random)).toBe(oneMs < otherMs);
       }),

@@ -17,7 +17,7 @@ test('the product says the version of its package', () => {
 });
 
 test('the package asks for the oldest Node.js that the product accepts', () => {
-  expect(manifest.engines.node).toBe(`^${NODE_VERSION_MIN} || >=22.3`);
+  expect(manifest.engines.node).toBe(`>=${NODE_VERSION_MIN}`);
 });
 
 test.runIf(thorough)(

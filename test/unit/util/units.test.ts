@@ -83,8 +83,8 @@ describe('a duration', () => {
     expect(formatDuration(ms)).toBe(text);
   });
 
-  test('a duration as it is shown never has more of a unit than the next one holds', () => {
-    fc.assert(
+  test('a duration as it is shown never has more of a unit than the next one holds', async () => {
+    await fc.assert(
       fc.property(fc.double({ min: 0, max: 1e9, noNaN: true }), (ms) => {
         expect(formatDuration(ms)).not.toMatch(/\b(1\d{3} ms|60(\.\d)? s|60 min)/);
       }),

@@ -56,9 +56,9 @@ function anyColour(base: number): fc.Arbitrary<string> {
   );
 }
 
-it('the page gives any colour on any other a contrast of 4.5, also if it is dim or inverse', () => {
+it('the page gives any colour on any other a contrast of 4.5, also if it is dim or inverse', async () => {
   const dimOrInverse = fc.subarray([code(2), code(7)]);
-  fc.assert(
+  await fc.assert(
     fc.property(anyColour(30), anyColour(40), dimOrInverse, (text, ground, others) => {
       const { color, background } = styleOf(`${text}${ground}${others.join('')}a`);
       const contrast = contrastOf(channelsOf(color), channelsOf(background || GROUND_OF_BOX));

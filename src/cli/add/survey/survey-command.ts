@@ -17,7 +17,7 @@ export function surveyCommand(): string {
     isPackage: quoted(IS_PACKAGE),
     readBuild: quoted(READ_BUILD),
     readTrust: quoted(READ_TRUST),
-    nodeVersionMin: NODE_VERSION_MIN,
+    nodeVersionMin: String(NODE_VERSION_MIN),
   });
   return atLogin(script);
 }

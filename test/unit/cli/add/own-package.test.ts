@@ -64,7 +64,7 @@ describe.runIf(thorough)('the real package', () => {
 
   it('the package that `add` sends brings the library that finds GPUs', () => {
     const script =
-      "require('./systeminformation.cjs').graphics().then((found) => console.log(found))";
-    expect(printed(script)).toContain('controllers');
+      "require('./systeminformation.cjs').gpu().then((found) => console.log(JSON.stringify(found)))";
+    expect(JSON.parse(printed(script))).toBeInstanceOf(Array);
   });
 });

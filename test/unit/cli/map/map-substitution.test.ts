@@ -11,7 +11,7 @@ import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
 const temporary = temporaryFolders();
 const itemOf = (arg: string) => ({ arg, seq: 7, slot: 3 });
 
-describe("map's arguments", () => {
+describe("map's arguments", async () => {
   test.each([
     [['gzip -9'], 'a.log', ['gzip -9 a.log']],
     [['gzip -9\n'], 'a.log', ['gzip -9 a.log']],
@@ -96,7 +96,7 @@ describe("map's arguments", () => {
   );
   const args = [
     ...HOSTILE_ARGUMENTS,
-    ...fc.sample(fc.string({ unit, maxLength: 8 }), { numRuns: 15, seed }),
+    ...(await fc.sample(fc.string({ unit, maxLength: 8 }), { numRuns: 15, seed })),
   ];
   /** Each is a template and what it prints, where `@` stands for the argument. */
   const quotedDocuments = [

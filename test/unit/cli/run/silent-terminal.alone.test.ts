@@ -34,7 +34,8 @@ function play(steps: readonly (JobEvent | string)[], isShell = false) {
     else terminal.onEvent(step);
     vi.advanceTimersByTime(0);
   }
-  const seen = { sent: String(terminal.keys.read() ?? ''), cancel, wayOut: terminal.wayOut() };
+  const sent = String(terminal.keys.read(terminal.keys.readableLength) ?? '');
+  const seen = { sent, cancel, wayOut: terminal.wayOut() };
   release();
   return seen;
 }

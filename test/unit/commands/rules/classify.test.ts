@@ -351,21 +351,24 @@ describe('any command at all', () => {
     expect(result.tools.length).toBeLessThanOrEqual(REQUIRED_TOOLS_MAX);
   };
 
-  it('any text has a class', () => {
-    fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), expectClass));
+  it('any text has a class', async () => {
+    await fc.assert(fc.property(fc.string({ unit: anyCharacter, maxLength: 300 }), expectClass));
   });
 
-  it.runIf(thorough)('any sequence of words that mean something to the rules has a class', () => {
-    fc.assert(
-      fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
-        expectClass(words.join(' ')),
-      ),
-      { numRuns: fewer(600) },
-    );
-  });
+  it.runIf(thorough)(
+    'any sequence of words that mean something to the rules has a class',
+    async () => {
+      await fc.assert(
+        fc.property(fc.array(fc.constantFrom(...WORDS), { maxLength: 40 }), (words) =>
+          expectClass(words.join(' ')),
+        ),
+        { numRuns: fewer(600) },
+      );
+    },
+  );
 
-  it.runIf(thorough)('any argv is classified without an exception', () => {
-    fc.assert(
+  it.runIf(thorough)('any argv is classified without an exception', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.constantFrom(...WORDS), { minLength: 1, maxLength: 20 }), (words) => {
         classify({ kind: 'argv', argv: words }, context);
       }),
@@ -373,16 +376,16 @@ describe('any command at all', () => {
     );
   });
 
-  it('an echo of any quoted text is light', () => {
-    fc.assert(
+  it('an echo of any quoted text is light', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 100 }), (text) => {
         expect(ofLine(`echo '${text.replaceAll("'", "'\\''")}'`).class).toBe('light');
       }),
     );
   });
 
-  it('a bound, heavy or light line of the table is bound once `git push` follows it', () => {
-    fc.assert(
+  it('a bound, heavy or light line of the table is bound once `git push` follows it', async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(...COMMAND_TABLE.filter((row) => !/[\n#]/.test(row.line))),
         ({ line, expected }) => {

@@ -210,8 +210,8 @@ describe('exec.deny, a guard rail', () => {
     expect(patternFaults(['ls', '-x', ''])).toHaveLength(2);
   });
 
-  it('exec.deny never throws', () => {
-    fc.assert(
+  it('exec.deny never throws', async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: anyCharacter, maxLength: 200 }),
         fc.constantFrom('shell', 'commands'),

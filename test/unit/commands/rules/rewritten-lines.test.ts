@@ -153,9 +153,9 @@ describe.skipIf(lacks('bash'))('with its codes noted', () => {
     'false; make 0 | cat - <(echo "$?")',
   ])('%j does what bash does', expectSameOutcome);
 
-  it('a random line does what bash does', () => {
+  it('a random line does what bash does', async () => {
     const rewritten = lines.filter((line) => withCodesNoted(line, 'codes') !== line);
-    fc.assert(fc.property(rewritten, expectSameOutcome), {
+    await fc.assert(fc.property(rewritten, expectSameOutcome), {
       numRuns: sized(2000, thorough ? 300 : 20),
     });
   });

@@ -50,8 +50,8 @@ describe('the words of a shell line', () => {
     expect(wordsWithPlaces(line)).toEqual(expected);
   });
 
-  it('a quoted text is read as one word, unchanged', () => {
-    fc.assert(
+  it('a quoted text is read as one word, unchanged', async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: anyCharacter, maxLength: 200 }), (text) => {
         const quoted = `'${text.replaceAll("'", "'\\''")}'`;
         expect(wordsWithPlaces(`a ${quoted}`)).toEqual(['a → a', `${quoted} → ${text}`]);
@@ -220,9 +220,9 @@ describe('any text at all', () => {
   const classOf = (line: string): string =>
     classify({ kind: 'line', line }, { scripts: () => null, lists: defaultClassLists }).class;
 
-  it('any text is parsed without an exception', () => {
+  it('any text is parsed without an exception', async () => {
     const pieces = fc.array(fc.constantFrom(...PIECES), { maxLength: 80 });
-    fc.assert(
+    await fc.assert(
       fc.property(pieces, fc.constantFrom('', ' '), (words, gap) => void classOf(words.join(gap))),
       {
         numRuns: fewer(500),

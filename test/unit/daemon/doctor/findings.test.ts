@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import { reportAfterDials } from '../../../../src/client/link-reports.ts';
-import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
+import { adminFinding } from '../../../../src/daemon/doctor/doctor.ts';
 import {
   multicastFinding,
   portFinding,
@@ -131,26 +131,6 @@ test.each([
   { admins: [], ok: false, remedy: 'meshwork leave' },
 ])('on desk, the admins $admins lead to the remedy $remedy', ({ admins, ok, remedy }) => {
   expect(adminFinding({ name: 'desk', admins, peers: [PEER] })).toMatchObject({ ok, remedy });
-});
-
-test.each([
-  { version: '18.20.0', ok: false },
-  { version: '20.9.0', ok: false },
-  { version: '20.19.0', ok: true },
-  { version: '20.20.1', ok: true },
-  { version: '22.3.0', ok: true },
-  { version: '100.0.0', ok: true },
-])('Node.js $version is new enough: $ok', ({ version, ok }) => {
-  expect(nodeVersionFinding(version).ok).toBe(ok);
-});
-
-test.each([
-  { version: '20.20.1', recommends: true },
-  { version: '22.12.0', recommends: true },
-  { version: '24.0.0', recommends: false },
-  { version: '100.0.0', recommends: false },
-])('on Node.js $version, doctor recommends 24 or newer: $recommends', ({ version, recommends }) => {
-  expect(nodeVersionFinding(version).found.includes('24 or newer')).toBe(recommends);
 });
 
 const mdnsFinding = (state: 'off' | 'failed') =>

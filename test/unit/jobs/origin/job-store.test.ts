@@ -278,9 +278,9 @@ test('no more dropped ids are remembered than the bound', () => {
   expect(state.dropped.has(jobId(0))).toBe(false);
 });
 
-test('the entries that a state of the job store gives add up to that state', () => {
+test('the entries that a state of the job store gives add up to that state', async () => {
   const kinds = constantFrom('open', 'started', 'rerun', 'finished', 'requeued', 'dropped');
-  assert(
+  await assert(
     property(array(tuple(kinds, integer({ min: 1, max: 4 }))), (steps) => {
       const state = new JobStoreState();
       for (const [kind, number] of steps) {
@@ -302,12 +302,12 @@ test('the entries that a state of the job store gives add up to that state', () 
   );
 });
 
-test.runIf(thorough)('damage to the job store is told, and costs only what it hit', () => {
+test.runIf(thorough)('damage to the job store is told, and costs only what it hit', async () => {
   const file = new MemoryJournalFile();
   const store = storeOn(file);
   for (let number = 1; number <= 50; number++) store.note(finished(number));
   const whole = file.content;
-  assert(
+  await assert(
     property(nat(whole.byteLength - 1), integer({ min: 0, max: 7 }), (at, bit) => {
       const damaged = new MemoryJournalFile();
       damaged.damage(() => whole.map((byte, i) => (i === at ? byte ^ (1 << bit) : byte)));

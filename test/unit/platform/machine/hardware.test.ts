@@ -43,7 +43,9 @@ describe('GPUs', () => {
     'the search for GPUs names those of other makers without blocking this thread',
     async () => {
       const root = folder();
-      writeTree(root, { 'dev/dri/renderD128': '' });
+      // The library asks lspci only about the cards in /sys, unless it can't list those.
+      const hidesSys = "require('node:fs/promises').readdir = () => Promise.reject(new Error());";
+      writeTree(root, { 'dev/dri/renderD128': '', 'no-sys.cjs': hidesSys });
       // dmidecode ends only once this thread has seen it run, which a blocked thread never would.
       const asked = join(root, 'asked');
       const go = join(root, 'go');
@@ -55,7 +57,7 @@ describe('GPUs', () => {
         join(root, 'lspci'),
         'echo "03:00.0 VGA compatible controller: Intel Corporation Arc A770 (rev 08)"',
       );
-      const path = { PATH: `${root}:${env.PATH}` };
+      const path = { PATH: `${root}:${env.PATH}`, NODE_OPTIONS: `-r ${root}/no-sys.cjs` };
       const looking = detectGpus({ root, nvidiaSmi: null, env: path, timeoutMs: 60_000 });
       await vi.waitFor(() => expect(existsSync(asked)).toBe(true), { timeout: 60_000 });
       writeFileSync(go, '');

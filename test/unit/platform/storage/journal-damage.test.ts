@@ -74,8 +74,8 @@ describe('a journal with flipped bits', () => {
 
   it.runIf(thorough)(
     'a journal with flipped bits loses at most the records that were touched, and tells each of them',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(fc.uniqueArray(bit, { minLength: 1, maxLength: 12 }), (bits) => {
           const { entries: found, damage } = decodeJournal(flip(bits));
           const touched = new Set(bits.map((at) => lineOf(at >> 3)));
@@ -109,7 +109,7 @@ describe('a journal with flipped bits', () => {
     async () => {
       const path = join(folder(), 'a.journal');
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.uniqueArray(bit, { maxLength: 6 }),
           fc.integer({ min: 0, max: whole.byteLength }),
           fc.uint8Array({ maxLength: 200 }),

@@ -78,7 +78,7 @@ function isTaken(json: string): boolean {
 }
 
 describe('orders are read by hand as the schema says', () => {
-  it("the runner's reader of orders takes each order to run that the schema takes, unchanged", () => {
+  it("the runner's reader of orders takes each order to run that the schema takes, unchanged", async () => {
     const text = fc
       .string({ unit: 'grapheme', minLength: 1, maxLength: 50 })
       .filter((each) => !each.includes('\0'));
@@ -118,7 +118,7 @@ describe('orders are read by hand as the schema says', () => {
         fc.record({ uid: fc.nat(), gid: fc.nat(), groups: fc.array(fc.nat(), { maxLength: 4 }) }),
       ),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(order, (value) => {
         const json = JSON.stringify(value);
         expect(parseOrder(json)).toEqual(toRunnerSchema.parse(JSON.parse(json)));

@@ -134,7 +134,7 @@ describe('an output log', () => {
 
   it.runIf(thorough)(
     'an output log gives every stream from any offset, while it is written, after its end and when it is read back',
-    () => {
+    async () => {
       const writes = fc.array(
         fc.record({
           stream: fc.constantFrom<OutputStream>('stdout', 'stderr'),
@@ -142,7 +142,7 @@ describe('an output log', () => {
         }),
         { minLength: 1, maxLength: 40 },
       );
-      fc.assert(
+      await fc.assert(
         fc.property(writes, fc.nat(), (list, salt) => {
           const log = newLog(64 * MIB);
           const model = new Model();

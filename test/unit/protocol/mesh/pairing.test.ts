@@ -41,8 +41,8 @@ const codeOf = (text: string): string => {
 };
 
 describe('an invitation token', () => {
-  it('an invitation token comes back as it was, also wrapped and indented by a terminal', () => {
-    fc.assert(
+  it('an invitation token comes back as it was, also wrapped and indented by a terminal', async () => {
+    await fc.assert(
       fc.property(token, (value) => {
         const text = encodeToken(value);
         expect(text).toMatch(/^mw1[A-Za-z0-9_-]+$/);
@@ -115,13 +115,13 @@ describe('an invitation token', () => {
     expect(codeOf('mw0AAAA')).toBe('protocol_mismatch');
   });
 
-  it('a random text is refused as an invitation token, without an exception', () => {
+  it('a random text is refused as an invitation token, without an exception', async () => {
     const anything = fc.oneof(
       fc.string(),
       fc.base64String(),
       fc.string().map((text) => `mw1${text}`),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anything, (text) => {
         expect(decodeToken(text).ok).toBe(false);
       }),

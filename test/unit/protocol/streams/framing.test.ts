@@ -48,8 +48,8 @@ const frame = fc.record({
 });
 
 describe('the frame decoder', () => {
-  test('the frame decoder gives back the frames, however the bytes are cut', () => {
-    fc.assert(
+  test('the frame decoder gives back the frames, however the bytes are cut', async () => {
+    await fc.assert(
       fc.property(
         fc.array(frame, { maxLength: 20 }),
         fc.array(fc.integer({ min: 1, max: 300 }), { minLength: 1, maxLength: 10 }),

@@ -86,8 +86,8 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 describe('one stream between two muxes', () => {
   test.runIf(thorough)(
     'one stream between two muxes delivers every byte in order, within its credit, and its end once, under any schedule',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(
           fc.integer({ min: 0, max: 400 }),
           fc.array(action, { maxLength: 120 }),
@@ -137,8 +137,8 @@ describe('one stream between two muxes', () => {
 
   test.each(['sender', 'receiver'] as const)(
     'one stream between two muxes is aborted by its %s at any moment, which the other side hears once',
-    (who) => {
-      fc.assert(
+    async (who) => {
+      await fc.assert(
         fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
           const { wire, told, incoming, outgoing } = rig(100);
           for (const one of actions) {

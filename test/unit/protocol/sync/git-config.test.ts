@@ -101,7 +101,7 @@ test.each(['[core', 'a = b', '[core]\n\tname = "open', '[core] x = \\q', '\0', '
   },
 );
 
-test('sanitising any settings a second time changes nothing', () => {
+test('sanitising any settings a second time changes nothing', async () => {
   const word = fc.constantFrom(
     'core',
     'remote',
@@ -127,7 +127,7 @@ test('sanitising any settings a second time changes nothing', () => {
     'é',
   );
   const text = fc.array(word, { maxLength: 60 }).map((words) => words.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(text, (source) => {
       const once = sanitiseGitConfig(source);
       expect(sanitiseGitConfig(once)).toBe(once);
@@ -136,11 +136,11 @@ test('sanitising any settings a second time changes nothing', () => {
   );
 });
 
-test('any value that is written into the settings of git is read back as it was', () => {
+test('any value that is written into the settings of git is read back as it was', async () => {
   const value = fc
     .array(fc.constantFrom('"', '\\', '\n', '\t', ' ', '#', ';', 'a', 'é'), { maxLength: 8 })
     .map((chars) => chars.join(''));
-  fc.assert(
+  await fc.assert(
     fc.property(value, value, (name, section) => {
       const written = writeGitConfig([
         { key: 'user.name', value: name },

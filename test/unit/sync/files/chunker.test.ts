@@ -79,7 +79,7 @@ describe('chunkEnd', () => {
 
   it.runIf(thorough)(
     'chunkEnd finds the same chunks again around an edit: less than 4 MiB is new',
-    () => {
+    async () => {
       const base = noise(24 * MIB, 3);
       const known = new Set(chunksOf(base));
       const edit = fc.record({
@@ -87,7 +87,7 @@ describe('chunkEnd', () => {
         bytes: fc.uint8Array({ maxLength: 40 }),
         cut: fc.nat(40),
       });
-      fc.assert(
+      await fc.assert(
         fc.property(edit, ({ at, bytes, cut }) => {
           const edited = Buffer.concat([base.subarray(0, at), bytes, base.subarray(at + cut)]);
           const fresh = chunksOf(edited).filter((chunk) => !known.has(chunk));

@@ -15,7 +15,7 @@ const anyTimeUs = fc
   .tuple(fc.integer({ min: YEAR_1971_S, max: YEAR_2100_S }), fc.integer({ min: 0, max: 999_999 }))
   .map(([seconds, microseconds]) => seconds * 1_000_000 + microseconds);
 
-it('a file that is given a time is never newer than that, and is read back with it', () => {
+it('a file that is given a time is never newer than that, and is read back with it', async () => {
   const file = join(folder(), 'object.o');
   writeFileSync(file, '');
 
@@ -28,5 +28,5 @@ it('a file that is given a time is never newer than that, and is read back with 
     expect(timeUsOf(file, lstatSync(file))).toBe(timeUs);
   });
   const examples: [number][] = [[1_790_000_000_123_000], [1_790_000_000_999_999]];
-  fc.assert(property, { numRuns: fewer(5000), examples });
+  await fc.assert(property, { numRuns: fewer(5000), examples });
 });

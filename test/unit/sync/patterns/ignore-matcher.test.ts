@@ -132,8 +132,8 @@ function matcherOf(gitignores: Iterable<readonly [string, string]>): Patterns {
   return matcher;
 }
 
-test('the matcher of patterns matches as git does, in trees with ignore files at any depth', () => {
-  fc.assert(
+test('the matcher of patterns matches as git does, in trees with ignore files at any depth', async () => {
+  await fc.assert(
     fc.property(
       fc.array(path, { minLength: 3, maxLength: 12 }),
       patterns,

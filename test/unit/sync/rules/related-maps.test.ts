@@ -22,7 +22,7 @@ const changes = fc.oneof(
 );
 const step = fc.record({ changes, isInPlace: fc.boolean(), from: fc.nat(), searched: fc.nat() });
 
-it('a search finds what a test of every path finds, in old and new maps of any history', () => {
+it('a search finds what a test of every path finds, in old and new maps of any history', async () => {
   const property = fc.property(fc.array(step, { minLength: 20 }), (steps) => {
     const findOnes = pathSearch<number>((number) => number === 1);
     const findDifferences = differenceSearch<number>(Object.is);
@@ -50,10 +50,10 @@ it('a search finds what a test of every path finds, in old and new maps of any h
       );
     }
   });
-  fc.assert(property, { numRuns: fewer(30) });
+  await fc.assert(property, { numRuns: fewer(30) });
 });
 
-it('a map with changes reads like a copy with those changes, and leaves the earlier map as it was', () => {
+it('a map with changes reads like a copy with those changes, and leaves the earlier map as it was', async () => {
   const contentOf = (map: ReadonlyMap<string, number>): string => {
     const visited: string[] = [];
     map.forEach((number, path) => visited.push(`${path},${number}`));
@@ -75,7 +75,7 @@ it('a map with changes reads like a copy with those changes, and leaves the earl
     }
     for (const { map, copy } of pairs) expect(contentOf(map)).toBe(contentOf(copy));
   });
-  fc.assert(property, { numRuns: fewer(30) });
+  await fc.assert(property, { numRuns: fewer(30) });
 });
 
 it('a second search tests only the paths that have changed', () => {

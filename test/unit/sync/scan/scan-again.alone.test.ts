@@ -176,7 +176,7 @@ test.runIf(thorough)(
       minLength: 6,
       maxLength: 12,
     });
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.boolean(),
       fc.boolean(),
       files,

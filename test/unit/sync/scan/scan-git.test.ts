@@ -466,7 +466,7 @@ test.runIf(thorough)(
       ),
       { maxLength: 3 },
     );
-    const property = fc.asyncProperty(files, rules, async (wanted, ignores) => {
+    const property = fc.property(files, rules, async (wanted, ignores) => {
       const texts = Object.fromEntries(
         ignores.map(([folder, lines]) => [join(folder, '.gitignore'), lines.join('\n')]),
       );

@@ -215,7 +215,7 @@ test.runIf(thorough)(
       minLength: 8,
       maxLength: 16,
     });
-    const property = fc.asyncProperty(fc.boolean(), anyRounds, async (isGit, rounds) => {
+    const property = fc.property(fc.boolean(), anyRounds, async (isGit, rounds) => {
       const made = project({}, isGit);
       const there = scannerThere({ root: made.root, hashFile: join(made.home, 'there') });
       onTestFinished(() => there.stopWatching());

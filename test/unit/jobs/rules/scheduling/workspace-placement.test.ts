@@ -416,8 +416,8 @@ describe('whatever is known of nodes and files', () => {
     seed: integer({ min: 1, max: 1000 }),
   });
 
-  test('each node is a candidate or has a reason, and files go only where they may', () => {
-    checkAll(
+  test('each node is a candidate or has a reason, and files go only where they may', async () => {
+    await checkAll(
       property(node, node, node, asked, (own, one, two, ask) => {
         const make = (name: string, known: typeof own): Candidate => {
           const { state, os, slotsFree, hasMake, overloaded } = known;

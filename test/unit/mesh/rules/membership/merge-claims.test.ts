@@ -165,7 +165,7 @@ const mergeAll = (all: readonly Claim[]): VersionedState | null => {
   return view;
 };
 
-test('claims with records come to one view in whatever order and however often they arrive', () => {
+test('claims with records come to one view in whatever order and however often they arrive', async () => {
   const claims = fc.array(
     fc.record({
       incarnation: fc.integer({ min: 1, max: 3 }),
@@ -174,8 +174,8 @@ test('claims with records come to one view in whatever order and however often t
     }),
     { minLength: 1, maxLength: 8 },
   );
-  fc.assert(
-    fc.property(claims, fc.infiniteStream(fc.nat()), (raw, order) => {
+  await fc.assert(
+    fc.property(claims, fc.iterator(fc.nat()), (raw, order) => {
       const all = raw.map(honest);
       const shuffled = [...all, ...all]
         .map((one) => ({ one, key: Number(order.next().value) }))

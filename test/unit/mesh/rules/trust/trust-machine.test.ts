@@ -356,8 +356,8 @@ describe.runIf(thorough)('a network of machines', () => {
     return [...machines.values()];
   }
 
-  it('a network of machines agrees on members and revocations after loss, repetition and reordering', () => {
-    fc.assert(
+  it('a network of machines agrees on members and revocations after loss, repetition and reordering', async () => {
+    await fc.assert(
       fc.property(fc.integer(), (seed) => {
         const [first, ...others] = converge(seed).map(({ trust }) => ({
           members: [...trust.members.values()].toSorted((a, b) => (a.node < b.node ? -1 : 1)),

@@ -243,10 +243,10 @@ const summary = (trust: TrustSet) => ({
 });
 
 describe('for any set of statements', () => {
-  const shuffledOf = fc.tuple(statements, fc.infiniteStream(fc.nat()));
+  const shuffledOf = fc.tuple(statements, fc.iterator(fc.nat()));
 
-  it.runIf(thorough)('the order of statements and their duplicates change nothing', () => {
-    fc.assert(
+  it.runIf(thorough)('the order of statements and their duplicates change nothing', async () => {
+    await fc.assert(
       fc.property(shuffledOf, ([list, keys]) => {
         const shuffled = [...list, ...list.slice(0, 3)]
           .map((statement) => ({ statement, key: keys.next().value as number }))
@@ -263,8 +263,8 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('statements of strangers and of members without admin change nothing', () => {
-    fc.assert(
+  it('statements of strangers and of members without admin change nothing', async () => {
+    await fc.assert(
       fc.property(statements, node, node, fc.boolean(), (list, by, about, admin) => {
         const rulings = evaluateStatements(list, mesh);
         fc.pre(rulings !== null && !rulings.authorities.has(by) && by !== about);
@@ -275,8 +275,8 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('nobody is both member and revoked', () => {
-    fc.assert(
+  it('nobody is both member and revoked', async () => {
+    await fc.assert(
       fc.property(statements, (list) => {
         const trust = evaluated(list);
         for (const id of trust.members.keys()) expect(trust.revoked.has(id)).toBe(false);
@@ -285,8 +285,8 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('a revocation by a ruling authority is never undone by a grant', () => {
-    fc.assert(
+  it('a revocation by a ruling authority is never undone by a grant', async () => {
+    await fc.assert(
       fc.property(statements, node, node, (list, by, about) => {
         const trust = evaluated(list);
         const after = evaluated([...list, grant(by, about, { at: 77 })]);
@@ -297,8 +297,8 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('what is relevant leads to the same trust, each statement after the grant of its signer', () => {
-    fc.assert(
+  it('what is relevant leads to the same trust, each statement after the grant of its signer', async () => {
+    await fc.assert(
       fc.property(statements, (list) => {
         const relevant = relevantOf(list);
         expect(summary(evaluated(relevant)).members).toEqual(summary(evaluated(list)).members);
@@ -312,8 +312,8 @@ describe('for any set of statements', () => {
     );
   });
 
-  it('the chain of a member proves its membership alone', () => {
-    fc.assert(
+  it('the chain of a member proves its membership alone', async () => {
+    await fc.assert(
       fc.property(statements, (list) => {
         const rulings = evaluateStatements(list, mesh);
         if (rulings === null) return;

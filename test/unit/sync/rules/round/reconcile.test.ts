@@ -237,8 +237,8 @@ describe('any three states', () => {
 
   it.runIf(thorough)(
     'whatever the three states are, every new content is in the resulting tree or among the losers',
-    () => {
-      fc.assert(
+    async () => {
+      await fc.assert(
         fc.property(
           anyStates,
           fc.constantFrom('here' as const, null),
@@ -260,8 +260,8 @@ describe('any three states', () => {
     },
   );
 
-  it('whatever has changed on one side alone, the result is that side', () => {
-    fc.assert(
+  it('whatever has changed on one side alone, the result is that side', async () => {
+    await fc.assert(
       fc.property(anyStates, ([agreed, changed]) => {
         expect(decide(agreed, changed, agreed)).toMatchObject({ lost: [] });
         expect(decide(agreed, changed, agreed).result).toEqual(changed);
