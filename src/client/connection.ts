@@ -77,14 +77,14 @@ export class ApiConnection {
    */
   #lastHandledId = Infinity;
   #isEnvironmentSent = false;
-  #settleClosed: (reason: string) => void = () => undefined;
+  readonly #closing = Promise.withResolvers<string>();
 
   /** @internal use openConnection, which also calls `onMessage` and `onClose` */
   constructor(channel: FrameSocket, hello: DaemonHello) {
     this.#channel = channel;
     this.#hello = hello;
     this.daemon = { pid: hello.pid, version: hello.version, protocol: protocolIn(hello) };
-    this.whenClosed = new Promise((settle) => (this.#settleClosed = settle));
+    this.whenClosed = this.#closing.promise;
   }
 
   get mux(): StreamMux {
@@ -149,7 +149,7 @@ export class ApiConnection {
       const mayBeSubmittedAgain = method === 'submit' && id > this.#lastHandledId;
       this.#pending.settle(id, err(mayBeSubmittedAgain ? daemonRestarting() : lost));
     }
-    this.#settleClosed(reason);
+    this.#closing.resolve(reason);
   }
 
   #sendEnvironment(own: ClientEnvironment, added: ClientEnvironment | undefined): void {

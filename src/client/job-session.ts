@@ -77,7 +77,7 @@ export class JobSession {
   readonly #cancelled = new AbortController();
   #stdin: InputFeed | null = null;
   #id: JobId | null = null;
-  #resolveAccepted: (job: string) => void = () => undefined;
+  readonly #accepted = Promise.withResolvers<string>();
   #size: TerminalSize | null = null;
   #stopSignal: StopSignal = 'SIGTERM';
   #wasContinued = false;
@@ -89,10 +89,9 @@ export class JobSession {
     this.#stdout = new OutputReader(io.onStdout, () => this.cancel());
     this.#stderr = new OutputReader(io.onStderr, () => this.cancel());
 
-    const accepted = new Promise<string>((resolve) => (this.#resolveAccepted = resolve));
     this.result = this.#run();
     // A caller may await only `result`, which rejects too.
-    this.job = Promise.race([accepted, this.result.then(({ job_id: job }) => job)]);
+    this.job = Promise.race([this.#accepted.promise, this.result.then(({ job_id: job }) => job)]);
     ignoreFailure(this.job);
   }
 
@@ -306,7 +305,7 @@ export class JobSession {
     if (this.#wasContinued) ignoreFailure(this.steer({ act: 'continue' }));
 
     if (!isFirstDaemon) return;
-    this.#resolveAccepted(job);
+    this.#accepted.resolve(job);
     this.#io.onEvent?.({ kind: 'accepted', job });
   }
 

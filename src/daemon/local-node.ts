@@ -36,8 +36,8 @@ export interface Ending {
 
 export class LocalNode {
   readonly #services: NodeServices;
-  #resolveDown: (ending: Ending) => void = () => undefined;
-  readonly whenDown = new Promise<Ending>((resolve) => (this.#resolveDown = resolve));
+  readonly #down = Promise.withResolvers<Ending>();
+  readonly whenDown = this.#down.promise;
   isGoingDown = false;
   #isRestarting = false;
 
@@ -387,7 +387,7 @@ export class LocalNode {
       while (this.#openJobCount > 0) await sleep(IDLE_CHECK_MS, null, { ref: false });
     }
     // The answer goes out before the node goes down.
-    setImmediate(() => this.#resolveDown({ why: STOPPED_ON_REQUEST, comesBack: false }));
+    setImmediate(() => this.#down.resolve({ why: STOPPED_ON_REQUEST, comesBack: false }));
     return { jobs_ended: waitsForJobs ? 0 : openJobCount };
   }
 
@@ -405,7 +405,7 @@ export class LocalNode {
   #goDownForRestart() {
     this.isGoingDown = true;
     this.#isRestarting = true;
-    setImmediate(() => this.#resolveDown({ why: 'restart', comesBack: true }));
+    setImmediate(() => this.#down.resolve({ why: 'restart', comesBack: true }));
     return {
       jobs_running: this.#openJobCount,
       ...this.#services.startedWith,

@@ -82,8 +82,7 @@ export async function runProgram(program: Program): Promise<ProgramEnd> {
   };
 
   let limitHit = null as 'timeout' | 'too_much_output' | null;
-  let onEnded = (): void => undefined;
-  const ended = new Promise<void>((resolve) => (onEnded = resolve));
+  const { promise: ended, resolve: onEnded } = Promise.withResolvers<void>();
   const stop = (why: 'timeout' | 'too_much_output'): void => {
     const hasExited = child.exitCode !== null || child.signalCode !== null;
     if (limitHit !== null || hasExited) return;

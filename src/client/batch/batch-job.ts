@@ -75,7 +75,7 @@ export class BatchJob<T, O extends JobOutput> {
    * cancelled or has a result.
    */
   #secondCopy: 'no' | 'allowed' | 'asked' = 'no';
-  #end: (run: RunReport) => void = () => undefined;
+  readonly #end = Promise.withResolvers<RunReport>();
 
   constructor(
     api: BatchApi,
@@ -88,7 +88,7 @@ export class BatchJob<T, O extends JobOutput> {
     this.#source = source;
     this.item = item;
     this.estimateMs = estimateS === null ? null : estimateS * MS_PER_SECOND;
-    this.ended = new Promise((resolve) => (this.#end = resolve));
+    this.ended = this.#end.promise;
     this.output = source.outputOf(item);
 
     try {
@@ -97,7 +97,7 @@ export class BatchJob<T, O extends JobOutput> {
       if (spec.idempotent && spec.target.kind === 'any') this.#secondCopy = 'allowed';
       this.#submit(spec, this.output);
     } catch (error) {
-      this.#end(refusalReport(error, source.cwd));
+      this.#end.resolve(refusalReport(error, source.cwd));
     }
   }
 
@@ -231,6 +231,6 @@ export class BatchJob<T, O extends JobOutput> {
       const where = slower.whereabouts.node ?? 'another node';
       this.#notices.push(`it ran on ${where} as well, whose copy was ended: this one was faster`);
     }
-    this.#end({ ...run, notices: [...run.notices, ...this.#notices] });
+    this.#end.resolve({ ...run, notices: [...run.notices, ...this.#notices] });
   }
 }

@@ -124,8 +124,7 @@ export class Dispatch {
    * @param estimateMs its duration according to the history
    */
   submit(spec: JobSpec, io: Item['io'], estimateMs: number | null): ItemHandle {
-    let end: Item['end'] = () => undefined;
-    const result = new Promise<RunReport>((resolve) => (end = resolve));
+    const { promise: result, resolve: end } = Promise.withResolvers<RunReport>();
     const item: Item = {
       place: this.#submittedCount++,
       estimateMs: estimateMs ?? 0,

@@ -40,10 +40,7 @@ export function callbackSink(onData: (bytes: Uint8Array) => void, signal: AbortS
   const sink = {
     bytes: 0,
     switchTo(mux: StreamMux, id: number): SourceTransfer {
-      let settle: (end: SourceEnd) => void;
-      const done = new Promise<SourceEnd>((resolve) => {
-        settle = resolve;
-      });
+      const { promise: done, resolve: settle } = Promise.withResolvers<SourceEnd>();
       const source: IncomingStream = mux.openIncoming(id, STREAM_WINDOW_BYTES, {
         onData: (data) => {
           sink.bytes += data.byteLength;

@@ -103,8 +103,8 @@ export class PeerSocketLink implements PeerLink {
   readonly #undelivered: LinkMessage[] = [];
   #undeliveredBytes = 0;
   endReason: string | null = null;
-  #settleEnded: (reason: string) => void = () => undefined;
-  readonly ended = new Promise<string>((resolve) => (this.#settleEnded = resolve));
+  readonly #ending = Promise.withResolvers<string>();
+  readonly ended = this.#ending.promise;
   readonly #awaitedAnswers = new Set<{ readonly askedAtMs: number; onAnswer(): void }>();
   readonly #heardAtMsBySocket = new Map<WebSocket, number>();
   #lastHeardAtMs = performance.now();
@@ -347,7 +347,7 @@ export class PeerSocketLink implements PeerLink {
     this.#facts.onClosed?.();
     const handlers = this.#handlers;
     if (handlers !== null) queueMicrotask(() => handlers.onClose(reason));
-    this.#settleEnded(reason);
+    this.#ending.resolve(reason);
   }
 }
 

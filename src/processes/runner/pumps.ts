@@ -34,7 +34,7 @@ export class OutputPump {
   /** The bytes that came after the process tree had gone; null until then. */
   #drainedBytes: number | null = null;
   #silenceTimer: NodeJS.Timeout | undefined;
-  #resolveDone: () => void = () => undefined;
+  readonly #ending = Promise.withResolvers<void>();
   /** Set while all output is dropped: see `dropRest`. */
   #onDropped: (() => void) | null = null;
 
@@ -44,7 +44,7 @@ export class OutputPump {
     this.#output = output;
     this.#log = log;
     this.#bytesMax = bytesMax ?? Number.POSITIVE_INFINITY;
-    this.done = new Promise((resolve) => (this.#resolveDone = resolve));
+    this.done = this.#ending.promise;
   }
 
   get isHeldBack(): boolean {
@@ -101,7 +101,7 @@ export class OutputPump {
     this.#sourceEnded = true;
     clearTimeout(this.#silenceTimer);
     if (!this.#staysOpen) this.#source?.destroy();
-    this.#resolveDone();
+    this.#ending.resolve();
   }
 
   /**
