@@ -100,7 +100,8 @@ const OPTIONS = {
   platform: 'node',
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
-  target: 'node26',
+  // src/platform/old-node.ts says why.
+  target: 'node22',
   define: {
     'import.meta.url': '__filename',
     LIBRARY_FILES: JSON.stringify(LIBRARIES),
@@ -207,13 +208,8 @@ const files = Object.fromEntries(
   await Promise.all(Object.entries(making).map(async ([key, name]) => [key, await name])),
 );
 // dist/cli.js contains the hashed names of all these files, so its own hash identifies the build.
-const define = {
-  FILES: JSON.stringify(files),
-  HOOK_FILE: JSON.stringify(files.codex),
-  NODE_VERSION_MIN: String((await exportsOf('src/util/version.ts')).NODE_VERSION_MIN),
-};
-// The version of Node.js that a project pins may start this file, which then looks for a newer one.
-await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define, target: 'node18' });
+const define = { FILES: JSON.stringify(files), HOOK_FILE: JSON.stringify(files.codex) };
+await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define });
 await build({
   ...OPTIONS,
   entryPoints: { 'codex-hook': 'src/agents/codex-main.ts' },

@@ -1,7 +1,7 @@
 #!/usr/bin/env node
 import { firstWord, mayDropInput, QUICK, runsDaemon } from './cli/first-word.ts';
 import { loadBundle } from './platform/code-cache.ts';
-import { handOverToNewerNode } from './platform/service/newer-node.ts';
+import { refuseOldNode } from './platform/old-node.ts';
 import type { main } from './main.ts';
 
 // This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of
@@ -14,12 +14,6 @@ import type { main } from './main.ts';
 declare const FILES: Readonly<
   Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
 >;
-/** That of src/util/version.ts. */
-declare const NODE_VERSION_MIN: number;
-
-/** As in src/cli/run/exit-code.ts, which this file does not import so that it stays small. */
-const EXIT_MESHWORK = 125;
-
 function fileFor(words: readonly string[]): string {
   const command = firstWord(words);
   if (runsDaemon(words)) return FILES.daemon;
@@ -31,14 +25,7 @@ function fileFor(words: readonly string[]): string {
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 
-if (Number.parseInt(process.versions.node, 10) < NODE_VERSION_MIN) {
-  handOverToNewerNode(__filename);
-  const remedy = `Install ${NODE_VERSION_MIN} or newer, and start meshwork with that`;
-  console.error(
-    `meshwork: Node.js ${process.versions.node} is too old; nothing was done. ${remedy}`,
-  );
-  process.exit(EXIT_MESHWORK);
-}
+refuseOldNode();
 
 const words = process.argv.slice(2);
 // The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that

@@ -17,5 +17,5 @@ export function isOlderVersion(one: string, other: string): boolean {
   return sortable(one).localeCompare(sortable(other), 'en', { numeric: true }) < 0;
 }
 
-/** The oldest major version of Node.js that runs this program, as in package.json. */
+/** The major version of Node.js that a node needs, as in package.json. */
 export const NODE_VERSION_MIN = 26;

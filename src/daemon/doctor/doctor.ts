@@ -3,6 +3,7 @@ import {
   isOlderVersion,
   isTable,
   messageOf,
+  NODE_VERSION_MIN,
   cliCommand,
   parseJson,
   VERSION,
@@ -67,8 +68,7 @@ export async function examine(
     const self: CheckedNode = daemon.report ?? { name: nameWithoutDaemon(home, config) };
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
-    const nodeJs = pass('Node.js', `version ${process.versions.node}`);
-    const own = [nodeJs, daemon.finding, ...settings.findings, ...ofMachine];
+    const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
     const ofMesh = await meshChecks(daemon, self);
     const tried = trial === null ? [] : await tryNodes(daemon, self, config, trial);
     return groupedByNode([...own.map((one) => checkOf(self, one)), ...ofMesh, ...tried]);
@@ -269,4 +269,11 @@ function lastStartFailure(home: Home): string | null {
   if (last === undefined || last === '') return null;
   const entry = parseJson(last);
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
+}
+
+/** An older version is no fault, since it may only be the one that the present project pins. */
+export function nodeVersionFinding(version = process.versions.node): Finding {
+  const isOld = Number.parseInt(version, 10) < NODE_VERSION_MIN;
+  const hint = isOld ? `; start the daemon with ${NODE_VERSION_MIN} or newer` : '';
+  return pass('Node.js', `version ${version}${hint}`);
 }

@@ -7,6 +7,6 @@ for node in "$(command -v node)" /usr/local/bin/node /opt/homebrew/bin/node "$HO
   "$HOME/Library/Application Support"/fnm/node-versions/*/installation/bin/node "$HOME"/.fnm/node-versions/*/installation/bin/node \
   "$HOME"/.local/share/mise/installs/node/*/bin/node "$HOME"/.asdf/installs/nodejs/*/bin/node \
   /opt/homebrew/opt/node@*/bin/node /usr/local/opt/node@*/bin/node; do
-  if [ -x "$node" ] && MW_NODE_ON_TRIAL=1 "$node" "$@" </dev/null >/dev/null 2>&1; then printf '%s\n' "$node"; exit; fi
+  if [ -x "$node" ] && "$node" "$@" </dev/null >/dev/null 2>&1; then printf '%s\n' "$node"; exit; fi
 done
 exit 1

@@ -87,8 +87,8 @@ describe.runIf(thorough)('the real vitest', { timeout: 2 * RUN_MS_MAX }, () => {
   // Version 2 does not show itself to globalSetup, so its test could not wait for the hand-back.
   describe.each([
     { major: 3, folder: thorough ? toolFolder('vitest-3') : null },
-    { major: 4, folder: resolve('node_modules/.bin') },
-    { major: 5, folder: thorough ? toolFolder('vitest-5') : null },
+    { major: 4, folder: thorough ? toolFolder('vitest-4') : null },
+    { major: 5, folder: resolve('node_modules/.bin') },
   ])('a late part of vitest $major', ({ folder }) => {
     const ids = ['a.test.js', 'b.test.js', 'c.test.js'];
     // The first file runs until vitest is cancelling, and then has one more test.
