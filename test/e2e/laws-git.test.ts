@@ -229,8 +229,9 @@ describe('a daemon that is killed while it moves git', () => {
     open();
     await killAtUpdate(desk);
     await desk.up();
-    expect(leftIn(project)).toEqual([]);
+    // Until then, the new daemon's own round has files there.
     await desk.run(['wait', job]);
+    expect(leftIn(project)).toEqual([]);
     expect(here(SHOW_COMMIT)).toBe(WHOLE_COMMIT);
   });
 
