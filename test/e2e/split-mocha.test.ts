@@ -3,22 +3,29 @@ import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
 import { lacks } from '../fixtures/needs.ts';
+import { splitMeshOnNode } from '../fixtures/pinned-node.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { BOTH, type Files, LONG, SplitMesh } from '../fixtures/split-mesh.ts';
+import {
+  BOTH,
+  type Files,
+  LONG,
+  SplitMesh,
+  type SplitMeshOptions,
+} from '../fixtures/split-mesh.ts';
 import { splitOver } from '../fixtures/split-outcome.ts';
 
 const newest = toolFolder('mocha');
 const oldest = toolFolder('mocha-10');
+const node20 = toolFolder('node-20');
 const c8 = toolFolder('c8');
 const nyc = toolFolder('nyc');
 
-const meshWith = (...folders: readonly (string | null)[]): SplitMesh =>
-  new SplitMesh({
-    path: folders.filter((folder) => folder !== null),
-    tools: { mocha: '1.0.0' },
-    env: { CI: '' },
-  });
+const optionsWith = (...folders: readonly (string | null)[]): SplitMeshOptions => ({
+  path: folders.filter((folder) => folder !== null),
+  tools: { mocha: '1.0.0' },
+  env: { CI: '' },
+});
 
 const testFile = (body: string): string => `const assert = require('node:assert');
 const hook = (name) => require('node:child_process').execFileSync('./hook', [name]);
@@ -128,7 +135,7 @@ function testEachVersion(mesh: SplitMesh): void {
 }
 
 describe.skipIf(newest === null)('a suite of mocha', LONG, () => {
-  const mesh = meshWith(newest, c8, nyc);
+  const mesh = new SplitMesh(optionsWith(newest, c8, nyc));
   testEachVersion(mesh);
 
   it('a split run of mocha keeps the command that follows it', async () => {
@@ -243,6 +250,7 @@ describe.skipIf(newest === null)('a suite of mocha', LONG, () => {
   );
 });
 
-describe.runIf(oldest !== null)('a suite of mocha 10', LONG, () => {
-  testEachVersion(meshWith(oldest));
+// This version does not start on Node.js 26.
+describe.runIf(oldest !== null && node20 !== null)('a suite of mocha 10', LONG, () => {
+  testEachVersion(splitMeshOnNode(node20, optionsWith(oldest)));
 });

@@ -2,13 +2,12 @@
  * `run --split` with the test runner of Node.js, on the version that runs these tests and on the
  * oldest that a project may pin.
  */
-import { execFileSync } from 'node:child_process';
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { readJunit } from '../../src/split/suites/junit.ts';
-import { bareHome } from '../fixtures/bare-machine.ts';
 import { installInto } from '../fixtures/installed-tool.ts';
+import { splitMeshOnNode } from '../fixtures/pinned-node.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import { BOTH, type Files, LONG, SplitMesh, type SplitRan } from '../fixtures/split-mesh.ts';
@@ -51,13 +50,6 @@ const countLinesOf = (output: string): string[] =>
   output.match(/^(?:#|ℹ) (?:tests|suites|pass|fail|cancelled|skipped|todo) \d+$/gm) ?? [];
 const failedNames = ({ tests }: SplitRan): string[] =>
   tests.failures.map(({ name }) => name).toSorted();
-
-const versionIn = (folder: string | null): string =>
-  folder === null
-    ? ''
-    : execFileSync(join(folder, 'node'), ['-p', 'process.versions.node'], {
-        encoding: 'utf8',
-      }).trim();
 
 /** What has to hold on each version of Node.js. */
 function testEachVersion(mesh: SplitMesh): void {
@@ -238,11 +230,7 @@ describe('a suite of `node --test`', LONG, () => {
 });
 
 describe.runIf(oldest !== null)('a suite of `node --test` of Node.js 20', LONG, () => {
-  // A node's jobs get the PATH of a login, in which /etc/profile puts the system's Node.js first.
-  const profile = (): string => join(bareHome(), '.profile');
-  beforeAll(() => writeFileSync(profile(), `PATH="${oldest}:$PATH"\n`));
-  afterAll(() => rmSync(profile()));
-  testEachVersion(new SplitMesh({ path: [oldest ?? ''], tools: { node: versionIn(oldest) } }));
+  testEachVersion(splitMeshOnNode(oldest));
 });
 
 describe('options that Node.js 20 lacks', LONG, () => {

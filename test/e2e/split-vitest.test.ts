@@ -245,7 +245,7 @@ describe('a split suite of vitest', LONG, () => {
 
   it('a split suite of vitest says that a failed test has timed out', async () => {
     const split = await runThatBailsAtTimeout();
-    expect(split.tests.failures[0]?.message).toMatch(/^Test timed out in 1ms/);
+    expect(split.tests.failures[0]?.message).toMatch(/^(TestTimeoutError: )?Test timed out in 1ms/);
   });
 
   it('a split suite of vitest counts no file as failed that --bail kept from running', async () => {
