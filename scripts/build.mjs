@@ -54,6 +54,7 @@ const loadsLate = {
       const lines = [
         `const loaded = () => process.getBuiltinModule('${path}');`,
         ...functions,
+        // commander imports the whole module as its default export.
         'export default /* @__PURE__ */ new Proxy({}, { get: (_, name) => loaded()[name] });',
       ];
       return { contents: lines.join('\n') };
@@ -100,7 +101,7 @@ const OPTIONS = {
   platform: 'node',
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
-  // src/platform/old-node.ts says why.
+  // A project may pin Node.js 22, which then starts the `meshwork` that is typed there.
   target: 'node22',
   define: {
     'import.meta.url': '__filename',

@@ -14,6 +14,7 @@ import type { main } from './main.ts';
 declare const FILES: Readonly<
   Record<'quick' | 'daemon' | 'mcp' | 'hooks' | 'map' | 'rest', string>
 >;
+
 function fileFor(words: readonly string[]): string {
   const command = firstWord(words);
   if (runsDaemon(words)) return FILES.daemon;

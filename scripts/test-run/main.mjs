@@ -67,7 +67,7 @@ async function runAsMac({ steps }) {
   });
 }
 
-/** src/platform/old-node.ts says why the product has to work there. */
+/** Repeats a few tests on Node.js 22, since the version that a project pins starts `meshwork`. */
 async function runOnPinnedNode({ steps, toolsFolder }) {
   if (process.platform !== 'linux') return;
   const node = join(toolsFolder, 'node-22/node_modules/.bin/node');

@@ -271,9 +271,9 @@ function lastStartFailure(home: Home): string | null {
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
 }
 
-/** An older version is no fault, since it may only be the one that the present project pins. */
+/** An old Node.js is no fault, since `doctor` may run in a project that pins that version. */
 export function nodeVersionFinding(version = process.versions.node): Finding {
-  const isOld = Number.parseInt(version, 10) < NODE_VERSION_MIN;
+  const isOld = isOlderVersion(version, `${NODE_VERSION_MIN}.0.0`);
   const hint = isOld ? `; start the daemon with ${NODE_VERSION_MIN} or newer` : '';
   return pass('Node.js', `version ${version}${hint}`);
 }

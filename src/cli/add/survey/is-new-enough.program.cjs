@@ -1,2 +1,5 @@
-// Succeeds if this Node.js has at least the major version that is named.
-process.exit(Number.parseInt(process.versions.node, 10) >= Number(process.argv[1]) ? 0 : 1);
+// Succeeds if the major version of this Node.js is at least the number in the first argument.
+const major = Number.parseInt(process.versions.node, 10);
+const majorMin = Number(process.argv[1]);
+
+process.exit(major >= majorMin ? 0 : 1);

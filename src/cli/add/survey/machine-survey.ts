@@ -1,5 +1,12 @@
 // Finds out whether the other machine of `meshwork add` can become a node, and what it has already.
-import { KIB, MeshError, MIB, splitAtEquals, NODE_VERSION_MIN } from '../../../util/index.ts';
+import {
+  isOlderVersion,
+  KIB,
+  MeshError,
+  MIB,
+  NODE_VERSION_MIN,
+  splitAtEquals,
+} from '../../../util/index.ts';
 import type { Build } from '../../../client/program-folder.ts';
 import { printedThere, type SshSession } from '../ssh-session.ts';
 import { surveyCommand } from './survey-command.ts';
@@ -123,12 +130,12 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
 }
 
 /**
- * A command that installs Node.js in ~/.local, which needs no administrator. It names the version of
- * this machine, unless that is an older one which a project pins.
+ * A command that installs Node.js in ~/.local, which needs no administrator. It installs the version
+ * that runs this process, or the oldest one that `add` accepts if that is newer.
  */
 function installLine({ platform, arch }: MachineSurvey): string {
-  const isOwnTooOld = Number.parseInt(process.versions.node, 10) < NODE_VERSION_MIN;
-  const version = isOwnTooOld ? `v${NODE_VERSION_MIN}.0.0` : process.version;
+  const oldest = `${NODE_VERSION_MIN}.0.0`;
+  const version = isOlderVersion(process.versions.node, oldest) ? `v${oldest}` : process.version;
   const name = `node-${version}-${platform}-${arch}`;
   const url = `https://nodejs.org/dist/${version}/${name}.tar.gz`;
   return `mkdir -p ~/.local && curl -fsSL ${url} | tar -xz -C ~/.local --strip-components=1`;
