@@ -6,7 +6,6 @@ import {
   cliCommand,
   isOlderVersion,
   MeshError,
-  messageOf,
   namesOf,
   nothingChanged,
   VERSION,
@@ -19,8 +18,7 @@ import { requireNode, isAdminHere } from '../../client/nodes.ts';
 import { requireWholePackage } from '../../client/program-folder.ts';
 import type { ApiClient, NodeReport, StatusReport } from '../../client/types.ts';
 import { type CliCommand, type CliContext, withApi } from '../command-context.ts';
-import { printAnswer, printError } from '../output/print.ts';
-import { renewLauncher } from '../add/launcher.ts';
+import { printAnswer } from '../output/print.ts';
 import { warnOfForegroundJobs } from './foreground-jobs.ts';
 import { RECHECK_MS, installUpgrade } from './install-upgrade.ts';
 import { restartDaemon } from './restart-command.ts';
@@ -65,21 +63,11 @@ export function addUpgradeCommand(program: CliCommand): void {
     .addOption(new Option('--prove', 'internal: started by the daemon of a new build').hideHelp())
     .example('meshwork upgrade tower laptop')
     .runs(async (context, nodes: string[], { install, prove }: InternalOptions) => {
-      if (prove === true) return finishAsNewBuild(context);
+      if (prove === true) return (await import('./build-proof.ts')).proveBuild(context.cliPath);
       return install === undefined
         ? upgradeCommand(context, nodes)
         : installUpgrade(context, install);
     });
-}
-
-/** The installer is of the build that is replaced, so this is the only step that the new one takes. */
-async function finishAsNewBuild({ cliPath }: CliContext): Promise<void> {
-  await (await import('./build-proof.ts')).proveBuild(cliPath);
-  try {
-    renewLauncher();
-  } catch (error) {
-    printError(`the launcher stays as it was: ${messageOf(error)}`);
-  }
 }
 
 /** @returns 1 if a node still has an older program */

@@ -2,7 +2,7 @@ import { spawnSync } from 'node:child_process';
 import { cpSync, mkdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { dirname, join, relative } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { launcherOf, renewLauncher } from '../../../../src/cli/add/launcher.ts';
+import { launcherOf } from '../../../../src/cli/add/launcher.ts';
 import type { MachineSurvey } from '../../../../src/cli/add/survey/machine-survey.ts';
 import { finderOf, lastingNode } from '../../../../src/platform/service/lasting-node.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../../fixtures/temporary-folder.ts';
@@ -23,7 +23,7 @@ function homeAfterReplacement() {
 
   const outputOf = (program: string, ...args: readonly string[]): string =>
     spawnSync(program, args, { env: { HOME: home, PATH: home } }).stdout.toString();
-  return { home, cli, gone: nodeOf('v22.0.0'), bin: join(home, '.local/bin/meshwork'), outputOf };
+  return { cli, gone: nodeOf('v22.0.0'), bin: join(home, '.local/bin/meshwork'), outputOf };
 }
 
 describe('after nvm has replaced Node.js', () => {
@@ -31,26 +31,6 @@ describe('after nvm has replaced Node.js', () => {
     const { cli, gone, bin, outputOf } = homeAfterReplacement();
     writeScript(bin, launcherOf(cli, { node: gone, meshworkHome: '' } as MachineSurvey));
     expect(outputOf(bin, 'up')).toBe('up\n');
-  });
-
-  it('a launcher of 1.4.0 finds another Node.js once it is renewed', () => {
-    const { home, cli, gone, bin, outputOf } = homeAfterReplacement();
-    writeScript(
-      bin,
-      '# Made by `meshwork add`.',
-      `node='${gone}'; [ -x "$node" ] || node=node`,
-      `exec "$node" '${cli}' "$@"`,
-    );
-    renewLauncher(home);
-    expect(outputOf(bin, 'up')).toBe('up\n');
-  });
-
-  it("a script of the user's at the launcher's path is not renewed", () => {
-    const { home, bin } = homeAfterReplacement();
-    writeScript(bin, '[ -x "$node" ] || node=node');
-    const before = readFileSync(bin, 'utf8');
-    renewLauncher(home);
-    expect(readFileSync(bin, 'utf8')).toBe(before);
   });
 
   it('the command of a service finds a Node.js that replaces its own', () => {
