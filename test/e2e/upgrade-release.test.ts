@@ -4,6 +4,7 @@ import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { runnerHolding } from '../../src/platform/storage/process-lock.ts';
+import { PROTOCOL } from '../../src/protocol/version.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -24,7 +25,8 @@ import { SshMachine } from '../fixtures/ssh-machine.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
-const OLD = '1.9.0';
+const OLD = '2.0.0';
+const OLD_PROTOCOL = 14;
 const hasRelease = hasCommit(LAST_RELEASE);
 
 const textAt = (project: string, name: string): string => readFileSync(join(project, name), 'utf8');
@@ -54,9 +56,10 @@ async function roundTrip(mesh: TestMesh, from: TestNode, to: string): Promise<st
   return textAt(cwd, 'made');
 }
 
-const seesLinked = (node: TestNode, name: string, version: string) =>
-  node.sees(`${name} of ${version}`, ({ nodes }) =>
-    nodes.some((one) => one.name === name && one.reachable && one['version'] === version),
+/** The protocol tells the two builds apart, since this one gets its own version only at its release. */
+const seesLinked = (node: TestNode, name: string, protocol: number) =>
+  node.sees(`${name} with protocol ${protocol}`, ({ nodes }) =>
+    nodes.some((one) => one.name === name && one.reachable && one['protocol'] === protocol),
   );
 
 function startBox({ alone }: { readonly alone: boolean }): Promise<SshMachine> {
@@ -207,7 +210,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
 
     const jobsEnded = step(async () => {
       const { jobs } = await atWork();
-      await seesLinked(desk, 'box', VERSION);
+      await seesLinked(desk, 'box', PROTOCOL);
       const besideThem = await roundTrip(mesh, desk, 'box');
       for (const { gate } of [jobs.desk, jobs.box]) writeFileSync(gate, '');
       for (const { project } of [jobs.desk, jobs.box])
@@ -237,7 +240,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
 
     const laptopIsBack = step(async () => {
       await laptop.up();
-      return (await seesLinked(desk, 'laptop', OLD)).notices;
+      return (await seesLinked(desk, 'laptop', OLD_PROTOCOL)).notices;
     });
 
     it('a node that comes back is listed as needing an upgrade', async () => {
@@ -269,7 +272,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
           /^laptop went back to .*could not run a small job with files/,
         ),
       });
-      expect(version.split('\n')[0]).toBe(OLD);
+      expect(version).toContain(`protocol ${OLD_PROTOCOL}`);
     });
 
     it('a node that has gone back runs commands, and knows its earlier jobs', async () => {
@@ -279,9 +282,9 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
     });
 
     const laptopUpgraded = step(async () => {
-      await seesLinked(desk, 'laptop', OLD);
+      await seesLinked(desk, 'laptop', OLD_PROTOCOL);
       const upgrade = shown(await desk.run(['upgrade']));
-      await seesLinked(desk, 'laptop', VERSION);
+      await seesLinked(desk, 'laptop', PROTOCOL);
       return { upgrade, made: await roundTrip(mesh, desk, 'laptop') };
     });
 
