@@ -10,6 +10,7 @@ import {
 } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
+import { PROTOCOL } from '../../protocol/version.ts';
 import { type Config, configSchema } from '../../settings/config-schema.ts';
 import { nodeName } from '../../settings/load-config.ts';
 import { firstHostName, givenName } from '../../settings/host-name.ts';
@@ -235,14 +236,13 @@ function sameBuildFinding({ daemon: { pid, version } }: ApiClient, report: Docto
   return fault(DAEMON, found, cliCommand('restart'));
 }
 
-function noReportFinding({ daemon: { pid, version } }: ApiClient, error: unknown): Finding {
+function noReportFinding(
+  { daemon: { pid, version, protocol } }: ApiClient,
+  error: unknown,
+): Finding {
   if (hasCode(error, 'protocol_mismatch')) {
     const found = `has version ${version} (pid ${pid}), and cannot work with this program, which has ${VERSION}`;
-    return fault(
-      DAEMON,
-      found,
-      cliCommand(isOlderVersion(version, VERSION) ? 'upgrade' : 'restart'),
-    );
+    return fault(DAEMON, found, cliCommand(protocol < PROTOCOL ? 'upgrade' : 'restart'));
   }
   const found = `runs (pid ${pid}), and does not say how it is: ${messageOf(error)}`;
   return fault(DAEMON, found, cliCommand('restart'));
