@@ -103,7 +103,8 @@ export const nullOn =
   };
 
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  if (!(error instanceof Error)) return String(error);
+  return error.message.replace(UNCODED_ERROR, () => `${systemCodeOf(error)}: `);
 }
 
 /** The error for a command that is refused before any of it has begun. */
@@ -120,9 +121,40 @@ export function nothingChanged(code: ErrorCode, why: string, remedy?: string): M
 export const withSequel = (error: unknown, sequel: string): MeshError =>
   new MeshError(errorCodeOf(error), `${messageOf(error).replace(/\.$/, '')}. ${sequel}`, error);
 
+/**
+ * `rmSync` of Node.js 26 has codes for only a few errors. The others have an empty code and no errno
+ * of their own, and a message that begins so. The C library's words for the error follow.
+ */
+const UNCODED_ERROR = /^, Unknown error: /;
+
+/** The words of glibc, macOS and musl for the errors that meshwork tells apart. */
+const WORDS_OF_CODES: Readonly<Record<string, RegExp>> = {
+  EBUSY: /^(Device or resource|Resource) busy/,
+  EDQUOT: /^(Dis[ck] quota|Quota) exceeded/,
+  EINVAL: /^Invalid argument/,
+  EIO: /^(Input\/output|I\/O) error/,
+  ELOOP: /^(Too many levels of symbolic links|Symbolic link loop)/,
+  EMFILE: /^(Too many open files '|No file descriptors available)/,
+  ENAMETOOLONG: /^File ?name too long/,
+  ENFILE: /^Too many open files in system/,
+  ENODEV: /^No such device '/,
+  ENOSPC: /^No space left on device/,
+  EOPNOTSUPP: /^(Operation not|Not) supported '/,
+  EROFS: /^Read-only file system/,
+  ESTALE: /^Stale (NFS )?file handle/,
+};
+
+/** @returns UNKNOWN, as libuv does, for a system error that WORDS_OF_CODES lacks */
+function codeInMessage(message: string): string {
+  if (!UNCODED_ERROR.test(message)) return '';
+  const words = message.replace(UNCODED_ERROR, '');
+  return Object.entries(WORDS_OF_CODES).find(([, known]) => known.test(words))?.[0] ?? 'UNKNOWN';
+}
+
 /** The `code` of an error, such as `ENOENT` of a Node.js system error; '' if it has none. */
 export function systemCodeOf(error: unknown): string {
   if (typeof error !== 'object' || error === null || !('code' in error)) return '';
+  if (error.code === '' && error instanceof Error) return codeInMessage(error.message);
   return typeof error.code === 'string' ? error.code : '';
 }
 

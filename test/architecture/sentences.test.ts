@@ -29,6 +29,7 @@ const READERS: Readonly<Record<string, string>> = {
   'daemon/doctor/commands.ts': OF_ANOTHER_PROGRAM,
   'daemon/doctor/trial.ts': OF_ANOTHER_PROGRAM,
   'mcp/tool.ts': OF_ANOTHER_PROGRAM,
+  'util/errors.ts': OF_ANOTHER_PROGRAM,
 
   'commands/rules/files/word-uses.ts': 'looks into a list of kinds, whose names have two words',
   'daemon/migration/job-records.ts': 'reads stored sentences, which never change',

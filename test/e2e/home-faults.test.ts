@@ -73,6 +73,28 @@ it("a purge of a home that is a mount point removes only the node's files", asyn
   expect(left).toBe('./jobs ./notes\n → 0\n');
 });
 
+it("a purge empties a folder of the node's own that is a mount point, and succeeds", async () => {
+  const { purged, left } = await said({
+    up: 'm up',
+    mount: 'mkdir -p "$H/check-codes" && mount -t tmpfs tmpfs "$H/check-codes"',
+    write: 'touch "$H/check-codes/1"',
+    purged: 'm leave --purge',
+    left: 'cd "$H"; echo $(find . -mindepth 1); cd /',
+  });
+  expect(purged).toMatch(/ → 0\n$/);
+  expect(left).toBe('./check-codes\n → 0\n');
+});
+
+it('`uninstall` names the cause if a folder of the node is on a read-only disk', async () => {
+  const { uninstalled } = await said({
+    up: 'm up',
+    mount: 'mkdir -p "$H/check-codes" && mount -t tmpfs tmpfs "$H/check-codes"',
+    protect: 'touch "$H/check-codes/1" && mount -o remount,ro "$H/check-codes"',
+    uninstalled: 'm uninstall --yes',
+  });
+  expect(uninstalled).toMatch(/check-codes: it can only be read: .*\(EROFS\)/);
+});
+
 const filledWhileUp = sharedRun(async () => {
   const outputs = await said({
     up: 'm up',
