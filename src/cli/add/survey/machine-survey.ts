@@ -20,6 +20,8 @@ export interface MachineSurvey {
   readonly node: string | null;
   /** Version of that Node.js, or of one that is too old; '' if there is none. */
   readonly nodeVersion: string;
+  /** What a Node.js that can't start has printed; '' if there is none. */
+  readonly nodeFault: string;
   readonly freeBytes: number;
   /** The value of MESHWORK_HOME in a login shell on the machine; '' if it is not set. */
   readonly meshworkHome: string;
@@ -94,6 +96,7 @@ function surveyOf(get: (name: string) => string): MachineSurvey {
     home: get('home'),
     node: get('node') === '' ? null : get('node'),
     nodeVersion: get('version').replace(/^v/, ''),
+    nodeFault: get('node_fault'),
     freeBytes: Number(get('free')) * KIB,
     meshworkHome: get('meshwork_home'),
     hasHome: get('has_home') === 'yes',
@@ -116,27 +119,44 @@ function refuseUnfitMachine(survey: MachineSurvey, host: string): void {
   if (!['linux', 'darwin'].includes(survey.platform))
     refuse(`runs ${survey.platform}, and a node needs Linux or macOS`);
 
-  if (survey.node === null) {
-    const has =
-      survey.nodeVersion === ''
-        ? 'has no Node.js'
-        : `has Node.js ${survey.nodeVersion}, which is too old`;
-    refuse(`${has}. This line installs it there: ${installLine(survey)}`);
-  }
+  if (survey.node === null) throw new MeshError('refused', `${host} ${lackOfNode(survey)}`);
 
   const free = `${Math.floor(survey.freeBytes / MIB)} MiB free in ${survey.home}`;
   if (survey.freeBytes < FREE_BYTES_MIN)
     refuse(`has ${free}, of ${FREE_BYTES_MIN / MIB} that are needed`);
 }
 
+/** Says why the machine has no Node.js to use. A line to copy comes last, so that no words follow it. */
+function lackOfNode(survey: MachineSurvey): string {
+  const { nodeVersion, nodeFault } = survey;
+  let has = 'has no Node.js';
+  if (nodeVersion !== '') has = `has Node.js ${nodeVersion}, which is too old`;
+  if (nodeFault !== '') has = `has a Node.js that does not start (${nodeFault})`;
+
+  const remedy = nodeFault.includes('libatomic.so')
+    ? 'Install the package libatomic1 there (libatomic on Fedora and RHEL), and try again'
+    : `This line installs Node.js there, in place of any in ~/.local: ${installLine(survey)}`;
+  return `${has}; nothing was changed there. ${remedy}`;
+}
+
 /**
  * A command that installs Node.js in ~/.local, which needs no administrator. It installs the version
- * that runs this process, or the oldest one that `add` accepts if that is newer.
+ * that runs this process, or the oldest one that `add` accepts if that is newer. A Node.js that is
+ * there stays until the new one has started. Its npm is then removed, since a mix of two npms fails.
  */
 function installLine({ platform, arch }: MachineSurvey): string {
   const oldest = `${NODE_VERSION_MIN}.0.0`;
   const version = isOlderVersion(process.versions.node, oldest) ? `v${oldest}` : process.version;
   const name = `node-${version}-${platform}-${arch}`;
   const url = `https://nodejs.org/dist/${version}/${name}.tar.gz`;
-  return `mkdir -p ~/.local && curl -fsSL ${url} | tar -xz -C ~/.local --strip-components=1`;
+  const steps = [
+    'mkdir -p ~/.local',
+    'cd ~/.local',
+    `curl -fsSL ${url} | tar -xzf -`,
+    `${name}/bin/node -v`,
+    'rm -rf lib/node_modules/npm',
+    `tar -cf - ${name} | tar -xf - --strip-components=1`,
+    `rm -r ${name}`,
+  ];
+  return `sh -c '${steps.join(' && ')}'`;
 }

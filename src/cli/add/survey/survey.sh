@@ -16,6 +16,10 @@ say path ":$PATH:"
 node=$(sh -c "$find_node" sh -e "$is_new_enough" @nodeVersionMin@)
 say node "$node"
 say version "$("${node:-$(sh -c "$find_node" sh --version)}" --version 2>/dev/null)"
+# The search passes over a Node.js that can't start. The last path is where the install line tries a new one.
+for program in "$(command -v node)" "$HOME"/.local/bin/node "$HOME"/.local/node-v*/bin/node; do
+  [ ! -x "$program" ] || fault=$("$program" --version 2>&1) || say node_fault "$(printf '%s\n' "$fault" | head -n 1)"
+done
 case "$(uname -s)" in Darwin) data="$HOME/Library/Application Support" ;; *) data="${XDG_DATA_HOME:-$HOME/.local/share}" ;; esac
 say meshwork_home "$MESHWORK_HOME"
 mesh="${MESHWORK_HOME:-$data/meshwork}"

@@ -1,12 +1,13 @@
-import { spawnSync } from 'node:child_process';
-import { mkdirSync, realpathSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { type } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
 import { buildOf } from '../../../../src/client/program-folder.ts';
+import { messageOf } from '../../../../src/util/errors.ts';
 import { thorough } from '../../../fixtures/soak.ts';
-import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { filesBelow, temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { readSurvey } from '../../../../src/cli/add/survey/machine-survey.ts';
 
 const folder = temporaryFolders();
@@ -125,7 +126,7 @@ describe('a machine that can be no node', () => {
     [{ node: '', version: '' }, /has no Node\.js.*nodejs\.org\/dist\/.*linux-arm64\.tar\.gz/],
     [
       { node: '', version: 'v18.19.1' },
-      /has Node\.js 18\.19\.1, which is too old.*tar -xz -C ~\/\.local/,
+      /has Node\.js 18\.19\.1, which is too old.*nodejs\.org\/dist\//,
     ],
     [{ free: '1024' }, /has 1 MiB free in \/home\/ada/],
     [{ system: 'FreeBSD' }, /runs freebsd/],
@@ -147,5 +148,100 @@ describe('a machine that can be no node', () => {
       ([name, value]) => `meshwork:${name}=${value}\n`,
     );
     expect(() => readSurvey(output.join(''), 'box')).toThrow('/dist/v26.0.0/');
+  });
+});
+
+const NO_LIBATOMIC =
+  'node: error while loading shared libraries: libatomic.so.1: cannot open shared object file';
+
+/** A stand-in for a Node.js that the system's loader refuses with this message. */
+const failingNode = (message: string): string => `#!/bin/sh\necho "${message}" >&2; exit 127\n`;
+
+/** Why `add` refuses the machine with this home. The Node.js that runs the tests does not count. */
+function refusalOf(home: string): string {
+  try {
+    readSurvey(`${look(home)}meshwork:node=\nmeshwork:version=\n`, 'box');
+  } catch (error) {
+    return messageOf(error);
+  }
+  throw new Error('the machine was not refused');
+}
+
+describe('a Node.js that does not start', () => {
+  function homeWithFailingNode(message: string): string {
+    const home = folder();
+    writeTree(home, { '.local/bin/node': failingNode(message) });
+    chmodSync(join(home, '.local/bin/node'), 0o755);
+    return home;
+  }
+
+  it("a Node.js that lacks libatomic is refused with the loader's message and the package", () => {
+    const refusal = refusalOf(homeWithFailingNode(NO_LIBATOMIC));
+    expect(refusal).toContain(NO_LIBATOMIC);
+    expect(refusal).toContain('libatomic1');
+    expect(refusal).not.toContain('curl');
+  });
+
+  it('a Node.js that fails for another reason is refused with its message and the install line', () => {
+    const refusal = refusalOf(homeWithFailingNode('No version is set for command node'));
+    expect(refusal).toMatch(/No version is set for command node.*curl/);
+  });
+
+  it('a Node.js that does not start is no obstacle beside one that does', () => {
+    expect(readSurvey(look(homeWithFailingNode(NO_LIBATOMIC)), 'box').node).not.toBeNull();
+  });
+});
+
+describe('the line that installs Node.js', () => {
+  const OLD_FILES = {
+    'bin/node': 'old',
+    'lib/node_modules/npm/node_modules/old/index.js': '',
+    'lib/node_modules/typescript/index.js': '',
+  };
+  const WORKING_NODE = '#!/bin/sh\n';
+
+  /**
+   * Runs the line in a home that has OLD_FILES in ~/.local, with a stand-in for curl.
+   * @param node the program in the archive; null if the download fails
+   * @returns the home
+   */
+  function homeAfterLine(node: string | null): string {
+    const home = folder();
+    writeTree(join(home, '.local'), OLD_FILES);
+    const [, line = '', name = ''] =
+      /: (sh -c .*\/(node-v[^/]+)\.tar\.gz.*)$/.exec(refusalOf(home)) ?? [];
+
+    const server = folder();
+    writeTree(server, {
+      [`${name}/bin/node`]: node ?? '',
+      [`${name}/lib/node_modules/npm/index.js`]: '',
+      curl: `#!/bin/sh\n${node === null ? 'exit 22' : `tar -czf - -C '${server}' ${name}`}\n`,
+    });
+    execFileSync('chmod', ['+x', 'curl', `${name}/bin/node`], { cwd: server });
+    spawnSync('sh', ['-c', line], {
+      env: { HOME: home, PATH: `${server}:${process.env['PATH']}` },
+    });
+    return home;
+  }
+
+  it('the line that installs Node.js leaves no file of the old npm, and keeps global packages', () => {
+    expect(filesBelow(join(homeAfterLine(WORKING_NODE), '.local'))).toEqual([
+      'bin/node',
+      'lib/node_modules/npm/index.js',
+      'lib/node_modules/typescript/index.js',
+    ]);
+  });
+
+  it.each([
+    { cause: 'the download fails', node: null },
+    { cause: 'the new one does not start', node: failingNode(NO_LIBATOMIC) },
+  ])('the line that installs Node.js keeps the old one if $cause', ({ node }) => {
+    const home = homeAfterLine(node);
+    for (const [path, text] of Object.entries(OLD_FILES))
+      expect(readFileSync(join(home, '.local', path), 'utf8')).toBe(text);
+  });
+
+  it('`add` names the package that the Node.js of its install line has lacked', () => {
+    expect(refusalOf(homeAfterLine(failingNode(NO_LIBATOMIC)))).toContain('libatomic1');
   });
 });
