@@ -9,6 +9,7 @@ import type { SearchTerms } from '../../client/log-search.ts';
 import { gapText } from '../../client/logs.ts';
 import type { JobRecord } from '../../client/types.ts';
 import type { DaemonApi } from '../daemon-connection.ts';
+import type { ToolResult } from '../tool.ts';
 import {
   nothingRead,
   type Piece,
@@ -108,7 +109,22 @@ async function waitAndRead(api: DaemonApi, query: OutputQuery): Promise<AwaitedR
     : null;
   if (undecided !== null) return { reading: nothingRead(undecided), undecided };
 
-  return { reading: await read(api, withWaitLeft()), undecided: null };
+  return { reading: await readOnceInReach(api, withWaitLeft), undecided: null };
+}
+
+/** Whoever waits for output also waits for a node that is away, as far as the time allows. */
+async function readOnceInReach(api: DaemonApi, withWaitLeft: () => OutputQuery): Promise<Reading> {
+  for (;;) {
+    try {
+      return await read(api, withWaitLeft());
+    } catch (error) {
+      const { job, waitMs, signal } = withWaitLeft();
+      if (!hasCode(error, 'job_unreachable') || waitMs === 0 || signal.aborted) throw error;
+      const stepMs = Math.ceil(Math.min(RECHECK_MS, waitMs));
+      const { state } = await api.call('wait', { job, wait_ms: stepMs });
+      if (state === 'finished') return read(api, withWaitLeft());
+    }
+  }
 }
 
 function recordAfter(api: DaemonApi, { job, hasEnded }: Reading): Promise<JobRecord> {
@@ -169,28 +185,38 @@ async function waitForEnd(api: DaemonApi, { job, waitMs, signal }: OutputQuery):
  * The result of `job_output` if output can't be read, as `why` says. Throws `why` if the job is
  * unknown, too.
  */
-export async function outputErrorResult(
+export async function unreadOutputResult(
   api: DaemonApi,
   query: OutputQuery,
   why: unknown,
-): Promise<JsonDocument> {
+): Promise<ToolResult> {
   if (!(why instanceof MeshError) || !OUTPUT_ERRORS.has(why.code)) throw why;
   const record = await api.call('job', { job: query.job }).catch((error: unknown) => {
     // `why` concerns the output that the caller asked for, so it is more useful than this second
     // error.
     throw hasCode(error, 'lost') ? error : why;
   });
-  return {
-    // `error` is taken by `why`, but the job's own error may have a remedy, such as `apply`.
-    notices: jobNotices(record, record.error === null ? [] : [record.error.message]),
+  const isUnfinished = record.state !== 'finished';
+  const facts = {
     stream: query.stream,
     offset: query.offset,
     next_offset: query.offset,
     at_end: false,
     output: '',
     ...jobFacts(record),
-    error: { code: why.code, message: escaped(why.message) },
+    ...(isUnfinished && { next: callForEnd(record, query.offset, query) }),
   };
+
+  // Nothing has failed while a job's node sleeps, and an error would invite a second run.
+  if (isUnfinished && why.code === 'job_unreachable') {
+    const notice = `the output can't be read until ${record.executed_on ?? 'its node'} is back`;
+    return { document: { notices: jobNotices(record, [notice]), ...facts }, isError: false };
+  }
+
+  // `error` is taken by `why`, but the job's own error may have a remedy, such as `apply`.
+  const notices = jobNotices(record, record.error === null ? [] : [record.error.message]);
+  const error = { code: why.code, message: escaped(why.message) };
+  return { document: { notices, ...facts, error }, isError: true };
 }
 
 function pieceNotices(piece: Piece, query: OutputQuery): string[] {
@@ -226,15 +252,7 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
 
   if (query.search !== null && piece.isCut)
     return `There is more to search: ${call}${streamArgument}, the same grep and offset ${offset}.`;
-  if (record.state !== 'finished') {
-    // The next call reads the merged output, since the cause of a failure may be in either stream.
-    // An offset counts within one stream of one attempt, and a second try may follow a first.
-    const hasReadMergedUnfiltered = query.stream === 'merged' && query.search === null;
-    const canReadOn = hasReadMergedUnfiltered && record.first_try === undefined;
-    const offsetArgument = canReadOn ? `, offset ${offset}` : '';
-    const standing = record.away === undefined ? 'It goes on' : WAITS_FOR_NODE;
-    return `${standing}; do not start it again. Call ${call}${offsetArgument}, ${askingForEnd(query.waitS)}.`;
-  }
+  if (record.state !== 'finished') return callForEnd(record, offset, query);
 
   const wasEverStarted = record.attempts > 0;
   if (wasEverStarted && !piece.isEnd)
@@ -244,4 +262,15 @@ function nextCall(record: JobRecord, piece: Piece, query: OutputQuery): string |
   return hasSkipped
     ? `These are the last lines. If you need earlier ones, search them: ${call} and grep.`
     : null;
+}
+
+/** Says how to follow a job that has not ended, whose output has been read up to `offset`. */
+function callForEnd(record: JobRecord, offset: number, query: OutputQuery): string {
+  // The next call reads the merged output, since the cause of a failure may be in either stream.
+  // An offset counts within one stream of one attempt, and a second try may follow a first.
+  const hasReadMergedUnfiltered = query.stream === 'merged' && query.search === null;
+  const canReadOn = hasReadMergedUnfiltered && record.first_try === undefined;
+  const offsetArgument = canReadOn ? `, offset ${offset}` : '';
+  const standing = record.away === undefined ? 'It goes on' : WAITS_FOR_NODE;
+  return `${standing}; do not start it again. Call job_output with job_id "${record.job}"${offsetArgument}, ${askingForEnd(query.waitS)}.`;
 }

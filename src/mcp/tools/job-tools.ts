@@ -5,7 +5,7 @@ import type { JobRecord } from '../../client/types.ts';
 import { withoutSubagent } from '../../client/job-spec.ts';
 import { CONTEXT_LINES_MAX, patternOf, USUAL_CONTEXT_LINES } from '../../client/log-search.ts';
 import type { DaemonApi, DaemonSettings } from '../daemon-connection.ts';
-import { outputDocument, outputErrorResult, type OutputQuery } from '../results/job-output.ts';
+import { outputDocument, type OutputQuery, unreadOutputResult } from '../results/job-output.ts';
 import { jobListSchema, jobOutputSchema } from '../results/result-schemas.ts';
 import { USUAL_TAIL_LINES } from '../results/run-report.ts';
 import { asManyAsFit, briefNotices } from '../results/brief-fields.ts';
@@ -87,7 +87,7 @@ async function outputResult(
   } catch (error) {
     const batchListing = hasCode(error, 'job_unknown') ? await jobsOfBatch(api, query) : null;
     if (batchListing !== null) return { document: batchListing, isError: false };
-    return { document: await outputErrorResult(api, query, error), isError: true };
+    return unreadOutputResult(api, query, error);
   }
 }
 

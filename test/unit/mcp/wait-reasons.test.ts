@@ -5,6 +5,7 @@ import { formForModels } from '../../../src/mcp/results/short-forms.ts';
 import { jobCancel } from '../../../src/mcp/tools/cancel-tool.ts';
 import { jobList, jobOutput } from '../../../src/mcp/tools/job-tools.ts';
 import { clusterBash, parallelExecute } from '../../../src/mcp/tools/run-tools.ts';
+import { MeshError } from '../../../src/util/errors.ts';
 import { FakeDaemon, logOf, of, quiet, recordOf, RUNNING } from './fake-daemon.ts';
 
 const QUEUED = { state: 'queued', detail: 'waits for a slot on tower' } as const;
@@ -15,7 +16,10 @@ const SILENCE = expect.stringMatching(/^tower .*silent for 12 s/);
 const answering = (run: Partial<RunObject>) =>
   of(new FakeDaemon(() => Promise.resolve({ ...RUNNING, ...run })));
 
-function knowing(fields: Partial<JobRecord>) {
+const NO_OUTPUT_YET = logOf(Buffer.alloc(0), { ended: false });
+const OUT_OF_REACH = () => Promise.reject(new MeshError('job_unreachable', 'tower is unreachable'));
+
+function knowing(fields: Partial<JobRecord>, onLogs = NO_OUTPUT_YET) {
   const record = recordOf(fields);
   const daemon = new FakeDaemon(undefined, {
     job: () => record,
@@ -23,7 +27,7 @@ function knowing(fields: Partial<JobRecord>) {
     jobs: () => ({ notices: [], jobs: [record], more: 0 }),
     cancel: () => ({ cancelled: true, job: record.job }),
   });
-  daemon.onLogs = logOf(Buffer.alloc(0), { ended: false });
+  daemon.onLogs = onLogs;
   return of(daemon);
 }
 
@@ -82,6 +86,45 @@ it('job_output names a silent node in its first notice', async () => {
   expect(document).toMatchObject({
     notices: [SILENCE],
     next: expect.not.stringContaining('goes on'),
+  });
+});
+
+it.each([{}, { tail: 5 }, { grep: 'error' }, { until: 'end', wait_s: 0.01 }, { wait_s: 0.01 }])(
+  'job_output with %j gives state, notice and `next` of a running job whose node sleeps',
+  async (args) => {
+    const tool = jobOutput(knowing(SILENT, OUT_OF_REACH));
+    const { document, isError } = await tool.run({ job_id: 'J', ...args }, quiet());
+    expect({ isError, error: document['error'] }).toEqual({ isError: false, error: undefined });
+    expect(formForModels(document)).toMatchObject({
+      state: 'running',
+      notices: [SILENCE, expect.stringContaining('output')],
+      next: expect.stringMatching(/waits for its node.*do not start it again/),
+    });
+  },
+);
+
+it('job_output keeps the offset of its caller while the node sleeps', async () => {
+  const tool = jobOutput(knowing(SILENT, OUT_OF_REACH));
+  expect((await tool.run({ job_id: 'J', offset: 7 }, quiet())).document).toMatchObject({
+    next_offset: 7,
+    at_end: false,
+    next: expect.stringContaining('offset 7,'),
+  });
+});
+
+it('job_output with wait_s gives the output of a node that wakes up meanwhile', async () => {
+  const reads = [OUT_OF_REACH, OUT_OF_REACH];
+  const awake = logOf(Buffer.from('built\n'), { ended: false });
+  const tool = jobOutput(knowing(SILENT, (...read) => (reads.shift() ?? awake)(...read)));
+  const { document } = await tool.run({ job_id: 'J', wait_s: 30 }, quiet());
+  expect(document['output']).toBe('built\n');
+});
+
+it('job_output has `next` beside the error if the log of a running job is unreadable', async () => {
+  const tool = jobOutput(knowing({}, () => Promise.reject(new MeshError('io', 'EIO'))));
+  expect(await tool.run({ job_id: 'J' }, quiet())).toMatchObject({
+    isError: true,
+    document: { error: { code: 'io' }, next: expect.stringContaining('do not start it again') },
   });
 });
 
