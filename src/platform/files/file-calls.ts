@@ -4,6 +4,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import fs, { type Stats } from 'node:fs';
 import { err, messageOf, ok, type Result } from '../../util/index.ts';
+import { CallClock } from './call-clock.ts';
 import { BLOCKED_MS, holdingThread } from './held-threads.ts';
 import { Pending } from '../pending-requests.ts';
 import { nodeForChildren } from '../service/lasting-node.ts';
@@ -48,12 +49,15 @@ async function perform(
 
 const SPARE_PROGRAM = `const perform = ${perform.toString()};\n${ANSWER_CALLS}`;
 
-interface Call {
+export interface Call {
   readonly operation: Operation;
   readonly args: unknown[];
   readonly resolve: (value: unknown) => void;
   readonly reject: (error: unknown) => void;
 }
+
+/** Of all operations, this one takes the most turns of the event loop. */
+const TRIAL_CALL: Pick<Call, 'operation' | 'args'> = { operation: 'readStart', args: ['/', 0] };
 
 interface SpareAnswer {
   readonly id: number;
@@ -66,6 +70,9 @@ interface SpareAnswer {
  * a while.
  */
 class SpareProcess {
+  readonly clock = new CallClock(
+    () => new Promise((resolve, reject) => this.submit({ ...TRIAL_CALL, resolve, reject })),
+  );
   readonly #calls = new Pending<number, Result<unknown, Error>>();
   #child: ChildProcess | null = null;
   #idleTimer: NodeJS.Timeout | undefined;
@@ -74,7 +81,9 @@ class SpareProcess {
   submit(call: Call): void {
     clearTimeout(this.#idleTimer);
     const id = (this.#lastId += 1);
+    this.clock.start(call);
     this.#calls.add(id, null, (answer) => {
+      this.clock.stop(call);
       if (!answer.ok) return call.reject(answer.error);
       const givesStats = call.operation === 'stat' || call.operation === 'lstat';
       call.resolve(givesStats ? withMethods(answer.value as Stats) : answer.value);
@@ -135,6 +144,7 @@ function withMethods(stats: Stats): unknown {
  */
 export class CallDispatcher {
   readonly #spare = new SpareProcess();
+  readonly #clock = new CallClock(() => perform(fs, TRIAL_CALL.operation, TRIAL_CALL.args));
   readonly #queue: Call[] = [];
   #running = 0;
   /** No running call has ended for BLOCKED_MS, although others were waiting. */
@@ -151,10 +161,17 @@ export class CallDispatcher {
     }, BLOCKED_MS).unref();
   }
 
+  /** How long an open call has waited for its disk; 0 while it waits for its turn. */
+  waitedMs(call: Call): number {
+    return this.#clock.waitedMs(call) ?? this.#spare.clock.waitedMs(call) ?? 0;
+  }
+
   async #run(first: Call): Promise<void> {
     this.#running += 1;
     for (let call: Call | undefined = first; call !== undefined; call = this.#queue.shift()) {
+      this.#clock.start(call);
       await holdingThread(perform(fs, call.operation, call.args)).then(call.resolve, call.reject);
+      this.#clock.stop(call);
       this.#isJammed = false;
       this.#jamTimer?.refresh();
     }

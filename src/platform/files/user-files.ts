@@ -5,7 +5,13 @@
 import type fs from 'node:fs';
 import { join } from 'node:path';
 import { escapeControls, holdsPath, KeyedQueue, shortened } from '../../util/index.ts';
-import { CallDispatcher, type Operation, type Path, type PlainOperation } from './file-calls.ts';
+import {
+  type Call,
+  CallDispatcher,
+  type Operation,
+  type Path,
+  type PlainOperation,
+} from './file-calls.ts';
 import { UNREADABLE, whenThere } from './if-there.ts';
 import { syncThreadPosition } from '../thread-position.ts';
 
@@ -35,8 +41,8 @@ const dispatcher = new CallDispatcher();
  * Calls on one path run one at a time, so that all jobs in a hanging folder block only one thread.
  */
 const queue = new KeyedQueue();
-/** For each path, when its running call began, in monotonic ms. The oldest comes first. */
-const underWay = new Map<string, number>();
+/** For each path, the call that the dispatcher has. The oldest comes first. */
+const underWay = new Map<string, Call>();
 /** For each path with open calls, when the newest one was requested. */
 const lastAsked = new Map<string, number>();
 let openCount = 0;
@@ -48,11 +54,12 @@ async function enqueue(operation: Operation, path: string, args: unknown[]): Pro
   const askedMs = performance.now();
   lastAsked.set(path, askedMs);
   return queue.run(path, async () => {
-    underWay.set(path, performance.now());
+    const { promise, resolve, reject } = Promise.withResolvers<unknown>();
+    const call = { operation, args, resolve, reject };
+    underWay.set(path, call);
     try {
-      return await new Promise((resolve, reject) =>
-        dispatcher.submit({ operation, args, resolve, reject }),
-      );
+      dispatcher.submit(call);
+      return await promise;
     } finally {
       underWay.delete(path);
       if (lastAsked.get(path) === askedMs) lastAsked.delete(path);
@@ -104,17 +111,17 @@ export async function whenResponsive(folder: string): Promise<void> {
 
 /** A job reports that it waits for a path once a call on that path has taken this long. */
 const REPORT_AFTER_MS = 2000;
-/**
- * A call must also be found waiting in this many checks in a row, since a stall of this process
- * adds to its age.
- */
+/** `reportIfBlocked` looks this many times for a hanging path within the time that it allows. */
 const BLOCKED_CHECKS = 8;
 
-/** The paths on which a call has been waiting for `ms` or longer. */
-export function blockedPaths(ms = REPORT_AFTER_MS): string[] {
-  const overdue = [...underWay].filter(([, sinceMs]) => performance.now() - sinceMs >= ms);
-  return [...overdue.map(([path]) => path), ...syncThreadPosition.blockedFor(ms)];
-}
+const pathsOfCallsOver = (ms: number): string[] =>
+  [...underWay].filter(([, call]) => dispatcher.waitedMs(call) >= ms).map(([path]) => path);
+
+/** The paths that don't answer. */
+export const blockedPaths = (): string[] => [
+  ...pathsOfCallsOver(REPORT_AFTER_MS),
+  ...syncThreadPosition.blockedFor(REPORT_AFTER_MS),
+];
 
 /** The whole text must fit into a line of progress. */
 const SHOWN_CHARS_MAX = 100;
@@ -127,22 +134,17 @@ export const blockedText = (path: string): string =>
 const watched = new Set<{ readonly near: string }>();
 
 /**
- * The hanging path that the work on the folder `near` waits for; undefined if all such paths belong
- * to other work.
+ * Which of the hanging `paths` the work on the folder `near` waits for; undefined if all belong to
+ * other work.
  */
-function blockerOf(near: string, startMs: number, afterMs: number): string | undefined {
-  const paths = blockedPaths(afterMs);
+function blockerOf(near: string, startMs: number, paths: readonly string[]): string | undefined {
   const isAboveOrBelow = (path: string, folder: string): boolean =>
     holdsPath(folder, path) || holdsPath(path, folder);
   // The work may also touch programs and paths that a command names, which may lie anywhere.
   const mayHaveAsked = (path: string): boolean =>
     (lastAsked.get(path) ?? -1) >= startMs &&
     [...watched].every((other) => !isAboveOrBelow(path, other.near));
-  return (
-    paths.find((path) => isAboveOrBelow(path, near)) ??
-    paths.find(mayHaveAsked) ??
-    syncThreadPosition.blockedFor(afterMs)[0]
-  );
+  return paths.find((path) => isAboveOrBelow(path, near)) ?? paths.find(mayHaveAsked);
 }
 
 /**
@@ -159,15 +161,22 @@ export async function reportIfBlocked<T>(
   const watch = { near };
   watched.add(watch);
 
-  const checkMs = afterMs / BLOCKED_CHECKS;
-  let blockedChecks = 0;
+  /** The times of the latest checks, by the clock with which the sync thread notes its calls. */
+  const checkedAtMs = [Date.now()];
   const timer = setInterval(() => {
-    const path = blockerOf(near, startMs, blockedChecks * checkMs);
-    blockedChecks = path === undefined ? 0 : blockedChecks + 1;
-    if (path === undefined || blockedChecks < BLOCKED_CHECKS) return;
+    checkedAtMs.push(Date.now());
+    const firstCheckMs = checkedAtMs.length > BLOCKED_CHECKS ? checkedAtMs.shift() : undefined;
+    if (firstCheckMs === undefined) return;
+
+    // A stall of this process adds to the age of the sync thread's call, so that call must have
+    // outlasted all these checks.
+    const path =
+      blockerOf(near, startMs, pathsOfCallsOver(afterMs)) ??
+      syncThreadPosition.blockedFor(Math.max(afterMs, Date.now() - firstCheckMs))[0];
+    if (path === undefined) return;
     clearInterval(timer);
     report(blockedText(path));
-  }, checkMs).unref();
+  }, afterMs / BLOCKED_CHECKS).unref();
 
   try {
     return await work();
