@@ -9,7 +9,7 @@ import {
   DependencyInstaller,
   type ExecutorFiles,
   FirstCopies,
-  type JobEnds,
+  JobEnds,
   JobStarts,
   LiveRounds,
   type Project,
@@ -38,7 +38,6 @@ import { hasChangesToApply } from '../jobs/rules/run-object.ts';
 import { nowMs } from '../platform/machine-loop.ts';
 import type { JobSpec } from '../protocol/jobs/job-spec.ts';
 import type { ThisNode } from '../mesh/index.ts';
-import { JobEndsWithPacks } from './migration/job-ends.ts';
 import { PackedChanges } from './migration/packed-changes.ts';
 
 const SWEEP_MS = HOUR_MS;
@@ -136,7 +135,7 @@ export class LocalProjects implements ProjectSync {
     });
 
     this.packed = new PackedChanges(home.workspaces);
-    this.returns = new JobEndsWithPacks(rounds, this.#jobs, this.packed);
+    this.returns = new JobEnds(rounds, this.#jobs);
 
     this.sync = new JobStarts({
       ...shared,

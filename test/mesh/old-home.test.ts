@@ -135,9 +135,8 @@ describe.each(STORED_RELEASES)('the homes that %s has left', (release) => {
   }
 
   function testPacks(): void {
-    it('a job that ended while its origin was away says on which node its changes are', async () => {
-      const { error } = await desk.call('wait', { job: jobs.uncollected, wait_ms: null });
-      expect(error?.message).toContain('has stayed on tower');
+    it('`apply` says on which node the changes are of a job that ended while its origin was away', async () => {
+      await desk.call('wait', { job: jobs.uncollected, wait_ms: null });
       await expect(apply(desk, jobs.uncollected)).rejects.toThrow('has stayed on tower');
     });
 

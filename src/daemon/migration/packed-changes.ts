@@ -9,16 +9,7 @@ import { z } from 'zod';
 import { namesIn, NO_ACCESS } from '../../platform/files/if-there.ts';
 import { readJsonFile } from '../../platform/files/json-file.ts';
 import { flushPath } from '../../platform/files/replace-file.ts';
-import { nodeIdSchema } from '../../protocol/mesh/trust.ts';
-import {
-  type AttemptKey,
-  type NodeId,
-  HOUR_MS,
-  isJobId,
-  type JobId,
-  KeyedQueue,
-  messageOf,
-} from '../../util/index.ts';
+import { HOUR_MS, isJobId, type JobId, KeyedQueue, messageOf } from '../../util/index.ts';
 import { DAMAGE_FILE, unpack } from './unpack.ts';
 
 /** By then, the proof of an upgrade is long over. */
@@ -29,8 +20,6 @@ const ATTEMPT_NAME = /^(\w+)\.\d+$/;
 
 /** What an origin noted of a job that it had sent. `home` is set once the changes have arrived. */
 const sentJobSchema = z.object({
-  attempt: z.number(),
-  node: nodeIdSchema,
   node_name: z.string(),
   returns: z.boolean(),
   home: z.unknown().optional(),
@@ -50,12 +39,6 @@ export class PackedChanges {
     this.#workspaces = workspaces;
     this.#sent = join(workspaces, 'changes');
     this.#unpacked = join(workspaces, 'unpacked-changes');
-  }
-
-  /** The node to which protocol 1 or 2 has sent this attempt, if its changes are not home. */
-  nodeOf({ job, attempt }: AttemptKey): NodeId | null {
-    const sent = this.#awaited(job);
-    return sent?.attempt === attempt ? sent.node : null;
   }
 
   /** Says where a job's packed changes are, here or on its node; nothing if it has none. */
