@@ -43,8 +43,6 @@ export interface Peer {
   ping(): void;
   /** Sends a message on the control socket. False if nothing was sent, as on a link that is gone. */
   send(message: object): boolean;
-  /** Sends a frame without payload that belongs to no stream of `mux`. */
-  sendFrame(header: Uint8Array): void;
 }
 
 interface LinkTableOptions {
@@ -522,7 +520,6 @@ function peerOver(link: PeerLink, number: number): Peer {
     ping: () => link.ping(),
     speed: () => link.speed,
     send: (message) => link.sendControl(JSON.stringify(message)),
-    sendFrame: (header) => link.sendBulk(header, null),
   };
 }
 

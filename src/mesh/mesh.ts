@@ -13,6 +13,7 @@ import type { Address, PeerLink, PeerRefusal, Trust } from './transport/link-int
 import type { Facts, Load } from '../protocol/mesh/facts.ts';
 import type { MemberMessage } from '../protocol/mesh/membership.ts';
 import { parsePeerMessage } from '../protocol/peer-messages.ts';
+import { isFrozenMessage } from '../protocol/frozen.ts';
 import { PROTOCOL, PROTOCOLS } from '../protocol/version.ts';
 import { addressInUse } from './address-in-use.ts';
 import { DoubleGuard } from './doubles/double-guard.ts';
@@ -471,7 +472,7 @@ export class Mesh {
 
   /** Passes a message on to the receiver of its family. A malformed one ends the link. */
   #receive(peer: Peer, json: string): void {
-    if (!this.protocols.admits(peer, json)) return;
+    if (peer.protocol !== PROTOCOL && !isFrozenMessage(json)) return;
     const parsed = parsePeerMessage(json);
     if (!parsed.ok) {
       this.#options.log.warn('malformed message', { peer: peer.id, what: parsed.error });

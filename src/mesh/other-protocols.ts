@@ -1,8 +1,6 @@
-import { readFrozen, refusalOf } from '../protocol/frozen.ts';
 import type { Load } from '../protocol/mesh/facts.ts';
 import { PROTOCOL } from '../protocol/version.ts';
 import { type NodeId, VERSION } from '../util/index.ts';
-import type { Peer } from './link-table.ts';
 import type { Member } from './rules/membership/membership-types.ts';
 import type { TrustSet } from './rules/trust/trust-set.ts';
 import {
@@ -21,7 +19,7 @@ interface Members {
 }
 
 /**
- * Knows which members have another protocol, says what to do about it, and refuses their requests.
+ * Knows which members have another protocol, and says what to do about it.
  * A member's protocol is remembered while it is away, so that no job waits for it.
  */
 export class OtherProtocols {
@@ -49,34 +47,19 @@ export class OtherProtocols {
   /** Null unless the member is known to have another protocol. */
   adviceOn(id: NodeId): UpgradeAdvice | null {
     if ((this.protocolOf(id) ?? PROTOCOL) === PROTOCOL) return null;
-    return this.#advice(this.#self, id);
+    return this.#advice(id);
   }
 
   /** Like `adviceOn`, but also for a member of this protocol that has another version. */
   adviceOnVersionOf(id: NodeId): UpgradeAdvice | null {
     const self = this.#describe(this.#self);
     const other = this.#describe(id);
-    return isOlder(self, other) || isOlder(other, self) ? this.#advice(this.#self, id) : null;
+    return isOlder(self, other) || isOlder(other, self) ? this.#advice(id) : null;
   }
 
-  /**
-   * Whether a peer's message is to be handled. Of another protocol only the frozen ones are: a
-   * request is refused, and anything else is ignored.
-   */
-  admits(peer: Peer, json: string): boolean {
-    if (peer.protocol === PROTOCOL) return true;
-    const read = readFrozen(json);
-    if (read === null || read === 'shared') return read === 'shared';
-
-    const refusal = refusalOf(read, this.#advice(peer.id, this.#self).text, this.#mesh.load);
-    if (refusal instanceof Uint8Array) peer.sendFrame(refusal);
-    else peer.send(refusal);
-    return false;
-  }
-
-  #advice(readerId: NodeId, otherId: NodeId): UpgradeAdvice {
-    const members = [...this.#mesh.trust.members.keys()].map((id) => this.#describe(id));
-    return upgradeAdvice(this.#describe(readerId), this.#describe(otherId), members);
+  #advice(id: NodeId): UpgradeAdvice {
+    const members = [...this.#mesh.trust.members.keys()].map((member) => this.#describe(member));
+    return upgradeAdvice(this.#describe(this.#self), this.#describe(id), members);
   }
 
   #describe(id: NodeId): VersionedNode {

@@ -19,10 +19,10 @@ export interface ProtocolRange {
 }
 
 /**
- * The protocols with which this node links: those that have all of frozen.ts. Each side sends its
- * range in an HTTP header.
+ * The protocols with which this node links: those whose nodes keep to frozen.ts with a node of
+ * another protocol. Each side sends its range in an HTTP header.
  */
-export const PROTOCOLS: ProtocolRange = { oldest: 4, newest: PROTOCOL };
+export const PROTOCOLS: ProtocolRange = { oldest: 14, newest: PROTOCOL };
 const WITHOUT_HEADER: ProtocolRange = { oldest: 1, newest: 1 };
 
 export const PROTOCOLS_HEADER = 'x-meshwork-protocols';

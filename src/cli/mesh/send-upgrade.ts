@@ -54,8 +54,11 @@ export async function offerPackage(
 ): Promise<UpgradeResult> {
   const { name, reachable, protocol = PROTOCOLS.newest } = node;
   const bySsh = `\`${cliCommand(`add USER@${name}`)}\` updates it through ssh`;
-  if (protocol < PROTOCOLS.oldest)
-    return { outcome: 'refused', message: `is too old to take a package over its link: ${bySsh}` };
+  if (protocol < PROTOCOLS.oldest) {
+    const byHand = `install meshwork ${VERSION} there, and run \`meshwork restart\``;
+    const message = `is too old to take a package over its link: ${byHand}. If \`add\` has installed it, ${bySsh}`;
+    return { outcome: 'refused', message };
+  }
   if (!reachable) {
     const later = `Once it is back, run \`${cliCommand(`upgrade ${name}`)}\``;
     return unchanged(`it is off or not linked, and \`${cliCommand('doctor')}\` says why. ${later}`);

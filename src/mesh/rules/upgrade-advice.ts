@@ -52,9 +52,13 @@ export function upgradeAdvice(
     ? `has the newer ${releaseOf(other)}, so this node needs an upgrade`
     : `has the older ${releaseOf(other)}, and needs an upgrade`;
   const isApart = protocolOf(reader) !== protocolOf(other);
+  // npm does not replace the launcher that `add` has written.
+  const afterAdd = isTooOldForLink(older)
+    ? `. If \`add\` has installed it, run \`meshwork add USER@${older.name}\` on an admin instead`
+    : '';
   return {
     isReaderOlder,
-    text: `${found}${isApart ? ' before the two can run commands together' : ''}: ${action}`,
+    text: `${found}${isApart ? ' before the two can run commands together' : ''}: ${action}${afterAdd}`,
     remedy: at === reader ? command : `on ${at.name}: ${command}`,
   };
 }
@@ -69,13 +73,14 @@ function stepFor(
   const upgradedAdmin = admins.find((admin) => admin.protocol !== null && !isOlder(admin, newer));
   const name = quoteWord(older.name);
 
-  if (upgradedAdmin !== undefined && protocolOf(older) < PROTOCOLS.oldest)
-    return { before: '', words: `add USER@${older.name}`, at: upgradedAdmin };
+  if (isTooOldForLink(older)) return { before: install, words: 'restart', at: older };
   if (upgradedAdmin !== undefined && !older.isCluster)
     return { before: '', words: `upgrade ${name}`, at: upgradedAdmin };
   // An admin passes the package on to the others. Any other node only restarts.
   return { before: install, words: older.isAdmin ? 'upgrade' : 'restart', at: older };
 }
+
+const isTooOldForLink = (node: VersionedNode): boolean => protocolOf(node) < PROTOCOLS.oldest;
 
 const protocolOf = ({ protocol }: VersionedNode): number => protocol ?? PROTOCOL;
 

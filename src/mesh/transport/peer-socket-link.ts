@@ -4,7 +4,7 @@ import { every } from '../../platform/intervals.ts';
 import { LinkMeter, type LinkSpeed, METERED_BYTES } from '../rules/link-meter.ts';
 import { type CarriedSocket, watchArrivingBytes } from './arriving-bytes.ts';
 import type { PeerLink, PeerLinkHandlers } from './link-interface.ts';
-import { isFrozenFrame, isFrozenMessage } from '../../protocol/frozen.ts';
+import { isFrozenMessage } from '../../protocol/frozen.ts';
 import { PROTOCOL } from '../../protocol/version.ts';
 import type { Hello } from '../../protocol/mesh/hello.ts';
 import {
@@ -189,7 +189,7 @@ export class PeerSocketLink implements PeerLink {
 
   sendBulk(header: Uint8Array, payload: Uint8Array | null): void {
     if (this.endReason !== null || this.#bulk === null) return;
-    if (this.protocol !== PROTOCOL && !isFrozenFrame(header)) return;
+    if (this.protocol !== PROTOCOL) return;
     this.#unsent.push({ header, payload: payload ?? new Uint8Array() });
     this.#unsentBytes += header.byteLength + (payload?.byteLength ?? 0);
     if (this.#unsentBytes <= BULK_QUEUED_BYTES_MAX) return this.#writeBulk();

@@ -196,7 +196,7 @@ export const attemptEntrySchema = z.discriminatedUnion('e', [
   }),
   /** The attempt went to the background. */
   ofAttempt('detached', {}),
-  // `changes` is not used. It is written as null, since 1.9.0 needs it after a failed upgrade.
+  // `changes` is not used. It is written as null, since 2.0.0 needs it after a failed upgrade.
   ofAttempt('ended', { ...attemptResultSchema.shape, changes: z.unknown(), at_ms }),
   /** The origin has stored the end. */
   ofAttempt('acked', {}),

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import { isFrozenMessage, readFrozen, refusalOf } from '../../../src/protocol/frozen.ts';
-import type { Load } from '../../../src/protocol/mesh/facts.ts';
+import { isFrozenMessage } from '../../../src/protocol/frozen.ts';
 import { commonProtocol, PROTOCOL, protocolsOf } from '../../../src/protocol/version.ts';
 
 const KEY = { job: '01ARZ3NDEKTSV4RRFFQ69G5FAV', attempt: 1 };
@@ -15,6 +14,7 @@ test.each([
   [UPGRADE, true],
   [{ t: 'doubles.seen', daemons: [] }, false],
   [{ t: 'job.ack', ...KEY }, false],
+  [{ t: 'job.refused', ...KEY }, false],
   [ask({ kind: 'upkeep' }), false],
 ])('a node of another protocol may get %j: %s', (message, isAllowed) => {
   expect(isFrozenMessage(JSON.stringify(message))).toBe(isAllowed);
@@ -23,35 +23,14 @@ test.each([
 test.each(['{', '7', 'null', '{"t":"of.a.later.protocol"}', '{"t":"job.ack"}'])(
   'its message %s is ignored',
   (json) => {
-    expect(readFrozen(json)).toBeNull();
+    expect(isFrozenMessage(json)).toBe(false);
   },
 );
 
 test.each([
-  [
-    { t: 'job.reserve', ...KEY },
-    { t: 'job.refused', full: false },
-  ],
-  [
-    { t: 'job.attach', ...KEY, streams: null },
-    { t: 'job.attached', running: true },
-  ],
-  [
-    { t: 'job.attach', ...KEY, streams: { stdout: 1 } },
-    { t: 'job.gone', kind: 'unknown' },
-  ],
-  [ask({ kind: 'of a later protocol' }), { t: 'query.answer', answer: { kind: 'error' } }],
-])('its request %j gets %j', (message, answer) => {
-  const request = readFrozen(JSON.stringify(message));
-  if (request === null || request === 'shared') throw new Error('it is not read as a request');
-  expect(refusalOf(request, 'is newer', {} as Load)).toMatchObject(answer);
-});
-
-test.each([
-  ['1-13', 13],
-  ['1-4', 4],
-  ['4-99', PROTOCOL],
-  ['1-3', null],
+  ['4-14', 14],
+  ['14-99', PROTOCOL],
+  ['1-13', null],
   [undefined, null],
 ])('a node with the header %s is greeted with protocol %s', (header, protocol) => {
   expect(commonProtocol(protocolsOf(header))).toBe(protocol);

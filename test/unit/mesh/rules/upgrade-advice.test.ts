@@ -18,10 +18,10 @@ test.each<[string, VersionedNode, VersionedNode, string]>([
     'on tower: meshwork restart',
   ],
   [
-    'a node that is too old for a link is added anew',
+    'a node that is too old for a link is upgraded by hand',
     ADMIN,
-    { ...OLD, protocol: 3 },
-    'meshwork add USER@tower',
+    { ...OLD, protocol: 13, isAdmin: true },
+    'on tower: meshwork restart',
   ],
   [
     'a newer admin upgrades this node',
@@ -44,5 +44,11 @@ test.each<[string, VersionedNode, VersionedNode, string]>([
 test('a reader at the older node is told that', () => {
   expect(upgradeAdvice(DESK, NEW, []).text).toBe(
     'has the newer version 3.0.0, so this node needs an upgrade before the two can run commands together: install meshwork 3.0.0 here, and run `meshwork restart`',
+  );
+});
+
+test('a node that is too old for a link is also told the way through ssh', () => {
+  expect(upgradeAdvice(ADMIN, { ...OLD, protocol: 13 }, []).text).toMatch(
+    /install meshwork 2\.0\.0 on tower, and run `meshwork restart` there\. .*`meshwork add USER@tower`/,
   );
 });
