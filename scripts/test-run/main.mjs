@@ -28,8 +28,6 @@ import { testsTouchedBy } from './touched-tests.mjs';
 
 const IMPORTING_SOURCE = ['--project=unit', '--project=alone', '--project=simulation'];
 const IN_PROCESS = ['--project=architecture', ...IMPORTING_SOURCE];
-/** Tests that `--all` repeats on the oldest Node.js that a project may pin. */
-const ON_PINNED_NODE = ['test/smoke', 'test/e2e/mcp-stdio', 'test/unit/sync/files/file-time'];
 /** The calls by which a test has a longer form: see test/fixtures/soak.ts. */
 const LENGTHENED = /\b(sized|someOf|seedsOf|shareOfSeeds)\(|\bseeds\.ts'/;
 
@@ -67,22 +65,12 @@ async function runAsMac({ steps }) {
   });
 }
 
-/** Repeats a few tests on Node.js 22, since the version that a project pins starts `meshwork`. */
-async function runOnPinnedNode({ steps, toolsFolder }) {
-  if (process.platform !== 'linux') return;
-  const node = join(toolsFolder, 'node-22/node_modules/.bin/node');
-  await steps.test('tests on Node.js 22', ON_PINNED_NODE, { node, workers: LONG_WORKERS });
-}
-
 async function runAll(run, { part }) {
   const { steps, skippedList } = run;
   await installFor(run, allTests());
   if (part.index === 1) await runStaticChecks(steps, skippedList);
   await steps.test(TITLE, shardOf(part), { workers: LONG_WORKERS, showsSlowest: true });
-  if (part.index < part.count) return;
-
-  await runAsMac(run);
-  await runOnPinnedNode(run);
+  if (part.index === part.count) await runAsMac(run);
 }
 
 async function runSoak(run, { part }) {
@@ -116,7 +104,7 @@ function printLeftOut({ touched, leftOut }) {
   for (const [which, names] of Object.entries(lists))
     if (names.length > 0)
       console.log(`\nLeft out for lack of time, of the files ${which}:\n  ${names.join(' ')}`);
-  console.log('\n`scripts/test --all` runs all files, and a few again on Node.js 22.');
+  console.log('\n`scripts/test --all` runs all files.');
 }
 
 async function runCi(run) {

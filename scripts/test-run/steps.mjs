@@ -84,12 +84,12 @@ export class Steps {
    * @param options.importing a file of the source. Only tests whose imports lead to it are run
    */
   async test(title, words, options) {
-    const { node = process.execPath, env = {}, workers, importing } = options;
+    const { env = {}, workers, importing } = options;
     const { showsSlowest = false, namesSkipped = true } = options;
     const report = join(this.#folder, `${title.replaceAll(' ', '-')}.json`);
     const timesFile = `${report}.times`;
     const vitest = [
-      node,
+      process.execPath,
       'node_modules/vitest/vitest.mjs',
       ...(importing === undefined ? ['run'] : ['related', importing, '--run']),
       '--reporter=dot',

@@ -4,7 +4,7 @@ import { lstatSync, rmSync, type Stats, writeFileSync } from 'node:fs';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { system } from '../../platform/system/this-system.ts';
 import { listNames, lstatOrNull, nativePath, temporaryName } from '../files/byte-files.ts';
-import { microsecondOf, setsNanoseconds } from '../files/file-time.ts';
+import { microsecondOf } from '../files/file-time.ts';
 
 /** The number of fraction bits in a double. It gives the rounding error of `mtimeMs`. */
 const MANTISSA_BITS = 52;
@@ -41,7 +41,7 @@ export function timeUsOf(path: string | Buffer, { mtimeMs }: Pick<Stats, 'mtimeM
   const errorUs = gapBetweenDoublesMs * ERROR_US_PER_GAP_MS;
   const isCertain = restUs === 0 || Math.abs(restUs - Math.round(restUs)) > errorUs;
   // A file that a round has placed may lie in the last half of the microsecond before its own.
-  const mayStandForNext = setsNanoseconds && (restUs % 1) + errorUs > 0.5;
+  const mayStandForNext = (restUs % 1) + errorUs > 0.5;
   if (isCertain && !mayStandForNext) return timeUs;
 
   const exactUs = microsecondOf(exactStat(path)?.mtimeNs ?? 0n);

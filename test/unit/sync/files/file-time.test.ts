@@ -1,4 +1,3 @@
-/** Versions of Node.js set times in different ways, so this file also runs on the newest. */
 import { lstatSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
