@@ -3,6 +3,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking, lacks } from '../fixtures/needs.ts';
+import { splitMeshOnNode } from '../fixtures/pinned-node.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import {
   BOTH,
@@ -24,6 +26,7 @@ const lacksJest = isLacking(
   isInstalled ? null : 'run `scripts/test --all`, which fetches it',
 );
 
+const node20 = toolFolder('node-20');
 const mesh = new SplitMesh();
 const FAILING = 'a group fails (if $FAIL) [1+1]';
 
@@ -54,8 +57,8 @@ const NEEDS_SECRET = {
 };
 
 /** @param settings members of the object in jest.config.js */
-function jestProject(files: Files, settings = '', script = NEWEST): SplitProject {
-  return mesh.project({
+function jestProject(files: Files, settings = '', script = NEWEST, on = mesh): SplitProject {
+  return on.project({
     'package.json': JSON.stringify({ scripts: { test: './jest' } }),
     jest: `#!/bin/sh\nexec node '${script}' "$@"\n`,
     'jest.config.js': `module.exports = { watchman: false, maxWorkers: 1, transform: {}, ${settings} };`,
@@ -233,5 +236,16 @@ describe.skipIf(lacksJest)('a split run of jest', LONG, () => {
     const split = await jestProject(files, "globalSetup: './setup.js'").split('./jest');
     expect(split).toMatchObject({ code: 0, tests: { passed: 2 } });
     expect(otherNoticesOf(split)).toEqual([expect.stringContaining('globalSetup')]);
+  });
+});
+
+describe.skipIf(lacksJest || node20 === null)('jest on Node.js 20', LONG, () => {
+  const on = splitMeshOnNode(node20);
+
+  it('a split run of jest on Node.js 20 gives the results of the plain run', async () => {
+    const project = jestProject(WITH_FAILURE, '', NEWEST, on);
+    const { split } = await project.compare('./jest', { env: { FAIL: '1' } });
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split).toMatchObject({ code: 1, tests: { passed: 3, failed: 1, skipped: 1 } });
   });
 });

@@ -6,6 +6,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking } from '../fixtures/needs.ts';
+import { splitMeshOnNode } from '../fixtures/pinned-node.ts';
+import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import {
   BOTH,
@@ -32,6 +34,7 @@ const lacksChromium = isLacking(
   existsSync(CHROMIUM) ? null : 'install the package chromium',
 );
 
+const node20 = toolFolder('node-20');
 const mesh = new SplitMesh({ hasSecondTries: true });
 const IS_THERE = "String(process.env.MESHWORK_HOME).endsWith('/there')";
 
@@ -53,8 +56,13 @@ const twoSpecs = (more = '', fixtures = '{}'): Files => ({
 });
 
 /** @param settings members of the object in playwright.config.js */
-function playwrightProject(files: Files, settings = '', installed = NEWEST): SplitProject {
-  return mesh.project({
+function playwrightProject(
+  files: Files,
+  settings = '',
+  installed = NEWEST,
+  on = mesh,
+): SplitProject {
+  return on.project({
     'package.json': '{}',
     playwright: `#!/bin/sh\nexec node '${installed}/cli.js' "$@"\n`,
     'runner.js': `module.exports = require('${installed}');`,
@@ -204,4 +212,14 @@ describe.runIf(!lacksPlaywright)('a split run of Playwright Test', LONG, () => {
       expect(otherNoticesOf(split)).toEqual([expect.stringContaining(reason)]);
     },
   );
+});
+
+describe.runIf(!lacksPlaywright && node20 !== null)('Playwright Test on Node.js 20', LONG, () => {
+  const on = splitMeshOnNode(node20);
+
+  it('a split run of Playwright Test on Node.js 20 runs on both nodes, and counts its tests', async () => {
+    const split = await playwrightProject(twoSpecs(), '', NEWEST, on).split('./playwright test');
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split).toMatchObject({ code: 0, tests: { passed: 2, failed: 0 } });
+  });
 });

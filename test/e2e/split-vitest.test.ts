@@ -3,6 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { isLacking, lacks } from '../fixtures/needs.ts';
+import { splitMeshOnNode } from '../fixtures/pinned-node.ts';
 import { toolFolder } from '../fixtures/real-tools.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 import {
@@ -18,6 +19,7 @@ const TOOLS = process.env['TEST_TOOLS'] ?? '';
 const OWN_VITEST = resolve('node_modules/vitest/vitest.mjs');
 const COVERAGE_FROM_VITEST = '../../@vitest/coverage-v8/dist/index.js';
 const PNPM = toolFolder('pnpm');
+const node20 = toolFolder('node-20');
 const FAILING = `says "no" & 'never' (1)`;
 /** Tests that are not about the way to the test runner spare themselves the start of npm. */
 const VITEST = 'node_modules/.bin/vitest';
@@ -344,4 +346,15 @@ describe.runIf(!lacksVitest(2))('a split suite of vitest 2', LONG, () => {
 
 describe.runIf(!lacksVitest(4))('a split suite of vitest 4', LONG, () => {
   testEachVersion('vitest 4', (files) => projectOf(files, { vitest: installedVitest(4) }));
+});
+
+describe.runIf(!lacksVitest(4) && node20 !== null)('vitest on Node.js 20', LONG, () => {
+  const on = splitMeshOnNode(node20, { env });
+
+  it('a split suite of vitest on Node.js 20 gives the results of the plain run', async () => {
+    const project = projectOf(SUITE, { on, vitest: installedVitest(4) });
+    const { split } = await project.compare(`${VITEST} run`, { env: { FAIL: '1' } });
+    expect(nodesOf(split)).toEqual(BOTH);
+    expect(split).toMatchObject({ code: 1, tests: { passed: 4, failed: 1, skipped: 1 } });
+  });
 });
