@@ -46,7 +46,10 @@ export const takesQuestions = (peer: PeerFindings): boolean =>
 function linkFinding(peer: PeerFindings, network: OwnNetwork): Finding {
   const { name, reachable, refused, cause, linked_at: at } = peer;
   if (reachable) return pass('link', at === null ? 'is linked' : `is linked at ${at}`);
-  if (refused !== null) return fault('link', `no link: it ${refused}`, commandIn(refused));
+  if (refused !== null) {
+    const upgrade = peer.has_other_protocol ? peer.upgrade : null;
+    return fault('link', `no link: it ${refused}`, upgrade?.remedy ?? commandIn(refused));
+  }
 
   const found = `no link, ${absenceText(peer)}`;
   if (cause === null) return fault('link', found);

@@ -69,6 +69,16 @@ test('`doctor` asks for the report again while a peer that was just lost is bein
 describe('a peer', () => {
   test.each<[string, Partial<PeerFindings>, RegExp]>([
     [
+      'a protocol that is too old for a link',
+      {
+        reachable: false,
+        refused: 'needs an upgrade: run `meshwork restart` there',
+        has_other_protocol: true,
+        upgrade: { text: 'needs an upgrade', remedy: 'on laptop: meshwork restart' },
+      },
+      /^link: no link: it needs an upgrade.* → on laptop: meshwork restart$/,
+    ],
+    [
       'another version',
       { upgrade: { text: 'has the older version 0.0.9', remedy: 'meshwork upgrade laptop' } },
       /^version: has the older version 0\.0\.9 → meshwork upgrade laptop$/,
