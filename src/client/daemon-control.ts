@@ -46,7 +46,7 @@ export const isRunning = (pid: number): boolean => system.process(pid) !== null;
  * A first start reads tool versions and the login environment, which takes seconds, and machines
  * may be slow.
  */
-const START_TIMEOUT_MS = 30_000;
+export const START_TIMEOUT_MS = 30_000;
 const POLL_MS = 25;
 const START_REPORT_BYTES_MAX = 8192;
 
@@ -107,10 +107,15 @@ export function otherNodeHome(home: Home): string | null {
   return null;
 }
 
-/** Kills the daemons of this home, also those that hang before they have its lock. */
+/** The daemons that meshwork has started for this home, also those that lack its lock so far. */
+export function daemonPidsOf(home: Home): number[] {
+  return [...system.ownCommandLines()]
+    .filter(({ line }) => DAEMON_LINE.exec(line)?.[1] === home.path)
+    .map(({ pid }) => pid);
+}
+
 export async function killDaemonsOf(home: Home): Promise<void> {
-  for (const { pid, line } of system.ownCommandLines()) {
-    if (DAEMON_LINE.exec(line)?.[1] !== home.path) continue;
+  for (const pid of daemonPidsOf(home)) {
     ifThere(() => process.kill(pid, 'SIGKILL'), ['ESRCH']);
     await waitForExit(pid);
   }
@@ -118,6 +123,8 @@ export async function killDaemonsOf(home: Home): Promise<void> {
 
 interface LaunchOptions {
   readonly waitMsMax?: number;
+  /** Starts a daemon even while another process restarts it. */
+  readonly ignoresRestart?: boolean;
   readonly cliPath: string;
   readonly flags: readonly string[];
   /** `MESHWORK_*` variables of an earlier daemon, which replace those of this process. */
@@ -130,8 +137,12 @@ interface ReadyDaemon {
   readonly started: boolean;
 }
 
+/** No daemon has answered in time, but none has reported a failure either. */
+export class StartTimeoutError extends MeshError {}
+
 /**
- * Connects to this home's daemon, or starts one.
+ * Connects to this home's daemon, or starts one. While another process restarts the daemon, it waits
+ * for that.
  * @throws MeshError with the daemon's own code if it cannot start
  */
 export async function ensureDaemon(home: Home, options: LaunchOptions): Promise<ReadyDaemon> {
@@ -141,14 +152,20 @@ export async function ensureDaemon(home: Home, options: LaunchOptions): Promise<
   if (running !== null) return { api: running, started: false };
 
   ensureHome(home);
-  const starting = await start(home, options);
+  const { waitMsMax = START_TIMEOUT_MS, ignoresRestart = false } = options;
+  if (!ignoresRestart) {
+    // This module is imported only here, since most commands find a daemon.
+    const { awaitRestart } = await import('./restart-lock.ts');
+    const restarted = await awaitRestart(home, connect, waitMsMax);
+    if (restarted !== null) return { api: restarted, started: false };
+  }
 
-  const { waitMsMax = START_TIMEOUT_MS } = options;
+  const starting = await start(home, options);
   const ready = await waitUntilReady(starting, connect, waitMsMax);
   if (ready !== null) return ready;
 
   const remedy = `\`${cliCommand('doctor')}\` says what is wrong, and ${home.daemonLog} what it did`;
-  throw new MeshError(
+  throw new StartTimeoutError(
     'daemon_start_failed',
     `the daemon did not become ready within ${waitMsMax / 1000} s: ${remedy}`,
   );

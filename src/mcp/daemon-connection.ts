@@ -28,8 +28,8 @@ const TRY_AGAIN_MS = 200;
 
 /**
  * How long to wait before starting a daemon that crashed while calls wait for it. Someone else (a
- * person, a service manager, `meshwork restart`) may start it with the right flags first. Must be
- * shorter than ApiClient's RECONNECT_MS.
+ * person, a service manager) may start it with the right flags first. Must be shorter than
+ * ApiClient's RECONNECT_MS.
  */
 const START_AFTER_MS = 9000;
 

@@ -7,7 +7,7 @@ import path from 'node:path';
 import { BUILD, MeshError, messageOf, systemCodeOf } from '../util/index.ts';
 import { deadline, pause, waitUpTo } from '../platform/pause.ts';
 import { DEFAULT_TIMEOUTS, type BaseTimeouts } from '../protocol/timings.ts';
-import { runnerHolding } from '../platform/storage/process-lock.ts';
+import { pidLockHolder } from '../platform/storage/process-lock.ts';
 import { groupsOfProcess } from '../platform/machine/exec-user.ts';
 import { acceptedFlags } from '../platform/service/accepted-flags.ts';
 import { nodeForChildren } from '../platform/service/lasting-node.ts';
@@ -81,7 +81,7 @@ export async function startRunner(options: RunnerOptions): Promise<RunnerClient>
 
 /** Null if there is none, or if it was of no use and has been ended. */
 async function connectToEarlierRunner(options: RunnerOptions): Promise<RunnerClient | null> {
-  const pid = runnerHolding(path.join(path.dirname(options.socketPath), 'runner.lock'));
+  const pid = pidLockHolder(path.join(path.dirname(options.socketPath), 'runner.lock'));
   const runner = pid === null ? null : watchPid(pid);
   if (runner === null) return null;
 

@@ -40,6 +40,7 @@ const NODE_FILES = new Set([
   'core-speed.json',
   'daemon.log',
   'daemon.log.1',
+  'daemon.restart.lock',
   'daemon.restarting',
   'drained',
   'given-name',
@@ -105,7 +106,7 @@ const NAMED_BY_ID = [
   /^workspaces\/for\/p[0-9a-f]{4,}$/,
   /^workspaces\/projects\/[0-9a-f]{32}$/,
   /^identity\.(old|tmp)-[0-9a-f]{12}$/,
-  /^runner\.lock(\.[0-9a-f]+)+(\.new|\.stale)?$/,
+  /^(daemon\.restart|runner)\.lock(\.[0-9a-f]+)+(\.new|\.stale)?$/,
 ];
 
 /**

@@ -54,6 +54,8 @@ const HOME_PATHS = {
   startReport: 'daemon.start',
   /** Exists from the end of a daemon that is restarted until the next one is ready. */
   restarting: 'daemon.restarting',
+  /** Names the process that restarts the daemon. */
+  restartLock: 'daemon.restart.lock',
   runnerLog: 'runner.log',
   lock: 'daemon.lock',
   trust: 'trust.json',

@@ -1,12 +1,35 @@
-/** `restart` ends no daemon whose settings would keep the next one from starting. */
+/**
+ * `restart` ends no daemon whose settings would keep the next one from starting, and leaves no gap in
+ * which a client starts one.
+ */
 import { once } from 'node:events';
 import { rmSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, createServer } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { CLI, prepareHome, type StatusJson } from '../fixtures/nodes.ts';
+import {
+  afterAll,
+  afterEach,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from 'vitest';
+import { ensureDaemon } from '../../src/client/daemon-control.ts';
+import { type Home, homeAt } from '../../src/settings/home-paths.ts';
+import {
+  CLI,
+  prepareHome,
+  run,
+  type Running,
+  start as startCli,
+  type StatusJson,
+} from '../fixtures/nodes.ts';
 import { ownPort } from '../fixtures/own-port.ts';
 import { mockedAccount, type ServiceAccount } from '../fixtures/service-managers.ts';
+import { temporaryFolders } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
 
 /** RFC 5737 keeps it for examples, so no machine has it. */
 const FOREIGN_HOST = '192.0.2.77';
@@ -86,5 +109,57 @@ describe.each([
     const { stderr } = await meshwork(['restart']);
     expect(stderr).toContain('This node is down');
     expect(stderr).toContain(path('node/config.toml'));
+  });
+});
+
+describe('a `restart` that has ended the daemon and is stuck', () => {
+  const SHORT_WAIT_MS = 200;
+  const folder = temporaryFolders();
+  let home: Home;
+  let restart: Running;
+
+  const asClient = (limit: { waitMsMax?: number } = {}) =>
+    ensureDaemon(home, { cliPath: CLI, flags: [], ...limit });
+
+  // After a daemon in the foreground, `restart` waits for a supervisor, so it can be stopped there.
+  beforeEach(async () => {
+    home = homeAt(join(folder(), 'node'));
+    await prepareHome(home.path);
+    writeFileSync(home.config, `mdns = false\nlisten = "127.0.0.1:${await ownPort()}"\n`);
+    const daemon = startCli(home.path, ['up', '--foreground']);
+    await until('the daemon answers', async () => (await run(home.path, ['status'])).code === 0);
+    restart = startCli(home.path, ['restart']);
+    await daemon.done;
+    restart.child.kill('SIGSTOP');
+  });
+  afterEach(async () => {
+    restart.child.kill('SIGKILL');
+    await run(home.path, ['down']);
+  });
+
+  it('a client starts no daemon while the restarting process lives, and names that process', async () => {
+    await expect(asClient({ waitMsMax: SHORT_WAIT_MS })).rejects.toMatchObject({
+      code: 'daemon_restarting',
+      message: expect.stringContaining(`pid ${restart.child.pid}`) as string,
+    });
+  });
+
+  it('a waiting client starts the daemon once the restarting process is killed', async () => {
+    const waiting = asClient();
+    restart.child.kill('SIGKILL');
+    const { api, started } = await waiting;
+    api.close();
+    expect(started).toBe(true);
+  });
+
+  it('`up` starts the daemon during a restart, and a waiting client gets that one', async () => {
+    const waiting = asClient();
+    const { stdout } = await run(home.path, ['--json', 'up']);
+    const { api } = await waiting;
+    api.close();
+    expect(JSON.parse(stdout.toString())).toMatchObject({
+      started: true,
+      daemon_pid: api.daemon.pid,
+    });
   });
 });

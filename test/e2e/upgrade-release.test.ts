@@ -3,7 +3,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { runnerHolding } from '../../src/platform/storage/process-lock.ts';
+import { pidLockHolder } from '../../src/platform/storage/process-lock.ts';
 import { PROTOCOL } from '../../src/protocol/version.ts';
 import { VERSION } from '../../src/util/index.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
@@ -81,7 +81,7 @@ describe.runIf(hasRelease && !lacks('sshd', 'network namespaces'))(
     let mcp: McpSession;
     let foreground: Running;
 
-    const runnerOfDesk = (): number | null => runnerHolding(join(desk.home, 'runner.lock'));
+    const runnerOfDesk = (): number | null => pidLockHolder(join(desk.home, 'runner.lock'));
 
     beforeAll(async () => {
       prefixes = realpathSync(folderOfRun('prefixes-'));

@@ -35,6 +35,12 @@ const PRELUDE = `if (process.argv.includes('--foreground') || process.argv.inclu
   const fault = process.argv[3] + '/fault';
   if (require('fs').existsSync(fault)) eval(require('fs').readFileSync(fault, 'utf8'));
 }`;
+/** A `fault` by which the new daemon notes whether its parent holds the lock of a restart. */
+const NOTE_RESTART_LOCK = `if (process.argv.includes('--foreground')) {
+  const fs = require('fs'), lock = process.argv[3] + '/daemon.restart.lock';
+  const isHeld = fs.existsSync(lock) && parseInt(fs.readFileSync(lock, 'utf8')) === process.ppid;
+  fs.writeFileSync(fault + '.seen', isHeld ? 'held' : 'free');
+}`;
 /**
  * Kills the installing process when it has moved the old package away, and the new one is not yet
  * in its place.
@@ -241,7 +247,10 @@ describe('upgrade', () => {
       `process.argv.push('--listen', '${usedPort}')`,
     );
     const [endOnTower, endOnLaptop] = await Promise.all([jobOn('tower'), jobOn('laptop')]);
+    const faultOnTower = join(mesh.node('tower').home, 'fault');
+    writeFileSync(faultOnTower, NOTE_RESTART_LOCK);
     const result = await upgrade(desk);
+    rmSync(faultOnTower);
     const stateOf = (name: string) => ({
       build: buildHashOf(packageOf(name)),
       names: namesAround(name),
@@ -255,6 +264,7 @@ describe('upgrade', () => {
       newBuild: buildHashOf(packageOf('desk')),
       tower: stateOf('tower'),
       laptop: stateOf('laptop'),
+      lockOnTower: readFileSync(`${faultOnTower}.seen`, 'utf8'),
       previousOnTower: buildHashOf(join(packageOf('tower'), '.previous')),
       cliModeOnTower: statSync(join(packageOf('tower'), 'dist/cli.js')).mode,
     };
@@ -268,6 +278,10 @@ describe('upgrade', () => {
         /^went_back: went back to version 0\.9\.0, since the new daemon did not come up/,
       ),
     });
+  });
+
+  it('the installer of an upgrade keeps clients from starting a daemon', async () => {
+    expect((await upgradedAll()).lockOnTower).toBe('held');
   });
 
   it('a running job outlives an upgrade that succeeds', async () => {

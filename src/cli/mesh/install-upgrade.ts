@@ -15,6 +15,7 @@ import {
   unpackProgram,
   upgradePaths,
 } from '../../client/program-folder.ts';
+import { withRestartLock } from '../../client/restart-lock.ts';
 import { type CliContext, withApi, askDaemon } from '../command-context.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import {
@@ -74,7 +75,7 @@ async function installPackage(context: CliContext, packed: Buffer, report: Repor
   try {
     removeLeftovers();
     unpackWithModesOf(root, packed, fresh);
-    await switchOver(context, root, report);
+    await withRestartLock(context.home, () => switchOver(context, root, report));
   } finally {
     // If a rename failed halfway, `old` may be the only program.
     if (existsSync(root)) removeLeftovers();
@@ -144,8 +145,8 @@ async function switchOver(
   report: Report,
 ): Promise<void> {
   const { fresh, old } = upgradePaths(root);
-  // Swap the packages before the daemon stops, so that a daemon that some client starts meanwhile
-  // is a new one, too.
+  // Swap the packages before the daemon stops, so that a daemon that `up` starts meanwhile is a new
+  // one, too.
   exchange(root, fresh, old);
   const handedOver = await withApi(connect, handOver).catch((error: unknown) => {
     exchange(root, old, fresh);

@@ -157,7 +157,9 @@ export async function upCommand(
 async function startInBackground(context: CliContext, options: UpOptions): Promise<void> {
   checkUpFlags(options);
   const { home, cliPath } = context;
-  const { api, started } = await ensureDaemon(home, { cliPath, flags: flagWords(options) });
+  // `up` is the way out of a restart that is stuck.
+  const launch = { cliPath, flags: flagWords(options), ignoresRestart: true };
+  const { api, started } = await ensureDaemon(home, launch);
 
   let status: StatusReport;
   try {

@@ -10,8 +10,11 @@ import {
 } from '../../util/index.ts';
 import {
   checkSettings,
+  daemonPidsOf,
   ensureDaemon,
   installedService,
+  START_TIMEOUT_MS,
+  StartTimeoutError,
   waitForExit,
 } from '../../client/daemon-control.ts';
 import { type CliContext, nullIfDown, withApi } from '../command-context.ts';
@@ -27,16 +30,17 @@ import {
 } from './up-flags.ts';
 import { keepName } from '../../client/kept-name.ts';
 import { noteWishOfRestart } from '../../client/network-wish.ts';
+import { withRestartLock } from '../../client/restart-lock.ts';
 import type { SystemService } from '../../client/system-service.ts';
 import type { ApiClient, ApiResults } from '../../client/types.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
 import { commandText } from '../argument-bytes.ts';
 import { pollFor } from '../../platform/pause.ts';
+import { holderOf } from '../../platform/storage/process-lock.ts';
 import { PROTOCOL } from '../../protocol/version.ts';
 import { warnOfForegroundJobs } from './foreground-jobs.ts';
 
-/** How long a supervisor such as systemd may take to start a daemon in the foreground again. */
-const SUPERVISOR_MS_MAX = 30_000;
+const START_TIMEOUT_S = START_TIMEOUT_MS / MS_PER_SECOND;
 const RECHECK_MS = 100;
 
 /**
@@ -107,6 +111,10 @@ export async function restartDaemon(
   beforeFallback?: () => void,
 ) {
   checkUpFlags(options);
+  return withRestartLock(context.home, () => replaceDaemon(context, options, beforeFallback));
+}
+
+async function replaceDaemon(context: CliContext, options: UpOptions, beforeFallback?: () => void) {
   const service = await installedService(context.home);
 
   const { handedOver, isSupervised } = await withApi(context.connect, async (oldApi) => {
@@ -165,6 +173,7 @@ async function startAgain(
   const start = async (words: readonly string[]): Promise<ApiClient> =>
     (await ensureDaemon(context.home, { cliPath: context.cliPath, flags: words, env })).api;
   const giveUp = async (error: unknown): Promise<never> => {
+    if (error instanceof StartTimeoutError) throwIfStillStarting(context);
     // A service has stored the flags.
     const flags = (await installedService(context.home)) === null ? earlierFlags : [];
     throw leftDown(context, error, `run \`${cliCommand(commandText(['up', ...flags]))}\``);
@@ -174,10 +183,23 @@ async function startAgain(
     return await start(withFlags(earlierFlags, options));
   } catch (error) {
     if (!(error instanceof MeshError) || !changesFlags(options)) return giveUp(error);
+    // A daemon with the earlier flags could not start beside the slow one.
+    if (error instanceof StartTimeoutError) throwIfStillStarting(context);
     beforeFallback?.();
     (await start(earlierFlags).catch(giveUp)).close();
     throw withSequel(error, 'The daemon runs again with the flags it had');
   }
+}
+
+/** The old daemon has ended by now, so any daemon of this home is the new one. */
+function throwIfStillStarting({ home }: CliContext): void {
+  // A supervisor's daemon has another command line, and is known only by its lock.
+  const pid = daemonPidsOf(home)[0] ?? holderOf(home.lock);
+  if (pid === null) return;
+
+  const text = `the new daemon (pid ${pid}) is still starting after ${START_TIMEOUT_S} s`;
+  const remedy = `\`${cliCommand('status')}\` answers once it is ready, and ${home.daemonLog} shows how far it is`;
+  throw new MeshError('daemon_start_failed', `${text}: ${remedy}`);
 }
 
 /** Keeps commands from waiting for the next daemon, and adds to the error that none has come. */
@@ -193,16 +215,18 @@ function leftDown({ home }: CliContext, error: unknown, howToStart: string): Mes
 
 /**
  * Waits until a supervisor, such as systemd, has started the daemon.
- * @throws MeshError after SUPERVISOR_MS_MAX
+ * @throws MeshError after START_TIMEOUT_MS
  */
 async function waitForSupervisor(context: CliContext): Promise<ApiClient> {
   const api = await pollFor(
     () => context.connect().catch(nullIfDown),
     RECHECK_MS,
-    SUPERVISOR_MS_MAX,
+    START_TIMEOUT_MS,
   );
   if (api !== null) return api;
-  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${SUPERVISOR_MS_MAX / MS_PER_SECOND} s`;
+
+  throwIfStillStarting(context);
+  const text = `the daemon ran in the foreground and has ended, and nobody started it again within ${START_TIMEOUT_S} s`;
   const howToStart = `start it as before, or run \`${cliCommand('up')}\``;
   throw leftDown(context, new MeshError('daemon_not_running', text), howToStart);
 }

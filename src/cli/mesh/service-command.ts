@@ -30,6 +30,7 @@ import {
   withApi,
 } from '../command-context.ts';
 import { marked, printAnswer } from '../output/print.ts';
+import { withRestartLock } from '../../client/restart-lock.ts';
 import { handOver, type HandOver, runnerNotices } from './restart-command.ts';
 
 /** A command such as `up` starts the daemon in the background. */
@@ -129,12 +130,25 @@ async function installCommand(
     return finishInstall(context, service, summary, { changed: false, jobs: 0 });
   }
 
-  const handedOver = startedBy === null ? null : await withApi(context.connect, handOver);
-  await writeAndStart(context, service, handedOver, wasInstalled);
+  let jobs = 0;
+  if (startedBy === null) await writeAndStart(context, service, null, wasInstalled);
+  else jobs = await restartAsService(context, service, wasInstalled);
 
   const summary = `${wasInstalled ? 'renewed' : 'installed'} the service ${service.file}`;
-  const jobs = handedOver?.jobs_running ?? 0;
   await finishInstall(context, service, summary, { changed: true, jobs });
+}
+
+/** @returns how many jobs run on */
+function restartAsService(
+  context: CliContext,
+  service: SystemService,
+  wasInstalled: boolean,
+): Promise<number> {
+  return withRestartLock(context.home, async () => {
+    const handedOver = await withApi(context.connect, handOver);
+    await writeAndStart(context, service, handedOver, wasInstalled);
+    return handedOver.jobs_running;
+  });
 }
 
 async function requireLingering(service: SystemService): Promise<void> {
@@ -272,6 +286,20 @@ const serviceFacts = (service: SystemService) => ({
   file: service.file,
 });
 
+async function stopAndRemove(service: SystemService): Promise<void> {
+  await service.host.stop();
+  await service.remove();
+}
+
+/** @returns the pid of the next daemon */
+function restartWithoutService(context: CliContext, service: SystemService): Promise<number> {
+  return withRestartLock(context.home, async () => {
+    const handedOver = await withApi(context.connect, handOver);
+    await stopAndRemove(service);
+    return startDaemon(context, handedOver);
+  });
+}
+
 function daemonAfterRemoval(restartedPid: number | null, wasRunning: boolean): string {
   if (restartedPid !== null)
     return `the daemon runs on without it (pid ${restartedPid}), until it ends or the machine does`;
@@ -296,15 +324,14 @@ async function uninstallCommand(
 
   const { file } = service;
   const startedBy = await whoStartedDaemon(context, service);
-  const handedOver = startedBy === 'the service' ? await withApi(context.connect, handOver) : null;
   const lingers =
     service.scope === 'user' &&
     service.host.manager === 'systemd' &&
     (await service.host.startsAtBoot());
 
-  await service.host.stop();
-  await service.remove();
-  const restartedPid = handedOver === null ? null : await startDaemon(context, handedOver);
+  let restartedPid: number | null = null;
+  if (startedBy === 'the service') restartedPid = await restartWithoutService(context, service);
+  else await stopAndRemove(service);
 
   const after = daemonAfterRemoval(restartedPid, startedBy !== null);
   const lines = [`removed the service ${file}: ${after}`];

@@ -1,7 +1,7 @@
-// A lock that one process holds: the daemon or the runner of a MESHWORK_HOME, or an upgrade. Node.js
-// has no flock, so a file names the holder, with its start time against a later process of that pid.
-// The runner's file is shorter than the others. Both formats are frozen, since processes of
-// different releases must exclude each other.
+// A lock that one process holds: the daemon or the runner of a MESHWORK_HOME, a restart or an upgrade.
+// Node.js has no flock, so a file names the holder, with its start time against a later process of
+// that pid. A pid lock, as of the runner or a restart, says no more than that. Both formats are
+// frozen, since processes of different releases must exclude each other.
 // - L1: A lock file appears whole. It is written under another name and hard-linked, which fails if
 //   the name is taken.
 // - L2: Only the holder of a second lock, named after the nonce of a dead holder's file, may remove
@@ -114,16 +114,16 @@ export async function acquireLock(path: string, options: LockOptions = {}): Prom
   throw new MeshError('already_running', text);
 }
 
-/** The pid of the living runner that holds the lock; null if there is none. */
-export function runnerHolding(path: string): number | null {
-  const holder = runnerIn(textIn(path) ?? '');
+/** The pid of the living process that holds a pid lock; null if there is none. */
+export function pidLockHolder(path: string): number | null {
+  const holder = pidHolderIn(textIn(path) ?? '');
   return isRunning(holder) ? holder.pid : null;
 }
 
-/** Like `acquireLock`, but it fails as `take` does. */
-export function takeRunnerLock(path: string): Promise<Result<Lock, Holder | null>> {
+/** Like `acquireLock` for a pid lock, but it fails as `take` does. */
+export function takePidLock(path: string): Promise<Result<Lock, Holder | null>> {
   const ownText = `${process.pid} ${ownStart()}\n`;
-  return take(path, { ownText, flush: false, holderIn: runnerIn, isAlive: isRunning });
+  return take(path, { ownText, flush: false, holderIn: pidHolderIn, isAlive: isRunning });
 }
 
 /**
@@ -200,7 +200,7 @@ function createLockFile(path: string, { ownText, flush }: Format<Holder>): boole
 }
 
 /** A damaged file names a process that does not run. */
-function runnerIn(text: string): Holder {
+function pidHolderIn(text: string): Holder {
   const [pid, ...start] = text.trim().split(' ');
   const nonce = createHash('sha256').update(text).digest().toString('hex', 0, NONCE_BYTES);
   return { pid: Number(pid), start: start.join(' '), nonce };

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { closeSync, readdirSync, rmSync, writeFileSync, writeSync } from 'node:fs';
 import path from 'node:path';
 import { ControlGroups, leftoverGroups } from '../control-groups.ts';
-import { type Lock, takeRunnerLock } from '../../platform/storage/process-lock.ts';
+import { type Lock, takePidLock } from '../../platform/storage/process-lock.ts';
 import { setHomeOfOutput } from '../../platform/storage/room.ts';
 import { PipePool } from '../pipe-pool.ts';
 import { BUILD, type LogFields, type Logger, messageOf, tryOrWarn } from '../../util/index.ts';
@@ -74,7 +74,7 @@ function closeInherited(log: Logger): void {
 async function waitForLock(file: string): Promise<Lock> {
   const deadlineMs = performance.now() + LOCK_DEADLINE_MS;
   for (;;) {
-    const taken = await takeRunnerLock(file);
+    const taken = await takePidLock(file);
     if (taken.ok) return taken.value;
     if (performance.now() >= deadlineMs)
       throw new Error(`the runner with pid ${taken.error?.pid ?? 'unknown'} holds ${file}`);

@@ -9,8 +9,8 @@ import { readPidNamespace } from '../../../../src/platform/system/linux.ts';
 import { system } from '../../../../src/platform/system/this-system.ts';
 import {
   acquireLock,
-  runnerHolding,
-  takeRunnerLock,
+  pidLockHolder,
+  takePidLock,
 } from '../../../../src/platform/storage/process-lock.ts';
 import { fewer } from '../../../fixtures/short-run.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
@@ -181,8 +181,8 @@ describe("the runner's lock", () => {
 
   it("the runner's lock is not taken from a living runner of any release", async () => {
     const path = fileWith(ownText());
-    expect(await takeRunnerLock(path)).toMatchObject({ error: { pid: process.pid } });
-    expect(runnerHolding(path)).toBe(process.pid);
+    expect(await takePidLock(path)).toMatchObject({ error: { pid: process.pid } });
+    expect(pidLockHolder(path)).toBe(process.pid);
   });
 
   it.each([
@@ -190,7 +190,7 @@ describe("the runner's lock", () => {
     ['a power cut', ''],
   ])("the runner's lock is taken, as every release writes it, after %s", async (_, text) => {
     const path = fileWith(text);
-    const taken = await takeRunnerLock(path);
+    const taken = await takePidLock(path);
     expect(readFileSync(path, 'utf8')).toBe(ownText());
     if (taken.ok) taken.value.release();
     expect(readdirSync(join(path, '..'))).toEqual([]);

@@ -14,7 +14,7 @@ import path from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { AHEAD_BYTES_MAX } from '../../../../src/processes/runner/attempt-output.ts';
 import { STREAM_WINDOW_BYTES } from '../../../../src/protocol/streams/stream-mux.ts';
-import { takeRunnerLock } from '../../../../src/platform/storage/process-lock.ts';
+import { takePidLock } from '../../../../src/platform/storage/process-lock.ts';
 import { startRunner } from '../../../../src/processes/runner-start.ts';
 import { silentLogger } from '../../../../src/util/log.ts';
 import {
@@ -370,7 +370,7 @@ describe('the runner', () => {
   it('a runner holds the lock of its MESHWORK_HOME, so that no other can take it', async () => {
     const file = path.join(rig.home, 'runner.lock');
     expect(readFileSync(file, 'utf8')).toMatch(new RegExp(`^${rig.runner.pid} `));
-    expect(await takeRunnerLock(file)).toMatchObject({ error: { pid: rig.runner.pid } });
+    expect(await takePidLock(file)).toMatchObject({ error: { pid: rig.runner.pid } });
     expect(await run(rig.runner, 'echo still').result).toMatchObject({ stdout: 'still\n' });
   });
 
