@@ -101,8 +101,7 @@ const OPTIONS = {
   platform: 'node',
   // The ES modules of a package are preferred, since esbuild can drop their unused code.
   mainFields: ['module', 'main'],
-  // A project may pin Node.js 22, which then starts the `meshwork` that is typed there.
-  target: 'node22',
+  target: 'node26',
   define: {
     'import.meta.url': '__filename',
     LIBRARY_FILES: JSON.stringify(LIBRARIES),
@@ -210,9 +209,13 @@ const files = Object.fromEntries(
 );
 // dist/cli.js contains the hashed names of all these files, so its own hash identifies the build.
 const define = { FILES: JSON.stringify(files), HOOK_FILE: JSON.stringify(files.codex) };
-await build({ ...OPTIONS, entryPoints: { cli: 'src/cli.ts' }, define });
+const { programHead } = await exportsOf('src/platform/own-node/program-head.ts');
+const head = programHead(await readFile('src/platform/own-node/start.sh', 'utf8'));
+// Any Node.js that a project pins has to be able to read these two files, and pass their call on.
+const OF_ENTRIES = { ...OPTIONS, target: 'node18', banner: { js: `${head}\n"use strict";` } };
+await build({ ...OF_ENTRIES, entryPoints: { cli: 'src/cli.ts' }, define });
 await build({
-  ...OPTIONS,
+  ...OF_ENTRIES,
   entryPoints: { 'codex-hook': 'src/agents/codex-main.ts' },
   outExtension: { '.js': '.cjs' },
   define,

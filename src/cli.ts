@@ -1,11 +1,10 @@
-#!/usr/bin/env node
 import { firstWord, mayDropInput, QUICK, runsDaemon } from './cli/first-word.ts';
 import { loadBundle } from './platform/code-cache.ts';
-import { refuseOldNode } from './platform/old-node.ts';
+import { onOwnNode } from './platform/own-node/pass-on.ts';
 import type { main } from './main.ts';
 
-// This becomes dist/cli.js. Node.js compiles it at each start, so it only chooses which build of
-// src/main.ts to load.
+// This becomes dist/cli.js, below the lines of platform/own-node/start.sh. Node.js compiles it at
+// each start, so it only chooses which build of src/main.ts to load.
 
 /**
  * These are the file names of the builds of src/main.ts. scripts/build.mjs says which parts each
@@ -26,14 +25,14 @@ function fileFor(words: readonly string[]): string {
   return QUICK.includes(command) ? FILES.quick : FILES.rest;
 }
 
-refuseOldNode();
-
-const words = process.argv.slice(2);
-// The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that
-// never settles.
-process.exitCode = 13;
-// An explicit exit is faster than the teardown that Node.js does after its event loop has ended.
-process.once('beforeExit', () => process.exit());
-void loadBundle<{ readonly main: typeof main }>(fileFor(words), firstWord(words))
-  .main(words, __filename)
-  .then((code) => (process.exitCode = code));
+onOwnNode(() => {
+  const words = process.argv.slice(2);
+  // The exit code if `main` never settles. Node.js uses the same one for a top-level `await` that
+  // never settles.
+  process.exitCode = 13;
+  // An explicit exit is faster than the teardown that Node.js does after its event loop has ended.
+  process.once('beforeExit', () => process.exit());
+  void loadBundle<{ readonly main: typeof main }>(fileFor(words), firstWord(words))
+    .main(words, __filename)
+    .then((code) => (process.exitCode = code));
+});

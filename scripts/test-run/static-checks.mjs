@@ -16,7 +16,7 @@ const CHECKS = {
   'lost promises': ['npm', 'run', '--silent', 'lint:promises'],
   format: ['node_modules/.bin/oxfmt', '--check', ...FOLDERS],
   'unused code': ['node_modules/.bin/knip'],
-  package: ['node_modules/.bin/publint', '--strict'],
+  package: [process.execPath, 'scripts/check-package.ts'],
 };
 
 async function checkShellScripts(steps, skippedList) {

@@ -9,11 +9,7 @@ tools=' @tools@ '
 goals=' @goals@ '
 
 ask_node() {
-  # Where `node` is missing or too old, `meshwork` finds another Node.js.
-  node "${0%/*}/codex-hook.cjs" 2>/dev/null <<END && exit
-$call
-END
-  exec meshwork hook codex <<END
+  exec /bin/sh "${0%/*}/codex-hook.cjs" <<END
 $call
 END
 }

@@ -18,6 +18,7 @@ import { ifThere } from '../platform/files/if-there.ts';
 import { environmentOf } from '../platform/system/linux.ts';
 import { pause, waitUntil } from '../platform/pause.ts';
 import { system } from '../platform/system/this-system.ts';
+import { withoutNodeVariables } from '../platform/own-node/node-variables.ts';
 import { PROTOCOL } from '../protocol/version.ts';
 import { type ApiClient, connectDaemon } from './api-client.ts';
 import type { ConfigFlags } from '../settings/load-config.ts';
@@ -297,7 +298,7 @@ function daemonEnvironment(earlier: LaunchOptions['env']): NodeJS.ProcessEnv {
   // The daemon may be started from inside a job, but belongs to none.
   delete environment['MESHWORK_JOB_ID'];
   environment[MALLOC_ARENAS.name] ??= MALLOC_ARENAS.value;
-  return environment;
+  return withoutNodeVariables(environment);
 }
 
 /**

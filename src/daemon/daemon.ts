@@ -46,6 +46,8 @@ import type { NodeSetup } from './node-services.ts';
 import type { Config } from '../settings/config-schema.ts';
 import { withinWish } from './wished-network.ts';
 import { ownLimits } from '../platform/system/limits.ts';
+import { dropNodeVariables } from '../platform/own-node/node-variables.ts';
+import { stablePath } from '../platform/service/lasting-path.ts';
 
 interface DaemonFlags extends ConfigFlags {
   /**
@@ -133,6 +135,8 @@ async function isAnotherAnswering(home: Home): Promise<boolean> {
 
 async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { home, flags } = options;
+  // A daemon in the foreground has the variables of its shell, which its own processes must not get.
+  dropNodeVariables(process.env);
   const { config, warnings, classLists, user } = await readStartSettings(home, process.env, flags);
 
   // The folder may be one of the user's, named by mistake. So no log is opened in it until its
@@ -148,6 +152,7 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
   const { bytes_max: bytesMax, segments: segmentsMax } = config.audit;
   const audit = new ChainedLog(home.auditLog, { bytesMax, segmentsMax }, log);
   for (const warning of warnings) log.warn(warning);
+  noteOwnNode(home.nodeJs, log);
   // A bug ends this daemon. Jobs belong to the runner, so they go on.
   process.on('uncaughtExceptionMonitor', (error) =>
     log.error('crashed', { error: messageOf(error), stack: error.stack }),
@@ -190,6 +195,15 @@ async function runInLockedHome(options: DaemonOptions): Promise<number> {
     await history.close();
     audit.close();
     closeLog();
+  }
+}
+
+/** src/platform/own-node/start.sh starts clients on this Node.js. Without the note it searches. */
+function noteOwnNode(file: string, log: Logger): void {
+  try {
+    replaceFile(file, `${stablePath(process.execPath)}\n`);
+  } catch (error) {
+    log.warn('the path of Node.js was not noted', { error: messageOf(error) });
   }
 }
 

@@ -56,6 +56,7 @@ const NODE_FILES = new Set([
   'jobs/track-record.json',
   'lineage.json',
   'members.json',
+  'node-js',
   'runner-groups',
   'runner.key',
   'runner.lock',

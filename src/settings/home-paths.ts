@@ -65,6 +65,8 @@ const HOME_PATHS = {
   lineage: 'lineage.json',
   /** The last measurements of the speed of a core. */
   coreSpeed: 'core-speed.json',
+  /** The path of the daemon's Node.js, on which clients start. */
+  nodeJs: 'node-js',
   service: 'service.json',
   drained: 'drained',
   /** The folders around its files that meshwork has made, and may remove once they are empty. */

@@ -5,8 +5,9 @@
 import { randomBytes } from 'node:crypto';
 import { REQUIRES_NOTHING } from '../client/job-spec.ts';
 import { nullIfRefused } from '../client/run-reports.ts';
-import type { ApiClient, Command, ExplainReport, Home, JobSpec } from '../client/types.ts';
+import type { ApiClient, ExplainReport, Home, JobSpec } from '../client/types.ts';
 import { partTitle, WHOLE_RUN } from '../jobs/rules/part-title.ts';
+import { isNodeVariable, linesToSetAside } from '../platform/own-node/node-variables.ts';
 import { isInheritedVariable } from '../protocol/jobs/inherited-variables.ts';
 import type { ByOption } from '../protocol/jobs/job-options.ts';
 import { KIB, makeJobId } from '../util/index.ts';
@@ -50,19 +51,23 @@ export async function splitJobOf(
     requires: REQUIRES_NOTHING,
     retries: 0,
     idempotent: false,
-    command: { kind: 'line', line: hostLineOf(spec.command, program, options) },
+    command: { kind: 'line', line: hostLineOf(spec, program, options) },
     batch,
   };
 }
 
 function hostLineOf(
-  command: Command,
+  { command, env }: JobSpec,
   { home, cliPath }: OwnProgram,
   options: readonly string[],
 ): string {
   const meshwork = [process.execPath, cliPath, '--home', home.path];
   const words = [...meshwork, 'run', '--split', ...options, '--', ...typedWordsOf(command)];
-  return `${partTitle(lineOf(command), WHOLE_RUN)}\nexec ${shellWords(words)}`;
+  return [
+    partTitle(lineOf(command), WHOLE_RUN),
+    ...linesToSetAside(Object.keys({ ...process.env, ...env }).filter(isNodeVariable)),
+    `exec ${shellWords(words)}`,
+  ].join('\n');
 }
 
 /** Values by the name of their flag. One that is true takes no value. */

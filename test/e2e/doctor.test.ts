@@ -22,6 +22,7 @@ import {
   type RunOptions,
 } from '../fixtures/nodes.ts';
 import { stepsInOrder } from '../fixtures/shared-run.ts';
+import { alsoForDaemon } from '../fixtures/daemon-options.ts';
 import { until } from '../fixtures/until.ts';
 import { lacks } from '../fixtures/needs.ts';
 import { ownPort } from '../fixtures/own-port.ts';
@@ -54,7 +55,7 @@ beforeAll(async () => {
   mesh = await TestMesh.start(['desk', 'laptop', 'attic'], {
     pair: false,
     upFlags: { attic: ['--slots', '1', '--peer', `127.0.0.1:${closedPort}`] },
-    env: { attic: { NODE_OPTIONS: AHEAD } },
+    env: { attic: { NODE_OPTIONS: alsoForDaemon(AHEAD) } },
     builds: { laptop: installed },
     launcher: { attic: ['sh', '-c', 'ulimit -n 400; exec "$@"', 'sh'] },
   });

@@ -6,6 +6,7 @@ import { cpSync, lstatSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { isAlive } from '../fixtures/nodes.ts';
+import { alsoForDaemon } from '../fixtures/daemon-options.ts';
 import { until } from '../fixtures/until.ts';
 import { LIVE, type PlayedProject } from '../fixtures/played-project.ts';
 import { insertSecondLine } from '../fixtures/portable-lines.ts';
@@ -14,7 +15,9 @@ import { RoundsMesh } from '../fixtures/rounds-mesh.ts';
 type Name = 'here' | 'n1';
 
 const mesh = new RoundsMesh(['n1'], {
-  NODE_OPTIONS: `--require="${join(import.meta.dirname, '../fixtures/dies-after-placing.cjs')}"`,
+  NODE_OPTIONS: alsoForDaemon(
+    `--require="${join(import.meta.dirname, '../fixtures/dies-after-placing.cjs')}"`,
+  ),
 });
 
 const wordsOf = (text: string | null): string | null => text?.trim().replaceAll('\n', ' ') ?? null;

@@ -14,6 +14,7 @@ import { ifThere } from '../../src/platform/files/if-there.ts';
 import { linkNotices } from '../../src/client/link-reports.ts';
 import type { Check } from '../../src/protocol/doctor.ts';
 import type { ImitatedMac } from '../fixtures/imitated-mac.ts';
+import { alsoForDaemon } from '../fixtures/daemon-options.ts';
 import {
   CLI,
   isAlive,
@@ -60,7 +61,7 @@ function blockable(mac: ImitatedMac, library: string): Record<string, string> {
   return {
     LD_PRELOAD: library,
     BLOCKED_WHILE: flagOf(mac),
-    NODE_OPTIONS: `${mac.env.NODE_OPTIONS} --require ${preload}`,
+    NODE_OPTIONS: alsoForDaemon(`${mac.env.NODE_OPTIONS} --require ${preload}`),
   };
 }
 

@@ -12,6 +12,7 @@ import { lacks } from '../fixtures/needs.ts';
 import { until } from '../fixtures/until.ts';
 import { lineSpec, SHIPPED } from '../fixtures/plain-spec.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 import {
   BOTH,
   type Files,
@@ -116,21 +117,29 @@ describe('what a caught test runner inherits', LONG, () => {
 });
 
 describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', LONG, () => {
-  /** With these, the run's first process sees a Mac. The imitation removes its own option. */
-  const onMac = (): string[] => [
-    `--env=NODE_OPTIONS=${new ImitatedMac().env.NODE_OPTIONS} --no-warnings`,
-  ];
+  /** With these, the client names a Node.js for the run's first process that sees a Mac. */
+  function onMac() {
+    const { env, folder } = new ImitatedMac();
+    const node = writeScript(
+      `${folder}/node`,
+      `exec '${process.execPath}' ${env.NODE_OPTIONS} "$@"`,
+    );
+    writeTree(folder, {
+      'names-node.cjs': `if (process.argv[1].endsWith('/cli.js')) process.execPath = '${node}';`,
+    });
+    return { NODE_OPTIONS: `--require=${folder}/names-node.cjs` };
+  }
 
   it('a catcher on a Mac restores the DYLD_* that --env has given', async () => {
     // This is what macOS does when it starts the catcher's shell.
     const script = '#!/bin/sh\nunset DYLD_LIBRARY_PATH\nnode -p process.env.DYLD_LIBRARY_PATH\n';
-    const options = [...onMac(), "--env=DYLD_LIBRARY_PATH=/it's/lib"];
-    const run = await mesh.project({ script }).split('./script', { options });
+    const options = ["--env=DYLD_LIBRARY_PATH=/it's/lib"];
+    const run = await mesh.project({ script }).split('./script', { options, env: onMac() });
     expect(run.stdout).toBe("/it's/lib\n");
   });
 
   const runThatSetsDyld = sharedRun(() =>
-    mesh.project({}).split('export DYLD_LIBRARY_PATH=lib; echo "$PATH"', { options: onMac() }),
+    mesh.project({}).split('export DYLD_LIBRARY_PATH=lib; echo "$PATH"', { env: onMac() }),
   );
 
   it('a command that sets DYLD_* on a Mac meets no catcher in its PATH', async () => {

@@ -1,6 +1,5 @@
 // What users add themselves: the settings of agents that `meshwork setup` does not change.
 import { basename } from 'node:path';
-import { lastingNode } from '../../platform/service/lasting-node.ts';
 import { stablePath } from '../../platform/service/lasting-path.ts';
 
 /**
@@ -68,9 +67,8 @@ export function stepsByHand(
 ): string[] {
   const { name, file } = BY_HAND[agent];
   const start = startLine(shell);
-  // A desktop app's PATH may have neither `meshwork` nor `node`. These paths survive an upgrade.
-  const program = stablePath(cliPath);
-  const entry = serverLines(agent, [...lastingNode(program), program, ...serverArgs]);
+  // A desktop app's PATH may have neither `meshwork` nor `node`. This path survives an upgrade.
+  const entry = serverLines(agent, [stablePath(cliPath), ...serverArgs]);
   const introduction = `setup changes no settings of ${name}: please do this yourself.`;
 
   if (isRemoval)

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { isShimFolder, namesOf } from '../../util/index.ts';
 import { ifThere, NO_ACCESS } from '../../platform/files/if-there.ts';
 import type { Check } from '../../client/types.ts';
-import { neededByShims } from '../shims/folder.ts';
+import { programOfShims } from '../shims/folder.ts';
 import { startLine } from './by-hand.ts';
 
 const NAMES_SHOWN_MAX = 5;
@@ -29,9 +29,9 @@ function examineShims(env: NodeJS.ProcessEnv): Finding {
   if (shimNames === null)
     return { ok: false, found: `${folder} is in this shell's PATH, but is gone`, remedy: line };
 
-  const missing = neededByShims(folder).find((path) => !existsSync(path));
-  if (missing !== undefined) {
-    const found = `run every command here, because they need ${missing}, which is gone`;
+  const program = programOfShims(folder);
+  if (program !== undefined && !existsSync(program)) {
+    const found = `run every command here, because they need ${program}, which is gone`;
     return { ok: false, found, remedy: line };
   }
 

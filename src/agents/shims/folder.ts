@@ -12,6 +12,7 @@ import {
   starterScript,
   writeIfChanged,
 } from '../../platform/pass-through.ts';
+import { linesToSetAside } from '../../platform/own-node/node-variables.ts';
 import { ensureHome, folderForPath, type Home, homeAt } from '../../client/home-paths.ts';
 import { classOfFileName } from '../../commands/rules/classes/names.ts';
 import { lockedPrograms } from './lock-notes.ts';
@@ -78,7 +79,7 @@ export function makeShims(home: Home, cliPath: string, env: NodeJS.ProcessEnv): 
 
   const homeWithPlainPath = homeAt(folderForPath(home, env));
   const folder = makeFolderOfShims(homeWithPlainPath.shims, script, names);
-  const command = [process.execPath, cliPath, '--home', home.path, 'shims'];
+  const command = [cliPath, '--home', home.path, 'shims'];
   return { folder, program, paths, command };
 }
 
@@ -138,7 +139,8 @@ function shimScriptFor(template: string, home: Home, cliPath: string): string {
     node: process.execPath,
     cli: cliPath,
   };
-  return passThroughScript(template).replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) =>
+  const script = template.replace('@set_aside@', () => linesToSetAside().join('\n'));
+  return passThroughScript(script).replaceAll(/@(home|socket|node|cli)@/g, (_, name: string) =>
     quoted(paths[name] ?? ''),
   );
 }
@@ -166,12 +168,8 @@ function makeFolderOfShims(parent: string, script: string, names: readonly strin
   return folder;
 }
 
-/**
- * Reads the paths of the Node.js and the meshwork to which the shims of this folder hand heavy
- * calls.
- */
-export function neededByShims(folder: string): string[] {
+/** Reads the path of the meshwork to which the shims of this folder hand heavy calls. */
+export function programOfShims(folder: string): string | undefined {
   const script = textIn(join(folder, GENERIC_SHIM), UNREADABLE) ?? '';
-  const paths = / mw_node='(.*)' mw_cli='(.*)'$/m.exec(script)?.slice(1) ?? [];
-  return paths.map((path) => path.replaceAll(String.raw`'\''`, "'"));
+  return / mw_cli='(.*)'$/m.exec(script)?.[1]?.replaceAll(String.raw`'\''`, "'");
 }

@@ -8,6 +8,7 @@ import { homedir } from 'node:os';
 import { basename, join } from 'node:path';
 import { ifThere, UNREADABLE } from '../../platform/files/if-there.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
+import { withoutNodeVariables } from '../../platform/own-node/node-variables.ts';
 import type { Home } from '../../client/home-paths.ts';
 
 /**
@@ -65,6 +66,7 @@ function parsedLine(home: Home, cliPath: string, root: string): string {
   const words = [cliPath, 'shim-locks', home.path, root];
   const parser = spawnSync(process.execPath, words, {
     encoding: 'utf8',
+    env: withoutNodeVariables(process.env),
     stdio: ['ignore', 'pipe', 'inherit'],
   });
   if (parser.error !== undefined) throw parser.error;

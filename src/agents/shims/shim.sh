@@ -128,6 +128,17 @@ mw_runs_check() {
   return 1
 }
 
+# This succeeds if meshwork can be started. Its Node.js may have been replaced by another version, as with nvm.
+mw_has_meshwork() {
+  [ -f "$mw_cli" ] || return
+  [ -x "$mw_node" ] || mw_node=$(/bin/sh "${mw_cli%/*}/find-node.sh" "$mw_cli" 2>/dev/null)
+}
+
+mw_become_meshwork() {
+  @set_aside@
+  mw_exec "$mw_node" "$mw_cli" "$@"
+}
+
 # This reads the rest of its input into mw_text.
 mw_read_text() {
   mw_text=''
@@ -146,7 +157,7 @@ mw_find_locked() {
     mw_read_text <"$mw_file"
     [ "$mw_text" = "$mw_copy" ] && return
   fi
-  [ -x "$mw_node" ] && [ -f "$mw_cli" ] && mw_locked=$("$mw_node" "$mw_cli" shim-locks "$mw_home" "$mw_root" </dev/null)
+  mw_has_meshwork && mw_locked=$(mw_become_meshwork shim-locks "$mw_home" "$mw_root" </dev/null)
 }
 
 # This succeeds if one of the words is a name that the project locks or lists as heavy. The daemon then judges the call.
@@ -227,7 +238,7 @@ if [ /dev/stdin -ef "/proc/$PPID/fd/0" ]; then
 fi
 # A sandbox that sets no variable still forbids writing here.
 true 2>/dev/null >>"$mw_home/shims/writable" || mw_run_real "$@"
-[ -x "$mw_node" ] && [ -f "$mw_cli" ] || mw_run_real "$@"
+mw_has_meshwork || mw_run_real "$@"
 PATH=$mw_path
 command -v "$mw_program" >/dev/null || mw_run_real "$@"
 # A job can outlast a hangup, as under nohup. A script ignores INT and QUIT for any `make &`, without meaning to.
@@ -237,4 +248,4 @@ case $(mw_print_ignored_signals) in
   'HUP ' | 'HUP INT QUIT ') mw_nohup=yes ;;
   *) mw_run_real "$@" ;;
 esac
-mw_exec "$mw_node" "$mw_cli" --home "$mw_home" run --auto --shim ${mw_nohup:+--nohup} -- "$mw_program" "$@"
+mw_become_meshwork --home "$mw_home" run --auto --shim ${mw_nohup:+--nohup} -- "$mw_program" "$@"

@@ -1,13 +1,4 @@
-import {
-  hasCode,
-  isOlderVersion,
-  isTable,
-  messageOf,
-  NODE_VERSION_MIN,
-  cliCommand,
-  parseJson,
-  VERSION,
-} from '../../util/index.ts';
+import { hasCode, isTable, messageOf, cliCommand, parseJson, VERSION } from '../../util/index.ts';
 import { fileFault } from '../../platform/files/file-fault.ts';
 import type { Check, DoctorReport } from '../../protocol/doctor.ts';
 import { PROTOCOL } from '../../protocol/version.ts';
@@ -69,7 +60,8 @@ export async function examine(
     const self: CheckedNode = daemon.report ?? { name: nameWithoutDaemon(home, config) };
 
     const ofMachine = await machineFindings(home, config, daemon, checkAgents);
-    const own = [nodeVersionFinding(), daemon.finding, ...settings.findings, ...ofMachine];
+    const nodeJs = pass('Node.js', `version ${process.versions.node}`);
+    const own = [nodeJs, daemon.finding, ...settings.findings, ...ofMachine];
     const ofMesh = await meshChecks(daemon, self);
     const tried = trial === null ? [] : await tryNodes(daemon, self, config, trial);
     return groupedByNode([...own.map((one) => checkOf(self, one)), ...ofMesh, ...tried]);
@@ -269,11 +261,4 @@ function lastStartFailure(home: Home): string | null {
   if (last === undefined || last === '') return null;
   const entry = parseJson(last);
   return isTable(entry) && typeof entry['message'] === 'string' ? entry['message'] : last;
-}
-
-/** An old Node.js is no fault, since `doctor` may run in a project that pins that version. */
-export function nodeVersionFinding(version = process.versions.node): Finding {
-  const isOld = isOlderVersion(version, `${NODE_VERSION_MIN}.0.0`);
-  const hint = isOld ? `; start the daemon with ${NODE_VERSION_MIN} or newer` : '';
-  return pass('Node.js', `version ${version}${hint}`);
 }

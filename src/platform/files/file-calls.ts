@@ -7,6 +7,7 @@ import { err, messageOf, ok, type Result } from '../../util/index.ts';
 import { CallClock } from './call-clock.ts';
 import { BLOCKED_MS, holdingThread } from './held-threads.ts';
 import { Pending } from '../pending-requests.ts';
+import { withoutNodeVariables } from '../own-node/node-variables.ts';
 import { nodeForChildren } from '../service/lasting-node.ts';
 import ANSWER_CALLS from './file-calls.program.cjs' with { type: 'text' };
 
@@ -101,7 +102,7 @@ class SpareProcess {
     const child = spawn(nodeForChildren(), ['-e', SPARE_PROGRAM], {
       argv0: 'meshwork-files',
       cwd: '/',
-      env: { ...process.env, UV_THREADPOOL_SIZE: String(SPARE_THREADS) },
+      env: { ...withoutNodeVariables(process.env), UV_THREADPOOL_SIZE: String(SPARE_THREADS) },
       stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
       serialization: 'advanced',
     });

@@ -1,5 +1,6 @@
 // Leaves out flags of V8 that a Node.js does not know, since it would not start with them. With
 // `--version` it checks its flags and ends at once, after about 10 ms (measured).
+import { withoutNodeVariables } from '../own-node/node-variables.ts';
 import { runProgram } from '../run-program.ts';
 
 const PROBE_MS_MAX = 3000;
@@ -9,7 +10,7 @@ export async function acceptedFlags(node: string, flags: readonly string[]): Pro
   const end = await runProgram({
     file: node,
     args: [...flags, '--version'],
-    env: { ...process.env, NODE_OPTIONS: undefined },
+    env: withoutNodeVariables(process.env),
     timeoutMs: PROBE_MS_MAX,
     isUrgent: true,
   });

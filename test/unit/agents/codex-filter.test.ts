@@ -1,4 +1,4 @@
-import { execFileSync, spawnSync } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { array, constantFrom, sample } from 'fast-check';
@@ -9,7 +9,7 @@ import { codexFilter } from '../../../src/agents/codex-filter.ts';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { lacks } from '../../fixtures/needs.ts';
 import { thorough } from '../../fixtures/soak.ts';
-import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 import { COMMAND_TABLE } from '../commands/rules/command-table.ts';
 
 const folder = temporaryFolders();
@@ -144,21 +144,6 @@ it('the filter for Codex does not start Node.js for light commands', () => {
     'node x.js',
   ];
   expect(asked(light)).toEqual([]);
-});
-
-it('the filter for Codex has `meshwork` answer where `node` can not', () => {
-  const place = folder();
-  const filter = writeScript(join(place, 'codex-hook'));
-  writeFileSync(filter, codexFilter(readFileSync('src/agents/codex-hook.sh', 'utf8')));
-  writeScript(join(place, 'bin/node'), 'echo "SyntaxError" >&2; exit 1');
-  writeScript(join(place, 'bin/meshwork'), 'echo "$*: $(/bin/cat)"');
-  const call = JSON.stringify({ tool_input: { command: 'make "a b" $HOME' } });
-  const ran = spawnSync(filter, {
-    input: call,
-    env: { PATH: join(place, 'bin') },
-    encoding: 'utf8',
-  });
-  expect(ran).toMatchObject({ status: 0, stdout: `hook codex: ${call}\n`, stderr: '' });
 });
 
 it('the filter for Codex leaves a command that is no string to Node.js', () => {

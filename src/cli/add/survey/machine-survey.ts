@@ -1,12 +1,5 @@
 // Finds out whether the other machine of `meshwork add` can become a node, and what it has already.
-import {
-  isOlderVersion,
-  KIB,
-  MeshError,
-  MIB,
-  NODE_VERSION_MIN,
-  splitAtEquals,
-} from '../../../util/index.ts';
+import { KIB, MeshError, MIB, splitAtEquals } from '../../../util/index.ts';
 import type { Build } from '../../../client/program-folder.ts';
 import { printedThere, type SshSession } from '../ssh-session.ts';
 import { surveyCommand } from './survey-command.ts';
@@ -141,12 +134,11 @@ function lackOfNode(survey: MachineSurvey): string {
 
 /**
  * A command that installs Node.js in ~/.local, which needs no administrator. It installs the version
- * that runs this process, or the oldest one that `add` accepts if that is newer. A Node.js that is
- * there stays until the new one has started. Its npm is then removed, since a mix of two npms fails.
+ * that runs this process. A Node.js that is there stays until the new one has started. Its npm is
+ * then removed, since a mix of two npms fails.
  */
 function installLine({ platform, arch }: MachineSurvey): string {
-  const oldest = `${NODE_VERSION_MIN}.0.0`;
-  const version = isOlderVersion(process.versions.node, oldest) ? `v${oldest}` : process.version;
+  const { version } = process;
   const name = `node-${version}-${platform}-${arch}`;
   const url = `https://nodejs.org/dist/${version}/${name}.tar.gz`;
   const steps = [

@@ -13,9 +13,9 @@ const folder = temporaryFolders();
 function homeAfterReplacement() {
   const home = join(folder(), 'a home');
   const nodeOf = (version: string): string => join(home, '.nvm/versions/node', version, 'bin/node');
-  writeScript(nodeOf('v18.0.0'), 'exit 125');
-  mkdirSync(dirname(nodeOf('v24.0.0')), { recursive: true });
-  symlinkSync(process.execPath, nodeOf('v24.0.0'));
+  writeScript(nodeOf('v18.0.0'), 'echo v18.0.0');
+  mkdirSync(dirname(nodeOf('v26.0.0')), { recursive: true });
+  symlinkSync(process.execPath, nodeOf('v26.0.0'));
 
   const cli = join(home, '.local/lib/meshwork/dist/cli.js');
   writeTree(dirname(cli), { 'cli.js': 'console.log(process.argv.slice(2).join())' });
@@ -60,6 +60,7 @@ describe('the search for Node.js', () => {
 
   it.each([
     MISE,
+    'home/.volta/tools/image/node/22.1.0/bin/node',
     'home/.asdf/installs/nodejs/22.1.0/bin/node',
     'opt/homebrew/opt/node@22/bin/node',
     'usr/local/opt/node@22/bin/node',

@@ -2,7 +2,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { chmodSync, mkdirSync, readFileSync, realpathSync, writeFileSync } from 'node:fs';
 import { type } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { surveyCommand } from '../../../../src/cli/add/survey/survey-command.ts';
 import { buildOf } from '../../../../src/client/program-folder.ts';
 import { messageOf } from '../../../../src/util/errors.ts';
@@ -136,18 +136,6 @@ describe('a machine that can be no node', () => {
     );
     expect(() => readSurvey(output.join(''), 'box')).toThrow(says);
     expect(() => readSurvey(output.join(''), 'box')).toThrow(/nothing was changed there/);
-  });
-
-  it('the line that installs Node.js does not name an older version that a project pins', () => {
-    const { node } = process.versions;
-    const pretend = (value: string) => Object.defineProperty(process.versions, 'node', { value });
-    onTestFinished(() => void pretend(node));
-    pretend('24.9.0');
-
-    const output = Object.entries({ ...SAID, node: '' }).map(
-      ([name, value]) => `meshwork:${name}=${value}\n`,
-    );
-    expect(() => readSurvey(output.join(''), 'box')).toThrow('/dist/v26.0.0/');
   });
 });
 

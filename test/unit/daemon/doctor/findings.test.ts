@@ -3,7 +3,7 @@ import { type AddressInfo, createServer } from 'node:net';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import { reportAfterDials } from '../../../../src/client/link-reports.ts';
-import { adminFinding, nodeVersionFinding } from '../../../../src/daemon/doctor/doctor.ts';
+import { adminFinding } from '../../../../src/daemon/doctor/doctor.ts';
 import {
   multicastFinding,
   portFinding,
@@ -141,14 +141,6 @@ test.each([
   { admins: [], ok: false, remedy: 'meshwork leave' },
 ])('on desk, the admins $admins lead to the remedy $remedy', ({ admins, ok, remedy }) => {
   expect(adminFinding({ name: 'desk', admins, peers: [PEER] })).toMatchObject({ ok, remedy });
-});
-
-test.each([
-  { version: '24.9.0', asks: true },
-  { version: '26.0.0', asks: false },
-  { version: '100.0.0', asks: false },
-])('on Node.js $version, doctor asks for 26 or newer: $asks', ({ version, asks }) => {
-  expect(nodeVersionFinding(version).found.includes('26 or newer')).toBe(asks);
 });
 
 const mdnsFinding = (state: 'off' | 'failed') =>
