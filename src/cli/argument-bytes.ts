@@ -1,6 +1,11 @@
 // Preserves command-line arguments that are not valid UTF-8, which Node.js would otherwise corrupt.
 import { readFileSync } from 'node:fs';
-import { losslessText, nothingRun, quoteArgument as quote } from '../util/index.ts';
+import {
+  bytesOfLossless,
+  losslessText,
+  nothingRun,
+  quoteArgument as quote,
+} from '../util/index.ts';
 import { ifThere } from '../platform/files/if-there.ts';
 
 export { quote };
@@ -25,17 +30,12 @@ export function wordsAsTyped(words: readonly string[]): readonly string[] {
   return allArguments.slice(-words.length).map(losslessText);
 }
 
-const SURROGATE = /\p{Surrogate}/u;
-
 /**
  * The bytes of an argument as typed. Lone surrogates in the text stand for those that are not
  * UTF-8.
  */
-export function bytesOfArgument(text: string): Buffer {
-  const bytesOf = (piece: string): Buffer =>
-    SURROGATE.test(piece) ? Buffer.of(piece.charCodeAt(0) & 0xff) : Buffer.from(piece);
-  return Buffer.concat(text.split(/(\p{Surrogate})/u).map(bytesOf));
-}
+export const bytesOfArgument = (text: string): Buffer =>
+  Buffer.from(bytesOfLossless(text), 'latin1');
 
 /**
  * The words of a job as one line for a shell: several are quoted, a single one stays as it is if it

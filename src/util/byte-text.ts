@@ -28,6 +28,12 @@ export const losslessText = (bytes: string): string =>
       : String.fromCharCode(...[...sequence].map((byte) => 0xdc00 + byte.charCodeAt(0))),
   );
 
+/** The inverse of `losslessText`. */
+export const bytesOfLossless = (text: string): string =>
+  text.replaceAll(/(\p{Surrogate})|\P{Surrogate}+/gu, (piece, surrogate?: string) =>
+    surrogate === undefined ? bytesOfText(piece) : String.fromCharCode(piece.charCodeAt(0) & 0xff),
+  );
+
 /** For byte strings and for pure code, neither of which `buffer.isUtf8` serves. */
 export function isUtf8(bytes: string): boolean {
   return ASCII.test(bytes) || bytesOfText(textOfBytes(bytes)) === bytes;

@@ -4,6 +4,7 @@ import {
   chmodSync,
   copyFileSync,
   mkdirSync,
+  readFileSync,
   readlinkSync,
   realpathSync,
   renameSync,
@@ -12,8 +13,16 @@ import {
 } from 'node:fs';
 import { dirname, resolve } from 'node:path';
 import { createTwoFilesPatch } from 'diff';
-import { BYTE_ORDER_MARK, MeshError, ok, type Result, withoutBom } from '../../util/index.ts';
-import { ifThere, textIn } from '../../platform/files/if-there.ts';
+import {
+  BYTE_ORDER_MARK,
+  bytesOfLossless,
+  losslessText,
+  MeshError,
+  ok,
+  type Result,
+  withoutBom,
+} from '../../util/index.ts';
+import { ifThere } from '../../platform/files/if-there.ts';
 import { temporaryOf, writeTemporary } from '../../platform/files/replace-file.ts';
 import type { Change } from './agent-interface.ts';
 
@@ -36,7 +45,10 @@ const NEW_FILE_MODE = 0o600;
 const CONTEXT_LINES = 3;
 
 export const backupOf = (file: string): string => `${file}.before-meshwork`;
-const textOf = (file: string): string => textIn(file) ?? '';
+
+/** Bytes that are not UTF-8, as in a comment in Latin-1, are written back as they were. */
+const textOf = (file: string): string =>
+  losslessText(ifThere(() => readFileSync(file, 'latin1')) ?? '');
 
 /** Wraps an edit so that it does not see a byte-order mark, and the file keeps that mark. */
 const keepingBom =
@@ -120,7 +132,7 @@ function writeOrDelete(file: string, text: string): void {
   const target = targetOf(file);
   if (text === '') return rmSync(target, { force: true });
   const mode = ifThere(() => statSync(target).mode) ?? NEW_FILE_MODE;
-  writeTemporary(target, text, { flush: true });
+  writeTemporary(target, Buffer.from(bytesOfLossless(text), 'latin1'), { flush: true });
   chmodSync(temporaryOf(target), mode);
   renameSync(temporaryOf(target), target);
 }

@@ -299,3 +299,25 @@ it('`setup` names the hooks of others that see a Bash call', () => {
 it('`setup` finds no other hooks in a file that is no JSON', () => {
   expect(otherHookNotices('f', 'no JSON')).toEqual([]);
 });
+
+describe.each([
+  { what: 'config.toml', entry: SERVER, bytes: '# f\xfcr mich, \xc3\xa4\nmodel = "x"\n' },
+  { what: 'hooks.json', entry: HOOK, bytes: '{\n  "note": "f\xfcr mich, \xc3\xa4"\n}\n' },
+])('a $what with a byte of Latin-1', ({ entry, bytes }) => {
+  function fileWithEntry(): string {
+    const file = fileWith('');
+    writeFileSync(file, bytes, 'latin1');
+    add(file, entry);
+    return file;
+  }
+
+  it('a byte that is not UTF-8 stays when the entry is added', () => {
+    expect(readFileSync(fileWithEntry(), 'latin1')).toContain('f\xfcr mich, \xc3\xa4');
+  });
+
+  it('a byte that is not UTF-8 stays when the entry is removed', () => {
+    const file = fileWithEntry();
+    remove(file, entry);
+    expect(readFileSync(file, 'latin1')).toBe(bytes);
+  });
+});
