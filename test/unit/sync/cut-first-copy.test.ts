@@ -1,4 +1,4 @@
-import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
@@ -45,7 +45,12 @@ async function cutFirstCopy() {
 
   const tree = join(projectFoldersOf({ home })[0] ?? '', '1', 'project');
   expect(existsSync(join(tree, 'b.c'))).toBe(true);
-  return { root, tree, sendUntilCut, removeSpare: () => executors.at(-1)?.remove(null) };
+  const mendLink = (): void => {
+    isCut = false;
+    lastOp = 'none';
+  };
+  const removeSpare = () => executors.at(-1)?.remove(null);
+  return { root, tree, trips, node, mendLink, sendUntilCut, removeSpare };
 }
 
 it('a tree whose first copy was cut off is spare', async () => {
@@ -78,4 +83,27 @@ it.each([
   sh(tree, work);
   await sendUntilCut('look');
   expect(await removeSpare()).toMatchObject({ kept: [{ paths: [{ path }] }] });
+});
+
+it.each([{ path: 'notes' }, { path: 'b.c' }, { path: 'new/notes' }])(
+  'the next round holds $path, which was written by hand into a half-sent tree',
+  async ({ path }) => {
+    const { root, tree, trips, node, mendLink } = await cutFirstCopy();
+    writeTree(tree, { [path]: 'by hand\n' });
+    mendLink();
+    const { job, filled } = await trips.begin(root, { node });
+    expect(filled.changes.held_back).toEqual([path]);
+
+    await trips.take(root, 'apply', job);
+    expect(readFileSync(join(root, path), 'utf8')).toBe('by hand\n');
+  },
+);
+
+it('nothing is held of a half-sent tree whose files have changed only here', async () => {
+  const { root, tree, trips, node, mendLink } = await cutFirstCopy();
+  sh(root, 'rm -r src; echo edited > b.c');
+  mendLink();
+  const { filled } = await trips.begin(root, { node });
+  expect(filled.changes.held_back).toEqual([]);
+  expect(sh(tree, 'ls; cat b.c').stdout).toBe('b.c\nedited\n');
 });
