@@ -25,17 +25,22 @@ export function readerOfInput(command: Command): string | null {
   const calls = callsWithOuterInput(walk.course);
   const namesStdin = walk.otherWords.some(({ word }) => STDIN_FILES.includes(word.text));
   const ofWriter = namesStdin || writesFile(walk, calls) ? calls.at(-1) : undefined;
-  return (calls.find(readsInput) ?? ofWriter)?.name ?? null;
+  return (calls.find(readsInput) ?? ofWriter)?.name ?? writerOfInput(command);
 }
 
 /** The first call that plainly reads the line's stdin in order to write a file. */
 export function writerOfInput(command: Command): string | null {
   const walk = walkCommand(command);
   const calls = callsWithOuterInput(walk.course);
-  const writes = (call: Invocation): boolean =>
-    writesFile(walk, calls) || wordsWrittenBy(call.name, call.args).length > 0;
-  return calls.find((call) => (readsInput(call) || isFilter(call)) && writes(call))?.name ?? null;
+  const writes = writesFile(walk, calls) || walk.invocations.some(savesItsInput);
+  return writes ? (calls.find(takesInput)?.name ?? null) : null;
 }
+
+const takesInput = (call: Invocation): boolean => readsInput(call) || isFilter(call);
+
+/** As `tee conf` does, wherever it stands in a pipeline. */
+const savesItsInput = (call: Invocation): boolean =>
+  takesInput(call) && wordsWrittenBy(call.name, call.args).length > 0;
 
 /** @param calls those that get the line's stdin */
 function writesFile({ invocations, otherWords }: Walk, calls: readonly Invocation[]): boolean {
