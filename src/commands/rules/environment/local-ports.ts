@@ -77,6 +77,19 @@ export const databasesAddressedIn = (text: string): number[] =>
     .filter(({ address }) => settingLinesOf(text).some((line) => address.test(line)))
     .map(({ port }) => port);
 
+/** As in `mysql://ada@db/app` and `dbname=app host=db`. What follows `sqlite://` is a file. */
+const HOST_IN_ADDRESS =
+  /(?:(?<!sqlite[\w+]{0,16}|file):\/\/(?:[^\s/@]{0,256}@)?(?![^\s/@]{0,256}@)|\bhost=)(\w[\w.-]*)/i;
+const HOST_VARIABLE = /(?:host(?:name)?|addr)$/i;
+
+/** Whether a variable names a database on a host other than this machine. */
+export function namesRemoteDatabase(name: string, value: string): boolean {
+  if (!DATABASE_VARIABLE.test(name) && !DATABASE_URL.test(value)) return false;
+  const bareHost = HOST_VARIABLE.test(name) ? /^\w[\w.-]*/.exec(value)?.[0] : undefined;
+  const host = HOST_IN_ADDRESS.exec(value)?.[1] ?? bareHost;
+  return host !== undefined && !isLocalhost(host);
+}
+
 /**
  * Default ports of services, by URL scheme or by the beginning of a variable's name such as
  * `PGHOST`.

@@ -1,5 +1,6 @@
 // Finds the locks that a job must hold while it runs.
 import { locksFor } from '../../../commands/rules/command-locks.ts';
+import { namesRemoteDatabase } from '../../../commands/rules/environment/local-ports.ts';
 import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import { readProjectLocks } from '../../../sync/index.ts';
 import { classifyIn, type CommandInProject } from './command-in-project.ts';
@@ -32,19 +33,35 @@ export async function locksOf(command: CommandInProject): Promise<JobLocks> {
 }
 
 /**
- * Each node has its own locks, so a job that reaches a server here from another node would use it
- * at the same time as the lock's holder here. A job that can't run here is not refused for that.
+ * Each node has its own locks, so two jobs with one lock would use a shared server at the same time
+ * from two nodes. A job that can't run here is not refused for that.
  */
 export function whyLockStays(
   [lock]: readonly string[],
-  { routing, caller }: ExaminedCommand,
-  { servers }: ExaminedProject,
+  command: ExaminedCommand,
+  project: ExaminedProject,
 ): ReasonToStay | null {
-  const [port] = servers?.ports?.back ?? [];
+  const { routing, caller } = command;
   const canStay = routing.isFreeToChoose && !caller.cannotRunHere && !caller.hasNoSlots;
-  if (lock === undefined || port === undefined || !canStay) return null;
+  if (lock === undefined || !canStay) return null;
+
+  const server = sharedServerOf(command, project);
+  if (server === null) return null;
   return {
     kind: 'local server',
-    text: `it uses your server at localhost:${port}, and its lock \`${lock}\` would not hold for that on another node`,
+    text: `it uses ${server}, and its lock \`${lock}\` would not hold for that on another node`,
   };
+}
+
+function sharedServerOf(
+  { variables, caller }: ExaminedCommand,
+  { servers }: ExaminedProject,
+): string | null {
+  const [port] = servers?.ports?.back ?? [];
+  if (port !== undefined) return `your server at localhost:${port}`;
+
+  const remote = [variables, ...caller.calls.map((call) => call.variables)]
+    .flatMap((some) => Object.entries(some))
+    .find(([name, value]) => namesRemoteDatabase(name, value));
+  return remote === undefined ? null : `the database that ${remote[0]} names`;
 }

@@ -3,6 +3,7 @@ import {
   localPortsInFile,
   localPortsInWords,
   localPortsNamedBy,
+  namesRemoteDatabase,
 } from '../../../../../src/commands/rules/environment/local-ports.ts';
 import {
   filterEnv,
@@ -138,4 +139,23 @@ test.runIf(thorough)('the search of very long values for ports and paths comes t
   // What takes the square of their length needs minutes, which is more than the test's time limit.
   expect(() => localPortsNamedBy(all)).not.toThrow();
   expect(() => variablesThere(filterEnv(submitter(all, ground)), '/tree')).not.toThrow();
+});
+
+test.each([
+  { name: 'DATABASE_URL', value: 'postgres://ada:pw@db.example.org/app', isRemote: true },
+  { name: 'DATABASE_URL', value: 'jdbc:sqlserver://db:1433', isRemote: true },
+  { name: 'CACHE', value: 'redis://10.0.0.7', isRemote: true },
+  { name: 'PGHOST', value: 'db', isRemote: true },
+  { name: 'REDIS_ADDR', value: 'cache:6379', isRemote: true },
+  { name: 'DB_DSN', value: 'dbname=app host=db', isRemote: true },
+  { name: 'DATABASE_URL', value: 'postgres://ada:pw@localhost:5432/app', isRemote: false },
+  { name: 'DATABASE_URL', value: 'postgres://ada@[::1]/app', isRemote: false },
+  { name: 'DATABASE_URL', value: 'postgres://ada@/app', isRemote: false },
+  { name: 'DATABASE_URL', value: 'sqlite://dev.db', isRemote: false },
+  { name: 'PGHOST', value: '/run/postgresql', isRemote: false },
+  { name: 'DB_HOST', value: '127.0.0.1', isRemote: false },
+  { name: 'DB_NAME', value: 'app', isRemote: false },
+  { name: 'API_URL', value: 'https://api.example.org', isRemote: false },
+])('$name=$value names a database on another host: $isRemote', ({ name, value, isRemote }) => {
+  expect(namesRemoteDatabase(name, value)).toBe(isRemote);
 });
