@@ -1,5 +1,5 @@
 import {
-  copyFileSync,
+  cpSync,
   existsSync,
   mkdirSync,
   readdirSync,
@@ -10,7 +10,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { join, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
@@ -294,13 +294,13 @@ describe('what doctor says of the shims', () => {
     expect(await shimsCheckAfter(`${line}; PATH='${barePath}':$PATH`)).toMatchObject(late);
   });
 
-  it('doctor names the Node.js that made the shims if that is gone', async () => {
-    const node = join(home, "ann's node");
-    copyFileSync(process.execPath, node);
-    const removed = `eval "$("${node}" '${CLI}' shims bash)"; rm "${node}"`;
+  it('doctor names the meshwork that made the shims if that is gone', async () => {
+    const copy = join(home, "ann's meshwork");
+    cpSync(dirname(CLI), copy, { recursive: true });
+    const removed = `eval "$("${copy}/cli.js" shims bash)"; rm -r "${copy}"`;
     expect(await shimsCheckAfter(removed)).toMatchObject({
       ok: false,
-      found: expect.stringContaining(node),
+      found: expect.stringContaining(copy),
       remedy: line,
     });
   });

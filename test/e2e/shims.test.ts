@@ -526,8 +526,8 @@ describe.each(['bash', 'zsh'] as const)('in %s, with a stand-in for nvm', (shell
     });
   });
 
-  it.skipIf(!has(shell))('`nvm use` says nothing of a removed Node.js of the shims', async () => {
-    const start = usualStart.replaceAll(process.execPath, '/removed/node');
+  it.skipIf(!has(shell))('`nvm use` says nothing of a removed meshwork', async () => {
+    const start = usualStart.replaceAll(CLI, '/removed/cli.js');
     const line = `${start}\n${loadNvm()}\nnvm use v1`;
     const { stderr } = await startProgram(shell, ['-c', line], { env: environment() }).done;
     expect(stderr.toString()).toBe('');

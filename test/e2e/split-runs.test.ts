@@ -125,7 +125,7 @@ describe.skipIf(lacks('Linux'))('DYLD_* on a Mac', LONG, () => {
       `exec '${process.execPath}' ${env.NODE_OPTIONS} "$@"`,
     );
     writeTree(folder, {
-      'names-node.cjs': `if (process.argv[1].endsWith('/cli.js')) process.execPath = '${node}';`,
+      'names-node.cjs': `if (process.argv[1]?.endsWith('/cli.js')) process.execPath = '${node}';`,
     });
     return { NODE_OPTIONS: `--require=${folder}/names-node.cjs` };
   }

@@ -46,7 +46,7 @@ function forBashAndZsh({ folder, program, paths, command }: Shims): string {
 /**
  * The scripts that activate an environment of Python put it first in the PATH, and then call
  * `hash -r`. So does `nvm use` with its Node.js. This function then puts the shims first again,
- * unless they can't be made: in a sandbox, or after nvm has removed the Node.js that made them.
+ * unless they can't be made: in a sandbox, or after nvm has removed the meshwork that made them.
  */
 function hashFunction(shim: string, command: readonly string[]): string {
   const isActivated = ['"${VIRTUAL_ENV:-:}"', '"${CONDA_PREFIX:-:}"', '"${NVM_DIR:-:}"/*']
