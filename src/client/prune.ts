@@ -5,6 +5,7 @@ import { pathToFileURL } from 'node:url';
 import { MeshError, nullOn, silentLogger, sumOf } from '../util/index.ts';
 import { diskBytesAt, keptOutputs, removeOutput } from '../platform/storage/kept-output.ts';
 import type { PrunedTree } from '../protocol/control-reports.ts';
+import type { HeldChanges } from '../protocol/sync/only-copies.ts';
 import { acquireLock, holderOf } from '../platform/storage/process-lock.ts';
 import { writtenPaths } from '../settings/home-contents.ts';
 import { type Home, isOfNode } from '../settings/home-paths.ts';
@@ -23,7 +24,10 @@ export interface Pruned {
   /** As they were before anything was removed. */
   readonly kinds: readonly KindOfRoom[];
   readonly trees: readonly PrunedTree[];
+  readonly shelves: readonly HeldChanges[];
 }
+
+type Workspaces = Omit<Pruned, 'kinds'>;
 
 interface Item {
   readonly bytes: number;
@@ -42,7 +46,7 @@ export async function prune(home: Home, cliPath: string, removes: boolean): Prom
   }));
   // The output goes first, since proving that a tree is spare may need a little room.
   if (removes) outputs.filter(({ isSpare }) => isSpare).forEach(removeOutput);
-  const trees = await pruneTrees(home, cliPath, removes);
+  const { trees, shelves } = await pruneWorkspaces(home, cliPath, removes);
 
   const ofOutput = new Set(outputs.flatMap(({ path }) => [path, dirname(path)]));
   const rest = writtenPaths(home.path, isOfNode(home)).filter(
@@ -62,15 +66,16 @@ export async function prune(home: Home, cliPath: string, removes: boolean): Prom
     bytes: sumOf(items[kind], ({ bytes }) => bytes),
     spare_bytes: sumOf(items[kind], ({ bytes, isSpare }) => (isSpare === true ? bytes : 0)),
   }));
-  return { kinds, trees };
+  return { kinds, trees, shelves };
 }
 
-async function pruneTrees(home: Home, cliPath: string, removes: boolean) {
-  if (!existsSync(home.trees)) return [];
+async function pruneWorkspaces(home: Home, cliPath: string, removes: boolean): Promise<Workspaces> {
+  if (!existsSync(home.workspaces)) return { trees: [], shelves: [] };
   const api = await connectNextDaemon(home).catch(nullOn('daemon_not_running'));
   if (api === null) return pruneWithoutDaemon(home, cliPath, removes);
   try {
-    return (await api.call('prune_trees', { removes })).trees;
+    const { trees } = await api.call('prune_trees', { removes });
+    return { trees, shelves: (await api.call('workspaces', {})).projects };
   } finally {
     api.close();
   }
@@ -93,7 +98,8 @@ async function pruneWithoutDaemon(home: Home, cliPath: string, removes: boolean)
     log: silentLogger,
   });
   try {
-    return await thread.files.pruneTrees(removes);
+    const trees = await thread.files.pruneTrees(removes);
+    return { trees, shelves: await thread.files.listStores() };
   } finally {
     await thread.stop();
     lock?.release();

@@ -367,7 +367,7 @@ export class LocalNode {
       this.#services.runnerHost.notice,
     ];
     const own = candidates.filter((notice) => notice !== null);
-    return [...own, ...originJobs.notices];
+    return [...own, ...originJobs.notices, ...this.#services.projects.notices];
   }
 
   get #openJobCount(): number {

@@ -1,5 +1,7 @@
 import { join } from 'node:path';
 import { DAY_MS, HOUR_MS, type JobId, messageOf, type NodeId, unreachable } from '../util/index.ts';
+import type { AgeLimits } from '../platform/storage/age-limits.ts';
+import { keptChangesNotices } from '../protocol/sync/only-copies.ts';
 import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
@@ -51,6 +53,7 @@ const REMOVED_CHECK_MS = 15_000;
 
 export interface LocalProjectsOptions extends ThisNode {
   readonly files: ProjectFiles & ExecutorFiles;
+  readonly ageLimits: AgeLimits;
   readonly views: PathViews;
   readonly executor: Pick<Executor, 'holdsLease'>;
   readonly originJobs: () => Pick<
@@ -88,6 +91,8 @@ export class LocalProjects implements ProjectSync {
   readonly packed: PackedChanges;
   /** Projects that last only as long as their client, such as those of `doctor --try`. */
   readonly temporary: TemporaryProjects;
+  /** For `status`, which must not wait for the sync thread: held changes that are long overdue. */
+  notices: readonly string[] = [];
   readonly #options: LocalProjectsOptions;
   /** By job: restores the times of the files that were dated back for its second try. */
   readonly #timeRestorers = new Map<JobId, () => Promise<void>>();
@@ -307,11 +312,12 @@ export class LocalProjects implements ProjectSync {
     );
   }
 
-  /** Brings the records of ended jobs up to date with the shelf. Never rejects. */
+  /** Brings `notices` and the records of ended jobs up to date with the shelf. Never rejects. */
   async noteAppliedJobs(): Promise<void> {
     const { files, originJobs, log } = this.#options;
     try {
       originJobs().noteAllApplied(new Set(await files.appliedJobs()));
+      if (this.notices.length > 0) await this.#findOverdueChanges();
     } catch (error) {
       log.warn('it is not known which held changes were applied', { error: messageOf(error) });
     }
@@ -421,6 +427,10 @@ export class LocalProjects implements ProjectSync {
     return { shelfBytesMax: config.workspaces.shelf_bytes_max, conflictsFolder: home.conflicts };
   }
 
+  async #findOverdueChanges(): Promise<void> {
+    this.notices = (await this.#options.files.overdueChanges()).flatMap(keptChangesNotices);
+  }
+
   async #tidyIfIdle(): Promise<void> {
     // Commands that install dependencies are not jobs, but they too need the folders that
     // `views.tidy` removes.
@@ -433,14 +443,16 @@ export class LocalProjects implements ProjectSync {
    * came lately.
    */
   async #sweep(): Promise<void> {
-    const { files, log, config, home } = this.#options;
-    const shelfDays = config.jobs.keep_days;
-    const stateDays = Math.max(shelfDays, config.workspaces.keep_days);
+    const { files, log, config, home, ageLimits } = this.#options;
+    const shelfDays = ageLimits.daysByClock(config.jobs.keep_days);
+    const treeDays = ageLimits.daysByClock(config.workspaces.keep_days);
+    const stateDays = Math.max(shelfDays, treeDays);
     try {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
       for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
         log.info('the shelf let go of old changes', { jobs });
-      await files.sweep(config.workspaces.keep_days);
+      await this.#findOverdueChanges();
+      await files.sweep(treeDays);
       if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
       await this.packed.sweep(process.uptime() * 1000);
     } catch (error) {

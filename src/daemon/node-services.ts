@@ -1,6 +1,5 @@
 import { join } from 'node:path';
 import {
-  DAY_MS,
   type LeaseId,
   messageOf,
   type JobId,
@@ -31,7 +30,7 @@ import { homesOf } from '../protocol/mesh/hello.ts';
 import type { JobMessage } from '../protocol/jobs/jobs.ts';
 import { ExplainService, type PlacementBasis } from './control/explain.ts';
 import {
-  AttemptJournal,
+  type AttemptJournal,
   BackPortsFile,
   checkJob,
   EnvironmentFilter,
@@ -40,7 +39,6 @@ import {
   type HistoryStore,
   isForExecutor,
   JobLinks,
-  JobStore,
   MeshJobs,
   OriginService,
   type OriginServiceOptions,
@@ -58,7 +56,8 @@ import { DrainControl } from './drain-control.ts';
 import { UpgradeControl } from './upgrade-control.ts';
 import { settleDataLeftBehind } from './data-left-behind.ts';
 import { LocalProjects } from './local-projects.ts';
-import { withKinds } from './migration/job-records.ts';
+import { openAttemptJournal, openJobStore } from './job-journals.ts';
+import { AgeLimits } from '../platform/storage/age-limits.ts';
 import { nodeViews, unseenMembers } from './node-views.ts';
 import type { ServerAccess } from '../commands/index.ts';
 import { upkeepOf } from './upkeep.ts';
@@ -169,8 +168,10 @@ export function buildServices(
   const { files } = syncThread;
   const madeList = join(home.workspaces, MADE_LIST);
   const views = new PathViews({ user, madeList, elsewhere: launcher.elsewhere, log });
+  const ageLimits = new AgeLimits(home.boot, log);
   const projects = new LocalProjects({
     ...node,
+    ageLimits,
     files,
     views,
     executor,
@@ -193,7 +194,7 @@ export function buildServices(
     await later().toolSearch.askNodesThatLackTools(prepared.placement, spec.batch);
     return prepared;
   };
-  const store = openJobStore(setup);
+  const store = openJobStore({ ...setup, ageLimits });
   const originJobs = new OriginService({
     ...node,
     origin,
@@ -213,7 +214,7 @@ export function buildServices(
   });
   const explain = new ExplainService(origin, basis, originJobs.send);
 
-  const attempts = openAttemptJournal(setup);
+  const attempts = openAttemptJournal({ ...setup, ageLimits });
   const checking = { ...node, daemon, drain };
   const executorJobs = new ExecutorService({
     ...node,
@@ -330,16 +331,6 @@ function newPortService(
   });
 }
 
-function openJobStore({ home, config, log }: NodeSetup): JobStore {
-  return JobStore.open(home.originJournal, {
-    log,
-    keepMax: config.jobs.keep_max,
-    upgradeRecord: withKinds,
-    keepDays: config.jobs.keep_days,
-    wallMs: () => Date.now(),
-  });
-}
-
 /** The origin's record knows more of a job, but jobs of other origins have none here. */
 function knownJobOf({ originJobs, attempts }: NodeServices, job: JobId): KnownJob | null {
   const ofOrigin = originJobs.isOpen(job) ? originJobs.record(job) : null;
@@ -402,16 +393,6 @@ function newExecutor(node: Shared, later: Later): Executor {
     share: { onBattery: config.share.on_battery, yieldToOwner: config.share.yield_to_owner },
     memoryOf: (attempt) => later().executorJobs.memory.currentBytes(attempt),
   });
-}
-
-function openAttemptJournal({ home, config: { jobs }, log }: NodeSetup): AttemptJournal {
-  const bounds = {
-    ageMsMax: jobs.keep_days * DAY_MS,
-    bytesMax: jobs.keep_max_bytes,
-    attemptsMax: jobs.keep_max,
-    logBytesMax: jobs.output_max_bytes,
-  };
-  return AttemptJournal.open(home.executorJournal, bounds, log);
 }
 
 function receiveJobMessage(

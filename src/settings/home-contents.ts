@@ -49,6 +49,7 @@ const NODE_FILES = new Set([
   'identity.ssh.pub',
   'identity/cert.pem',
   'jobs/back-ports.json',
+  'jobs/boot.json',
   'jobs/containers.json',
   'jobs/history.json',
   'jobs/load',

@@ -27,6 +27,8 @@ const HOME_PATHS = {
   jobs: 'jobs',
   executorJournal: 'jobs/executor.journal',
   history: 'jobs/history.json',
+  /** When this machine booted, by a clock that may have been behind. */
+  boot: 'jobs/boot.json',
   /** This node's load of the last day. */
   loadHistory: 'jobs/load',
   /** How long the split runs of each test suite took. */

@@ -1,6 +1,7 @@
 // `meshwork prune`: shows what takes room on this node, and removes what is spare.
 import { cliCommand, escapeControls, formatSize, sumOf } from '../../util/index.ts';
 import type { KindOfRoom, Pruned } from '../../client/prune.ts';
+import { keptChangesNotices } from '../../protocol/sync/only-copies.ts';
 import type { CliCommand, CliContext } from '../command-context.ts';
 import { colourWanted, printJson, printLine } from '../output/print.ts';
 import { canAsk, saysYes } from '../output/questions.ts';
@@ -56,11 +57,11 @@ async function pruneCommand({ home, cliPath, json }: CliContext, removes: boolea
 const spareBytesOf = ({ kinds }: Pruned): number => sumOf(kinds, (kind) => kind.spare_bytes);
 const freedText = (pruned: Pruned): string => `${formatSize(spareBytesOf(pruned))} are free again`;
 
-function noticesOf({ trees }: Pruned): string[] {
+function noticesOf({ trees, shelves }: Pruned): string[] {
   const notices = trees.flatMap(({ name, state }) =>
     state === 'spare' ? [] : `${name} stays, since ${WHY_STAYING[state]}`,
   );
-  return [...new Set(notices)];
+  return [...new Set(notices), ...shelves.flatMap(keptChangesNotices)];
 }
 
 function tableOf({ kinds }: Pruned): string {

@@ -39,17 +39,29 @@ export function onlyCopiesText(
   );
 }
 
+/** The jobs whose changes wait on the shelf of a project. */
+export interface HeldChanges {
+  /** The project's name in `workspaces`. */
+  readonly name: string;
+  readonly root: string;
+  readonly waiting: readonly string[];
+}
+
+/** One line for a project's held changes, if it has any. */
+export function keptChangesNotices({ name, root, waiting }: HeldChanges): string[] {
+  const [job, ...others] = waiting;
+  if (job === undefined) return [];
+  const jobs = others.length === 0 ? `job ${job}` : `${waiting.length} jobs`;
+  const save = `\`${cliCommand(`apply ${job}`)}\` takes ${others.length === 0 ? 'them' : 'the oldest'}`;
+  const giveUp = `\`${cliCommand(`workspaces rm ${quoteWord(name)}`)}\` empties that project's shelf`;
+  return [escapeControls(`changes of ${jobs} to ${root} are still held: ${save}, and ${giveUp}`)];
+}
+
 /**
  * Names the changes that wait on a project's shelf, which has their only copy, and the way to save
  * them.
  */
-export function heldChangesTexts({
-  root,
-  waiting,
-}: {
-  readonly root: string;
-  readonly waiting: readonly string[];
-}): string[] {
+export function heldChangesTexts({ root, waiting }: Omit<HeldChanges, 'name'>): string[] {
   return waiting.map(
     (job) =>
       `changes of job ${job} to ${root} are held: \`${cliCommand(`apply ${job}`)}\` takes them, \`diff\` shows them`,

@@ -6,7 +6,13 @@ import { withStoredNames } from '../files/stored-names.ts';
 import type { GitChange } from '../repository/git-shelf.ts';
 import type { HoldReason } from '../rules/round/held-changes.ts';
 import { TEXT_BYTES_MAX } from '../rules/round/merge-kinds.ts';
-import { fileOf, hasSameContent, type MaybeEntry, sizeOf } from '../rules/round/path-states.ts';
+import {
+  fileOf,
+  hasSameContent,
+  isFileOrLink,
+  type MaybeEntry,
+  sizeOf,
+} from '../rules/round/path-states.ts';
 import type { Rename } from '../rules/round/renames.ts';
 
 /** Beyond this many sets for `undo`, the oldest are dropped. A live job may add one a second. */
@@ -60,6 +66,12 @@ export interface ShelfSet {
    */
   readonly why: 'came home' | 'conflict' | HoldReason;
   readonly atMs: number;
+  /** All of its jobs are checks or builds, so they can make their products again. */
+  readonly isOfChecksOrBuilds?: true;
+  /** When `apply` or `undo` last changed its files. Its age counts from then. */
+  readonly takenMs?: number;
+  /** When it was last kept in spite of its age, for an only copy. */
+  readonly keptMs?: number;
   readonly files: readonly ShelfFile[];
   readonly git: readonly ShelvedGitChange[];
   /**
@@ -155,7 +167,7 @@ export class Shelf {
     });
     const knownPaths = new Set(set.files.map(({ path }) => path));
     const added = newRecords.filter(({ path }) => !knownPaths.has(path));
-    this.put({ ...set, files: [...updated, ...added] }, id);
+    this.put({ ...set, files: [...updated, ...added], takenMs: Date.now() }, id);
   }
 
   /**
@@ -197,19 +209,22 @@ export class Shelf {
   }
 
   /**
-   * Drops the sets older than `momentMs`, and the markers of those twice as old.
+   * Drops the sets older than `momentMs` that have no only copy, and the markers of those twice as
+   * old.
    * @returns all of these sets
    */
   evictBefore(momentMs: number, nowMs: number): ShelfSet[] {
     const twiceAsOldMs = 2 * momentMs - nowMs;
-    const old = this.all.filter(([, { atMs }]) => atMs < momentMs);
+    const old = this.all.filter(([, set]) => changedMsOf(set) < momentMs && !hasOnlyCopy(set));
     for (const [id, set] of old) {
-      if (set.atMs < twiceAsOldMs) this.put(null, id);
+      if (changedMsOf(set) < twiceAsOldMs) this.put(null, id);
       else if (set.isGone !== true) this.put(markerOf(set), id);
     }
     return old.map(([, set]) => set);
   }
 }
+
+const changedMsOf = ({ takenMs, atMs }: ShelfSet): number => takenMs ?? atMs;
 
 function mayJoin(earlier: ShelfSet, later: ShelfSet): boolean {
   if (earlier.why !== later.why || earlier.jobs.join() !== later.jobs.join()) return false;
@@ -238,6 +253,23 @@ const markerOf = (set: ShelfSet): ShelfSet => ({ ...set, files: [], git: [], isG
 /** Whether all of the set is applied here, so that only `undo` needs it. */
 export const isUndoOnly = ({ files, git }: ShelfSet): boolean =>
   [...files, ...git].every(({ isApplied }) => isApplied);
+
+/**
+ * Whether a set waits for `apply`. Changes that came home and were undone don't: the user has
+ * rejected them. Nor do those of a failed try.
+ */
+export const isWaiting = (set: ShelfSet): boolean =>
+  set.why !== 'came home' && set.why !== 'failed try' && !isUndoOnly(set);
+
+/** Whether a waiting set has work that is nowhere else, and that no check or build makes again. */
+export function hasOnlyCopy(set: ShelfSet): boolean {
+  const isOnlyCopy = ({ isApplied, after }: ShelfFile): boolean => {
+    const isRemakeable = set.isOfChecksOrBuilds === true && after?.top !== undefined;
+    return !isApplied && isFileOrLink(after) && !isRemakeable;
+  };
+  const hasGitChange = set.git.some(({ isApplied }) => !isApplied);
+  return isWaiting(set) && (hasGitChange || set.files.some(isOnlyCopy));
+}
 
 /** The name of the build folder or database that a file belongs to, or else its own path. */
 export const unitOrPath = ({ path, unit }: ShelfFile): string => unit?.name ?? path;

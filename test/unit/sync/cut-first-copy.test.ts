@@ -4,6 +4,7 @@ import { expect, it } from 'vitest';
 import { decodeCallFrame } from '../../../src/sync/endpoint/call-frame.ts';
 import { ExecutorOperations } from '../../../src/sync/thread/executor-operations.ts';
 import { addressedCallSchema } from '../../../src/protocol/sync/tree-calls.ts';
+import type { JobId } from '../../../src/util/index.ts';
 import { RoundTrips, sh } from '../../fixtures/round-trips.ts';
 import { temporaryFolders, writeTree } from '../../fixtures/temporary-folder.ts';
 import { projectFoldersOf } from '../../fixtures/tree-places.ts';
@@ -106,4 +107,14 @@ it('nothing is held of a half-sent tree whose files have changed only here', asy
   const { filled } = await trips.begin(root, { node });
   expect(filled.changes.held_back).toEqual([]);
   expect(sh(tree, 'ls; cat b.c').stdout).toBe('b.c\nedited\n');
+});
+
+it('what a round without a job holds of a half-sent tree can be applied by the id in its notice', async () => {
+  const { root, tree, trips, node, mendLink } = await cutFirstCopy();
+  writeTree(tree, { notes: 'by hand\n' });
+  mendLink();
+  const { notices } = await trips.catchUp(root, { node });
+  const [, job] = /apply (\w+)/.exec(notices.join()) ?? [];
+  await trips.take(root, 'apply', job as JobId);
+  expect(readFileSync(join(root, 'notes'), 'utf8')).toBe('by hand\n');
 });

@@ -144,6 +144,7 @@ describe('a job', () => {
       const shelfDays = { keepingTheJob: 1, keepingNothing: -1 };
       await mesh.sweep(shelfDays.keepingTheJob);
       expect(readdirSync(mesh.conflicts)).toEqual([job, 'earlier']);
+      await mesh.take(root, 'apply', job, ['f1']);
       await mesh.sweep(shelfDays.keepingNothing);
       expect(readdirSync(mesh.conflicts)).toEqual(['earlier']);
     },

@@ -3,6 +3,7 @@
 import { join } from 'node:path';
 import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import { folderOf, isProtected } from '../../../protocol/sync/tree-path.ts';
+import { makeJobId } from '../../../util/index.ts';
 import { type GitChange, namesOfGitChange } from '../../repository/git-shelf.ts';
 import {
   type HoldReason,
@@ -151,7 +152,9 @@ export class ShelfWriter {
 
     const byPreference =
       why === 'no job' ? [starting, lastJobs, current] : [current, lastJobs, starting];
-    return byPreference.find((candidates) => candidates.length > 0) ?? [];
+    // A first copy has no job, but `apply` needs an id.
+    const madeUp = why === 'no job' ? [makeJobId(this.#atMs, new Uint8Array())] : [];
+    return byPreference.find((candidates) => candidates.length > 0) ?? madeUp;
   }
 
   /** Changes this round's set for a reason, or begins it, and writes it to the disk. */
@@ -163,13 +166,16 @@ export class ShelfWriter {
   }
 
   #emptySet(why: ShelfSet['why']): ShelfSet {
-    const { batch, nodeName } = this.#request;
+    const { batch, nodeName, jobs } = this.#request;
+    const isOfJobs = why !== 'no job' && jobs.length > 0;
+    const isOfChecksOrBuilds = isOfJobs && jobs.every(({ purpose }) => purpose !== undefined);
     return {
       jobs: this.#chooseJobs(why),
       batch,
       nodeName,
       why,
       atMs: this.#atMs,
+      ...(isOfChecksOrBuilds && { isOfChecksOrBuilds }),
       files: [],
       git: [],
     };
