@@ -186,6 +186,18 @@ describe('a signal to the CLI', () => {
     expect(readFileSync(join(cwd, 'checkpoint'), 'utf8')).toBe(here);
   });
 
+  it('`prune` names the held changes of a cancelled job', async () => {
+    const cwd = mesh.folder('held-result');
+    execFileSync('git', ['init', '-q'], { cwd });
+    const running = startJob(`echo 1 > result; echo up; ${sleepWords()}`, [], { cwd });
+    await until('it runs', () => running.stdoutSoFar().toString() === 'up\n');
+    running.child.kill('SIGINT');
+    await running.done;
+    expect(await mesh.node('origin').must(['prune'])).toMatch(
+      /held-result are still held: `meshwork apply \w+`/,
+    );
+  });
+
   it('a run with --json prints the run object although a signal ends it', async () => {
     const what = tree();
     const running = await startTree(what, ['--json']);
