@@ -1,8 +1,7 @@
 import { join } from 'node:path';
 import { DAY_MS, HOUR_MS, type JobId, messageOf, type NodeId, unreachable } from '../util/index.ts';
 import type { AgeLimits } from '../platform/storage/age-limits.ts';
-import { keptChangesNotices } from '../protocol/sync/only-copies.ts';
-import type { OnlyCopies } from '../protocol/sync/only-copies.ts';
+import { keptChangesNotices, type OnlyCopies } from '../protocol/sync/only-copies.ts';
 import type { PathViews } from '../processes/index.ts';
 import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';

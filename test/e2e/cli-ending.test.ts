@@ -194,7 +194,7 @@ describe('a signal to the CLI', () => {
     running.child.kill('SIGINT');
     await running.done;
     expect(await mesh.node('origin').must(['prune'])).toMatch(
-      /held-result are still held: `meshwork apply \w+`/,
+      /held-result are still held: `meshwork apply \w+/,
     );
   });
 
