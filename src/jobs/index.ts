@@ -5,7 +5,7 @@
 // watches the attempt, and `rules/executor` grants slots. `origin/` and `executor/` carry out what
 // their machine decides: they write journals, send messages, connect streams and call the runner.
 // With their journals, both take over running jobs after a restart. `rules/history` remembers how
-// long commands took, for the ranking, and `rules/tries` decides when a failure on another node
+// long commands took, for the ranking, and `verdict/` decides whether an attempt's end
 // counts. `queries/` answers `jobs`, `logs`, `wait` and `cancel` for any job of the mesh, from any
 // node. `cluster/` offers a Slurm cluster as one node, and `containers/` follows the containers that
 // a command has left. Begin with "The way of a job" in ARCHITECTURE.md,

@@ -19,7 +19,7 @@ export type { ProjectPlace } from './executor/project-path.ts';
 export { type AttemptTrees, TreeSessions } from './executor/tree-sessions.ts';
 export { removedAmong, reportRemoved, reportRemovedAgain } from './origin/removed-work-trees.ts';
 export { TemporaryProjects } from './origin/temporary-projects.ts';
-export { type JobEnd, JobEnds, type OtherPath, type ReturnResult } from './origin/job-ends.ts';
+export { type JobEnd, JobEnds, type ReturnResult } from './origin/job-ends.ts';
 export { type CopyLease, FirstCopies } from './origin/start/first-copies.ts';
 export { JobStarts } from './origin/start/job-starts.ts';
 export type { SentFiles } from './origin/start/start-types.ts';

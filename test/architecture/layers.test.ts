@@ -117,7 +117,7 @@ const MAY_USE: Record<string, RegExp> = {
 
 /** Pure code never names time, randomness or I/O: these come in as values. */
 const isPure = (path: string): boolean =>
-  under(path, 'util', 'protocol', 'toolchains') || path.split('/')[1] === 'rules';
+  under(path, 'util', 'protocol', 'toolchains', 'jobs/verdict') || path.split('/')[1] === 'rules';
 const IMPURE =
   /\b(Date\.now|new Date\(\)|Math\.random|performance\.now|setTimeout|setInterval|setImmediate|queueMicrotask|process\.|console\.)/;
 

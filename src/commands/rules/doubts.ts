@@ -1,6 +1,7 @@
 // What follows when meshwork knows that a job's result may be wrong. Scripts and `&&` read no
 // notices, so each notice of a round has a kind, which decides whether an exit code of 0 stands.
-// What is known before a node is chosen is no doubt, but a reason to stay or to avoid that node.
+// `src/jobs/verdict` decides by this table. What is known before a node is chosen is no doubt, but a
+// reason to stay or to avoid that node.
 
 /** The options by which a user accepts a doubt. With `--no-return`, no round raises one. */
 export type Acceptance = '--os' | '--out' | '--clean';
@@ -112,6 +113,8 @@ const KINDS_OF_DOUBTS = {
 
 export type DoubtKind = keyof typeof KINDS_OF_DOUBTS;
 
+export const ORDER_OF_DOUBTS: readonly string[] = Object.keys(KINDS_OF_DOUBTS);
+
 export interface Notice {
   readonly kind: DoubtKind;
   /** If it fails the job, it follows "the command ended with exit 0, but". */
@@ -137,39 +140,10 @@ export const amongOtherJobs = (doubts: readonly Doubt[], isBuild: boolean): Doub
     isBuild && effectsOfDoubt(doubt.kind).isOfProducts ? doubt : { ...doubt, mayBeOthers: true },
   );
 
+/** What decides which doubts bind a job. */
 export interface DoubtedJob {
   readonly isCheck: boolean;
   /** It is a shell or a server, whose exit code promises nothing. */
   readonly isLive: boolean;
   readonly accepts: readonly Acceptance[];
-  readonly isNodeChosen: boolean;
-  /** Whether a second try could make up for this doubt. Absent if none can follow. */
-  readonly mayRunAgain?: (doubt: Doubt) => boolean;
-}
-
-export interface Judgement {
-  readonly follows: 'second try' | 'exit 125';
-  readonly doubt: Doubt;
-}
-
-/** Decides what becomes of an exit code of 0; null if it stands. */
-export function judgeDoubts(doubts: readonly Doubt[], job: DoubtedJob): Judgement | null {
-  const order = Object.keys(KINDS_OF_DOUBTS);
-  const binding = doubts
-    .filter((doubt) => binds(doubt, job))
-    .toSorted((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
-
-  const isSecondTryBarred = doubts.some(({ kind }) => effectsOfDoubt(kind).ifChosen === 'exit 125');
-  const toMakeUp = isSecondTryBarred ? undefined : binding.find((one) => job.mayRunAgain?.(one));
-  if (toMakeUp !== undefined && job.isNodeChosen) return { follows: 'second try', doubt: toMakeUp };
-
-  const [doubt] = binding;
-  return doubt === undefined || job.isCheck ? null : { follows: 'exit 125', doubt };
-}
-
-function binds({ kind, mayBeOthers }: Doubt, job: DoubtedJob): boolean {
-  const { ifChosen, ifNamed, acceptedBy, bindsChecks = false } = effectsOfDoubt(kind);
-  if (mayBeOthers === true || job.isLive || (job.isCheck && !bindsChecks)) return false;
-  if (acceptedBy.some((option) => job.accepts.includes(option))) return false;
-  return (job.isNodeChosen ? ifChosen : ifNamed) !== 'notice';
 }

@@ -12,28 +12,19 @@ import { FOLLOWER_WAIT_MS } from '../containers/followed-containers.ts';
 import type { JobLink } from '../job-links.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace } from '../rules/scheduling/origin-job.ts';
-import {
-  type ActiveJob,
-  type ConnectedAttempt,
-  isTakenOver,
-  type ScheduledStage,
-  secondTryOf,
-} from './active-job.ts';
+import { type ActiveJob, isTakenOver, type ScheduledStage } from './active-job.ts';
+import { type Attempt, type ConnectedAttempt, newAttempt } from './attempt.ts';
 import { notifyClient } from './client-answers.ts';
 import { containerSearchOf } from './container-ends.ts';
 import { beginTry } from './job-tries.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { longWaitMsOf, noticesForNewShell } from './long-waits.ts';
-import { missingEnginesOf } from './missing-engines.ts';
 import { isStillConnected, type SharedState } from './shared-state.ts';
 import { type AttemptStreams, NO_OUTPUT } from './origin-streams.ts';
 import { contextForNode } from './outgoing-messages.ts';
-import { beginPortAdvice } from './port-advice.ts';
 import { otherFolderNotices } from './records/record-notices.ts';
-import type { SentEnvironment, SentVariables } from './sent-environment.ts';
-import { signsOfCtestFor } from './left-states.ts';
-import { TestOutput } from './doubts/test-output.ts';
-import { PathInOutput } from './tree-path-notice.ts';
+import type { SentVariables } from './sent-environment.ts';
+import { beginWatching } from './watchers/watchers.ts';
 
 interface PlacedAttempt extends AttemptKey {
   readonly place: AttemptPlace;
@@ -66,26 +57,17 @@ export function startAttempt(shared: SharedState, placed: PlacedAttempt): void {
 function startLinkedAttempt(shared: SharedState, linked: LinkedAttempt): void {
   const { active, stage, place } = linked;
 
-  stage.sentEnvironment = shared.environments.forNode(place.node, active);
+  const sent = shared.environments.forNode(place.node, active);
   const inheritance = {
-    variables: stage.sentEnvironment?.at(place.cwd),
+    variables: sent?.at(place.cwd),
     context: contextForNode(shared, place.node, stage.context),
   };
-  stage.attemptNotices = [...fileNotices(shared, linked), ...differenceNotices(place)];
-  if (place.node === shared.self())
-    active.missingEngines = missingEnginesOf(
-      shared.origin.candidates(),
-      active.prepared?.containers,
-      active.prepared?.placement.bareClientsHere,
-    );
-  const otherPath = shared.projects.returns.otherPathOf(linked);
-  active.treePathInOutput = otherPath && new PathInOutput(otherPath.there);
-  active.signsOfCtest = signsOfCtestFor(active);
-  watchOutput(active, stage.sentEnvironment);
+  const attempt = newAttempt(sent, [...fileNotices(shared, linked), ...differenceNotices(place)]);
+  active.attempt = attempt;
 
   journalStart(shared, linked);
-  beginTry(shared, active, place.node);
-  const connected = connectAttempt(shared, linked, 'start');
+  beginTry(shared, active, attempt, place.node);
+  const connected = connectAttempt(shared, linked, attempt, 'start');
   announceStart(shared, linked);
   // No tunnel leads to a server here unless the user has been told of it.
   const backPorts = tunnelNoticeOf(place) === null ? [] : (inheritance.context?.ports?.back ?? []);
@@ -117,27 +99,11 @@ function fileNotices(
   { job, attempt, place, active, stage }: LinkedAttempt,
 ): readonly string[] {
   const runsInTree = projects.returns.nodeOf({ job, attempt }) === place.node;
-  return runsInTree ? stage.attemptNotices : otherFolderNotices(active.spec, place);
+  return runsInTree ? (stage.tree?.notices ?? []) : otherFolderNotices(active.spec, place);
 }
 
 const differenceNotices = ({ name, differs = [] }: AttemptPlace): string[] =>
   differs.map((phrase) => `${name} ${phrase}`);
-
-/** Has the output searched for what a notice can explain, such as a withheld variable. */
-function watchOutput(active: ActiveJob, sentEnvironment: SentEnvironment | null): void {
-  if (active.streams === null) return;
-
-  const isTerminal = active.spec.terminal !== null;
-  active.testOutput = active.prepared?.checks && new TestOutput({ isTerminal });
-  active.streams.onOutput = (bytes, name) => {
-    sentEnvironment?.onOutput?.(bytes);
-    active.portAdvice?.takenPorts.read(bytes);
-    active.missingEngines?.read(bytes);
-    active.treePathInOutput?.read(bytes);
-    for (const sign of active.signsOfCtest ?? []) sign.read(bytes);
-    active.testOutput?.push(bytes, name);
-  };
-}
 
 function journalStart(
   { origin, store }: SharedState,
@@ -152,14 +118,26 @@ function journalStart(
 
 /** Makes this attempt the one that the job's streams and messages belong to. */
 function connectAttempt(
-  { config, followed }: SharedState,
-  { active, stage, attempt, place, link }: LinkedAttempt,
+  shared: SharedState,
+  linked: LinkedAttempt,
+  attempt: Attempt,
   request: ConnectedAttempt['request'],
 ): ConnectedAttempt {
-  const isFollower = followed.of(active.job) !== undefined;
-  active.longWaitMs = isFollower ? FOLLOWER_WAIT_MS : longWaitMsOf(active.spec, config);
-  stage.connectedAttempt = { node: place.node, attempt, mux: link.mux, request };
-  return stage.connectedAttempt;
+  const { active, place, link } = linked;
+  if (attempt.watchers.length === 0)
+    beginWatching({
+      shared,
+      active,
+      attempt,
+      place,
+      key: linked,
+      isTakenOver: request === 'attach',
+    });
+
+  const isFollower = shared.followed.of(active.job) !== undefined;
+  attempt.longWaitMs = isFollower ? FOLLOWER_WAIT_MS : longWaitMsOf(active.spec, shared.config);
+  attempt.connection = { node: place.node, attempt: linked.attempt, mux: link.mux, request };
+  return attempt.connection;
 }
 
 /** Sends the client the notices that must come before the command starts. */
@@ -182,7 +160,6 @@ function watchPorts(
   back: readonly number[],
 ): void {
   const { node, name } = place;
-  beginPortAdvice(shared, active, place);
   if (node === shared.self()) return;
 
   // The ports of a check or build are its own affair, and the same command may need them here.
@@ -195,7 +172,7 @@ function watchPorts(
     node,
     name,
     comeHere: active.spec.ports === undefined && !wasSentAway,
-    mayMissServers: active.portAdvice?.lateServers.isAwaiting === true,
+    mayMissServers: active.attempt?.seen.isAwaitingServers?.() === true,
     forward: active.spec.forward,
     containers: containers ?? undefined,
     back,
@@ -234,9 +211,9 @@ function attemptSpecOf(
     shell,
     unrecorded,
     serves,
-    timeout_ms: secondTryOf(active)?.leftMs ?? active.spec.timeout_ms,
+    timeout_ms: active.secondTry?.leftMs ?? active.spec.timeout_ms,
     ...(active.prepared?.checks?.codes === 'noted' && { notes_codes: true }),
-    reconnect_ms: active.longWaitMs,
+    reconnect_ms: active.attempt?.longWaitMs,
     stdin: streams !== null && streams.stdin !== null,
     nesting: active.entry.nesting,
   };
@@ -260,16 +237,16 @@ export function attachAttempt(
   if (active !== undefined && runsInBackground(active.spec))
     link.send({ t: 'job.detach', job, attempt });
 
-  if (active !== undefined && isTakenOver(active, place)) beginTry(shared, active, place.node);
-
-  const received = active?.streams?.received ?? NO_OUTPUT;
-  const streams = active?.streams?.open(link.mux) ?? null;
   if (active?.stage.at === 'scheduled') {
     const linked = { ...placed, active, stage: active.stage, link };
-    connectAttempt(shared, linked, 'attach');
+    active.attempt ??= newAttempt();
+    if (isTakenOver(active, place)) beginTry(shared, active, active.attempt, place.node);
+    connectAttempt(shared, linked, active.attempt, 'attach');
     watchPorts(shared, linked, shared.backPorts.of(place.lease));
   }
 
+  const received = active?.streams?.received ?? NO_OUTPUT;
+  const streams = active?.streams?.open(link.mux) ?? null;
   link.send({
     t: 'job.attach',
     job,

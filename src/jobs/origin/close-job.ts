@@ -7,9 +7,11 @@ import { hasPassed } from '../../protocol/jobs/jobs.ts';
 import { MS_PER_SECOND } from '../../util/index.ts';
 import { runObjectOf } from '../rules/run-object.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { type ActiveJob, hadPipedInput, trackedOf } from './active-job.ts';
+import type { Verdict } from '../verdict/facts.ts';
+import { type ActiveJob, dropAttempt, hadPipedInput, trackedOf } from './active-job.ts';
 import { type EndedResult, itemOf } from './groups.ts';
-import { endTry, learnFromTries, outcomeOfTry } from './job-tries.ts';
+import { outcomeOfTry } from './job-tries.ts';
+import { judge, learn } from './job-verdict.ts';
 import { placeEntryOf } from './journal/entry-conversion.ts';
 import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
@@ -24,12 +26,17 @@ export function closeJob(
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
+  verdict = judge(shared, active, result.kind === 'ended' ? result : null, {
+    changes: draft.changes,
+    isLast: true,
+  }),
 ): void {
   const { job, streams, client } = active;
-  const record = completeRecord(shared, active, draft, result);
+  const record = completeRecord(shared, active, draft, result, verdict);
+  if (verdict.showsFirstEnding) streams?.sendEndings();
 
   shared.jobs.delete(job);
-  endTry(active);
+  dropAttempt(active);
   if (result.kind === 'unknown')
     keepAttemptUnresolved(shared, active, record.attempt, result.place);
   shared.store.note({ e: 'finished', record });
@@ -78,16 +85,17 @@ function completeRecord(
   active: ActiveJob,
   draft: JobRecord,
   result: JobResult,
+  verdict: Verdict,
 ): JobRecord {
   const hasRun = result.kind === 'ended';
   const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
-  const tryNotices = learnFromTries(shared, active, result, draft);
+  for (const lesson of verdict.lessons) learn(shared, active, lesson);
   const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
   const stateNotices = hasRun ? learnStates(shared, active, result, draft.changes) : [];
 
   const record = {
-    ...withNotices(draft, [...stateNotices, ...tryNotices, ...markNotices, ...lateNotices]),
+    ...withNotices(draft, [...stateNotices, ...verdict.notices, ...markNotices, ...lateNotices]),
     trace: active.stepTimes?.trace(nowMs()),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;

@@ -1,14 +1,9 @@
 // Passes the messages of executors on to the scheduler, and keeps a job's streams in step with
 // them.
-import {
-  hasPassed,
-  type JobEnded,
-  type JobMessage,
-  type JobMessageOf,
-} from '../../protocol/jobs/jobs.ts';
+import { type JobEnded, type JobMessage, type JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
-import { isJudgedByLog, readLoggedOutput } from './doubts/logged-output.ts';
+import { isJudgedByLog, readLoggedOutput } from './watchers/logged-output.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, isStillConnected, type SharedState } from './shared-state.ts';
 
@@ -87,13 +82,8 @@ function onEnded(shared: SharedStateWithEnds, from: NodeId, ended: JobEnded): vo
   const active = connectedJobOf(shared, from, ended);
   if (active === null) return tellScheduler(shared, from, ended);
 
-  // The command may have failed for want of a server that has come up here just now. So that its
-  // result can say so, the ports are looked at once more, and the end is handled after that.
-  const lateServers = active.portAdvice?.lateServers;
-  if (lateServers?.isAwaiting === true && !hasPassed(ended.outcome)) {
-    void lateServers.lookLastTime().then(() => onEnded(shared, from, ended));
-    return;
-  }
+  const looks = active.attempt?.watchers.flatMap((one) => one.lookLastTime?.(ended) ?? []) ?? [];
+  if (looks.length > 0) return void Promise.all(looks).then(() => onEnded(shared, from, ended));
 
   if (active.streams === null) {
     if (isJudgedByLog(active, ended)) void tellEndAfterLog(shared, active, from, ended);
@@ -121,7 +111,7 @@ async function tellEndAfterLog(
   // repeats the end over the next link.
   if (shared.isDaemonEnding() || !isStillConnected(shared, active, attempt)) return;
 
-  if (output !== null) active.testOutput = output;
+  if (output !== null && active.attempt !== null) active.attempt.seen.output = output;
   tellScheduler(shared, from, ended);
 }
 

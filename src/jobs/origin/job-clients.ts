@@ -45,5 +45,5 @@ export function openClientStreams(
 export function stopReadingOutput(active: ActiveJob): void {
   active.streams?.leaveAttemptRunning();
   active.streams = null;
-  active.testOutput = undefined;
+  if (active.attempt !== null) active.attempt.seen.output = undefined;
 }

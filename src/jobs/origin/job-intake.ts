@@ -4,7 +4,7 @@ import type { RunObject } from '../../protocol/control-reports.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { errorCodeOf, MeshError, messageOf } from '../../util/index.ts';
 import { trackedSpecOf } from '../rules/tries/first-try.ts';
-import { type ActiveJob, addResultNotice, newScheduledStage } from './active-job.ts';
+import { type ActiveJob, addResultNotice } from './active-job.ts';
 import { announceNotice, answerUnfinished, waitWhileReserving } from './client-answers.ts';
 import { termsOf } from './journal/entry-conversion.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
@@ -94,11 +94,10 @@ function reportSlowDisk(shared: SharedState, active: ActiveJob, detail: string):
 }
 
 function submitToScheduler(shared: SharedState, active: ActiveJob, prepared: PreparedJob): void {
-  const { notices = [], silentPorts, ...submission } = prepared;
+  const { notices = [], silentPorts: _, ...submission } = prepared;
   active.prepared = prepared;
   for (const notice of notices) addResultNotice(active, notice);
-  active.silentPorts = silentPorts;
-  active.stage = newScheduledStage(submission.context);
+  active.stage = { at: 'scheduled', context: submission.context };
 
   shared.post({ kind: 'submit', submission: { ...submission, terms: termsOf(active.entry) } });
 }

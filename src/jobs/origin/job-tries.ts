@@ -1,11 +1,9 @@
-// Takes a job from a first try on another node to its second try here, and notes what both have
-// shown. The rules are in `src/jobs/rules/tries`.
-import { type DoubtKind, effectsOfDoubt } from '../../commands/rules/doubts.ts';
+// Takes a job from a first try on another node to its second try here. Whether one follows is decided
+// in `src/jobs/verdict`.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { isItemOfBatch, leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
-import { hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
-import type { FailedTry, Mishap } from '../../protocol/jobs/journal-entries.ts';
-import { isUnchanged } from '../../protocol/sync/changes.ts';
+import type { JobEnded, Outcome } from '../../protocol/jobs/jobs.ts';
+import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import type { ReturnResult } from '../../sync/index.ts';
 import { assert, bounded, namesOf, type NodeId } from '../../util/index.ts';
 import { isAutomatic } from '../rules/scheduling/node-objections.ts';
@@ -18,54 +16,29 @@ import {
   isSingleCheck,
   LOST,
   mayGetSecondTry,
-  needsSecondTry,
   nodesWithFullDisk,
   outcomeOfChecks,
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
-  verdictOf,
 } from '../rules/tries/first-try.ts';
-import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
-import {
-  betweenTriesText,
-  countedFailureText,
-  cutShortText,
-  dialogFailureText,
-  failsHereTooText,
-  fullDiskFailureText,
-  noVerdictText,
-  ranAgainAndAvoidsText,
-  ranAgainAndStaysText,
-  ranAgainText,
-  repeatRunsHereText,
-  type TrustReason,
-  wrongFailureText,
-} from '../rules/tries/try-texts.ts';
+import { type TrustReason, whySecondTryStays } from '../rules/tries/try-texts.ts';
+import type { Again } from '../verdict/facts.ts';
+import { mayCountSkips } from '../verdict/test-results.ts';
 import {
   type ActiveJob,
-  type FirstTry,
-  firstTryOf,
+  dropAttempt,
   hadPipedInput,
   isFromEarlierDaemon,
   isTakenOver,
-  newScheduledStage,
   scheduledStageOf,
   trackedOf,
 } from './active-job.ts';
-import type { EndedResult } from './groups.ts';
+import type { Attempt } from './attempt.ts';
 import { restoredOf } from './journal/entry-conversion.ts';
 import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
-import {
-  doubtfulSkips,
-  judgeSkips,
-  learnFromOutput,
-  mayCountSkips,
-  mayLackSomething,
-  outputOf,
-} from './doubts/test-verdicts.ts';
 
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;
@@ -75,6 +48,7 @@ type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_m
 export interface PastTry {
   readonly place: AttemptPlace;
   readonly ended: TryEnd;
+  readonly automatic: boolean;
 }
 
 export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): Outcome =>
@@ -84,7 +58,7 @@ export const outcomeOfTry = ({ prepared, streams }: ActiveJob, ended: TryEnd): O
 function mayHaveFirstTry(shared: OriginServiceOptions, active: ActiveJob): boolean {
   const { spec, prepared } = active;
   if (!shared.track.isRuleOn || prepared === null) return false;
-  return active.tries.at !== 'second' && mayGetSecondTry(spec, prepared.placement, prepared);
+  return active.secondTry === null && mayGetSecondTry(spec, prepared.placement, prepared);
 }
 
 /** Whether a second try here could follow an attempt on that node. */
@@ -95,8 +69,8 @@ export function mayRunHereAgain(shared: SharedState, active: ActiveJob, node: No
   return mayHaveFirstTry(shared, active) && shared.origin.canRunHere(prepared.placement);
 }
 
-const isJudgedByOutput = (active: ActiveJob): boolean =>
-  outputOf(active) !== null || mayCountSkips(active);
+const isJudgedByOutput = ({ attempt, prepared }: ActiveJob): boolean =>
+  attempt?.seen.output !== undefined || mayCountSkips(prepared);
 
 const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
   nodesWithFullDisk(origin.candidates()).includes(node);
@@ -105,40 +79,39 @@ const isDiskNearlyFull = ({ origin }: SharedState, node: NodeId): boolean =>
  * Notes whether an attempt is a first try, and makes its stdout wait if it must. Call this before its
  * streams are opened.
  */
-export function beginTry(shared: SharedState, active: ActiveJob, node: NodeId): void {
-  const { spec, streams, prepared, tries } = active;
-  if (tries.at === 'first' || tries.at === 'second') return;
+export function beginTry(
+  shared: SharedState,
+  active: ActiveJob,
+  attempt: Attempt,
+  node: NodeId,
+): void {
+  const { spec, streams, prepared } = active;
+  if (attempt.firstTry !== undefined) return;
 
-  const stage = scheduledStageOf(active);
-  const variables = stage?.sentEnvironment?.names ?? [];
-  const sent = { variables, mayNeedBuildThere: mayNeedBuildThere(active, node) };
-  active.tries = { at: 'only', ...sent };
+  attempt.mayNeedBuildThere = mayNeedBuildThere(active, node);
   if (!mayRunHereAgain(shared, active, node)) return;
 
   streams?.keepStdin();
   const tracked = trackedOf(active);
   const beganOnFullDisk = isDiskNearlyFull(shared, node);
-  const wasLinkPending = stage?.isLinkPending === true;
+  const wasLinkPending = scheduledStageOf(active)?.tree?.isLinkPending === true;
   // Such an attempt may fail although its node has passed the command before.
   const isHampered = beganOnFullDisk || wasLinkPending;
   const isPassedLine = !isHampered && shared.track.hasPassedOn(tracked, node, prepared?.lockfiles);
   if (isPassedLine && !isJudgedByOutput(active)) return;
 
+  const trust = isPassedLine || isHampered ? null : reasonToTrust(shared, active, node);
+  attempt.firstTry = { isPassedLine, trust, beganOnFullDisk, wasLinkPending };
+
   const endWait = (): void => {
-    firstTry.holdsStdout = false;
+    wait.holdsStdout = false;
     active.streams?.releaseStdout();
   };
-  const firstTry: FirstTry = {
-    at: 'first',
-    ...sent,
+  const wait = {
     holdsStdout: !isPassedLine,
     timer: setTimeout(endWait, STDOUT_WAIT_MS_MAX).unref(),
-    isPassedLine,
-    trust: isPassedLine || isHampered ? null : reasonToTrust(shared, active, node, variables),
-    beganOnFullDisk,
-    wasLinkPending,
   };
-  active.tries = firstTry;
+  attempt.stdoutWait = wait;
 
   if (spec.terminal !== null) return;
   // A passed line seldom runs twice, so its stdout waits only if two reports would spoil each other.
@@ -152,9 +125,8 @@ function reasonToTrust(
   { track }: SharedState,
   active: ActiveJob,
   node: NodeId,
-  variables: readonly string[],
 ): TrustReason | null {
-  const { prepared } = active;
+  const { prepared, attempt } = active;
   // An earlier daemon may have read a sign of lack in the output.
   if (prepared === null || isFromEarlierDaemon(active)) return null;
 
@@ -162,22 +134,15 @@ function reasonToTrust(
   const tracked = trackedOf(active);
   if (track.hasPassedWholeOn(tracked, node, lockfiles)) {
     // Behind a shim, `RUN_E2E=1` is not on the line, and may turn on tests that the suite skipped.
-    const newVariables = track.variablesNewToWholes(tracked, node, lockfiles, variables);
+    const newVariables = track.variablesNewToWholes(
+      tracked,
+      node,
+      lockfiles,
+      attempt?.sent?.names ?? [],
+    );
     return newVariables.every((name) => harmlessVariables.includes(name)) ? 'part' : null;
   }
   return prepared.isRunToCheck && track.trustsWithoutPass(tracked, node) ? 'setting' : null;
-}
-
-/**
- * Why the failure of a first try counts; null if it does not, or if the try has not failed.
- * Output that was not searched may have had a sign of lack.
- */
-function whyFailureCounts(active: ActiveJob, ended: JobEnded): TrustReason | null {
-  const trust = firstTryOf(active)?.trust ?? null;
-  const output = outputOf(active);
-  const outcome = outcomeOfTry(active, ended);
-  if (trust === null || output === null || output.isCut || hasPassed(outcome)) return null;
-  return isPlainFailure(outcome, output.signs) ? trust : null;
 }
 
 /** Whether an earlier command may have built only there, so that a check here meets an older program. */
@@ -186,22 +151,42 @@ function mayNeedBuildThere({ prepared }: ActiveJob, node: NodeId): boolean {
   return prepared.placement.workspace?.keepsOwnBuild?.(node) === true;
 }
 
-/** Whether the next unchanged run of a job is to be here, once its failure on that node has counted. */
-export function isRepeatedHere(shared: SharedState, active: ActiveJob, node: NodeId): boolean {
-  if (active.prepared?.isRunToCheck !== true || isItemOfBatch(active.spec)) return false;
-  return mayRunHereAgain(shared, active, node) && !mayNeedBuildThere(active, node);
+/**
+ * Notes a failure that counts, if a run of the same command here could show that meshwork chose its
+ * node wrongly.
+ * @returns whether an unchanged repeat will run here
+ */
+export async function noteCountedFailure(
+  shared: SharedState,
+  active: ActiveJob,
+  { place, ended }: PastTry,
+  { changes }: ReturnResult,
+): Promise<boolean> {
+  const { spec, prepared, entry } = active;
+  const { node } = place;
+  if (!hasFailedByItself(outcomeOfTry(active, ended))) return false;
+  if (readsStateOn(node, prepared?.states)) return false;
+
+  const isRepeated =
+    prepared?.isRunToCheck === true &&
+    !isItemOfBatch(spec) &&
+    mayRunHereAgain(shared, active, node) &&
+    !mayNeedBuildThere(active, node);
+  const isLoneCheck = prepared?.isCheckOrBuild === true && spec.batch === undefined;
+  const wasChosen = leavesOnlyIfWorthIt(spec) || (isLoneCheck && isAutomatic(spec));
+  if (!isRepeated && !(wasChosen && ended.outcome.kind === 'exited')) return false;
+
+  const unlessEdited = {
+    sinceMs: entry.submitted_ms,
+    except: (changes.summary ?? changes).returned,
+  };
+  return shared.triesByHand.onFailedThere(trackedOf(active), place, isRepeated, { unlessEdited });
 }
 
 /** What an attempt has left of the job's time limit, or of those that its line sets. */
-function leftMsAfter({ spec, prepared }: ActiveJob, ended: TryEnd): number {
+function leftMsAfter({ spec, prepared }: ActiveJob, tookMs: number): number {
   const limitMs = Math.min(spec.timeout_ms ?? Infinity, prepared?.checks?.limitMs ?? Infinity);
-  return Math.floor(limitMs - ended.duration_ms);
-}
-
-/** Call this when an attempt is over, or did not start. A second try stays one. */
-export function endTry(active: ActiveJob, at: 'none' | 'counted' = 'none'): void {
-  clearTimeout(firstTryOf(active)?.timer);
-  if (active.tries.at !== 'second') active.tries = { at };
+  return Math.floor(limitMs - tookMs);
 }
 
 /** What the record of an unfinished job tells the readers of its log. */
@@ -210,10 +195,9 @@ export function firstTryForReaders(
   active: ActiveJob,
   { state }: JobRecord,
 ): JobRecord['first_try'] {
-  const { stage, spec } = active;
-  const firstTry = firstTryOf(active);
-  if (firstTry?.isPassedLine === true && !isJudgedByOutput(active)) return undefined;
-  if (firstTry !== null) return { holds_stdout: firstTry.holdsStdout };
+  const { stage, spec, attempt } = active;
+  if (attempt?.firstTry?.isPassedLine === true && !isJudgedByOutput(active)) return undefined;
+  if (attempt?.stdoutWait !== undefined) return { holds_stdout: attempt.stdoutWait.holdsStdout };
   if (stage.at === 'returning' || state === 'running') return undefined;
 
   const mayBecomeFirstTry =
@@ -221,30 +205,11 @@ export function firstTryForReaders(
   return mayBecomeFirstTry ? { holds_stdout: true } : undefined;
 }
 
-/** Whether an attempt gets a second try for the way in which it has ended. See also `job-doubts.ts`. */
-export function isDueForSecondTry(
-  shared: SharedState,
-  active: ActiveJob,
-  { place, ended }: EndedResult,
-): boolean {
-  const firstTry = firstTryOf(active);
-  if (firstTry === null) return false;
-
-  const facts = factsOfTry(shared, active, { place, ended });
-  if (doubtfulSkips(shared, active, place.node, facts.outcome) !== null)
-    return needsSecondTry({ ...facts, isInDoubt: true });
-
-  const isOnTrial = firstTry.isPassedLine
-    ? mayLackSomething(shared, active, place.node, facts.outcome)
-    : whyFailureCounts(active, ended) === null;
-  return isOnTrial && needsSecondTry(facts);
-}
-
 /**
- * The attempt of a check that was lost, if a second try is to follow it; else null.
- * @param draft the record that the job would get otherwise
+ * The attempt of a check that was lost; null for any other.
+ * @param draft the record that the job would get without a second try
  */
-export function lostTryToRepeat(
+export function lostTryIn(
   shared: SharedState,
   active: ActiveJob,
   result: JobResult,
@@ -262,20 +227,18 @@ export function lostTryToRepeat(
     result.kind === 'ended'
       ? result.ended.duration_ms
       : (result.tookMs ?? runTimeMs(draft, Date.now()));
-  const lost = lostTryOf(place, attempt, tookMs);
-  return mayFollowLostTry(shared, active, lost) ? lost : null;
+  return lostTryOf(place, attempt, tookMs);
 }
 
-/** Whether the present attempt would get a second try if it were given up after `tookMs`. */
-export function mayRunHereIfSilent(
+/** The present attempt as if it were given up after `tookMs`; null if it has to be awaited. */
+export function silentTryOf(
   shared: SharedState,
   active: ActiveJob,
   place: AttemptPlace,
   tookMs: number,
-): boolean {
+): PastTry | null {
   const { attempt } = shared.store.open.get(active.job) ?? active.entry;
-  if (!mayGiveUpEarly(shared, active, place, attempt)) return false;
-  return mayFollowLostTry(shared, active, lostTryOf(place, attempt, tookMs));
+  return mayGiveUpEarly(shared, active, place, attempt) ? lostTryOf(place, attempt, tookMs) : null;
 }
 
 function mayGiveUpEarly(
@@ -284,10 +247,10 @@ function mayGiveUpEarly(
   { node }: AttemptPlace,
   attempt: number,
 ): boolean {
-  const { job, prepared, streams, tries } = active;
+  const { job, prepared, streams } = active;
   const { spec } = active.entry;
   if (prepared === null || !isSingleCheck(spec, prepared)) return false;
-  if ((tries.at !== 'only' && tries.at !== 'first') || tries.mayNeedBuildThere) return false;
+  if (active.secondTry !== null || active.attempt?.mayNeedBuildThere !== false) return false;
   // A file or program that gets only stdout would take two beginnings for one output.
   const seesNotices = spec.terminal !== null || spec.merge || spec.from_mcp === true;
   if (!seesNotices && (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0) return false;
@@ -300,24 +263,22 @@ function mayGiveUpEarly(
 const lostTryOf = (place: AttemptPlace, attempt: number, tookMs: number): PastTry => ({
   place,
   ended: { attempt, outcome: LOST, duration_ms: tookMs },
+  automatic: true,
 });
 
-const mayFollowLostTry = (shared: SharedState, active: ActiveJob, lost: PastTry): boolean =>
-  mayRunHereAgain(shared, active, lost.place.node) &&
-  needsSecondTry(factsOfTry(shared, active, lost));
-
-export function factsOfTry(
+/** What may rule out a second try, however the first one has ended. */
+export function limitsOfTry(
   shared: SharedState,
   active: ActiveJob,
-  { place, ended }: PastTry,
-): EndedTry {
+  past: PastTry | null,
+): Omit<EndedTry, 'outcome'> {
   const { job, endRequest, streams } = active;
+  const { attempt = 0, duration_ms: tookMs = 0 } = past?.ended ?? {};
   return {
-    attempt: ended.attempt,
-    outcome: outcomeOfTry(active, ended),
-    tookMs: ended.duration_ms,
-    leftMs: leftMsAfter(active, ended),
-    mayHaveTakenInput: mayHaveTakenInput(active, place),
+    attempt,
+    tookMs,
+    leftMs: leftMsAfter(active, tookMs),
+    mayHaveTakenInput: past !== null && mayHaveTakenInput(active, past.place),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
     mayHaveHadSecondTry: shared.store.mayHaveLostStart(job),
   };
@@ -339,8 +300,6 @@ export interface TryAtHome {
   readonly endedMs: number;
   /** That round has held all its changes, since it had failed. */
   readonly isFailedTry?: true;
-  /** Set if it runs again for a doubt. */
-  readonly doubt?: DoubtKind;
 }
 
 /**
@@ -351,7 +310,8 @@ export async function takeBackFirstTry(
   shared: SharedState,
   active: ActiveJob,
   { place, ended }: PastTry,
-  { returned, endedMs, isFailedTry, doubt }: TryAtHome,
+  { why }: Again,
+  { returned, endedMs, isFailedTry }: TryAtHome,
 ): Promise<FailedTry | null> {
   const { projects, track } = shared;
   const { job, spec } = active;
@@ -366,34 +326,17 @@ export async function takeBackFirstTry(
     leftInProject.length > 0 && !(await projects.outdateUntilEnd(job, spec, leftInProject));
   if (mayMisleadBuilds) return null;
 
-  const firstTry = firstTryOf(active);
-  const outcome = outcomeOfTry(active, ended);
-  const mishap = isFailedTry ? mishapOf(shared, active, { place, ended }) : undefined;
-  const skipped = isFailedTry ? doubtfulSkips(shared, active, place.node, outcome) : null;
-  const mayLack = firstTry?.isPassedLine === true && hasFailedByItself(outcome);
+  // The disk may have filled up during the try, or may have got room again since.
+  const wasDiskFull =
+    active.attempt?.firstTry?.beganOnFullDisk === true || isDiskNearlyFull(shared, place.node);
   return {
     attempt: ended.attempt,
     node: place.node,
     name: place.name,
-    outcome: {
-      ...outcome,
-      ...(skipped !== null && { doubt: 'skipped tests' satisfies DoubtKind, skipped }),
-      ...(isFailedTry && mayLack && { may_lack: true }),
-      ...(mishap !== undefined && { mishap }),
-      ...(doubt !== undefined && { doubt }),
-      ...(isFailedTry && firstTry?.wasLinkPending === true && { dialog: true }),
-    },
+    outcome: { ...(isFailedTry && wasDiskFull && { mishap: 'disk' }), ...why },
     lockfiles: await track.hashOfLockfiles(spec),
     kept: leftInProject.length === 0 ? null : keptNames,
   };
-}
-
-function mishapOf(shared: SharedState, active: ActiveJob, past: PastTry): Mishap {
-  if (past.ended.outcome === LOST) return 'lost';
-  // The disk may have filled up during the try, or may have got room again since.
-  const wasNearlyFull =
-    firstTryOf(active)?.beganOnFullDisk === true || isDiskNearlyFull(shared, past.place.node);
-  return wasNearlyFull ? 'disk' : undefined;
 }
 
 /** Journals the failed try, and gives the job to the scheduler again, as after a restart. */
@@ -401,22 +344,18 @@ export function queueSecondTry(
   shared: SharedState,
   active: ActiveJob,
   { ended }: PastTry,
+  { mayAwaitOwnModule = false }: Again,
   failed: FailedTry,
 ): void {
-  const { job, streams, prepared } = active;
-  const firstTry = firstTryOf(active);
-  const wasTrusted = firstTry !== null && firstTry.trust !== null;
-  const leftMs = leftMsAfter(active, ended);
-  clearTimeout(firstTry?.timer);
-  active.tries = {
-    at: 'second',
+  const { job, streams, prepared, attempt } = active;
+  const leftMs = leftMsAfter(active, ended.duration_ms);
+  active.secondTry = {
     failed,
-    variables: firstTry?.variables ?? [],
-    mayAwaitOwnModule: wasTrusted && outputOf(active)?.signs.areOnlyOfModules === true,
-    leftMs: Number.isSafeInteger(leftMs) ? leftMs : null,
+    variables: attempt?.sent?.names ?? [],
+    mayAwaitOwnModule,
+    leftMs: Number.isSafeInteger(leftMs) ? leftMs : undefined,
   };
-  learnFromOutput(shared, active, failed.node, failed.outcome);
-  active.testOutput = undefined;
+  dropAttempt(active);
   streams?.dropAttempt();
 
   const passedOn = streams?.passedOnOfAllAttempts ?? NO_OUTPUT;
@@ -426,7 +365,7 @@ export function queueSecondTry(
   if (!shared.store.isUnresolved(job, failed.attempt))
     shared.acks.sendOnceJournalIsOnDisk(failed.node, { job, attempt: failed.attempt });
 
-  const line = betweenTriesText(failed);
+  const line = `${whySecondTryStays(failed)}, so it runs again locally; only what follows counts`;
   const wasStdoutShown = passedOn.stdout > 0 || active.spec.terminal !== null;
   active.client?.onEvent({
     kind: 'state',
@@ -439,99 +378,6 @@ export function queueSecondTry(
 
   const entry = shared.store.open.get(job);
   assert(entry !== undefined && prepared !== null, 'a job that was tried is not open');
-  active.stage = newScheduledStage(prepared.context);
+  active.stage = { at: 'scheduled', context: prepared.context };
   shared.post({ kind: 'restore', job: restoredOf(entry, prepared) });
-}
-
-/** A build that has changed nothing may have had nothing to do, and then proves nothing. */
-const mayHaveDoneNothing = ({ prepared }: ActiveJob, { changes }: JobRecord): boolean =>
-  prepared?.isRunToBuild === true && changes !== null && isUnchanged(changes);
-
-function learnFromOnlyTry(
-  shared: SharedState,
-  active: ActiveJob,
-  { place, ended }: EndedResult,
-  record: JobRecord,
-): void {
-  const { track, self } = shared;
-  const { spec, prepared, tries } = active;
-  if (spec.group !== undefined) return;
-  if (!hasPassed(outcomeOfTry(active, ended))) return;
-
-  const isProof = prepared?.isCheckOrBuild === true && !mayHaveDoneNothing(active, record);
-  // A pass here adds no entry. It counts in any case, since makefiles are not read for `--local`.
-  if (place.node === self() || isProof)
-    track.notePass(
-      trackedOf(active),
-      place.node,
-      prepared?.lockfiles,
-      'variables' in tries ? tries.variables : [],
-    );
-}
-
-/**
- * Adds a job's end to the track record. If its second try was cut short, the client gets the end of
- * the first one's output, since nothing else tells of the failure.
- * @returns the notice about its two tries, or about why a failed first try was the only one
- */
-export function learnFromTries(
-  shared: SharedState,
-  active: ActiveJob,
-  result: JobResult,
-  record: JobRecord,
-): string[] {
-  const { track } = shared;
-  const { spec, prepared, tries } = active;
-
-  if (result.kind === 'ended')
-    learnFromOutput(shared, active, result.place.node, outcomeOfTry(active, result.ended));
-
-  if (tries.at !== 'second') {
-    if (result.kind !== 'ended') return [];
-    learnFromOnlyTry(shared, active, result, record);
-    if (tries.at === 'counted') return [repeatRunsHereText(result.place.name)];
-    const reason = whyFailureCounts(active, result.ended);
-    return reason === null ? [] : [countedFailureText(result.place.name, reason)];
-  }
-
-  const { failed } = tries;
-  const tracked = trackedOf(active);
-  const { doubt } = failed.outcome;
-  if (doubt === 'held change' && leavesOnlyIfWorthIt(spec)) return [ranAgainAndStaysText(failed)];
-  if (effectsOfDoubt(doubt).liesThere === true) {
-    track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
-    return [ranAgainAndAvoidsText(failed)];
-  }
-
-  const outcome = result.kind === 'ended' ? outcomeOfTry(active, result.ended) : null;
-  if (failed.outcome.skipped !== undefined) return [judgeSkips(shared, active, tries, outcome)];
-  if (failed.outcome.mishap === 'lost' && outcome !== null) return [ranAgainText(failed)];
-
-  const verdict = verdictOf(failed.outcome, outcome);
-  // A failure without the project's path says nothing about the node, nor about the command.
-  if (failed.outcome.dialog === true && verdict !== 'cut short') return [dialogFailureText(failed)];
-
-  const wasAvoidable = prepared?.isRunToCheck === true && failed.outcome.mishap === undefined;
-  switch (verdict) {
-    case 'wrong failure':
-      if (failed.outcome.mishap === 'disk') {
-        track.noteFailureOnFullDisk(tracked, failed.node, failed.lockfiles);
-        return [fullDiskFailureText(failed)];
-      }
-      track.noteWrongFailure(tracked, failed.node, failed.lockfiles);
-      return [wrongFailureText(failed)];
-    case 'fails here too':
-      // A test that is written before its code or its data prints such signs anywhere.
-      if (failed.outcome.may_lack === true) return [noVerdictText(failed)];
-      if (wasAvoidable) track.noteConfirmingTry(record.duration_ms);
-      if (tries.mayAwaitOwnModule) return [noVerdictText(failed)];
-      track.noteFailureHere(tracked);
-      return [failsHereTooText(failed)];
-    case 'cut short':
-      return [
-        active.streams?.sendEndings() === true ? cutShortText(failed) : noVerdictText(failed),
-      ];
-    case 'none':
-      return [noVerdictText(failed)];
-  }
 }

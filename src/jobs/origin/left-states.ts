@@ -12,16 +12,9 @@ import type { LeftState } from './history/track-store.ts';
 import { outcomeOfTry } from './job-tries.ts';
 import { type StateNeed, UNTESTED, usesSharedTree } from './preparation/state-needs.ts';
 import type { SharedState } from './shared-state.ts';
-import { PathInOutput } from './tree-path-notice.ts';
 
-/** ctest prints its total only if it has found tests. After a failure, `tail` may leave only its advice. */
-const SIGNS_OF_CTEST = ['% tests passed', 'to re-run the failed cases'];
-
-const buildOf = ({ prepared }: ActiveJob): StateNeed | undefined =>
+export const buildOf = ({ prepared }: ActiveJob): StateNeed | undefined =>
   prepared?.states?.find(({ kind, leaves }) => kind === 'build' && leaves !== null);
-
-export const signsOfCtestFor = (active: ActiveJob): PathInOutput[] =>
-  buildOf(active)?.leaves?.length ? SIGNS_OF_CTEST.map((text) => new PathInOutput(text)) : [];
 
 /** @returns the notices for a job that has read an older state, or one for another path */
 export function learnStates(
@@ -132,10 +125,10 @@ const mayRemoveBuilds = ({ spec, prepared }: ActiveJob): boolean =>
 
 /** A job may fail before its ctest, and then leave a folder in which ctest finds nothing and passes. */
 function limitOfBuild(active: ActiveJob, ended: EndedResult['ended'], hadTests: boolean): string {
-  const { spec, prepared, streams, signsOfCtest = [] } = active;
+  const { spec, prepared, streams, attempt } = active;
   const { leaves, selection = '' } = buildOf(active) ?? {};
   const isOutputHidden = streams === null || mayFilterOutput(spec.command);
-  const hasTests = signsOfCtest.some(({ isFound }) => isFound) || (isOutputHidden && hadTests);
+  const hasTests = attempt?.seen.hasRunCtest === true || (isOutputHidden && hadTests);
 
   // Unless the checks of a line are known, its exit code may be that of `tail`.
   if (hasPassed(outcomeOfTry(active, ended)))

@@ -4,15 +4,13 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { type AttemptKey, type JobId, unreachable } from '../../util/index.ts';
 import { awayText, backText } from '../rules/node-away-text.ts';
 import type { JobStatus, OriginEffect, ReportedState } from '../rules/scheduling/origin-job.ts';
-import { addResultNotice, newScheduledStage } from './active-job.ts';
+import { addResultNotice, dropAttempt } from './active-job.ts';
 import { attachAttempt, startAttempt } from './attempt-start.ts';
 import { announceNotice, type ClientState } from './client-answers.ts';
-import { endTry } from './job-tries.ts';
 import type { SharedStateWithEnds } from './origin-ends.ts';
 import { endAsLost, type SharedState } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
 import { sendToExecutor } from './outgoing-messages.ts';
-import { endPortAdvice } from './port-advice.ts';
 import { JOURNAL_DAMAGED } from './unplaced-results.ts';
 
 type EffectOf<K extends OriginEffect['kind']> = Extract<OriginEffect, { kind: K }>;
@@ -125,7 +123,7 @@ function onLinkLost({ jobs }: SharedState, job: JobId): void {
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 
-  active.stage.connectedAttempt = null;
+  if (active.attempt !== null) active.attempt.connection = null;
   active.streams?.releaseExecutorStreams();
 }
 
@@ -170,9 +168,8 @@ function forgetAttempt({ ports, jobs }: SharedState, job: JobId): void {
   const active = jobs.get(job);
   if (active?.stage.at !== 'scheduled') return;
 
-  active.stage = newScheduledStage(active.stage.context);
-  endTry(active);
-  endPortAdvice(active);
+  active.stage = { at: 'scheduled', context: active.stage.context };
+  dropAttempt(active);
   active.streams?.dropAttempt();
 }
 

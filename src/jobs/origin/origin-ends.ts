@@ -3,16 +3,16 @@
 import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
-import { leavesOnlyIfWorthIt, runsInBackground } from '../../protocol/jobs/job-spec.ts';
+import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type ItemEnd, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
-import { type AttemptKey, cliCommand, type JobId, type NodeId } from '../../util/index.ts';
+import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { UnsentFolderNotices } from './records/unsent-folder-notices.ts';
 import { endedByShutdown } from '../rules/node-away-text.ts';
-import { isAutomatic } from '../rules/scheduling/node-objections.ts';
 import type { AttemptPlace, JobResult } from '../rules/scheduling/origin-job.ts';
-import { hasFailedByItself } from '../rules/tries/first-try.ts';
-import { type ActiveJob, noticesOf, scheduledStageOf, trackedOf } from './active-job.ts';
+import type { Again, Failure, Learned } from '../verdict/facts.ts';
+import { type ActiveJob, noticesOf, scheduledStageOf } from './active-job.ts';
+import { stopWatchers } from './attempt.ts';
 import { closeItems, closeJob, keepAttemptUnresolved } from './close-job.ts';
 import { followContainers } from './container-ends.ts';
 import {
@@ -25,27 +25,17 @@ import {
   resultOfEarlierItem,
 } from './groups.ts';
 import {
-  avoidIfCauseLiesThere,
-  doubtForSecondTry,
-  markIfChangesHeld,
-  withDoubtOfLocale,
-  withDoubtsOfJob,
-} from './doubts/job-doubts.ts';
-import {
-  endTry,
-  isDueForSecondTry,
-  isRepeatedHere,
-  lostTryToRepeat,
+  lostTryIn,
+  noteCountedFailure,
   outcomeOfTry,
   type PastTry,
   queueSecondTry,
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
+import { judge, learn, withDoubtOfLocale, withDoubtsOfJob } from './job-verdict.ts';
 import type { LateEnds } from './late-ends.ts';
-import { readsStateOn } from './preparation/state-needs.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
-import { endPortAdvice } from './port-advice.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import {
   withNotices,
@@ -54,7 +44,6 @@ import {
   withRemedies,
 } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
-import { treePathNotice } from './tree-path-notice.ts';
 
 export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
@@ -65,6 +54,16 @@ export interface SharedStateWithEnds extends SharedState {
 interface DraftRecords {
   readonly job: JobRecord;
   readonly items: readonly JobRecord[];
+}
+
+/** An attempt that a second try is to follow. */
+interface Replaced {
+  readonly active: ActiveJob;
+  readonly result: JobResult;
+  readonly past: PastTry;
+  /** The job's record if no second try comes about. */
+  readonly draft: JobRecord;
+  readonly verdict: Again & Learned;
 }
 
 type Returns = ProjectSync['returns'];
@@ -94,17 +93,25 @@ export class OriginEnds {
     if (isDaemonEnding()) return;
 
     ports.origin.forget(job);
-    active.portAdvice?.lateServers.stop();
+    stopWatchers(active.attempt);
 
     const items = result.kind === 'ended' ? this.#announceBegunItems(active, result) : [];
     const drafts = { job: this.#recordOf(active, result), items };
 
-    const lost = lostTryToRepeat(this.#shared, active, result, drafts.job);
-    if (lost !== null) return void this.#holdChangesAndRunHere(active, result, lost, drafts.job);
+    const ended = result.kind === 'ended' ? result : null;
+    const past = lostTryIn(this.#shared, active, result, drafts.job) ?? ended;
+    if (past !== null && past.place.node !== this.#shared.self()) {
+      const verdict = judge(this.#shared, active, past);
+      if (verdict.follows === 'again here')
+        return void this.#holdChangesAndRunHere({
+          active,
+          result,
+          past,
+          draft: drafts.job,
+          verdict,
+        });
+    }
     if (result.kind !== 'ended') return this.#closeWithoutChanges(active, result, drafts);
-
-    if (isDueForSecondTry(this.#shared, active, result))
-      return void this.#holdChangesAndRunHere(active, result, result, drafts.job);
 
     const returns = this.#returnsIfRanInTree(result.ended, result.place);
     const onContainers = followContainers(this.#shared, active, result);
@@ -209,10 +216,8 @@ export class OriginEnds {
     returns: Returns,
     onContainers: Promise<string[]> | null,
   ): void {
-    // This is read first, since the next line replaces the stage that has it.
-    const sentEnvironment = scheduledStageOf(active)?.sentEnvironment ?? null;
     enterReturningStage(active, drafts.job, result.place.name);
-    const finalDrafts = withFinalVariableNotices(drafts, sentEnvironment);
+    const finalDrafts = withFinalVariableNotices(drafts, active.attempt?.sent ?? null);
     // A second try may follow, so the client's streams stay open, and a first try's stdout waits.
     active.streams?.abortExecutorStreams();
 
@@ -227,25 +232,21 @@ export class OriginEnds {
       : returns.bringBack(end);
 
     void Promise.all([finalDrafts, returning, onContainers]).then(([final, ofRounds, notices]) => {
-      const withLocale = withDoubtOfLocale(this.#shared, active, result, sentEnvironment, ofRounds);
+      const withLocale = withDoubtOfLocale(this.#shared, active, result, ofRounds);
       const returned = withDoubtsOfJob(this.#shared, active, withLocale);
-      const onMark = markIfChangesHeld(this.#shared, active, result, returned);
-      const records = { ...final, job: withNotices(final.job, [...(notices ?? []), ...onMark]) };
-      const doubt = doubtForSecondTry(this.#shared, active, result, returned);
-      if (doubt === null) return this.#closeWithChanges(active, result, records, returned);
+      const draft = withNotices(final.job, notices ?? []);
+      const verdict = judge(this.#shared, active, result, { returned });
+      if (verdict.follows !== 'again here')
+        return this.#closeWithChanges(active, result, { ...final, job: draft }, returned);
 
-      const atHome = { returned, endedMs: Date.now(), doubt: doubt.kind };
-      return this.#runHereAgain(active, result, result, records.job, atHome);
+      const replaced = { active, result, past: result, draft, verdict };
+      return this.#runHereAgain(replaced, { returned, endedMs: Date.now() });
     });
   }
 
   /** Has the changes of a try that has failed or was lost held, before the second one begins. */
-  async #holdChangesAndRunHere(
-    active: ActiveJob,
-    result: JobResult,
-    past: PastTry,
-    draft: JobRecord,
-  ): Promise<void> {
+  async #holdChangesAndRunHere(replaced: Replaced): Promise<void> {
+    const { active, result, past, draft } = replaced;
     const endedMs = Date.now();
     const key = { job: active.job, attempt: past.ended.attempt };
     const returns = this.#returnsIfRanInTree(key, past.place);
@@ -260,8 +261,7 @@ export class OriginEnds {
       result.kind === 'ended'
         ? await returns?.bringBack({ ...result.ended, isFailedTry: true })
         : returns?.abandon(key);
-    const atHome = { returned: returned ?? null, endedMs, isFailedTry: true } as const;
-    await this.#runHereAgain(active, result, past, draft, atHome);
+    await this.#runHereAgain(replaced, { returned: returned ?? null, endedMs, isFailedTry: true });
   }
 
   /**
@@ -269,26 +269,17 @@ export class OriginEnds {
    * be set aside, the attempt's result stands. If this daemon is ending, the next daemon learns of
    * the attempt's end anew.
    */
-  async #runHereAgain(
-    active: ActiveJob,
-    result: JobResult,
-    past: PastTry,
-    draft: JobRecord,
-    atHome: TryAtHome,
-  ): Promise<void> {
-    const { returned } = atHome;
-    endPortAdvice(active);
-    const failedTry = await takeBackFirstTry(this.#shared, active, past, atHome);
+  async #runHereAgain(replaced: Replaced, atHome: TryAtHome): Promise<void> {
+    const { active, result, past, verdict } = replaced;
+    for (const lesson of verdict.lessons) learn(this.#shared, active, lesson);
+    const failedTry = await takeBackFirstTry(this.#shared, active, past, verdict, atHome);
     if (this.#shared.isDaemonEnding()) return;
 
     if (failedTry !== null && active.endRequest === null)
-      return queueSecondTry(this.#shared, active, past, failedTry);
-    closeJob(
-      this.#shared,
-      active,
-      returned === null ? draft : withChanges(draft, returned),
-      result,
-    );
+      return queueSecondTry(this.#shared, active, past, verdict, failedTry);
+    const draft = withNotices(replaced.draft, verdict.notices);
+    const record = atHome.returned === null ? draft : withChanges(draft, atHome.returned);
+    closeJob(this.#shared, active, record, result);
   }
 
   #unrecordedItems(active: ActiveJob, result: EndedResult): ItemEnd[] {
@@ -309,15 +300,15 @@ export class OriginEnds {
     returned: ReturnResult,
   ): Promise<void> {
     const { projects, isDaemonEnding } = this.#shared;
+    const outcomes = [result.ended.outcome, outcomeOfTry(active, result.ended)];
     const draft = withNotices(drafts.job, [
       ...this.#olderProgramsNotices(active, result, returned),
-      ...this.#treePathNotices(active, result),
+      ...(active.attempt?.watchers ?? []).flatMap((one) => one.noticesAtEnd?.(outcomes) ?? []),
     ]);
 
-    if (hasFailedByItself(outcomeOfTry(active, result.ended)))
-      await this.#noteCountedFailure(active, result.place, draft, returned);
+    const isRepeatedHere = await noteCountedFailure(this.#shared, active, result, returned);
     if (isDaemonEnding()) return;
-    avoidIfCauseLiesThere(this.#shared, active, result, returned);
+    const verdict = judge(this.#shared, active, result, { returned, isRepeatedHere, isLast: true });
 
     const items = drafts.items.map((item) => this.#withChanges(active, item, returned));
     closeItems(this.#shared, active, items, result.place);
@@ -327,29 +318,18 @@ export class OriginEnds {
     const advice = needsAdvice
       ? projects.returns.noticesOnUnknownOutcome(active.job, result.place.node)
       : [];
-    const record = withRemedies(this.#withChanges(active, draft, returned), advice);
-    closeJob(this.#shared, active, record, result);
-  }
-
-  async #noteCountedFailure(
-    active: ActiveJob,
-    place: AttemptPlace,
-    { reason, submitted_ms: sinceMs }: JobRecord,
-    returned: ReturnResult,
-  ): Promise<void> {
-    const isRepeated = isRepeatedHere(this.#shared, active, place.node);
-    const mayBeTriedByHand = reason === 'exited' && mayBeRepeatedByHand(active, place.node);
-    if (!isRepeated && !mayBeTriedByHand) return;
-
-    const tracked = trackedOf(active);
-    const { returned: except } = returned.changes.summary ?? returned.changes;
-    const terms = { unlessEdited: { sinceMs, except } };
-    if (await this.#shared.triesByHand.onFailedThere(tracked, place, isRepeated, terms))
-      endTry(active, 'counted');
+    const failure = verdict.follows === 'fails' ? verdict : null;
+    const record = withRemedies(this.#withChanges(active, draft, returned, failure), advice);
+    closeJob(this.#shared, active, record, result, verdict);
   }
 
   /** Each session is told only once why a build stays on a node. `left_there` names it each time. */
-  #withChanges({ job, spec }: ActiveJob, draft: JobRecord, returned: ReturnResult): JobRecord {
+  #withChanges(
+    { job, spec }: ActiveJob,
+    draft: JobRecord,
+    returned: ReturnResult,
+    failure?: Failure | null,
+  ): JobRecord {
     const place = `${this.#shared.history.placeOf(spec.cwd).root} ${draft.executed_on_id}`;
     const session = { submitter: spec.submitter };
     const areKnown = (paths: readonly string[] = []): boolean =>
@@ -358,7 +338,7 @@ export class OriginEnds {
     const repeats = (returned.noticeFacts ?? [])
       .filter(({ isRoutine, explainedPaths }) => isRoutine && areKnown(explainedPaths))
       .map(({ notice }) => notice);
-    return withoutRepeats(withChanges(draft, returned), repeats);
+    return withoutRepeats(withChanges(draft, returned, failure), repeats);
   }
 
   /** Most tests start no program, so a session is told only once for each build here. */
@@ -373,35 +353,17 @@ export class OriginEnds {
     return this.#singleNotices.takeDue(job, spec, build, [olderPrograms.notice], nowMs());
   }
 
-  /** Tells each session once that a project's commands stay here for want of a lockfile. */
-  #lockfileNotices({ job, spec }: ActiveJob, { kind, lockAdvice }: JobResult): string[] {
-    if (kind !== 'ended' || lockAdvice === undefined) return [];
-    const { root } = this.#shared.history.placeOf(spec.cwd);
+  /** Tells each session once that commands stay here for want of a lockfile, or of an upgrade. */
+  #adviceToLeave({ job, spec }: ActiveJob, result: JobResult, project: string): string[] {
+    if (result.kind !== 'ended') return [];
     const session = { submitter: spec.submitter };
-    return this.#singleNotices.takeDue(job, session, root, [`ran here: ${lockAdvice}`], nowMs());
-  }
+    const once = (scope: string, advice: string | undefined): string[] =>
+      advice === undefined
+        ? []
+        : this.#singleNotices.takeDue(job, session, scope, [`ran here: ${advice}`], nowMs());
 
-  /** Tells each session once that its commands stay here for want of an upgrade. */
-  #upgradeNotices({ job, spec }: ActiveJob, { kind, upgradeAdvice }: JobResult): string[] {
-    if (kind !== 'ended' || upgradeAdvice === undefined) return [];
     const inAnyProject = '';
-    const notices = [`ran here: ${upgradeAdvice}`];
-    return this.#singleNotices.takeDue(
-      job,
-      { submitter: spec.submitter },
-      inAnyProject,
-      notices,
-      nowMs(),
-    );
-  }
-
-  #treePathNotices(active: ActiveJob, { ended, place }: EndedResult): string[] {
-    const path = this.#shared.projects.returns.otherPathOf(ended);
-    if (path === null) return [];
-
-    const isPrinted = active.treePathInOutput?.isFound === true;
-    const outcomes = [ended.outcome, outcomeOfTry(active, ended)];
-    return isPrinted && outcomes.some(hasFailedByItself) ? [treePathNotice(place.name, path)] : [];
+    return [...once(project, result.lockAdvice), ...once(inAnyProject, result.upgradeAdvice)];
   }
 
   /** Results beyond the number of the group's commands are ignored. */
@@ -413,7 +375,7 @@ export class OriginEnds {
   }
 
   #recordOf(active: ActiveJob, result: JobResult): JobRecord {
-    const { job, entry, spec, endRequest, streams } = active;
+    const { job, entry, spec, endRequest, streams, attempt } = active;
     const project = this.#shared.history.placeOf(spec.cwd).root;
     const projectAndNode = `${project} ${result.kind === 'ended' ? result.place.node : ''}`;
 
@@ -421,14 +383,13 @@ export class OriginEnds {
       ...factsOfJob(this.#shared, entry, spec),
       job,
       environment: active.environment,
-      noticesIfFailed: possibleCausesOfFailure(active),
+      noticesIfFailed: (attempt?.watchers ?? []).flatMap((one) => one.causesOfFailure?.() ?? []),
       notices: [
         ...noticesOf(active),
         ...this.#unsentFolders.takeDue(active, result),
-        ...this.#lockfileNotices(active, result),
-        ...this.#upgradeNotices(active, result),
+        ...this.#adviceToLeave(active, result, project),
       ],
-      noticesOnPackages: scheduledStageOf(active)?.noticesOnPackages,
+      noticesOnPackages: scheduledStageOf(active)?.tree?.onPackages,
       notShownRecently: (notices) =>
         this.#recurringNotices.takeDue(job, spec, projectAndNode, notices, nowMs()),
       cancelAsked: endRequest !== null,
@@ -456,21 +417,6 @@ function enterReturningStage(
 
   active.client?.onEvent({ kind: 'state', state: 'syncing', node: nodeName, detail });
   active.stepTimes?.enter('returning', nowMs());
-}
-
-/** Whether a run of the same command here could show that meshwork chose its node wrongly. */
-function mayBeRepeatedByHand({ spec, prepared }: ActiveJob, node: NodeId): boolean {
-  if (readsStateOn(node, prepared?.states)) return false;
-  const isSingleCheck = prepared?.isCheckOrBuild === true && spec.batch === undefined;
-  return leavesOnlyIfWorthIt(spec) || (isSingleCheck && isAutomatic(spec));
-}
-
-function possibleCausesOfFailure(active: ActiveJob): string[] {
-  const withheldVariables =
-    scheduledStageOf(active)?.sentEnvironment?.notices({ hasFailed: true }) ?? [];
-  const takenPorts = active.portAdvice?.takenPorts.notices() ?? [];
-  const missingEngines = active.missingEngines?.notices() ?? [];
-  return [...withheldVariables, ...takenPorts, ...missingEngines];
 }
 
 /** Searches the project for the names of withheld variables, and rewrites the notices on them. */

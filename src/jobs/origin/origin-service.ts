@@ -48,7 +48,8 @@ import { asSubmitted, eventsOfEnded } from './groups.ts';
 import { receiveFromExecutor } from './incoming-messages.ts';
 import { addJobWithClient, openClientStreams, stopReadingOutput } from './job-clients.ts';
 import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
-import { mayRunHereIfSilent } from './job-tries.ts';
+import { silentTryOf } from './job-tries.ts';
+import { judge } from './job-verdict.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
 import { asReported, LateEnds, type LateEndsOptions } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -463,12 +464,14 @@ export class OriginService {
 
   /** How long the job's executor waits if the link is lost; undefined if for its usual time. */
   longWaitMs(job: JobId): number | undefined {
-    return this.#jobs.get(job)?.longWaitMs;
+    return this.#jobs.get(job)?.attempt?.longWaitMs;
   }
 
   mayRunHereIfSilent(job: JobId, place: AttemptPlace, tookMs: number): boolean {
     const active = this.#jobs.get(job);
-    return active !== undefined && mayRunHereIfSilent(this.#shared, active, place, tookMs);
+    if (active === undefined) return false;
+    const lost = silentTryOf(this.#shared, active, place, tookMs);
+    return lost !== null && judge(this.#shared, active, lost).follows === 'again here';
   }
 
   /** The jobs whose changes are being brought back, with the nodes that they come from. */
@@ -507,9 +510,7 @@ export class OriginService {
   ): void {
     const active = this.#jobs.get(job);
     if (active?.stage.at !== 'scheduled') return;
-    active.stage.attemptNotices = notices;
-    active.stage.noticesOnPackages = onPackages;
-    active.stage.isLinkPending = isLinkPending;
+    active.stage.tree = { notices, onPackages, isLinkPending };
     active.stepTimes?.addSent(sent);
   }
 

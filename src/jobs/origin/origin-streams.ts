@@ -169,13 +169,15 @@ export class OriginStreams {
     for (const output of this.#outputs) output.ending = new HeadAndTail(0, bytesMax);
   }
 
-  /** @returns false if none were kept */
-  sendEndings(): boolean {
+  get hasEndings(): boolean {
+    return this.#stdout.ending !== null;
+  }
+
+  sendEndings(): void {
     for (const { ending, toClient } of this.#outputs) {
       if (ending === null || toClient.closed) continue;
       for (const bytes of Object.values(ending.kept())) toClient.write(bytes);
     }
-    return this.#stdout.ending !== null;
   }
 
   /** Lets stdin stay open for another attempt, as long as that could get all of it. */

@@ -5,13 +5,7 @@ import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { asBackgroundJob, runsInBackground } from '../../protocol/jobs/job-spec.ts';
 import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import { errorCodeOf, type JobId, messageOf } from '../../util/index.ts';
-import {
-  type ActiveJob,
-  activeJobOf,
-  type EndRequest,
-  newScheduledStage,
-  requestEnd,
-} from './active-job.ts';
+import { type ActiveJob, activeJobOf, type EndRequest, requestEnd } from './active-job.ts';
 import { queueMsOf, statusFromJournal, withEarlierRunTime } from './earlier-jobs.ts';
 import { backgroundEntryOf, restoredOf, unresolvedOf } from './journal/entry-conversion.ts';
 import { outlastsClient } from './long-waits.ts';
@@ -146,8 +140,7 @@ export class OriginRestore {
 
   #schedule(active: ActiveJob, prepared: PreparedJob): void {
     active.prepared = prepared;
-    active.silentPorts = prepared.silentPorts;
-    active.stage = newScheduledStage(prepared.context);
+    active.stage = { at: 'scheduled', context: prepared.context };
 
     const restored = {
       ...restoredOf(active.entry, prepared),

@@ -38,7 +38,7 @@ import {
   SKIPPED_FOR_PROGRAMS,
   SKIPPED_FOR_TEXTS,
   VariableMentions,
-} from './doubts/variable-mentions.ts';
+} from './watchers/variable-mentions.ts';
 import { textOf } from '../rules/history/command-key.ts';
 
 /**

@@ -13,12 +13,8 @@ import type { JobLinks } from '../job-links.ts';
 import type { OriginInput } from '../rules/scheduling/origin-job.ts';
 import type { Origin } from '../rules/scheduling/origin.ts';
 import type { Acknowledgements } from './acknowledgements.ts';
-import {
-  type ActiveJob,
-  type ConnectedAttempt,
-  connectedAttemptOf,
-  requestEnd,
-} from './active-job.ts';
+import { type ActiveJob, connectedAttemptOf, requestEnd } from './active-job.ts';
+import type { ConnectedAttempt } from './attempt.ts';
 import type { CopyLeases } from './copy-leases.ts';
 import type { TriesByHand } from './history/tries-by-hand.ts';
 import type { HistoryStore } from './history/history-store.ts';

@@ -61,7 +61,6 @@ const mishapSchema = z.object({
   /** Its node had passed the command before, but now seems to lack something. */
   may_lack: z.literal(true).optional(),
 });
-export type Mishap = z.infer<typeof mishapSchema>['mishap'];
 
 /** A first try that has failed on another node, so that its job runs here again. */
 const failedTrySchema = z.strictObject({

@@ -69,8 +69,8 @@ export interface ReturnResult {
   /** What has become of the missing changes. Absent if that is not known. */
   readonly fate?: { readonly kind: 'lost' } | { readonly kind: 'waiting'; readonly job: JobId };
   readonly doubts?: RoundOutcome['doubts'];
-  /** What `judgeDoubts` needs to know of the job. Absent if it has no doubts to be judged. */
-  readonly doubted?: Pick<DoubtedJob, 'isCheck' | 'isLive' | 'accepts'>;
+  /** What the verdict needs to know of the job. Absent if it has no doubts to be judged. */
+  readonly doubted?: DoubtedJob;
   readonly hasChangedTracked?: RoundOutcome['hasChangedTracked'];
   readonly advice?: RoundOutcome['advice'];
   readonly noticeFacts?: RoundOutcome['noticeFacts'];
@@ -78,7 +78,7 @@ export interface ReturnResult {
 }
 
 /** The real path of a tree without a view, and that of its project. */
-export interface OtherPath {
+interface OtherPath {
   readonly there: string;
   readonly here: string;
 }

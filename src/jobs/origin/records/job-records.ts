@@ -1,6 +1,5 @@
 // Builds the records of jobs at their origin: what `jobs` lists, and what a client gets as its
 // result.
-import { effectsOfDoubt, judgeDoubts } from '../../../commands/rules/doubts.ts';
 import {
   ERROR_CHARS_MAX,
   type JobError,
@@ -15,7 +14,7 @@ import { PATH_CHARS_MAX, runsInBackground } from '../../../protocol/jobs/job-spe
 import { ATTEMPTS_MAX, hasPassed, type JobEnded } from '../../../protocol/jobs/jobs.ts';
 import { MEASURED_FIELDS, pickFields } from '../../../protocol/jobs/result-fields.ts';
 import type { ReturnResult } from '../../../sync/index.ts';
-import { bounded, type JobId } from '../../../util/index.ts';
+import { bounded } from '../../../util/index.ts';
 import {
   CANCELLED_CODE,
   endOfOutcome,
@@ -30,8 +29,10 @@ import {
   originAwayTextWithAdvice,
   waitsLong,
 } from '../../rules/node-away-text.ts';
-import { hasSucceeded, NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
+import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
+import { failureOf } from '../../verdict/doubts.ts';
+import type { Failure } from '../../verdict/facts.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, Loss, RecordContext } from './record-context.ts';
 import {
@@ -183,34 +184,27 @@ export function returningRecordOf(ended: JobRecord, detail: string): JobRecord {
   };
 }
 
-export function withChanges(record: JobRecord, returned: ReturnResult): JobRecord {
+export function withChanges(
+  record: JobRecord,
+  returned: ReturnResult,
+  failure = failureOf(exitOf(record), returned),
+): JobRecord {
   const { changes } = returned;
-  const error =
-    record.error ?? missingChangesError(record.job, returned) ?? doubtError(record, returned);
+  const error = record.error ?? (failure && errorOfFailure(record, failure));
   const completed = { ...record, error, changes, all_applied: undefined, finished_ms: Date.now() };
   return withNoticesOfRounds(completed, returned);
 }
 
-function doubtError(record: JobRecord, { doubts = [], doubted }: ReturnResult): JobError | null {
-  if (doubted === undefined || !hasSucceeded(record)) return null;
-  const { doubt } = judgeDoubts(doubts, { ...doubted, isNodeChosen: record.auto_routed }) ?? {};
-  if (doubt === undefined) return null;
+const exitOf = ({ job, group, reason, return_code: code, auto_routed }: JobRecord) => ({
+  job: group ?? job,
+  exitCode: reason === 'exited' ? code : null,
+  isNodeChosen: auto_routed,
+});
 
-  const error = incompleteError(doubt.text);
-  if (effectsOfDoubt(doubt.kind).waits !== true) return error;
-  const isItemOfGroup = (record.group ?? record.job) !== record.job;
-  return { ...error, kind: isItemOfGroup ? 'changes_missing' : 'changes_wait' };
-}
-
-function missingChangesError(job: JobId, { missing, fate }: ReturnResult): JobError | null {
-  if (missing === null) return null;
-  if (fate === undefined) return incompleteError(missing);
-
+function errorOfFailure({ job }: JobRecord, { why, fate }: Failure): JobError {
+  if (fate === undefined) return incompleteError(why);
   const waitsForThisJob = fate.kind === 'waiting' && fate.job === job;
-  return {
-    ...incompleteError(missing),
-    kind: waitsForThisJob ? 'changes_wait' : 'changes_missing',
-  };
+  return { ...incompleteError(why), kind: waitsForThisJob ? 'changes_wait' : 'changes_missing' };
 }
 
 function recordOfSubmission(facts: JobFacts): JobRecord {

@@ -1,4 +1,4 @@
-// Decides whether a job that has ended on another node runs here again, and what the two runs show.
+// The rules of first and second tries, by which `src/jobs/verdict` decides.
 //
 // A failure elsewhere counts only if that node has passed the command before, or a line of which it
 // is a part, and if its tests print no new sign of lack (`signs-of-lack.ts`). Otherwise the origin
@@ -23,12 +23,7 @@ import {
   leavesOnlyIfWorthIt,
   runsInBackground,
 } from '../../../protocol/jobs/job-spec.ts';
-import {
-  ATTEMPTS_MAX,
-  hasPassed,
-  type JobEnded,
-  type Outcome,
-} from '../../../protocol/jobs/jobs.ts';
+import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { KIB, MIB, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import type { Candidate } from '../scheduling/candidate.ts';
@@ -180,18 +175,6 @@ export function hasFailedByItself(outcome: Outcome): boolean {
     case 'unknown':
       return false;
   }
-}
-
-type Verdict = 'wrong failure' | 'fails here too' | 'cut short' | 'none';
-
-/** @param second null if the second try did not run, or if nobody knows how it ended */
-export function verdictOf(first: Outcome, second: Outcome | null): Verdict {
-  // An attempt that has only lost its products or its codes says nothing against its node.
-  if (!hasFailedByItself(first)) return 'none';
-  if (second === null || second.kind === 'timeout' || second.kind === 'cancelled')
-    return 'cut short';
-  if (hasPassed(second)) return 'wrong failure';
-  return hasFailedByItself(second) ? 'fails here too' : 'none';
 }
 
 /** Keeps the job here (T3). */

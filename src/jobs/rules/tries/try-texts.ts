@@ -1,4 +1,5 @@
-// Words what users read about first and second tries.
+// Words what several places say about first and second tries. The reasons for a second try are decided
+// in `src/jobs/verdict/verdict.ts`.
 import { effectsOfDoubt } from '../../../commands/rules/doubts.ts';
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
 import type { Outcome } from '../../../protocol/jobs/jobs.ts';
@@ -14,7 +15,7 @@ function endText(outcome: Outcome): string {
   return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
 }
 
-const failureText = ({ name, outcome }: FailedTry): string =>
+export const failureText = ({ name, outcome }: FailedTry): string =>
   outcome.kind === 'unknown'
     ? `its check left no exit code on ${name}`
     : `it failed on ${name} (${endText(outcome)})`;
@@ -36,27 +37,6 @@ export function whySecondTryStays(failed: FailedTry): string {
 /** Follows "Runs locally:". */
 export const whyDoubtStays = (kind: string | undefined, name: string): string =>
   effectsOfDoubt(kind).whyAgain?.(name) ?? `its result on ${name} is in doubt`;
-
-export const ranAgainAndStaysText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it ran again locally, and runs locally from now on${keptText(failed)}`;
-
-export const ranAgainAndAvoidsText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it ran again locally. ${leftOutText(failed.name)}${keptText(failed)}`;
-
-export const betweenTriesText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it runs again locally; only what follows counts`;
-
-export const wrongFailureText = (failed: FailedTry): string =>
-  `${failureText(failed)} and passed here, which counts. ${leftOutText(failed.name)}${keptText(failed)}`;
-
-export const failsHereTooText = (failed: FailedTry): string =>
-  `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes${keptText(failed)}`;
-
-export const fewerSkipHereText = (failed: FailedTry): string =>
-  `it skipped more tests on ${failed.name} than here, so only the local rerun counts. ${leftOutText(failed.name)}${keptText(failed)}`;
-
-export const skipsHereTooText = (failed: FailedTry): string =>
-  `it skipped tests on ${failed.name}, so it ran again locally. No fewer skip here, so that count is accepted until the project's lockfiles change${keptText(failed)}`;
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {
@@ -80,27 +60,8 @@ export const countedFailureTexts = (name: string): string[] => [
   ...(Object.keys(WHY_TRUSTED) as TrustReason[]).map((reason) => countedFailureText(name, reason)),
 ];
 
-export const fullDiskFailureText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, and passed here. ${failed.name} does not get this command until it has room${keptText(failed)}`;
-
-export const dialogFailureText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so only the local rerun counts. Allow it on that screen${keptText(failed)}`;
-
-export const ranAgainText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so it ran again locally, and only that run counts${keptText(failed)}`;
-
-export const noVerdictText = (failed: FailedTry): string =>
-  `${whySecondTryStays(failed)}, so only the local rerun counts${keptText(failed)}`;
-
-export const cutShortText = (failed: FailedTry): string =>
-  `${failureText(failed)} and did not finish here, so the output ends with that of ${failed.name}${keptText(failed)}`;
-
-function keptText({ name, kept }: FailedTry): string {
-  if (kept === null) return '';
-  return `. Some files that were copied back from ${name} meanwhile remain, such as logs and the work of other commands: ${kept}`;
-}
-
-const leftOutText = (name: string): string => `${name} does not get this command ${UNTIL_CHANGE}`;
+export const leftOutText = (name: string): string =>
+  `${name} does not get this command ${UNTIL_CHANGE}`;
 
 const passedOnSameFilesText = (name: string): string =>
   `it failed on ${name} and passed here on the same files`;

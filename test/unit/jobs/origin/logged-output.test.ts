@@ -3,7 +3,7 @@ import type { ActiveJob } from '../../../../src/jobs/origin/active-job.ts';
 import {
   isJudgedByLog,
   readLoggedOutput,
-} from '../../../../src/jobs/origin/doubts/logged-output.ts';
+} from '../../../../src/jobs/origin/watchers/logged-output.ts';
 import type { SharedState } from '../../../../src/jobs/origin/shared-state.ts';
 import type { JobEnded } from '../../../../src/protocol/jobs/jobs.ts';
 
@@ -19,7 +19,7 @@ const endedWith = (code: number) =>
 const jobOf = ({ at = 'first', isRunToCheck = true } = {}) =>
   ({
     spec: { terminal: null },
-    tries: { at },
+    attempt: { firstTry: at === 'first' ? {} : undefined },
     prepared: { isRunToCheck, checks: { codes: 'shown', count: 1 } },
   }) as ActiveJob;
 

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { missingEnginesOf } from '../../../../src/jobs/origin/missing-engines.ts';
+import { missingEnginesOf } from '../../../../src/jobs/origin/watchers/missing-engines.ts';
 import { candidate, self } from '../rules/scheduling/nodes.ts';
 
 const builder = candidate('builder', { facts: { tools: { docker: '27.0', podman: '5.0' } } });
@@ -9,7 +9,7 @@ const CALLS_DOCKER = { tools: ['docker'], engineUse: 'any' } as const;
 function noticesAfter(output: string, nodes = [builder]): string[] | undefined {
   const missing = missingEnginesOf(nodes);
   missing?.read(Buffer.from(output));
-  return missing?.notices();
+  return missing?.causesOfFailure();
 }
 
 it.each([
@@ -35,7 +35,7 @@ it('a failure that only mentions docker is told nothing', () => {
 });
 
 it('a command that calls docker is told of the node, although it has printed nothing', () => {
-  expect(missingEnginesOf([builder], CALLS_DOCKER)?.notices()).toEqual([
+  expect(missingEnginesOf([builder], CALLS_DOCKER)?.causesOfFailure()).toEqual([
     expect.stringContaining('this machine has no docker, but builder has'),
   ]);
 });
@@ -43,7 +43,7 @@ it('a command that calls docker is told of the node, although it has printed not
 it("a closed engine of the shell counts, although that of this machine's login runs", () => {
   const desk = self({ facts: { tools: { docker: '27.0' } } });
 
-  expect(missingEnginesOf([desk, builder], CALLS_DOCKER, ['docker'])?.notices()).toEqual([
+  expect(missingEnginesOf([desk, builder], CALLS_DOCKER, ['docker'])?.causesOfFailure()).toEqual([
     expect.stringContaining('no running engine for docker, but builder has'),
   ]);
 });
@@ -52,7 +52,7 @@ it('a script that could choose the podman of this machine is told nothing', () =
   const desk = self({ facts: { tools: { podman: '5.0' } } });
   const calls = { ...CALLS_DOCKER, tools: ['docker', 'podman'] };
 
-  expect(missingEnginesOf([desk, builder], calls)?.notices()).toEqual([]);
+  expect(missingEnginesOf([desk, builder], calls)?.causesOfFailure()).toEqual([]);
 });
 
 it.each(['none', 'own'] as const)(
@@ -60,14 +60,14 @@ it.each(['none', 'own'] as const)(
   (engineUse) => {
     const calls = { ...CALLS_DOCKER, engineUse };
 
-    expect(missingEnginesOf([closedDesk, builder], calls)?.notices()).toEqual([]);
+    expect(missingEnginesOf([closedDesk, builder], calls)?.causesOfFailure()).toEqual([]);
   },
 );
 
 it('a clean-up is told whose things it would remove there', () => {
   const calls = { ...CALLS_DOCKER, engineUse: 'sweeps' } as const;
 
-  expect(missingEnginesOf([closedDesk, builder], calls)?.notices()).toEqual([
+  expect(missingEnginesOf([closedDesk, builder], calls)?.causesOfFailure()).toEqual([
     expect.stringMatching(/builder has: .*remove builder's own.*--on builder/),
   ]);
 });

@@ -9,7 +9,7 @@ vi.mock('../../../../src/platform/machine-loop.ts', async (original) => ({
   ...(await original<object>()),
   nowMs: () => world.nowMs,
 }));
-vi.mock('../../../../src/jobs/origin/doubts/variable-mentions.ts', async (original) => ({
+vi.mock('../../../../src/jobs/origin/watchers/variable-mentions.ts', async (original) => ({
   ...(await original<object>()),
   namesInProject: async () => {
     world.searches += 1;

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { PathInOutput } from '../../../../src/jobs/origin/tree-path-notice.ts';
+import { PathInOutput } from '../../../../src/jobs/origin/watchers/tree-path.ts';
 
 it('the path of a tree is found in output that comes byte by byte', () => {
   const search = new PathInOutput('/Users/zoë/app');

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { VariableMentions } from '../../../../src/jobs/origin/doubts/variable-mentions.ts';
+import { VariableMentions } from '../../../../src/jobs/origin/watchers/variable-mentions.ts';
 
 it('of much output, only the beginning and the end are searched for names', () => {
   const names = ['FIRST', 'MIDDLE', 'LAST', 'NEVER'];

@@ -11,9 +11,9 @@ import {
   mayGetSecondTry,
   needsSecondTry,
   outcomeOfChecks,
-  verdictOf,
 } from '../../../../../src/jobs/rules/tries/first-try.ts';
 import type { JobResult } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
+import { whatOutcomesShow } from '../../../../../src/jobs/verdict/two-tries.ts';
 import type { JobSpec } from '../../../../../src/protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../../../src/util/index.ts';
 import { SHIPPED } from '../../../../fixtures/plain-spec.ts';
@@ -164,5 +164,5 @@ it.each([
   { there: [], here: [0], verdict: 'none' },
 ])('a piped check with the codes $there there and $here here: $verdict', (row) => {
   const piped = (noted: number[]) => outcomeOf({ line: 'make | tail', code: 0, noted });
-  expect(verdictOf(piped(row.there), piped(row.here))).toBe(row.verdict);
+  expect(whatOutcomesShow(piped(row.there), piped(row.here))).toBe(row.verdict);
 });

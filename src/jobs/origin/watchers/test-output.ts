@@ -3,14 +3,26 @@
 import { skippedTestsIn } from '../../../commands/rules/test-summaries.ts';
 import { HeadAndTail, MIB } from '../../../util/index.ts';
 import { type SignsOfLack, signsOfLackIn } from '../../rules/tries/signs-of-lack.ts';
+import type { Watcher } from '../attempt.ts';
 import type { OutputBytes } from '../origin-streams.ts';
+import type { Watched } from './watched.ts';
 
 /** So much of the start and of the end of each output is searched. */
 export const KEPT_BYTES_MAX = 4 * MIB;
 // oxlint-disable-next-line no-control-regex -- An escape sequence begins with a control character.
 const ESCAPE_SEQUENCE = /\u001B(?:\[[\d;?]*[a-z]|\(B)/gi;
 
-export class TestOutput {
+/** For output that does not come through this daemon, see `logged-output.ts`. */
+export function watchTestOutput({ active, attempt, isTakenOver }: Watched): Watcher | undefined {
+  const { spec, prepared, streams } = active;
+  if (prepared?.checks === undefined || streams === null || isTakenOver) return undefined;
+
+  const output = new TestOutput({ isTerminal: spec.terminal !== null });
+  attempt.seen.output = output;
+  return output;
+}
+
+export class TestOutput implements Watcher {
   readonly #isTerminal: boolean;
   readonly #kept = {
     stdout: new HeadAndTail(KEPT_BYTES_MAX, KEPT_BYTES_MAX),
@@ -24,7 +36,7 @@ export class TestOutput {
     this.#isTerminal = isTerminal;
   }
 
-  push(bytes: Uint8Array, name: keyof OutputBytes): void {
+  read(bytes: Uint8Array, name: keyof OutputBytes): void {
     this.#kept[name].push(bytes);
   }
 

@@ -2,20 +2,20 @@
 // this daemon. So skipped tests are judged in the background as in the foreground.
 import { hasPassed, type JobEnded } from '../../../protocol/jobs/jobs.ts';
 import { messageOf, MS_PER_SECOND } from '../../../util/index.ts';
-import { type ActiveJob, firstTryOf, secondTryOf } from '../active-job.ts';
+import { mayCountSkips } from '../../verdict/test-results.ts';
+import type { ActiveJob } from '../active-job.ts';
 import { outcomeOfTry } from '../job-tries.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 import type { SharedState } from '../shared-state.ts';
 import { KEPT_BYTES_MAX, TestOutput } from './test-output.ts';
-import { mayCountSkips } from './test-verdicts.ts';
 
 /** How long the end of a job waits for its log. After that, its exit code alone counts. */
 const LOG_READ_MS_MAX = 10 * MS_PER_SECOND;
 
 /** Whether it is a pass that skips could put in doubt, or the second try that such a pass has got. */
 export function isJudgedByLog(active: ActiveJob, ended: JobEnded): boolean {
-  if (secondTryOf(active)?.failed.outcome.skipped !== undefined) return true;
-  if (firstTryOf(active) === null || !mayCountSkips(active)) return false;
+  if (active.secondTry?.failed.outcome.skipped !== undefined) return true;
+  if (!active.attempt?.firstTry || !mayCountSkips(active.prepared)) return false;
   return hasPassed(outcomeOfTry(active, ended));
 }
 
@@ -33,7 +33,7 @@ export async function readLoggedOutput(
     if (totalBytes === 0) return true;
     const offset = Math.max(0, totalBytes - KEPT_BYTES_MAX);
     const request = { job, attempt, stream, offset, follow: false };
-    const read = await readLog(request, (bytes) => output.push(bytes, stream), signal);
+    const read = await readLog(request, (bytes) => output.read(bytes, stream), signal);
     return read.from === offset && read.next_offset >= totalBytes;
   };
 

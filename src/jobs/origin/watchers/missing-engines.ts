@@ -1,9 +1,11 @@
 // A command that is not sure to need a container tool stays on a machine without that tool. If it
 // fails there, a notice names the node that has it.
-import { CONTAINER_TOOLS, type Containers } from '../../commands/rules/classes/containers.ts';
-import { hasProgram } from '../../protocol/mesh/facts.ts';
-import { cliCommand, escapeControls } from '../../util/index.ts';
-import type { Candidate } from '../rules/scheduling/candidate.ts';
+import { CONTAINER_TOOLS, type Containers } from '../../../commands/rules/classes/containers.ts';
+import { hasProgram } from '../../../protocol/mesh/facts.ts';
+import { cliCommand, escapeControls } from '../../../util/index.ts';
+import type { Candidate } from '../../rules/scheduling/candidate.ts';
+import type { Watcher } from '../attempt.ts';
+import type { Watched } from './watched.ts';
 
 /** So much of a chunk of output is searched again with the next one, since a message may lie across both. */
 const OVERLAP_CHARS = 64;
@@ -27,7 +29,7 @@ interface MissingTool {
  * A command that calls the tool gets the notice for any failure, since `2>/dev/null` may have hidden
  * the cause. Most failures of other commands have other causes, so their output has to complain.
  */
-export class MissingEngines {
+class MissingEngines implements Watcher {
   readonly #missing: readonly MissingTool[];
   readonly #sweeps: boolean;
   #lastOutput = '';
@@ -46,7 +48,7 @@ export class MissingEngines {
     this.#missed = this.#missing.find(({ complaints }) => complaints.some((one) => one.test(text)));
   }
 
-  notices(): string[] {
+  causesOfFailure(): string[] {
     if (this.#missed === undefined) return [];
     const { tool, hasClient, node } = this.#missed;
     const lacking = hasClient || this.#sweeps ? `running engine for ${tool}` : tool;
@@ -57,8 +59,14 @@ export class MissingEngines {
   }
 }
 
+export function watchEngines({ shared, active, place, isTakenOver }: Watched): Watcher | undefined {
+  if (place.node !== shared.self() || isTakenOver) return undefined;
+  const { containers, placement } = active.prepared ?? {};
+  return missingEnginesOf(shared.origin.candidates(), containers, placement?.bareClientsHere);
+}
+
 /**
- * For an attempt on this machine. Undefined if no node has a container tool that this one lacks.
+ * Undefined if no node has a container tool that this one lacks.
  * @param seen what the command is seen to do with such tools
  * @param bareClients those whose engine does not answer the command's shell
  */

@@ -1,0 +1,158 @@
+// Gathers the facts about an attempt's end for `src/jobs/verdict`, and notes what is learned.
+import { amongOtherJobs, type Doubt } from '../../commands/rules/doubts.ts';
+import { isItemOfBatch } from '../../protocol/jobs/job-spec.ts';
+import { sharePlatform } from '../../protocol/mesh/facts.ts';
+import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
+import type { ReturnResult } from '../../sync/index.ts';
+import { cliCommand, unreachable } from '../../util/index.ts';
+import type { AttemptEnd, Findings, Lesson, Verdict } from '../verdict/facts.ts';
+import { verdictOf } from '../verdict/verdict.ts';
+import { type ActiveJob, trackedOf } from './active-job.ts';
+import { recordOfActive } from './client-answers.ts';
+import { limitsOfTry, mayRunHereAgain, outcomeOfTry, type PastTry } from './job-tries.ts';
+import type { SharedState } from './shared-state.ts';
+
+interface Known extends Pick<Findings, 'changes' | 'isRepeatedHere'> {
+  readonly returned?: ReturnResult;
+  /** The job is about to be closed, so no second try can follow. */
+  readonly isLast?: true;
+}
+
+/** @param past null if no attempt is known to have ended */
+export function judge(
+  shared: SharedState,
+  active: ActiveJob,
+  past: PastTry | null,
+  { returned, isLast, ...known }: Known = {},
+): Verdict {
+  const { track, origin } = shared;
+  const { secondTry } = active;
+  const end = endOf(shared, active, past);
+  // Without another node, nothing in the output is worth the search.
+  const isAlone = end.isHere && !secondTry && origin.candidates().every(({ isSelf }) => isSelf);
+  const findings: Findings = {
+    output: isAlone ? null : (active.attempt?.seen.output ?? null),
+    round: returned,
+    changes: returned?.changes,
+    hasDelivered: returned !== undefined && hasDelivered(active, returned),
+    hasFirstEnding: active.streams?.hasEndings === true,
+    ...known,
+  };
+  return verdictOf({ ...end, isGivenUp: isLast ?? end.isGivenUp }, findings, {
+    skipsHere: () => track.skipsHere(trackedOf(active), end.line.lockfiles, end.node),
+    signsOfPass: () => track.signsOfPass(trackedOf(active), end.node),
+  });
+}
+
+function endOf(shared: SharedState, active: ActiveJob, past: PastTry | null): AttemptEnd {
+  const { job, spec, prepared, attempt, secondTry } = active;
+  const { node, name } = past?.place ?? { node: shared.self(), name: shared.name };
+  const isHere = node === shared.self();
+  const factsOf = (id: typeof node) =>
+    shared.origin.candidates().find((one) => one.id === id)?.facts;
+  const there = isHere ? undefined : factsOf(node);
+  return {
+    ...limitsOfTry(shared, active, past),
+    job,
+    spec,
+    line: prepared ?? {},
+    node,
+    name,
+    isHere,
+    isNodeChosen: past?.automatic === true,
+    isOtherPlatform: there !== undefined && !sharePlatform(there, factsOf(shared.self())),
+    exitCode: past?.ended.outcome.kind === 'exited' ? past.ended.outcome.code : null,
+    outcome: past && outcomeOfTry(active, past.ended),
+    variables: attempt?.sent?.names ?? [],
+    canRunHere: isHere || (prepared !== null && shared.origin.canRunHere(prepared.placement)),
+    mayRunHereAgain: mayRunHereAgain(shared, active, node),
+    firstTry: attempt?.firstTry ?? null,
+    secondTry,
+  };
+}
+
+/**
+ * The sources that came in the last round don't count, since all of them are taken back before the
+ * job ends. Products and logs can't be taken back, and sources of an earlier round may have been read.
+ */
+function hasDelivered({ streams }: ActiveJob, { changes, noticeFacts }: ReturnResult): boolean {
+  const { returned: written, deleted, more = NONE_OMITTED } = changes;
+  const cameHome = written.length + deleted.length + more.returned + more.deleted;
+  const canBeTakenBack = noticeFacts?.flatMap((fact) => fact.sourcesBrought ?? []).at(-1) ?? 0;
+  return cameHome > canBeTakenBack || (streams?.passedOnOfAllAttempts.stdout ?? 0) > 0;
+}
+
+export function withDoubtsOfJob(
+  shared: SharedState,
+  active: ActiveJob,
+  returned: ReturnResult,
+): ReturnResult {
+  const ofRounds = returned.doubts ?? [];
+  // To a round, the items of a group are one job.
+  const isGroup = (active.spec.group?.commands.length ?? 0) > 1;
+  const doubts = (isGroup ? amongOtherJobs(ofRounds, true) : ofRounds).map((doubt): Doubt => {
+    const mayHaveLostToItem = doubt.kind === 'conflict' && hasItemRunHere(shared, active);
+    return mayHaveLostToItem ? { ...doubt, mayBeOthers: true } : doubt;
+  });
+  return { ...returned, doubts };
+}
+
+/** A round can't tell what another item of the batch has written here from an edit. */
+function hasItemRunHere(shared: SharedState, { spec }: ActiveJob): boolean {
+  if (!isItemOfBatch(spec)) return false;
+  const unfinished = [...shared.jobs.values()].map((job) => recordOfActive(shared, job));
+  return [...unfinished, ...shared.store.finished.values()].some(
+    ({ batch, executed_on_id: node }) => batch === spec.batch && node === shared.self(),
+  );
+}
+
+/**
+ * Adds the doubt about a build that has changed a tracked file under a replaced locale. Most such
+ * files are right, so a build that can't run here only gets a notice.
+ */
+export function withDoubtOfLocale(
+  shared: SharedState,
+  active: ActiveJob,
+  { place, automatic }: PastTry,
+  returned: ReturnResult,
+): ReturnResult {
+  const [locale] = active.attempt?.sent?.missingLocales ?? [];
+  const mayDiffer = active.prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
+  if (locale === undefined || !mayDiffer || !automatic) return returned;
+
+  const text = `it changed a tracked file on ${place.name}, which lacks your locale ${locale}, and may have sorted it otherwise: \`${cliCommand('doctor')}\` says how to install that`;
+  if (!mayRunHereAgain(shared, active, place.node))
+    return { ...returned, notices: [...returned.notices, text] };
+  return { ...returned, doubts: [...(returned.doubts ?? []), { kind: 'other locale', text }] };
+}
+
+export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson): void {
+  const line = trackedOf(active);
+  switch (lesson.kind) {
+    case 'pass':
+      return track.notePass(line, lesson.node, lesson.lockfiles, lesson.variables);
+    case 'wrong failure':
+      return track.noteWrongFailure(line, lesson.node, lesson.lockfiles);
+    case 'more skips':
+      return track.noteWrongFailure(line, lesson.node, lesson.lockfiles, { hasSkipped: true });
+    case 'failure on full disk':
+      return track.noteFailureOnFullDisk(line, lesson.node, lesson.lockfiles);
+    case 'failure here':
+      return track.noteFailureHere(line);
+    case 'confirming try':
+      return track.noteConfirmingTry(Math.round(lesson.tookMs));
+    case 'mark':
+      return track.mark(line, lesson.why);
+    case 'signs of pass':
+      return track.noteSignsOfPass(line, lesson.node, lesson.hashes, lesson);
+    case 'skips here': {
+      const note = (lockfiles: string): void =>
+        track.noteSkipsHere(line, lockfiles, lesson.count, lesson);
+      // The project of a job that could not leave has not been scanned, and its client does not wait for that.
+      if (lesson.lockfiles === undefined) return void track.hashOfLockfiles(active.spec).then(note);
+      return note(lesson.lockfiles);
+    }
+    default:
+      unreachable(lesson);
+  }
+}

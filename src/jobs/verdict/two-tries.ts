@@ -1,0 +1,111 @@
+// Decides what a first and a second try show together, and words the notice about both. Why the
+// second one has run was decided in `verdict.ts`.
+import { effectsOfDoubt } from '../../commands/rules/doubts.ts';
+import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
+import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
+import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
+import { hasFailedByItself } from '../rules/tries/first-try.ts';
+import { failureText, leftOutText, whySecondTryStays } from '../rules/tries/try-texts.ts';
+import type { AttemptEnd, Findings, Learned, Lesson, SecondTry } from './facts.ts';
+import { skippedIn } from './test-results.ts';
+
+export function whatBothTriesTeach(
+  end: AttemptEnd,
+  second: SecondTry,
+  findings: Findings,
+): Learned {
+  const { failed } = second;
+  const { node, name, lockfiles, outcome: first } = failed;
+  const why = whySecondTryStays(failed);
+  const wrongFailure: Lesson = { kind: 'wrong failure', node, lockfiles };
+
+  if (first.doubt === 'held change' && leavesOnlyIfWorthIt(end.spec))
+    return told(failed, `${why}, so it ran again locally, and runs locally from now on`);
+  if (effectsOfDoubt(first.doubt).liesThere === true)
+    return told(failed, `${why}, so it ran again locally. ${leftOutText(name)}`, wrongFailure);
+  if (first.skipped !== undefined) return compareSkips(end, second, first.skipped, findings);
+  if (first.mishap === 'lost' && end.outcome !== null)
+    return told(failed, `${why}, so it ran again locally, and only that run counts`);
+
+  const shown = whatOutcomesShow(first, end.outcome);
+  // A failure without the project's path says nothing about the node, nor about the command.
+  if (first.dialog === true && shown !== 'cut short')
+    return told(failed, `${why}, so only the local rerun counts. Allow it on that screen`);
+
+  if (shown === 'wrong failure' && first.mishap === 'disk') {
+    const text = `${why}, and passed here. ${name} does not get this command until it has room`;
+    return told(failed, text, { kind: 'failure on full disk', node, lockfiles });
+  }
+  if (shown === 'wrong failure') {
+    const text = `${failureText(failed)} and passed here, which counts. ${leftOutText(name)}`;
+    return told(failed, text, wrongFailure);
+  }
+  // A test that is written before its code or its data prints signs of lack anywhere.
+  if (shown === 'fails here too' && first.may_lack !== true) return failsHereToo(end, second);
+
+  // Nothing else tells the client of the failure.
+  if (shown === 'cut short' && findings.hasFirstEnding === true) {
+    const text = `${failureText(failed)} and did not finish here, so the output ends with that of ${name}`;
+    return { ...told(failed, text), showsFirstEnding: true };
+  }
+  return onlyRerunCounts(failed);
+}
+
+/** @param second null if the second try did not run, or if nobody knows how it ended */
+export function whatOutcomesShow(
+  first: Outcome,
+  second: Outcome | null,
+): 'wrong failure' | 'fails here too' | 'cut short' | 'none' {
+  // An attempt that has only lost its products or its codes says nothing against its node.
+  if (!hasFailedByItself(first)) return 'none';
+  if (second === null || second.kind === 'timeout' || second.kind === 'cancelled')
+    return 'cut short';
+  if (hasPassed(second)) return 'wrong failure';
+  return hasFailedByItself(second) ? 'fails here too' : 'none';
+}
+
+function failsHereToo(
+  { line, tookMs }: AttemptEnd,
+  { failed, mayAwaitOwnModule }: SecondTry,
+): Learned {
+  const wasAvoidable = line.isRunToCheck === true && failed.outcome.mishap === undefined;
+  const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try', tookMs }] : [];
+  if (mayAwaitOwnModule === true) return onlyRerunCounts(failed, ...lessons);
+
+  const text = `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes`;
+  return told(failed, text, ...lessons, { kind: 'failure here' });
+}
+
+/** @param there how many tests the first try has skipped, although it has passed */
+function compareSkips(
+  end: AttemptEnd,
+  { failed, variables = [] }: SecondTry,
+  there: number,
+  { output }: Findings,
+): Learned {
+  const { outcome } = end;
+  const { node, name, lockfiles } = failed;
+  if (outcome === null || !(hasPassed(outcome) || hasFailedByItself(outcome)))
+    return onlyRerunCounts(failed);
+
+  // Without a verdict, a suite whose log can't be read here would always run twice.
+  const count = output === null && hasPassed(outcome) ? there : (skippedIn(end, output) ?? 0);
+  if (count < there) {
+    const text = `it skipped more tests on ${name} than here, so only the local rerun counts. ${leftOutText(name)}`;
+    return told(failed, text, { kind: 'more skips', node, lockfiles });
+  }
+  return told(
+    failed,
+    `it skipped tests on ${name}, so it ran again locally. No fewer skip here, so that count is accepted until the project's lockfiles change`,
+    { kind: 'skips here', count, lockfiles, isComplete: false },
+    { kind: 'pass', node, lockfiles, variables },
+  );
+}
+
+const onlyRerunCounts = (failed: FailedTry, ...lessons: Lesson[]): Learned =>
+  told(failed, `${whySecondTryStays(failed)}, so only the local rerun counts`, ...lessons);
+
+function told({ name, kept }: FailedTry, text: string, ...lessons: Lesson[]): Learned {
+  const onKept = `. Some files that were copied back from ${name} meanwhile remain, such as logs and the work of other commands: ${kept}`;
+  return { lessons, notices: [kept === null ? text : text + onKept] };
+}
