@@ -79,6 +79,11 @@ describe.each([18, 20, 22, 24])('in a project that pins Node.js %i', (major) => 
       );
       expect(readFileSync(log, 'utf8')).toContain('Exitval');
     });
+
+    it(`under ${major}, started ${how}, a command can redirect to a descriptor of its caller`, () => {
+      const line = `${start} run -- 'echo one >&3' 3>&1 >/dev/null`;
+      expect(typed(line, variablesWith(pinned)).stdout).toBe('one\n');
+    });
   });
 
   it.skipIf(pinned === null)(`under ${major}, a shim offloads a build`, () => {

@@ -6,10 +6,7 @@ import { askDaemon, type Connect } from '../command-context.ts';
 import type { JobOptions } from '../job-options.ts';
 import { resolveNode } from '../../client/nodes.ts';
 import { ifThere } from '../../platform/files/if-there.ts';
-
-/** The ways to name a descriptor: `/dev/fd/3`, `/proc/self/fd/3`, `<&3`, `>&3` and `read -u 3`. */
-const NAMED_FD =
-  /(?:\/dev\/fd\/|\/proc\/self\/fd\/|[<>]&\s*|\bread\s+(?:-\w+\s+)*-\w*u\s*)(\d{1,4})(?![\w.])/g;
+import { namedDescriptors } from '../../platform/named-descriptors.ts';
 
 /** A command without a job obeys these, or has no use for them, since nothing is sent. */
 type OfPlace = 'on' | 'local' | 'auto' | 'priority' | 'retry' | 'idempotent' | 'ports';
@@ -37,10 +34,9 @@ const NEEDING_JOB = {
  */
 export function referencedFds(words: readonly string[]): number[] {
   const text = words.join(' ');
-  const named = new Set(Array.from(text.matchAll(NAMED_FD), ([, fd]) => Number(fd)));
   const isOpenedByLine = (fd: number): boolean =>
     new RegExp(`(?:^|[\\s;&|(])${fd}(?:<|>)(?!&${fd}\\b)`).test(text);
-  return [...named].filter((fd) => fd > 2 && !isOpenedByLine(fd) && isInherited(fd));
+  return namedDescriptors(text).filter((fd) => !isOpenedByLine(fd) && isInherited(fd));
 }
 
 /**

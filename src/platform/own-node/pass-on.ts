@@ -2,6 +2,7 @@
 // or an agent's settings do. It then passes the call on to start.sh. So this file, which is part of
 // dist/cli.js, has to work from Node.js 18 on.
 import type * as ChildProcess from 'node:child_process';
+import { namedDescriptors } from '../named-descriptors.ts';
 import { takeBackVariables } from './node-variables.ts';
 
 // As in src/util/version.ts and src/cli/run/exit-code.ts, which this file does not import so that
@@ -25,12 +26,9 @@ function passOn(words: readonly string[]): void {
   }
 
   const env = { ...process.env, MW_PASSED_ON: process.execArgv.join(' ') };
-  const descriptors = [...line.matchAll(/\/(?:dev|proc\/self)\/fd\/(\d+)/g)].map(([, number]) =>
-    Number(number),
-  );
+  const descriptors = namedDescriptors(line);
   // This keeps the process, which a service manager watches. But it closes descriptors from 3 on.
-  if (descriptors.every((descriptor) => descriptor < 3))
-    process.execve?.('/bin/sh', ['sh', ...words], env);
+  if (descriptors.length === 0) process.execve?.('/bin/sh', ['sh', ...words], env);
   runAsChild(words, env, descriptors);
 }
 
