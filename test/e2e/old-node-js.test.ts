@@ -150,6 +150,13 @@ describe.skipIf(node20 === null)('where the noted Node.js is of no use', () => {
     expect(typed('"$CLI" --version', accountWith(noted()).variables).stdout).toMatch(/^Volta\n\d/);
   });
 
+  it('the search finds one under the shell options that the caller exports', () => {
+    // Bash is /bin/sh on Fedora and macOS.
+    const line = '/usr/bin/env SHELLOPTS=errexit:noglob /bin/bash "${CLI%/*}/find-node.sh" "$CLI"';
+    const ran = typed(line, accountWith('/gone/node').variables);
+    expect(ran.stdout).toContain('/.volta/');
+  });
+
   it('without any Node.js 26, meshwork says where it has looked', () => {
     expect(typed('"$CLI" status', accountWith('/gone/node').withoutVolta)).toMatchObject({
       status: 125,

@@ -3,6 +3,8 @@
 # version 26 or newer, and the further arguments are paths to try early. Otherwise it is one that succeeds with the
 # arguments. The PATH of a service or of a command through ssh lacks what installers such as nvm have put there.
 unset NODE_OPTIONS NODE_V8_COVERAGE
+# Where sh is bash, it takes over the options that the caller exports in SHELLOPTS.
+set +efu
 case ${1-} in
   */cli.js) program=$1 noted=${2-} beside=${3-} ;;
   *) program='' noted='' beside='' ;;
