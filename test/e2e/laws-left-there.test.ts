@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/client/types.ts';
 import { lacks } from '../fixtures/needs.ts';
-import type { PlayedProject } from '../fixtures/played-project.ts';
+import { BUILD as AS_BUILD, type PlayedProject } from '../fixtures/played-project.ts';
 import { RoundsInProcess, RoundsMesh } from '../fixtures/rounds-mesh.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
 
@@ -159,6 +159,32 @@ describe('what a command wrote and did not bring home', () => {
     const { stderr } = await p.cli('run', '--on', 'n1', '--', WRITE_RESULT);
     expect(stderr).toContain('results stays on n1');
     expect(stderr).not.toContain('--out');
+  });
+});
+
+describe.skipIf(lacks('views', 'mount namespaces'))('a folder that was made for the view', () => {
+  const WRITE_SITE =
+    'site=$(dirname "$PWD")/site; mkdir -p $site/docs; echo page > $site/docs/index.html';
+
+  it('a build that writes beside the project fails, also if it only rewrites its files', async () => {
+    const p = await mesh.project({});
+    const incomplete = { code: 'incomplete', message: expect.stringContaining('../site') };
+    expect((await p.play('n1', WRITE_SITE, AS_BUILD)).error).toMatchObject(incomplete);
+    expect((await p.play('n1', WRITE_SITE, AS_BUILD)).error).toMatchObject(incomplete);
+  });
+
+  it('a script that writes beside the project is told, and no later build fails for it', async () => {
+    const p = await mesh.project({});
+    expect(await p.play('n1', WRITE_SITE)).toMatchObject({
+      success: true,
+      notices: expect.arrayContaining([expect.stringContaining('../site stays on n1')]),
+    });
+    const next = await p.play(
+      'n1',
+      'echo made > result; date > $(dirname "$PWD")/make.log',
+      AS_BUILD,
+    );
+    expect(next.success).toBe(true);
   });
 });
 

@@ -10,6 +10,7 @@ import { KIB } from '../../src/util/units.ts';
 import { runInProject } from '../fixtures/handed-jobs.ts';
 import { InProcessMesh } from '../fixtures/in-process-mesh.ts';
 import { type MeshOptions, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { lacksOnlyWhatItNames } from '../fixtures/played-project.ts';
 import { until } from '../fixtures/until.ts';
 import { OTHER_ARCH, OTHER_OS } from '../fixtures/other-platform.ts';
 import { sh } from '../fixtures/round-trips.ts';
@@ -61,7 +62,7 @@ class TwoNodes<Mesh extends TestMesh | InProcessMesh = TestMesh> {
       return this.here.must(['run', '--on', 'there', '--', line], { cwd: root });
     const ran = await runInProject(this.here, line, { node: 'there', cwd: root, sync });
     expect(ran.return_code, `${line}: ${ran.stderr}`).toBe(0);
-    expect(ran.error, `${line}: ${ran.stderr}`).toBeUndefined();
+    if (!lacksOnlyWhatItNames(ran)) expect(ran.error, `${line}: ${ran.stderr}`).toBeUndefined();
     return ran.stdout;
   }
 

@@ -103,6 +103,29 @@ describe('ignored files beyond the budget', () => {
     await p.run('make build');
     expect(p.has('dist/app.js')).toBe(true);
   });
+
+  const BUILDS_ONCE = `build: dist/app.js\n\t@echo 42 > result; test ! -e broken\ndist/app.js:\n\t@${fills('dist/app.js')}\n`;
+
+  it('come home from a build that finds them made by a build with --out', async () => {
+    const p = project();
+    p.write({ Makefile: BUILDS_ONCE });
+    expect(leftBy(await p.run('make build', '--out', 'result'))).toEqual(['dist']);
+    await p.run('make build');
+    expect(p.has('dist/app.js')).toBe(true);
+  });
+
+  it("come home from a build that finds them made by a failed build, while a script's stay", async () => {
+    const p = project();
+    // After a pass on that node, a failure there gets no second try.
+    p.write({ Makefile: 'build:\n\t@true\n', 'convert.sh': `${fills('out/data')}; false` });
+    await p.run('make build');
+    await p.run('sh convert.sh');
+    p.write({ Makefile: BUILDS_ONCE, broken: '' });
+    expect(leftBy(await p.run('make build')).toSorted()).toEqual(['dist', 'out']);
+    p.remove('broken');
+    expect(leftBy(await p.run('make build'))).toEqual(['out']);
+    expect(p.has('dist/app.js')).toBe(true);
+  });
 });
 
 describe('a check that has left large files on a node', () => {

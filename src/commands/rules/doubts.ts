@@ -50,6 +50,8 @@ const KINDS_OF_DOUBTS = {
   'displaced commits': FAILS,
   /** A source stays on the node, as when it is a link here. */
   'source left there': FAILS,
+  /** A script has written a secret, which never replaces the one here unasked. */
+  'renewed secret': { ...FAILS, acceptedBy: ['--clean'] },
   /** A source or a commit waits for a circumstance here to end, such as a rebase. */
   'waiting change': { ...FAILS, waits: true },
 
@@ -77,6 +79,11 @@ const KINDS_OF_DOUBTS = {
   'path in bundle': {
     ...WORKS_ONLY_THERE,
     whyAgain: (node) => `what it built on ${node} holds the project's path on that node`,
+  },
+  /** A result lies below a link that leads out of the project, or beside the project in its view. */
+  'written outside': {
+    ...WORKS_ONLY_THERE,
+    whyAgain: (node) => `what it wrote outside the project stays on ${node}`,
   },
   /** A task such as `make test` has built a program there, and the one here is older. */
   'outdated program': {

@@ -39,6 +39,8 @@ export type ViewUser = { readonly uid: number; readonly gid: number } | null;
 
 export interface PathView {
   readonly isAlive: boolean;
+  /** The path by which this process reaches the view's `/`. Absent if each command makes its own. */
+  readonly viewRoot?: string;
   /**
    * Wraps a command so that it runs in this view. The resulting process becomes the command itself,
    * with its pid.
@@ -102,6 +104,10 @@ export class HeldView implements PathView {
 
   get isAlive(): boolean {
     return this.#holder.exitCode === null && this.#holder.signalCode === null;
+  }
+
+  get viewRoot(): string {
+    return `/proc/${this.#holder.pid}/root`;
   }
 
   enter(command: Command, cwd: string, namedVariables: readonly string[] = []): Command {

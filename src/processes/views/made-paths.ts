@@ -116,6 +116,12 @@ export class MadePaths {
     return places.some((place) => holdsPath(place, target));
   }
 
+  /** The topmost recorded folder that is this one or lies above it. */
+  topmostAround(folder: string): string | undefined {
+    const made = new Set(this.#readLines().map((line) => parseLine(line).topmostMade));
+    return [...made].filter((one) => holdsPath(one, folder)).toSorted()[0];
+  }
+
   get isEmpty(): boolean {
     return this.#readLines().length === 0;
   }

@@ -1,5 +1,5 @@
 import { chownSync, mkdirSync, realpathSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { holdsPath, type Logger, messageOf } from '../../util/index.ts';
 import { serverFolderOf } from '../../commands/rules/environment/server-tools.ts';
 import { system } from '../../platform/system/this-system.ts';
@@ -92,6 +92,14 @@ export class PathViews {
       if (outcome !== 'linked') return outcome;
     }
     return 'linked';
+  }
+
+  /**
+   * The topmost folder above a shown path that was made for a view; null if there is none. One that
+   * the disk lacks exists in the view alone.
+   */
+  async topmostMadeAbove(path: string): Promise<string | null> {
+    return this.#made.topmostAround(dirname(path)) ?? topmostMissing(dirname(path));
   }
 
   release(view: PathView): void {

@@ -36,6 +36,7 @@ export const AHEAD_FILE_BYTES_MAX = MIB;
 /** A file list is compared in this many sections, see `sync/endpoint/list-sections.ts`. */
 export const LIST_SECTIONS = 64;
 const REPOSITORIES_MAX = 4096;
+export const WRITTEN_BESIDE_MAX = 16;
 export const FAULT_CHARS_MAX = 2000;
 
 const count = z.int().nonnegative();
@@ -347,6 +348,8 @@ export const TREE_ANSWERS = {
     recordedDependencies: longList(anyPath),
     /** The links that the node has made for projects that lie in this one. */
     ownLinks: longList(filePathSchema),
+    /** Paths such as `../site`, to which the last job has written in folders made for its view. */
+    writtenBeside: z.array(anyPath).max(WRITTEN_BESIDE_MAX).readonly().optional(),
     /**
      * Only in a scan sent at a job's end: a hash of the request that it answers, see
      * `TreeList.requestHashOf`.

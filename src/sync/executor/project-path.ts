@@ -9,6 +9,7 @@ import {
   type ShownPlace,
 } from '../../processes/index.ts';
 import { TreeFolders, type TreeOwner } from '../files/tree-folders.ts';
+import type { Surroundings } from '../trees/written-beside.ts';
 import { err, holdsPath, messageOf, ok, type Result, textOfBytes } from '../../util/index.ts';
 import {
   belowHome,
@@ -40,6 +41,8 @@ export interface ProjectPlace {
   readonly links?: ShownPlace[];
   /** A link at the project's path still waits, as for a dialog of macOS. */
   readonly isLinkPending?: boolean;
+  /** Set if folders above the project were made for its view. */
+  readonly surroundings?: Surroundings | undefined;
   /**
    * Changes a command so that it finds its project at `root`.
    * @param cwd its directory, as the command sees it
@@ -173,16 +176,29 @@ interface OpenedView {
   readonly inView: readonly ShownFolder[];
 }
 
-function placeInView(
+async function surroundingsOf(
+  project: string,
+  { views, view: { viewRoot }, inView }: OpenedView,
+): Promise<Surroundings | undefined> {
+  if (viewRoot === undefined) return undefined;
+  const madeFolder = await views.topmostMadeAbove(project);
+  if (madeFolder === null) return undefined;
+  const shown = inView.map(({ path }) => path);
+  return { viewRoot, madeFolder, project, shown, sinceMs: Date.now() };
+}
+
+async function placeInView(
   origin: PathsAtOrigin,
   tree: string,
-  { views, view, inView }: OpenedView,
-): ProjectPlace {
+  opened: OpenedView,
+): Promise<ProjectPlace> {
+  const { views, view, inView } = opened;
   const { root, cwd } = origin;
   return {
     root,
     cwd,
     isOwnPath: true,
+    surroundings: await surroundingsOf(root, opened),
     enter: (command, within, named) => view.enter(withFullPaths(command, origin), within, named),
     toTree: (path) => {
       const found = inView.find((one) => holdsPath(one.path, path));

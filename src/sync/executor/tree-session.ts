@@ -104,7 +104,7 @@ export async function releaseTree(
 ): Promise<void> {
   const { id } = leased.openedTree;
   leased.place?.release();
-  const closed = files.close(id, isUnused);
+  const closed = files.close(id, isUnused, leased.place?.surroundings);
   if (!isUnused) leased.sendScanAhead?.();
   await closed.catch((error: unknown) =>
     log.error('a workspace could not be released', { id, error: messageOf(error) }),

@@ -116,7 +116,6 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
     ),
     batch: batchOf(due),
     foldersNewerThere: registry.productsOn(scan.project, node).map(bytesOfText),
-    areNewerFoldersOfChecks: registry.areProductsOfChecks(scan.project),
     bytesMax: config.workspaces.quota_bytes,
     shelfBytesMax: config.workspaces.shelf_bytes_max,
     conflictsFolder: home.conflicts,

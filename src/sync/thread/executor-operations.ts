@@ -43,6 +43,7 @@ import { DISK_FULL, folderBytes, TreeQuota } from '../trees/tree-quota.ts';
 import { type Served, TreeServer } from '../trees/tree-server.ts';
 import type { Removal, Tree } from '../trees/tree.ts';
 import { TreeRegistry, TREES_PER_PROJECT_MAX } from '../trees/tree-registry.ts';
+import { type Surroundings, writtenBeside } from '../trees/written-beside.ts';
 
 export const KEY_CHARS_SHOWN = 8;
 /**
@@ -282,10 +283,12 @@ export class ExecutorOperations {
   /**
    * Releases the tree, whose files stay unless its work tree was removed.
    * @param isUnused the command has never started
+   * @param around is searched for what the command wrote beside the project
    */
-  async close(id: string, isUnused = false): Promise<void> {
+  async close(id: string, isUnused = false, around?: Surroundings): Promise<void> {
     const tree = this.#trees.find(id);
     if (tree === null) return;
+    if (!isUnused) tree.writtenBeside = around && writtenBeside(around);
     tree.release(attemptOf(id));
     tree.update({ usedMs: Date.now() });
     // No round will come for a private tree whose command has never started.

@@ -82,6 +82,8 @@ export class Tree {
   readonly firstCopy: FirstCopy;
   /** This thread has made the tree, and no round has scanned it since. */
   isUnscanned = false;
+  /** Where the command that has ended last wrote beside the project, if it did. */
+  writtenBeside: readonly string[] | undefined;
   #record: TreeRecord;
   /** The commands that use the tree, by the names of their attempts. */
   readonly #leases = new Map<string, Lease>();
@@ -197,6 +199,7 @@ export class Tree {
    * have arrived.
    */
   begin(attempt: string, note: string, changesGoHome: boolean): void {
+    this.writtenBeside = undefined;
     if (!this.isUnsettled) this.#touchSettled();
     if (changesGoHome && !this.isUnsettled) {
       writeFileSync(this.#unsettledFile, '');

@@ -90,6 +90,21 @@ export function noteUnfitBuilds(
   doubtProducts(round, 'clocks apart', paths, `${notice}: ${WAYS_TO_PRODUCTS}`);
 }
 
+/** Other commands than builds are often sent to a node in order to change something there. */
+export function reportWrittenBeside(
+  { request, report }: Pick<Round, 'request' | 'report'>,
+  { jobs, scans }: Situation,
+): void {
+  const { writtenBeside = [] } = scans.there;
+  if (writtenBeside.length === 0) return;
+
+  report.notify(
+    jobs.some(({ awaitsProducts }) => awaitsProducts) ? 'written outside' : 'only informs',
+    `what it wrote to ${namesOfPaths(writtenBeside)} stays on ${request.nodeName}, ` +
+      'since that lies outside the project: to get it here, run the command with --local',
+  );
+}
+
 /**
  * The build folders for which a build that has passed has to wait, since another program is at work
  * in them. A file that is still open there is another job's, and so is a folder whose state is.

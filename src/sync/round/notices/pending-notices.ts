@@ -9,7 +9,7 @@ import type { Scans, Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
-import { noteUnfitBuilds } from './missed-products.ts';
+import { noteUnfitBuilds, reportWrittenBeside } from './missed-products.ts';
 import { doubtLostPrograms, findOutdatedHere } from './old-programs.ts';
 import type { Outputs } from '../steps/out-files.ts';
 import { secretsToWithdraw } from '../state/secrets-record.ts';
@@ -39,11 +39,12 @@ export async function reportAndNoteLeft(
   const outdatedHere = await findOutdatedHere(round, situation, outputs);
   reportLeftFiles(
     round,
-    situation.scans,
+    situation,
     left.filter(({ path }) => isNews(path)),
     outdatedHere,
   );
   noteUnfitBuilds(round, situation, left);
+  reportWrittenBeside(round, situation);
   await doubtLostPrograms(round, situation, outputs, outdatedHere);
   keepExcludedPending(round.syncState, left);
 
@@ -67,7 +68,7 @@ function noteUnreadable(syncState: SyncState, { there }: Scans): (path: string) 
 
 function reportLeftFiles(
   round: Pick<Round, 'request' | 'syncState' | 'report'>,
-  { here }: Scans,
+  situation: Situation,
   left: readonly LeftFiles[],
   outdatedHere: readonly string[],
 ): void {
@@ -77,11 +78,7 @@ function reportLeftFiles(
   const leavingSecrets = secretsToWithdraw(round);
   const missed = left.filter(({ path }) => !isHandedOver(path) && !leavingSecrets.includes(path));
   report.leftThere = missed.map(({ path, files, bytes }) => ({ path, files, bytes }));
-  // A rule for a folder also stands for a link that has its name.
-  const isFolder = true;
-  const isIgnored = (path: string): boolean =>
-    here.ignoredRootOf(path, isFolder) !== null || here.excluded.get(path) === 'ignore_file';
-  explainLeft(request, report, missed, outdatedHere, isIgnored);
+  explainLeft(request, report, missed, outdatedHere, situation);
 }
 
 /**

@@ -1,15 +1,18 @@
 // Words the notices about files that a job left on its node: why they stayed, and a command that
 // fetches them.
+import type { DoubtKind } from '../../../commands/rules/doubts.ts';
 import { childPath, folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
 import { SHARED_TREE } from '../../../protocol/sync/tree-session.ts';
-import { append, literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
+import { literalGlob, pathWord, textOfBytes, unreachable } from '../../../util/index.ts';
+import { pinsProject } from '../../rules/newest-products.ts';
 import type { LeftFiles, WhyLeft } from '../../rules/round/left-there.ts';
 import { otherPlaceText, type RoundRequest } from '../../thread/origin-interface.ts';
+import type { Situation } from '../situation.ts';
 import { NAMED_PATHS_MAX, namesOfPaths, pluralize, quotedCommand, type Report } from './report.ts';
 
 export const BUILDS_NAMED_MAX = 3;
 /** The user has chosen so, or it is what a server leaves, such as a socket or its own data. */
-const EXPECTED: readonly WhyLeft[] = ['option', 'secret', 'special', 'unreadable'];
+const EXPECTED: readonly WhyLeft[] = ['option', 'special', 'unreadable'];
 
 /**
  * Adds one notice for each reason. Where the reason is the user's own rule and `--out` helps, clients
@@ -21,12 +24,11 @@ export function explainLeft(
   report: Report,
   left: readonly LeftFiles[],
   outdatedHere: readonly string[],
-  isIgnored: (path: string) => boolean,
+  situation: Situation,
 ): void {
-  const pathsByReason = new Map<WhyLeft, string[]>();
-  for (const { why, path } of left) append(pathsByReason, why, path);
+  const leftByReason = Map.groupBy(left, ({ why }) => why);
 
-  const builds = pathsByReason.get('unportable') ?? [];
+  const builds = leftByReason.get('unportable')?.map(({ path }) => path) ?? [];
   if (outdatedHere.length > 0)
     report.notifyOfLeft('only informs', builds, wordOutdated(request, outdatedHere));
   else if (builds.length > 0)
@@ -34,17 +36,41 @@ export function explainLeft(
       isRoutine: true,
     });
 
-  for (const [why, paths] of pathsByReason) {
+  for (const [why, files] of leftByReason) {
+    const paths = files.map(({ path }) => path);
     const reasonAndWay = wordReasonAndWay(request, why, paths);
     if (reasonAndWay === null) continue;
 
-    const lacksSource = !EXPECTED.includes(why) && !paths.every(isIgnored);
     report.notifyOfLeft(
-      lacksSource ? 'source left there' : 'only informs',
+      kindOfDoubt(situation, why, files),
       paths.slice(0, NAMED_PATHS_MAX),
       `${namesOfPaths(paths)} ${pluralize(paths, 'stays', 'stay')} on ${request.nodeName}, ${reasonAndWay}`,
     );
   }
+}
+
+function kindOfDoubt(
+  { scans: { here, there }, jobs }: Situation,
+  why: WhyLeft,
+  left: readonly LeftFiles[],
+): DoubtKind {
+  if (EXPECTED.includes(why)) return 'only informs';
+  // A build that lacks a key, as for signing, often makes one for itself.
+  if (why === 'secret')
+    return jobs.every(({ purpose }) => purpose === undefined) ? 'renewed secret' : 'only informs';
+
+  // A rule for a folder also stands for a link that has its name.
+  const isFolder = true;
+  const isIgnored = ({ path }: LeftFiles): boolean =>
+    here.ignoredRootOf(path, isFolder) !== null || here.excluded.get(path) === 'ignore_file';
+  if (!left.every(isIgnored)) return 'source left there';
+
+  // Tools such as Bazel make links of their own. No scan lists what `.meshworkignore` names.
+  const isResult = (files: LeftFiles): boolean => {
+    const kind = there.entries.get(files.path)?.kind ?? 'link';
+    return kind !== 'link' && pinsProject({ ...files, files: kind === 'folder' ? 2 : 1 });
+  };
+  return why === 'outward' && left.some(isResult) ? 'written outside' : 'only informs';
 }
 
 const wordOwnBuilds = (request: RoundRequest, builds: readonly string[]): string =>

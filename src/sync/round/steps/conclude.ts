@@ -22,6 +22,7 @@ import { takeNewsOfCopies } from '../state/agreed-updates.ts';
 import { type CompletedPass, recordPass } from '../state/record-pass.ts';
 import { noticesOfMissingGit, reportClonesLeft } from '../comparing/clones.ts';
 import { lateDependencyNotices } from '../comparing/kept-dependencies.ts';
+import { noteLargeBuilds } from '../comparing/wanted-products.ts';
 import { bringOutputs } from './out-files.ts';
 import { CHANGED_MEANWHILE } from '../placing/place-there.ts';
 
@@ -66,6 +67,7 @@ async function concludeEndedJobs(
   const hasLeftOutProducts = unlisted.some(pinsProject);
   const overBudget = leftThere.map((left) => ({ ...left, path: textOfBytes(left.path) }));
   reportClonesLeft(round, situation, situation.repositories);
+  noteLargeBuilds(round.syncState, situation);
   noteProgramsThere(round, situation);
   const olderPrograms = await findOlderThere(round, situation);
   return {

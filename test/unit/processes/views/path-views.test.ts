@@ -93,6 +93,22 @@ describe.skipIf(lacksViews(trouble))('a view', () => {
   });
 
   it.skipIf(lacks('root'))(
+    'what an ordinary user writes into a folder that only the view has can be found from outside',
+    async () => {
+      const views = await madeFor(NOBODY);
+      onTestFinished(() => views.close());
+      const tree = temporaryTree();
+      const closed = temporaryTree();
+      for (const folder of [tree, closed]) chmodSync(folder, 0o755);
+      const path = `${closed}/ann/app`;
+      const view = await views.open(tree, [{ folder: '', path }]);
+      expect(saidIn(view, line('touch ../site'), path, { user: NOBODY })).toBe('');
+      const made = await views.topmostMadeAbove(path);
+      expect(readdirSync(`${view?.viewRoot}${made}`).toSorted()).toEqual(['app', 'site']);
+    },
+  );
+
+  it.skipIf(lacks('root'))(
     'a view shows an ordinary user the tree at a path in a home, too, if that user may write there',
     async () => {
       const views = await madeFor(NOBODY);

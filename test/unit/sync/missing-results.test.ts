@@ -1,0 +1,84 @@
+/** An exit code of 0 does not stand without a renewed secret, or without what lies below a link. */
+import { describe, expect, it } from 'vitest';
+import { BUILD, type PlayedProject } from '../../fixtures/played-project.ts';
+import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
+
+const nodes = new RoundsInProcess();
+
+describe('a secret that a command makes', () => {
+  const FILES = { '.gitignore': 'dev.*\n' };
+  const makePair = (word: string): string =>
+    `printf -- '-----BEGIN PRIVATE KEY-----\\n${word}\\n' > dev.key; echo ${word} > dev.crt`;
+
+  async function projectWithKey(): Promise<PlayedProject> {
+    const p = await nodes.project(FILES);
+    await p.here.only(makePair('old'));
+    return p;
+  }
+
+  it('a key that is new here comes home', async () => {
+    const p = await nodes.project(FILES);
+    expect(await p.play('n1', makePair('new'))).toMatchObject({ success: true });
+    expect(p.text('dev.key')).toContain('new');
+  });
+
+  it('a script that renews a key leaves the one here, fails, and names --out', async () => {
+    const p = await projectWithKey();
+    expect(await p.play('n1', makePair('new'))).toMatchObject({
+      return_code: 0,
+      error: { code: 'incomplete', message: expect.stringContaining('--out dev.key') },
+    });
+    expect(p.text('dev.key')).toContain('old');
+  });
+
+  it('a script that renews a key succeeds if --out names it', async () => {
+    const p = await projectWithKey();
+    const ran = await p.play('n1', makePair('new'), { sync: { outputs: ['dev.key'] } });
+    expect(ran.success).toBe(true);
+    expect(p.text('dev.key')).toContain('new');
+  });
+
+  it('a build that makes a key of its own succeeds', async () => {
+    const p = await projectWithKey();
+    expect(await p.play('n1', makePair('new'), BUILD)).toMatchObject({ success: true });
+  });
+
+  it('a script does not fail for a key that an earlier one has left there', async () => {
+    const p = await projectWithKey();
+    await p.play('n1', makePair('new'));
+    await p.nextStep();
+    expect(await p.play('n1', 'true')).toMatchObject({ success: true });
+  });
+});
+
+describe('an ignored link that leads out of the project', () => {
+  const writeBelow = (link: string): string => `mkdir -p ${link}; echo 42 > ${link}/score`;
+
+  async function projectWithLink(link: string, files = {}): Promise<PlayedProject> {
+    const p = await nodes.project({ '.gitignore': `${link}\n`, ...files });
+    await p.here.only(`mkdir ../bigdisk; ln -s ../bigdisk ${link}`);
+    return p;
+  }
+
+  it('a script that writes below an ignored link fails, and is told how to get a copy', async () => {
+    const p = await projectWithLink('results');
+    expect(await p.play('n1', writeBelow('results'))).toMatchObject({
+      return_code: 0,
+      error: { code: 'incomplete', message: expect.stringContaining('cp -R results') },
+    });
+  });
+
+  it.each([
+    { does: 'writes below a link for logs', link: 'logs', line: writeBelow('logs') },
+    { does: 'makes a link of its own, as Bazel does', link: 'bin', line: 'ln -s ../cache bin' },
+    {
+      does: 'writes below a link that .meshworkignore names',
+      link: 'results',
+      line: writeBelow('results'),
+      files: { '.meshworkignore': 'results\n' },
+    },
+  ])('a script that $does succeeds', async ({ link, line, files }) => {
+    const p = await projectWithLink(link, files);
+    expect(await p.play('n1', line)).toMatchObject({ success: true });
+  });
+});
