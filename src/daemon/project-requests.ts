@@ -9,6 +9,7 @@ import { cliCommand, type NodeId, quoteWord, sumOf } from '../util/index.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { onlyCopiesAtStake, type OnlyCopiesOptions } from './data-left-behind.ts';
 import { findKeptFiles } from './kept-files.ts';
+import { projectAround } from './project-paths.ts';
 import { answerSecrets, type SecretRequestsOptions } from './secret-requests.ts';
 import { ShelfRequests, type ShelfRequestsOptions } from './shelf-requests.ts';
 import { findTreeRoot, type TreeRootOptions } from './tree-root.ts';
@@ -36,6 +37,9 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     workspaces_rm: (params) => removeWorkspaces(options, params),
     prune_trees: async ({ removes }) => ({ trees: await options.files.pruneTrees(removes) }),
     workspaces_check: (params) => checkWorkspaces(options, params),
+    in_project: async ({ cwd }) => ({
+      is_inside: (await projectAround(options.files, cwd)) !== null,
+    }),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
     kept_files: (params) => findKeptFiles(options, params),

@@ -554,6 +554,7 @@ export interface ApiResults {
    * The real paths of the project and of its tree. Null without a project or a tree, or if the node
    * does not say.
    */
+  readonly in_project: { readonly is_inside: boolean };
   readonly tree_root: { readonly roots: { readonly here: string; readonly there: string } | null };
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;

@@ -1,10 +1,11 @@
-/** `run --on all`: the input of its jobs, and members of one name. */
+/** `run --on all`: the input of its jobs, `--no-return`, and members of one name. */
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { CLI, type RunOptions, startProgram, TestMesh } from '../fixtures/nodes.ts';
 import { drawBytes } from '../fixtures/seed.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
 
 /** More than the windows of a stream hold, so a node that does not read has to be left behind. */
 const LARGE_BYTES = 6_000_000;
@@ -126,6 +127,29 @@ describe('a job in the background or of `map`', () => {
       expect((await typed(`echo a | meshwork ${words}`)).code).toBe(0);
     },
   );
+});
+
+describe('with --no-return', () => {
+  const runIn = (folder: string, line: string) =>
+    typed(`cd '${folder}' && meshwork run --on all --no-return -n -- '${line}'`);
+
+  it('`run --on all --no-return` leaves this node out in a project, and says so', async () => {
+    const project = mesh.folder('snapshot');
+    writeTree(project, { '.meshwork.toml': '', work: 'mine' });
+    const ran = await runIn(project, 'echo lost > work');
+
+    expect(readFileSync(join(project, 'work'), 'utf8')).toBe('mine');
+    expect(ran).toMatchObject({
+      code: 0,
+      out: '== tower ==\n',
+      err: expect.stringContaining('desk is left out: it would change your folder'),
+    });
+  });
+
+  it('`run --on all --no-return` also asks this node about itself outside of a project', async () => {
+    const { out } = await runIn(mesh.folder('no-project'), 'uname');
+    expect(out).toMatch(/^== desk ==\n\w+\n== tower ==\n\w+\n$/);
+  });
 });
 
 it('`run --on all` tells two members of one name apart by their ids', async () => {

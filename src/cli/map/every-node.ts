@@ -66,7 +66,7 @@ export async function runOnEveryNode(call: JobCall, status: StatusReport): Promi
   const spec = jobSpecOf(words, options, options.stdin === true);
   if (!spec.stdin && options.n !== true) await refuseDroppedInput(spec.command, '--on all');
 
-  const { nodes, leftOut } = eligibleNodes(status);
+  const { nodes, leftOut } = eligibleNodes(status, await wantsSnapshot(connect, spec));
   if (nodes.length === 0) throw nothingRun('no_capable_node', leftOut.join('; '));
   const newInput = spec.stdin ? await readSharedInput() : undefined;
 
@@ -96,6 +96,12 @@ function refuseWhatNeedsOneNode({ words, options }: JobCall): void {
 
   const openFds = referencedFds(words);
   if (openFds.length > 0) throw openFilesRefusal(openFds, 'the jobs of `--on all`');
+}
+
+/** Whether the job has `--no-return` in a project, of which this node has no snapshot. */
+async function wantsSnapshot(connect: Connect, { cwd, sync }: JobSpec): Promise<boolean> {
+  if (sync?.returns !== false) return false;
+  return sync.root !== null || (await askDaemon(connect, 'in_project', { cwd })).is_inside;
 }
 
 function missingCwdNotices(nodes: readonly Member[], cwd: string): string[] {
@@ -145,14 +151,18 @@ async function nodesMissingCwd(
  * The nodes to run on: this one, then the others by name. Unreachable ones are included, so they
  * count as failed.
  */
-function eligibleNodes({ nodes, local_node: self }: StatusReport): {
+function eligibleNodes(
+  { nodes, local_node: self }: StatusReport,
+  needsSnapshot: boolean,
+): {
   nodes: Member[];
   /** A notice for each other member. */
   leftOut: string[];
 } {
   const whyNot = ({ id, roles, slots, draining }: NodeReport): string | null => {
     if (slots === 0 || (id !== self && !roles.includes('run'))) return 'takes no jobs';
-    return id !== self && draining === true ? 'is drained' : null;
+    if (id === self) return needsSnapshot ? 'would change your folder despite --no-return' : null;
+    return draining === true ? 'is drained' : null;
   };
 
   const members = nodes

@@ -31,6 +31,7 @@ const QUERY_METHODS = [
   'circumstances',
   'estimate',
   'kept_files',
+  'in_project',
 ];
 /** A split run keeps such a log. It changes only files that its own job could change. */
 const WRITE_LOG_METHODS = ['writes_open', 'writes_part_ended', 'writes_judge', 'writes_close'];
