@@ -1,5 +1,5 @@
 import { join, relative } from 'node:path';
-import { cliCommand, hasCode, type JobId, MeshError, messageOf } from '../util/index.ts';
+import { cliCommand, hasCode, type JobId, MeshError, messageOf, namesOf } from '../util/index.ts';
 import { changeCounts } from '../client/run-reports.ts';
 import type { OriginService } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
@@ -102,13 +102,46 @@ export class ShelfRequests {
   /**
    * Reverts a job's changes to its project's sources and to git, but keeps what was changed
    * afterwards.
+   * @throws MeshError `shared_changes` if that would revert other jobs' changes unasked
    */
-  async undo({ job: name, cwd, paths }: ApiParams<'undo'>): Promise<ApiResults['undo']> {
+  async undo(params: ApiParams<'undo'>): Promise<ApiResults['undo']> {
+    const { cwd, paths, session } = params;
     await this.#options.projects.followRenamed(cwd);
-    const job = await this.#jobOf(name ?? (await this.#lastJobAt(cwd)));
+    const name = params.job ?? (await this.#lastJobAt(cwd, session));
+    const job = await this.#jobOf(name);
+    if (paths === undefined && params.with_others !== true) await this.#refuseShared(job, name);
+
     const taken = await this.#applyOrUndo({ job, direction: 'undo' }, paths);
     if (taken === null) throw unchangedError('nothing_to_apply', this.#whyNotShelved(job));
     return { job: this.#loneJobOf(job), ...taken };
+  }
+
+  /**
+   * Nobody knows which of the jobs in one tree, or which item of a group, has made a change.
+   * @param job the id by which the shelf knows the job
+   * @param name the beginning of the id of the job, item or batch that the user means
+   */
+  async #refuseShared(job: JobId, name: string): Promise<void> {
+    const { files, originJobs } = this.#options;
+    const [shelved] = await files.findShelved(job);
+    if (shelved === undefined) return;
+
+    const undone = new Set(await files.jobsUndoneWith(shelved));
+    const records = originJobs.records().filter((one) => undone.has(one.group ?? one.job));
+    const prefix = name.toUpperCase();
+    const others = records
+      .filter((one) => ![one.job, one.group, one.batch].some((id) => id?.startsWith(prefix)))
+      .map((one) => `${one.job} (${one.command})`);
+
+    // The shelf may outlast a job's record. Such a job counts as an item of a batch that is named.
+    const known = new Set<string>([job, ...records.map((one) => one.group ?? one.job)]);
+    if (undone.has(job)) others.push(...undone.difference(known));
+    if (others.length === 0) return;
+
+    throw unchangedError(
+      'shared_changes',
+      `job ${name} shared its tree, so the changes of these jobs would be taken back with it: ${namesOf(others)}`,
+    );
   }
 
   async diff({ job: name, cwd, offset = 0 }: ApiParams<'diff'>): Promise<ApiResults['diff']> {
@@ -206,19 +239,29 @@ export class ShelfRequests {
       : `no change that job ${job} made to sources is kept here`;
   }
 
-  /** @throws MeshError `no_project`, `job_unknown` */
-  async #lastJobAt(cwd: string): Promise<string> {
+  /**
+   * @param session if given, only its jobs count
+   * @throws MeshError `no_project`, `job_unknown`
+   */
+  async #lastJobAt(cwd: string, session?: string): Promise<string> {
     const { files } = this.#options;
+    const among = session === undefined ? undefined : this.#jobsAndBatchesOf(session);
     // A folder that was sent with `--sync` is not found as a project, so the shelf is then searched
     // for `cwd`.
     const project = await projectAround(files, cwd);
-    const last = await files.lastShelved(project?.root ?? cwd);
+    const last = await files.lastShelved(project?.root ?? cwd, among);
     if (last !== null) return last;
     const { root } = await projectAt(files, cwd);
+    const command = session === undefined ? 'command' : 'command of this session';
     throw unchangedError(
       'job_unknown',
-      `no command on another node has changed sources of ${root} lately`,
+      `no ${command} on another node has changed sources of ${root} lately`,
     );
+  }
+
+  #jobsAndBatchesOf(session: string): string[] {
+    const records = this.#options.originJobs.records((record) => record.session === session);
+    return records.flatMap(({ job, batch }) => (batch === undefined ? job : [job, batch]));
   }
 
   /** @throws MeshError unless the name means one job that was submitted here */

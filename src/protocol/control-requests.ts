@@ -3,7 +3,7 @@
 // receiver allows (stream-mux.ts).
 import { z } from 'zod';
 import { DAY_MS } from '../util/index.ts';
-import { INVITE_TTL_MS_MAX } from './limits.ts';
+import { INVITE_TTL_MS_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
 import { LOG_STREAMS, watchShape } from './jobs/job-query.ts';
 import { jobIdSchema, stopSignalSchema, streamIdSchema, streamsSchema } from './jobs/jobs.ts';
 import {
@@ -182,7 +182,14 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('restart', {}),
   /** If the job's project was renamed, the daemon finds it by `cwd`. */
   request('apply', { job: jobName, paths: shelfPaths, cwd: absolutePath.optional() }),
-  request('undo', { ...jobInProject, paths: shelfPaths }),
+  request('undo', {
+    ...jobInProject,
+    paths: shelfPaths,
+    /** Without `job`, only the jobs of this submitter count for the last one. */
+    session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
+    /** The changes of jobs that shared its tree may go, too. Naming `paths` also allows that. */
+    with_others: z.boolean().optional(),
+  }),
   /**
    * `offset` is the index of the first file. The answer holds as many files as fit into a frame.
    */

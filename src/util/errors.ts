@@ -47,6 +47,7 @@ export type ErrorCode =
   | 'sync_failed'
   | 'needs_prepare'
   | 'nothing_to_apply'
+  | 'shared_changes'
   // the command ran, but part of its output or changes did not arrive
   | 'incomplete'
   // this machine

@@ -1,7 +1,15 @@
 // The requests that the page of `meshwork ui` sends, and how its server answers them.
 import { createHash } from 'node:crypto';
 import { z } from 'zod';
-import { KIB, MeshError, namesOf, nothingRun, sharedRuns, withoutShims } from '../util/index.ts';
+import {
+  hasCode,
+  KIB,
+  MeshError,
+  namesOf,
+  nothingRun,
+  sharedRuns,
+  withoutShims,
+} from '../util/index.ts';
 import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
@@ -26,7 +34,7 @@ const job = z.string();
 
 const actSchema = z.object({
   job,
-  action: z.enum(['cancel', 'again', 'apply', 'undo']),
+  action: z.enum(['cancel', 'again', 'apply', 'undo', 'undo_all']),
   seen: z.string(),
   path: z.string().optional(),
 });
@@ -123,14 +131,21 @@ async function act(api: ApiClient, { job: id, action, seen, path }: Act): Promis
     return { job: id, lines: ['The job is being ended.'] };
   }
 
-  if (action === 'undo') {
-    const undone = await api.call('undo', { job: id, cwd: '/' });
-    return { job: id, lines: linesOf(undone, 'Taken back', 'Not taken back') };
-  }
+  if (action === 'undo' || action === 'undo_all') return undo(api, id, action === 'undo_all');
 
   const paths = path === undefined ? {} : { paths: [path] };
   const applied = await api.call('apply', { job: id, ...paths });
   return { job: id, lines: linesOf(applied, 'Applied', 'In conflict') };
+}
+
+async function undo(api: ApiClient, id: string, withOthers: boolean): Promise<ActResult> {
+  try {
+    const undone = await api.call('undo', { job: id, cwd: '/', with_others: withOthers });
+    return { job: id, lines: linesOf(undone, 'Taken back', 'Not taken back') };
+  } catch (error) {
+    if (!hasCode(error, 'shared_changes')) throw error;
+    return { job: id, lines: [error.message], isShared: true };
+  }
 }
 
 function linesOf(

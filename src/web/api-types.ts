@@ -86,7 +86,8 @@ export interface Output {
 
 export interface Act {
   readonly job: string;
-  readonly action: 'cancel' | 'again' | 'apply' | 'undo';
+  /** `undo_all` also takes back the changes of the jobs that shared the tree. */
+  readonly action: 'cancel' | 'again' | 'apply' | 'undo' | 'undo_all';
   /** The `digest` of the job as the page shows it. */
   readonly seen: string;
   /** An absolute path, which limits `apply` to one file. */
@@ -110,6 +111,8 @@ export interface ActResult {
   readonly lines: readonly string[];
   /** The job to show next. */
   readonly job: string;
+  /** Nothing was undone, since other jobs shared the tree. `lines` names them. */
+  readonly isShared?: true;
 }
 
 export interface Invite {

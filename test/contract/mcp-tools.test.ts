@@ -40,7 +40,7 @@ const ARGUMENTS: Record<
   job_cancel: { all: ['job_id'], required: ['job_id'] },
   job_list: { all: ['all', 'limit'], required: [] },
   job_diff: { all: ['cwd', 'job_id', 'offset'], required: [] },
-  job_undo: { all: ['cwd', 'job_id'], required: [] },
+  job_undo: { all: ['cwd', 'job_id', 'with_others'], required: [] },
   explain_route: {
     all: ['auto_route', 'command', 'split', ...PLACEMENT, ...WAIT],
     required: ['command'],

@@ -604,6 +604,25 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     expect((await appliedAndUndone()).undone).toMatchObject({ text: 'first\n', envrc: false });
   });
 
+  it('the page names the jobs that shared a tree, and undoes them all only after a second click', async () => {
+    const made = (): string[] => ['one', 'two'].filter((name) => existsSync(join(cwd, name)));
+    const lineOf = (own: string, other: string): string =>
+      `echo > ${own}; until [ -e ${other} ]; do sleep 0.1; done`;
+    const first = await begin('laptop', lineOf('one', 'two'));
+    const second = await begin('laptop', lineOf('two', 'one'));
+    await Promise.all([endOf(desk, first), endOf(desk, second)]);
+    await openJob('echo > one');
+    onTestFinished(closeJob);
+
+    await press('Undo');
+    await textOnceItHas(job(), second);
+    expect(made()).toEqual(['one', 'two']);
+
+    await press('Take them all back');
+    await textOnceItHas(job(), 'one taken back');
+    expect(made()).toEqual([]);
+  });
+
   describe('with a light command as the latest job', () => {
     const step = stepsInOrder();
     afterAll(closeJob);

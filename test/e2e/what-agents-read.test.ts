@@ -335,6 +335,71 @@ it('job_diff and job_undo name the job that they take by default', async () => {
   expect(undo).toMatchObject({ job_id: ran['job_id'] });
 });
 
+async function agentIn(cwd: string) {
+  const session = await McpSession.start(mesh.node('desk').home, cwd);
+  onTestFinished(() => session.close());
+  return async (name: string, args = {}) => (await session.call(name, args)).document;
+}
+
+const OF_OTHER_SESSION = { CLAUDE_CODE_SESSION_ID: 'other' };
+const madeIn = (cwd: string): string[] => ['a', 'b'].filter((name) => existsSync(join(cwd, name)));
+
+it("job_undo without an id takes the caller's own last job, and not a later one of another session", async () => {
+  const cwd = project('two-sessions', 'true');
+  const call = await agentIn(cwd);
+  await call('offload_to', { node_id: 'tower', command: 'echo a > a' });
+  await typed(cwd, "meshwork run --on tower -- 'echo b > b'", OF_OTHER_SESSION);
+
+  await call('job_undo');
+  expect(madeIn(cwd)).toEqual(['b']);
+});
+
+it('job_undo without an id takes nothing if only another session has changed files', async () => {
+  const cwd = project('foreign-job', 'true');
+  await typed(cwd, "meshwork run --on tower -- 'echo b > b'", OF_OTHER_SESSION);
+
+  const call = await agentIn(cwd);
+  expect(await call('job_undo')).toMatchObject({ error: { code: 'job_unknown' } });
+  expect(madeIn(cwd)).toEqual(['b']);
+});
+
+/** Two jobs make the files `a` and `b` in one tree, and each waits for the file of the other. */
+async function overlappingJobs(name: string) {
+  const cwd = project(name, 'true');
+  const submit = async (own: string, other: string): Promise<string> => {
+    const line = `echo > ${own}; until [ -e ${other} ]; do sleep 0.1; done`;
+    const words = ['run', '--on', 'tower', '--background', '-n', '--', line];
+    return (await mesh.node('desk').must(words, { cwd })).trim();
+  };
+  const job = await submit('a', 'b');
+  const other = await submit('b', 'a');
+  for (const one of [job, other]) await mesh.node('desk').must(['wait', one]);
+  return { cwd, job, other };
+}
+
+it('`undo JOB` names the jobs that shared its tree, and takes their work back only with --yes', async () => {
+  const { cwd, job, other } = await overlappingJobs('shared-by-cli');
+  const refusal = await typed(cwd, `meshwork undo ${job}`);
+  expect(madeIn(cwd)).toEqual(['a', 'b']);
+  expect(refusal).toMatch(new RegExp(`${other}.*--yes`));
+
+  await typed(cwd, `meshwork undo --yes ${job}`);
+  expect(madeIn(cwd)).toEqual([]);
+});
+
+it('job_undo names the jobs that shared its tree, and takes their work back only with with_others', async () => {
+  const { cwd, job, other } = await overlappingJobs('shared-by-mcp');
+  const call = await agentIn(cwd);
+  const refusal = await call('job_undo', { job_id: job });
+  expect(madeIn(cwd)).toEqual(['a', 'b']);
+  expect(refusal).toMatchObject({
+    error: { message: expect.stringMatching(new RegExp(`${other}.*with_others`)) },
+  });
+
+  await call('job_undo', { job_id: job, with_others: true });
+  expect(madeIn(cwd)).toEqual([]);
+});
+
 it('job_output knows the id that job_diff gives for a batch', async () => {
   expect((await sessionOfAgent()).outputOfBatch).toMatchObject({
     notices: ['this is a batch of 2 commands: call job_output with a job_id from `jobs`'],

@@ -78,7 +78,7 @@ async function upgradeUnderWork() {
   const longJob = { code, stdout: await rig.desk.must(['logs', job]), made: textAt(work, 'made') };
 
   const notesBeforeUndo = textAt(site, 'notes');
-  await rig.desk.must(['undo', edited.job_id], { cwd: site });
+  await rig.desk.must(['undo', '--yes', edited.job_id], { cwd: site });
   const notes = [notesBeforeUndo, textAt(site, 'notes')];
 
   const written = await rig.onBuilder('docker exec web cat /app/app.db');

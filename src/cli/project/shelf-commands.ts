@@ -1,6 +1,6 @@
 // The commands for the changes that jobs have made: `diff`, `undo` and `apply`.
 import { resolve } from 'node:path';
-import { MeshError, cliCommand, nothingChanged, pathWord } from '../../util/index.ts';
+import { MeshError, cliCommand, hasCode, nothingChanged, pathWord } from '../../util/index.ts';
 import { currentFolder, shownFolder } from '../../platform/files/current-folder.ts';
 import type { ApplyReport, DiffFile, DiffReport } from '../../client/types.ts';
 import {
@@ -18,6 +18,7 @@ import {
   printReport,
   terminalColumns,
 } from '../output/print.ts';
+import { canAsk, requireYes } from '../output/questions.ts';
 import { painter } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
 import { type FileStat, statOf, statView } from './diff-stat.ts';
@@ -29,6 +30,10 @@ import { applyView, diffView, undoView } from './shelf-views.ts';
 const EXIT_CONFLICTS = 1;
 /** Ids of jobs begin with a digit. A file with such a name is given as `./NAME`. */
 const JOB_NAME = /^\d[0-9A-Za-z]*$/;
+
+interface UndoOptions {
+  readonly yes?: boolean;
+}
 
 export function addShelfCommands(program: CliCommand): void {
   const jobId = 'its id, or the beginning of it';
@@ -46,9 +51,10 @@ export function addShelfCommands(program: CliCommand): void {
     )
     .argument('[job]', lastJob)
     .argument('[path...]', 'take back only these files or folders')
+    .option('-y, --yes', 'also take back the changes of jobs that shared its tree, without asking')
     .example('meshwork undo', 'meshwork undo 01JD8Z3K src/main.c')
-    .runs((context, first: string | undefined, rest: string[]) =>
-      undoCommand(context, first === undefined ? [] : [first, ...rest]),
+    .runs((context, first: string | undefined, rest: string[], options: UndoOptions) =>
+      undoCommand(context, first === undefined ? [] : [first, ...rest], options),
     );
   program
     .subcommand(
@@ -82,15 +88,30 @@ export async function applyCommand(
 export async function undoCommand(
   { connect, json }: CliContext,
   words: readonly string[],
+  { yes = false }: UndoOptions = {},
 ): Promise<number> {
   const [first = '', ...rest] = words;
   const selection = JOB_NAME.test(first)
     ? { job: first, ...pathsParamOf(rest) }
     : pathsParamOf(words);
-  const report = await withApi(connect, (api) =>
-    api.call('undo', { ...selection, cwd: currentFolder() }),
-  );
+  const undo = (withOthers: boolean): Promise<ApplyReport> =>
+    askDaemon(connect, 'undo', { ...selection, cwd: currentFolder(), with_others: withOthers });
+
+  // A user who names no job means all that came home last.
+  const report = await undo(yes || words.length === 0).catch(async (error: unknown) => {
+    if (!hasCode(error, 'shared_changes')) throw error;
+    await agreeToOthers(error, json);
+    return undo(true);
+  });
   return printApplied(report, undoView, json);
+}
+
+/** @throws MeshError unless the person at the terminal says yes */
+async function agreeToOthers({ code, message }: MeshError, json: boolean): Promise<void> {
+  if (!canAsk(json))
+    throw new MeshError(code, `${message}. Name the paths to take back, or add --yes for all`);
+  printError(message);
+  await requireYes('Take them all back?');
 }
 
 /**

@@ -1,6 +1,6 @@
 // The MCP tools for what a job has changed in a project: `job_diff` and `job_undo`.
 import { z } from 'zod';
-import { cliCommand } from '../../util/index.ts';
+import { cliCommand, hasCode, MeshError } from '../../util/index.ts';
 import type { DiffFile, DiffReport } from '../../client/types.ts';
 import { jobDiffSchema, jobUndoSchema } from '../results/result-schemas.ts';
 import { asManyAsFit, brief, briefChanges, briefNotices } from '../results/brief-fields.ts';
@@ -68,8 +68,11 @@ function diffDocument(
 export const jobUndo = defineTool({
   name: 'job_undo',
   title: "Take back a job's changes",
-  description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay. The last job may be another session's: look at job_diff first, and pass its job_id.`,
-  arguments: jobInProjectArguments,
+  description: `Takes back what a job on another machine did to the project's sources and branches. Later edits stay.`,
+  arguments: jobInProjectArguments.extend({
+    job_id: jobId.optional().describe('Default: your own last job that changed sources.'),
+    with_others: z.boolean().optional().describe('Also undo the jobs that shared its tree.'),
+  }),
   outputSchema: jobUndoSchema,
   readOnly: false,
   emptyResult: { notices: [], job_id: null },
@@ -77,7 +80,8 @@ export const jobUndo = defineTool({
     // A lost request is not repeated: without job_id, the second one could take back another job.
     const daemon = await call.connection.daemon();
     const jobAndCwd = await jobInProject(args, call);
-    const { job, changes, notices } = await daemon.api.call('undo', jobAndCwd);
+    const params = { ...jobAndCwd, session: call.caller.session, with_others: args.with_others };
+    const { job, changes, notices } = await daemon.api.call('undo', params).catch(throwWithRemedy);
 
     const conflictNotices =
       changes.conflicts.length === 0 ? [] : ['not all could be taken back: see changes.conflicts'];
@@ -89,6 +93,12 @@ export const jobUndo = defineTool({
     return { document };
   },
 });
+
+function throwWithRemedy(error: unknown): never {
+  if (!hasCode(error, 'shared_changes')) throw error;
+  const remedy = 'If their work may go, too, call again with with_others true';
+  throw new MeshError(error.code, `${error.message}. ${remedy}`);
+}
 
 /**
  * Resolves the job and directory of `job_diff` or `job_undo`.

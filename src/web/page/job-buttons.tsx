@@ -2,7 +2,7 @@
 import type { JSX } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { messageOf } from '../../util/index.ts';
-import type { Act, JobDetails } from '../api-types.ts';
+import type { Act, ActResult, JobDetails } from '../api-types.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { linkTo, Paragraph } from './elements.tsx';
 import { callApi } from './server.tsx';
@@ -108,6 +108,7 @@ export function Buttons({
   // The messages from the last action; null while the server carries one out.
   const [messages, setMessages] = useState<readonly string[] | null>([]);
   const [isConfirmingRerun, setConfirmingRerun] = useState(false);
+  const [isConfirmingUndo, setConfirmingUndo] = useState(false);
   const group = useRef<HTMLDivElement>(null);
 
   const act = async (
@@ -119,9 +120,10 @@ export function Buttons({
     group.current?.focus({ preventScroll: true });
     setMessages(null);
     setConfirmingRerun(false);
+    setConfirmingUndo(false);
 
-    const failed = (error: unknown) => ({ job: record.job, lines: [messageOf(error)] });
-    const { job, lines } = await callApi('act', {
+    const failed = (error: unknown): ActResult => ({ job: record.job, lines: [messageOf(error)] });
+    const { job, lines, isShared } = await callApi('act', {
       job: record.job,
       action,
       seen: digest,
@@ -129,6 +131,7 @@ export function Buttons({
     }).catch(failed);
 
     setMessages(lines);
+    setConfirmingUndo(isShared === true);
     if (job === record.job) onDone();
     else location.hash = linkTo({ id: job });
   };
@@ -171,6 +174,9 @@ export function Buttons({
           <Paragraph text={line} />
         ))}
       </div>
+      {isConfirmingUndo && (
+        <button onClick={onFirstClick(() => act('undo_all'))}>Take them all back</button>
+      )}
     </div>
   );
 }

@@ -33,3 +33,45 @@ test("`apply` repeats a round's notices, except the advice to apply what it has 
   expect(applied.changes.returned).toEqual(['a.c']);
   expect(applied.notices).toEqual([OPEN]);
 });
+
+const GROUP = jobId(2);
+const ITEM = jobId(3);
+const NEIGHBOUR = jobId(4);
+const BATCH = jobId(5);
+
+/** Two items of a batch have travelled as one group, which is all that the shelf knows of them. */
+function requestsAfterGroup(): ShelfRequests {
+  const items = [ITEM, NEIGHBOUR].map((job) => ({ job, group: GROUP, batch: BATCH, command: 'x' }));
+  const options = {
+    files: {
+      findShelved: async (job: string) => [{ job, project: { root: '/p' } }],
+      jobsUndoneWith: async () => [GROUP],
+      take: async () => ok({ changes: { ...NO_CHANGES, returned: ['a.c'] }, notices: [] }),
+    },
+    projects: {
+      followRenamed: async () => undefined,
+      rounds: { rightOfWay: new RightOfWay() },
+      service: { scanRequest: () => ({}), noteApplied: () => undefined },
+    },
+    originJobs: {
+      find: (id: string) => items.filter(({ job }) => job === id),
+      records: () => items,
+    },
+  };
+  return new ShelfRequests(options as unknown as ShelfRequestsOptions);
+}
+
+test('`undo` of one item of a group is refused, and names the other item', async () => {
+  await expect(requestsAfterGroup().undo({ job: ITEM, cwd: '/p' })).rejects.toMatchObject({
+    code: 'shared_changes',
+    message: expect.stringContaining(`with it: ${NEIGHBOUR} (x);`),
+  });
+});
+
+test.each([
+  { what: 'a whole batch', params: { job: BATCH } },
+  { what: 'named paths of one item', params: { job: ITEM, paths: ['/p/a.c'] } },
+])('`undo` of $what needs no yes', async ({ params }) => {
+  const { changes } = await requestsAfterGroup().undo({ ...params, cwd: '/p' });
+  expect(changes.returned).toEqual(['a.c']);
+});

@@ -86,7 +86,10 @@ describe('job_undo', () => {
         changes,
       },
     });
-    expect(daemon.calls.at(-1)).toEqual({ method: 'undo', params: { cwd: OUTSIDE_GIT } });
+    expect(daemon.calls.at(-1)).toEqual({
+      method: 'undo',
+      params: { cwd: OUTSIDE_GIT, session: 'mcp:1' },
+    });
   });
 
   it('job_undo does not ask again after a lost connection', async () => {

@@ -16,6 +16,7 @@ import {
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import type { CliContext, Connect } from '../../../../src/cli/command-context.ts';
 import { diffView } from '../../../../src/cli/project/shelf-views.ts';
+import * as questions from '../../../../src/cli/output/questions.ts';
 
 vi.mock('node:fs', async (original) => ({
   ...(await original<typeof fs>()),
@@ -131,14 +132,32 @@ describe('undo', () => {
   });
 
   test.each<[string[], object]>([
-    [[], {}],
+    [[], { with_others: true }],
     [['01j'], { job: '01j' }],
     [['01J', '02'], { job: '01J', paths: [`${cwd}/02`] }],
     [['src', 'b'], { paths: [`${cwd}/src`, `${cwd}/b`] }],
     [['./01'], { paths: [`${cwd}/01`] }],
   ])('`undo` tells a job from a path in %j', async (words, params) => {
     await undoCommand(jsonContext(daemon(report)), words);
-    expect(asked).toEqual([['undo', { ...params, cwd }]]);
+    expect(asked).toEqual([['undo', { with_others: false, ...params, cwd }]]);
+  });
+
+  const shared = new MeshError('shared_changes', 'job 01J shared its tree with 02K');
+
+  test('`undo JOB` names the jobs that shared its tree, and takes them back after a yes', async () => {
+    vi.spyOn(questions, 'canAsk').mockReturnValue(true);
+    vi.spyOn(questions, 'requireYes').mockResolvedValue();
+    await undoCommand(textContext(daemon(shared, report)), ['01J']);
+    expect(errors).toContain('02K');
+    expect(asked.at(-1)).toEqual(['undo', { job: '01J', cwd, with_others: true }]);
+  });
+
+  test('`undo JOB` takes nothing back after a no', async () => {
+    const no = new MeshError('refused', 'nothing was changed');
+    vi.spyOn(questions, 'canAsk').mockReturnValue(true);
+    vi.spyOn(questions, 'requireYes').mockRejectedValue(no);
+    await expect(undoCommand(textContext(daemon(shared, report)), ['01J'])).rejects.toThrow(no);
+    expect(asked).toHaveLength(1);
   });
 
   test('`undo` as JSON is the report', async () => {
