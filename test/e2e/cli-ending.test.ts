@@ -173,9 +173,10 @@ describe('a signal to the CLI', () => {
 
   it.each([
     { how: 'ends by itself', fate: 'comes home', next: 'exit 1', here: 'new\n' },
+    { how: 'ends by `kill 0`', fate: 'comes home', next: 'kill 0', here: 'new\n' },
     { how: 'is killed', fate: 'is held', next: sleepWords(), here: 'good\n' },
-  ])('an ignored file $fate if its command $how after Ctrl-C', async ({ next, here }) => {
-    const cwd = mesh.folder(`saving/${here.trim()}`);
+  ])('an ignored file $fate if its command $how after Ctrl-C', async ({ how, next, here }) => {
+    const cwd = mesh.folder(`saving/${how.replaceAll(/\W/g, '-')}`);
     writeTree(cwd, { '.gitignore': 'checkpoint\n', checkpoint: 'good\n' });
     execFileSync('git', ['init', '-q'], { cwd });
     const words = sleepWords();

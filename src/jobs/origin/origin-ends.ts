@@ -4,7 +4,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { itemIdOf } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { runsInBackground } from '../../protocol/jobs/job-spec.ts';
-import { hasPassed, type ItemEnd, type Outcome } from '../../protocol/jobs/jobs.ts';
+import { hasPassed, type ItemEnd, wasEndedByForce } from '../../protocol/jobs/jobs.ts';
 import { RepeatedNotices, type ReturnResult } from '../../sync/index.ts';
 import { type AttemptKey, cliCommand, type JobId } from '../../util/index.ts';
 import { UnsentFolderNotices } from './records/unsent-folder-notices.ts';
@@ -67,9 +67,6 @@ interface Replaced {
 }
 
 type Returns = ProjectSync['returns'];
-
-const wasEndedByForce = (outcome: Outcome): boolean =>
-  outcome.kind === 'cancelled' && (outcome.signal === 'SIGTERM' || outcome.signal === 'SIGKILL');
 
 export class OriginEnds {
   readonly #shared: SharedState;

@@ -86,6 +86,8 @@ export class CommandRun {
   #timeLimit: NodeJS.Timeout | undefined;
   /** Settles when the signals that `end` has asked for have ended the process tree. */
   #ending: Promise<void> | null = null;
+  /** It has exited within its grace time after SIGINT or SIGHUP. */
+  #hasStoppedInTime = false;
 
   constructor(order: ProcessOrder, host: CommandHost) {
     this.#order = order;
@@ -209,7 +211,8 @@ export class CommandRun {
     await this.#ending;
 
     if (launch !== null && cause === 'exited') return { ...(await launch.end(exit)), durationMs };
-    return { outcome: outcomeOf(cause, exit), leftRunning, durationMs };
+    const inTime = this.#hasStoppedInTime ? { in_time: true } : {};
+    return { outcome: { ...outcomeOf(cause, exit), ...inTime }, leftRunning, durationMs };
   }
 
   #noteStart(spawned: SpawnedProcess): StartedCommand {
@@ -262,7 +265,10 @@ export class CommandRun {
 
   async #signalThenKill({ processTree, exited }: StartedCommand): Promise<void> {
     const { launch, stopGraceMs } = this.#host;
-    const exitOrGraceOver = () => Promise.race([exited, pause(stopGraceMs)]);
+    const exitOrGraceOver = async (): Promise<void> => {
+      const hasExited = await Promise.race([exited.then(() => true), pause(stopGraceMs)]);
+      this.#hasStoppedInTime = hasExited === true && this.#stopSignal !== 'SIGTERM';
+    };
 
     let killAfterMs = stopGraceMs;
     if (launch !== null) {

@@ -150,7 +150,7 @@ const itemFields = {
     exited: { code: isCode },
     signaled: { signal: isText },
     timeout: endFields,
-    cancelled: endFields,
+    cancelled: { ...endFields, in_time: orAbsent(isFlag) },
     spawn_failed: { message: isText },
     unknown: { message: isText },
   }),

@@ -103,7 +103,8 @@ export const outcomeSchema = z.discriminatedUnion('kind', [
   z.object({ kind: z.literal('exited'), code: exitCode }),
   z.object({ kind: z.literal('signaled'), signal: z.string().regex(/^SIG[A-Z0-9+-]{1,12}$/) }),
   z.object({ kind: z.literal('timeout'), ...endedShape }),
-  z.object({ kind: z.literal('cancelled'), ...endedShape }),
+  /** `in_time`: it has ended after Ctrl-C or a hang-up, before meshwork had to kill it. */
+  z.object({ kind: z.literal('cancelled'), ...endedShape, in_time: z.boolean().optional() }),
   z.object({ kind: z.literal('spawn_failed'), message: z.string().max(REASON_CHARS_MAX) }),
   /** The runner ended while the attempt ran, so nobody knows the outcome. */
   z.object({ kind: z.literal('unknown'), message: z.string().max(REASON_CHARS_MAX) }),
@@ -116,6 +117,12 @@ export type Outcome = z.infer<typeof outcomeSchema>;
  */
 export const endedByItself = ({ kind }: Outcome): boolean =>
   kind === 'exited' || kind === 'signaled';
+
+/** Whether meshwork has killed a cancelled command. A script that ends by `kill 0` has the same signal. */
+export const wasEndedByForce = (outcome: Outcome): boolean =>
+  outcome.kind === 'cancelled' &&
+  outcome.in_time !== true &&
+  (outcome.signal === 'SIGTERM' || outcome.signal === 'SIGKILL');
 
 export const hasPassed = (outcome: Outcome): boolean =>
   outcome.kind === 'exited' && outcome.code === 0;
