@@ -147,6 +147,7 @@ async function removeWorkspaces(
     projects.shelfTerms.conflictsFolder,
     await projects.removedWorkTrees(),
   );
+  await projects.noteAppliedJobs();
   const removed = [...trees.removed, ...stores.removed];
 
   const namesNotRemoved = names.filter((name) => !removed.includes(name));
