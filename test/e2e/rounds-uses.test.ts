@@ -142,6 +142,21 @@ describe('commands that overlap', () => {
     },
   );
 
+  it('`map` on two nodes exits with 125 if rows of an ignored database are lost', async () => {
+    const p = await mesh.project({
+      '.gitignore': '*.db\n',
+      'insert.mjs': `import { DatabaseSync } from 'node:sqlite';
+        const db = new DatabaseSync('rows.db', { timeout: 60_000 });
+        db.exec('create table if not exists items (id); insert into items values (' + process.argv[2] + ')');`,
+    });
+    const items = Array.from({ length: 8 }, (_, at) => String(at));
+    const words = ['map', '-j8', ...ON_ALIKE, '--', 'node insert.mjs {}', ':::', ...items];
+    expect(await p.cli(...words)).toMatchObject({
+      code: 125,
+      stderr: expect.stringMatching(/rows\.db.*--on NODE/),
+    });
+  });
+
   it('`diff` and `undo` after a `map` on two nodes take all its items, and nothing from before it', async () => {
     const p = await mesh.project(LETTERS);
     await p.run('n1', 'echo before > all.txt');

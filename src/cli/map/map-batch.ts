@@ -1,6 +1,6 @@
 // Runs the jobs of one `map`, and prints their output.
 import type { Halt } from '../../client/batch/halt.ts';
-import { mapExitCode } from '../run/exit-code.ts';
+import { EXIT_MESHWORK, mapExitCode } from '../run/exit-code.ts';
 import type { CommandTemplate, Item } from './command-template.ts';
 import type { Joblog, JoblogOutcome } from './joblog.ts';
 import { ARGUMENT_BYTES_MAX } from './map-arguments.ts';
@@ -60,6 +60,7 @@ export class MapBatch {
   #hasNoArguments = true;
   /** How many jobs were cancelled before they began. */
   #cancelledUnbegun = 0;
+  #lostUpdate: string | undefined;
   readonly #takenSlots = new Set<number>();
   /** The signal that has ended the batch. */
   #signal: string | null = null;
@@ -95,8 +96,8 @@ export class MapBatch {
   }
 
   /**
-   * @returns the exit code: that of the signal that ended the batch, else the number of failed
-   *   jobs, at most 101
+   * @returns the exit code: that of the signal that ended the batch, 125 if jobs have overwritten
+   *   each other's work, else the number of failed jobs, at most 101
    */
   async run(): Promise<number> {
     const timer = setInterval(() => {
@@ -121,6 +122,10 @@ export class MapBatch {
     }
 
     if (this.#signal !== null) return signalExitCode(this.#signal);
+    if (this.#lostUpdate !== undefined) {
+      printError(`${this.#lostUpdate}: run them on one machine, with --on NODE [incomplete]`);
+      return EXIT_MESHWORK;
+    }
     return mapExitCode(this.#batch.progress.failed + this.#unknownItems.leftOut.length);
   }
 
@@ -192,6 +197,7 @@ export class MapBatch {
   #onEnd({ item, output, startedMs, hasBegun }: BatchJob<Item, SpooledJob>, run: RunReport): void {
     this.#waitLine.onJobEnd();
     this.#hasItemBegun ||= hasBegun;
+    this.#lostUpdate ??= run.notice_facts?.lost_update;
     this.#takenSlots.delete(item.slot);
     output.stdout.seal();
     output.stderr.seal();

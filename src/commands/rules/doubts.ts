@@ -42,7 +42,7 @@ const WORKS_ONLY_THERE = {
 
 /** Of several doubts with one consequence, the first in this order is told. */
 const KINDS_OF_DOUBTS = {
-  /** The node's version of a source has lost to the one here. */
+  /** The node's version of a source or a database has lost to the one here. */
   conflict: FAILS,
   /** A job was given up, and a file of it was written here, too. `JobEnds` fails a check as well. */
   'redone here': FAILS,
@@ -52,7 +52,7 @@ const KINDS_OF_DOUBTS = {
   'source left there': FAILS,
   /** A script has written a secret, which never replaces the one here unasked. */
   'renewed secret': { ...FAILS, acceptedBy: ['--clean'] },
-  /** A source or a commit waits for a circumstance here to end, such as a rebase. */
+  /** A source, database or commit waits for a circumstance here to end, such as a rebase. */
   'waiting change': { ...FAILS, waits: true },
 
   /** A tracked file is held for the change itself, so that each run elsewhere would fare alike. */
@@ -113,6 +113,9 @@ const KINDS_OF_DOUBTS = {
     whyAgain: (node) =>
       `it changed a tracked file on ${node}, which lacks your locale (see \`meshwork doctor\`)`,
   },
+
+  /** A batch has written one database or the like on two machines. Its client fails, and no item. */
+  'lost update': STANDS,
 
   /** The result is right, or as right as a run here would make it, or the user has chosen so. */
   'only informs': STANDS,

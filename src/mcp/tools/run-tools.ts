@@ -1,5 +1,5 @@
 // The MCP tools that run commands, one at a time or as a batch.
-import { assert, messageOf } from '../../util/index.ts';
+import { assert, cliCommand, messageOf } from '../../util/index.ts';
 import { enforceHalt, type Halt, parseHalt } from '../../client/batch/halt.ts';
 import { nullIfRefused, type RunReport } from '../../client/run-reports.ts';
 import { countedFailureTexts } from '../../jobs/rules/tries/try-texts.ts';
@@ -8,6 +8,7 @@ import { splitJobOf } from '../../split/split-job.ts';
 import { type SplitReport, withSplitFacts } from '../../split/split-facts.ts';
 import type { JobSpec, Target } from '../../client/types.ts';
 import { batchDocument } from '../results/batch-report.ts';
+import { briefNotices } from '../results/brief-fields.ts';
 import { type CallPlan, type CommandsRun, runCommands } from './call-run.ts';
 import { withCdAsCwd } from './cd-as-cwd.ts';
 import type { DaemonApi } from '../daemon-connection.ts';
@@ -151,11 +152,18 @@ function resultOfBatch(
   { waitS, startedMs }: PlannedCall,
   { client, files }: ToolCall,
 ): ToolResult {
-  const isError = entries.every(({ outcome }) => meshworkFailed(outcome.run));
+  const ofLoss = entries
+    .flatMap(({ outcome }) => outcome.run.notice_facts?.lost_update ?? [])
+    .slice(0, 1)
+    .map(
+      (loss) =>
+        `${loss}: run them on one machine, by offload_to or \`${cliCommand('map --on NODE')}\``,
+    );
+  const isError = ofLoss.length > 0 || entries.every(({ outcome }) => meshworkFailed(outcome.run));
   const document = batchDocument(entries, {
     charsMax: charsMaxOf(client, isError),
     waitS,
-    notices,
+    notices: [...briefNotices(ofLoss), ...notices],
     wallMs: performance.now() - startedMs,
     shorten: client.showsResultsToModel ? entryForModels : undefined,
     openFile: () => files.create(newBatchFileName()),

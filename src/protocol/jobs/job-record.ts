@@ -119,6 +119,8 @@ const noticeFactsSchema = z.object({
   explained_paths: z.array(leftThereSchema.shape.path).max(LEFT_THERE_MAX).optional(),
   /** Some of those paths have no notice here, since the session got it with an earlier job. */
   explained_before: z.literal(true).optional(),
+  /** Which files have lost work of the job's batch. That fails the batch, and none of its items. */
+  lost_update: text.optional(),
   /** How many notices had no room. The last line of the list then only says this number. */
   omitted: z.int().positive().optional(),
 });

@@ -17,6 +17,9 @@ import type { ProjectFacts } from '../thread/executor-interface.ts';
  */
 const CONSENTED_MAX = 64;
 
+/** A job fails for the loss of at most this many paths by naming them. */
+const MENTIONED_MAX = 64;
+
 /** Merges are told of at most this many appended paths, and as many overwritten ones. */
 const REDIRECTED_MAX = 256;
 
@@ -57,6 +60,12 @@ export function consentedPaths(
     cleared: withinLimit(removals.filter(({ isRecursive }) => isRecursive).map(({ path }) => path)),
   };
 }
+
+/** The paths, as text, that the words of a command may name. */
+export const mentionedPaths = (typed: TypedCommands, root: string, folderBytes: string): string[] =>
+  [...new Set(pathsInWords(typed, root, folderBytes).touched)]
+    .slice(0, MENTIONED_MAX)
+    .map(textOfBytes);
 
 /**
  * Finds the paths to which a command redirects output. Merges take from it whether a new file is

@@ -144,13 +144,18 @@ export class RoundRecords {
     if (hasNews) projects.noteApplied(terms.scan.project);
 
     // What an earlier job has left pending may be held or lose only now.
-    const followsOther = jobs.inTree(terms).some(({ stage }) => stage === 'partly returned');
+    const earlier = jobs.inTree(terms).filter(({ stage }) => stage === 'partly returned');
+    const writers = [...round.jobs, ...earlier];
     for (const job of round.jobs) {
       const mayHaveMadeProducts =
         job.purpose === 'build' || job.losesPrograms === 'outdated' || round.jobs.length === 1;
-      const isAlone = round.jobs.length === 1 && !followsOther;
       const own = ofRound.doubts.filter(({ kind }) => kind !== 'redone here' || job.wasGivenUp);
-      const news = { ...ofRound, doubts: isAlone ? own : amongOtherJobs(own, mayHaveMadeProducts) };
+      const doubts = own.flatMap((doubt) =>
+        writers.length === 1 || (doubt.kind === 'conflict' && isLoser(job, writers, outcome))
+          ? doubt
+          : amongOtherJobs([doubt], mayHaveMadeProducts),
+      );
+      const news = { ...ofRound, doubts };
       // What was written here in the gap is settled, so a job that runs on merges again.
       if (hasSettledTree(round) && !outcome.hasPending && outcome.running.includes(job.job))
         jobs.updateInMemory(job, { wasGivenUp: false });
@@ -200,6 +205,14 @@ export class RoundRecords {
     registry.noteProducts(terms, products, areOfChecks);
   }
 }
+
+/**
+ * Whether a version that has lost in a shared tree counts as this job's: if its words name the file,
+ * or if all others are checks and live jobs.
+ */
+const isLoser = (job: TreeJob, writers: readonly TreeJob[], { changes }: RoundOutcome): boolean =>
+  changes.conflicts.some((path) => job.mentioned?.includes(path)) ||
+  writers.every((other) => other.job === job.job || other.purpose === 'check' || other.isLive);
 
 const ranDuring = ({ job, stage }: TreeJob, outcome: RoundOutcome): boolean =>
   stage === 'running' || outcome.running.includes(job);

@@ -43,6 +43,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */
   readonly returns: boolean;
   readonly asked: readonly string[];
+  /** The paths that the words of its command may name. */
+  readonly mentioned?: readonly string[];
   /** The untracked secrets that the job did not get, for notices. */
   readonly withheld: readonly string[];
   /** The secrets that the user has skipped, if the job is a build. */

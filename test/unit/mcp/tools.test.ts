@@ -57,6 +57,15 @@ it('parallel_execute shows the notice of one command among very many', async () 
   expect(JSON.stringify(document)).toContain(notices[0]);
 });
 
+it('parallel_execute is an error if updates were lost, although no command has failed', async () => {
+  const lost = { ...ENDED, notice_facts: { lost_update: 'rows are lost' } };
+  const daemon = new FakeDaemon(() => Promise.resolve(lost));
+  expect(await parallelExecute(of(daemon)).run({ commands: ['a', 'b'] }, quiet())).toMatchObject({
+    isError: true,
+    document: { failed: 0, notices: [expect.stringMatching(/^rows are lost: .*offload_to/)] },
+  });
+});
+
 describe('cluster_bash', () => {
   it('cluster_bash submits a shell line with the time limit of the settings, without stdin', async () => {
     const daemon = new FakeDaemon((_, io) => {

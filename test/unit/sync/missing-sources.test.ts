@@ -1,13 +1,15 @@
 /** Unless a command is a check, its exit code of 0 says that its changes to sources are here. */
 import { expect, it } from 'vitest';
+import { type JobOptions, LIVE } from '../../fixtures/played-project.ts';
 import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
 
 const nodes = new RoundsInProcess();
 
 const WORKFLOW = '.github/workflows/ci.yml';
 const FILES = {
-  '.gitignore': '*.tmp\n',
+  '.gitignore': '*.tmp\n*.db\n',
   'gen.ts': 'old\n',
+  check: 'eval "$LINE"\n',
   [WORKFLOW]: 'v1\n',
   'bump.sh': `echo v2 > ${WORKFLOW}\n`,
 };
@@ -22,6 +24,59 @@ it('a generator whose version of a source loses fails, and is told how to apply 
     success: false,
     error: { code: 'incomplete', message: expect.stringContaining(`apply ${job.id} gen.ts`) },
   });
+});
+
+const CHECK: JobOptions = { through: './check' };
+const NAMES_IT: JobOptions = { through: ': --out=gen.ts; eval "$LINE"' };
+
+it.each([
+  { how: 'beside a check', own: {}, other: CHECK, fails: true },
+  { how: 'beside a live job', own: {}, other: LIVE, fails: true },
+  { how: 'that names it, beside a script', own: NAMES_IT, other: {}, fails: true },
+  { how: 'beside a script, which may as well have written it', own: {}, other: {}, fails: false },
+])('a source loses, and a generator $how fails: $fails', async ({ own, other, fails }) => {
+  const p = await nodes.project(FILES);
+  await p.here.only('chmod +x check');
+  const bystander = await p.start('n1', other);
+  const job = await p.start('n1', own);
+  // No round may bring the node's version home before the edit.
+  await job.appendAndKeepOpen('gen.ts', '');
+  await job.only('echo generated > gen.ts');
+  await p.here.only('echo edited > gen.ts');
+  await job.close('gen.ts');
+  expect([await job.end(), await bystander.end()]).toMatchObject([
+    { success: !fails },
+    { success: true },
+  ]);
+});
+
+const MAKES_DATABASE = String.raw`printf 'SQLite format 3\0' > dev.db`;
+
+it('a script fails while its rows wait for a database that is open here', async () => {
+  const p = await nodes.project(FILES);
+  await p.here.only(MAKES_DATABASE);
+  await p.here.appendAndKeepOpen('dev.db', '');
+  const { error } = await p.play('n1', 'echo row >> dev.db');
+  expect(error?.message).toContain('a program here is writing to dev.db');
+});
+
+it('a script whose version of a database loses fails, and is told how to apply it', async () => {
+  const p = await nodes.project(FILES);
+  await p.here.only(MAKES_DATABASE);
+  const job = await p.start('n1');
+  await job.only('echo there >> dev.db');
+  await p.here.only('echo here >> dev.db');
+  expect((await job.end()).error?.message).toContain(`apply ${job.id} dev.db`);
+});
+
+it.each([
+  { who: 'a check', path: 'dev.db', options: CHECK },
+  { who: 'a script', path: 'trace.tmp', options: {} },
+])('$who succeeds although its $path is open here', async ({ path, options }) => {
+  const p = await nodes.project(FILES);
+  await p.here.only(`chmod +x check; ${MAKES_DATABASE}`);
+  await p.here.appendAndKeepOpen(path, 'here');
+  expect(await p.play('n1', `echo there >> ${path}`, options)).toMatchObject({ success: true });
 });
 
 it('a bump whose change of a tracked workflow is held fails, and is told how to apply it', async () => {

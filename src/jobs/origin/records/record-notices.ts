@@ -140,9 +140,11 @@ export const withRemedies = (record: JobRecord, remedies: readonly string[]): Jo
 /** Adds the notices of the job's rounds. The record must have their changes already. */
 export function withNoticesOfRounds(
   record: JobRecord,
-  { notices, noticeFacts = [] }: Pick<ReturnResult, 'notices' | 'noticeFacts'>,
+  { notices, noticeFacts = [], doubts }: Pick<ReturnResult, 'notices' | 'noticeFacts' | 'doubts'>,
 ): JobRecord {
-  const extended = withNotices(record, notices);
+  const loss = doubts?.find(({ kind }) => kind === 'lost update');
+  const withLoss = loss ? withFacts(record, { lost_update: asRecorded(loss.text) }) : record;
+  const extended = withNotices(withLoss, notices);
   const factsOfShown = noticeFacts.filter(({ notice }) =>
     extended.notices.includes(asRecorded(notice)),
   );

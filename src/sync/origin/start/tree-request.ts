@@ -1,7 +1,7 @@
 // Describes a starting job: to its executor, to the rounds with its tree, and for its own record.
 import { basename } from 'node:path';
 import { bytesOfText } from '../../../util/index.ts';
-import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
+import { isItemOfBatch, type JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { NO_CHANGES } from '../../../protocol/sync/changes.ts';
 import { folderOf, nameOf } from '../../../protocol/sync/tree-path.ts';
@@ -17,7 +17,7 @@ import type { RoundOutcome, TreeTerms } from '../../thread/origin-interface.ts';
 import type { TreeLink } from '../../thread/tree-channel.ts';
 import { missingBuilds } from '../installs/copied-builds.ts';
 import { buildsNamedBy, type JobProject } from '../job-project.ts';
-import { consentedPaths, redirectedPaths, withheldFrom } from '../named-paths.ts';
+import { consentedPaths, mentionedPaths, redirectedPaths, withheldFrom } from '../named-paths.ts';
 import { rootsOf } from '../joined-folders.ts';
 import type { TreeJob } from '../tree-jobs.ts';
 import { skippedFromBuild } from '../skipped-files.ts';
@@ -169,6 +169,7 @@ export function treeJobOf(
     terms,
     isLive,
     ...(isLive && spec.serves !== undefined && { isFollower: true }),
+    isItemOfBatch: isItemOfBatch(spec),
     purpose: scanned.purpose,
     programUse: scanned.programUse,
     namesOs: spec.requires.os !== null,
@@ -181,6 +182,7 @@ export function treeJobOf(
     returns: sync.returns,
     ...consentedPaths(scanned.typed, project.root, folder, spec.group?.commands.length),
     redirected: redirectedPaths(scanned.typed, project.root, folder),
+    mentioned: mentionedPaths(scanned.typed, project.root, folder),
     withheld: withheldOf(scanned),
     skipped: skippedFromBuild(scanned),
     boundHere,

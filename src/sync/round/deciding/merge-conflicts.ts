@@ -250,7 +250,7 @@ async function fetchAndMerge(
 }
 
 /** How a file was written, as far as its provenance and the `>` and `>>` of the commands tell. */
-function writingOf(store: ProjectStore, { states, jobs }: Situation, path: string): Writing {
+export function writingOf(store: ProjectStore, { states, jobs }: Situation, path: string): Writing {
   const isFromJob = provenanceOf(store, states, path) !== undefined;
   for (const redirection of ['overwritten', 'appended'] as const) {
     if (jobs.some(({ redirected }) => redirected?.[redirection].includes(path)))

@@ -9,6 +9,7 @@ import type { Scans, Situation } from '../situation.ts';
 import type { Decided } from '../steps/decide.ts';
 import { handedOverMatcher } from './handed-over.ts';
 import { findLeft } from './left-there.ts';
+import { doubtUpdates, isUsersDatabase } from './lost-updates.ts';
 import { noteUnfitBuilds, reportWrittenBeside } from './missed-products.ts';
 import { doubtLostPrograms, findOutdatedHere } from './old-programs.ts';
 import type { Outputs } from '../steps/out-files.ts';
@@ -112,20 +113,30 @@ const isPending = (syncState: SyncState, { postponed }: Decided, path: string): 
 
 /** Changes that wait for a program here to close their files count as held back. */
 function reportOpenHere(
-  { request, report, syncState }: Pick<Round, 'request' | 'syncState' | 'report'>,
-  { jobs, states }: Situation,
+  { request, report, store, syncState }: Round,
+  situation: Situation,
   decided: Decided,
 ): void {
+  const { jobs, states } = situation;
   const blocked = [...withWholeUnits(decided.open.here, decided.units)].filter((path) =>
     isPending(syncState, decided, path),
   );
   if (blocked.length === 0) return;
   for (const path of blocked) report.held.add(path);
 
+  // Another item of the batch may be the program that has a database open.
+  const databases = blocked.filter((path) =>
+    isUsersDatabase(store, situation, decided.units, path),
+  );
+  const isBatch = jobs.some(({ isItemOfBatch }) => isItemOfBatch);
+  if (isBatch) doubtUpdates({ report }, databases);
+  const lacksWork =
+    blocked.some((path) => isSource(states, path)) || (!isBatch && databases.length > 0);
+
   const job = jobs[0]?.job ?? '';
   const apply = quotedCommand(`apply ${job}`);
   report.notify(
-    blocked.some((path) => isSource(states, path)) ? 'waiting change' : 'only informs',
+    lacksWork ? 'waiting change' : 'only informs',
     `a program here is writing to ${namesOfPaths(blocked)}, ` +
       `so what was changed in it on ${request.nodeName} is not here: ` +
       `once it is closed, ${apply} or the next command there brings the change`,

@@ -41,7 +41,7 @@ export class ShelfWriter {
    * its duplicate, and such a loss is not reported.
    */
   readonly losses = new Map<string, EndpointName | 'first copy'>();
-  /** The sources among these whose version there has lost to other work than that of its batch. */
+  /** The sources and databases among these that have lost to other work than that of their batch. */
   readonly lostSources = new Set<string>();
   readonly reasonsWithTrackedFiles = new Set<HoldReason>();
   readonly #request: RoundRequest;

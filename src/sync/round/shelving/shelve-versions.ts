@@ -30,6 +30,7 @@ import type { ShelfFile } from '../../shelf/shelf.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import { backUpHere } from '../contents/hash-and-back-up.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
+import { isUsersDatabase } from '../notices/lost-updates.ts';
 import type { Round } from '../running-round.ts';
 import type { SyncState } from '../state/sync-state.ts';
 import type { ShelfWriter } from './shelf-writer.ts';
@@ -312,26 +313,27 @@ function comesWithCommits(
 function shelveLosers(
   request: RoundRequest,
   store: ProjectStore,
-  { states, jobs }: Situation,
+  situation: Situation,
   { plan, losers, units, postponed }: ToShelve,
   shelfWriter: ShelfWriter,
 ): void {
+  const { states, jobs } = situation;
   // A batch may run a second copy of a slow job, and then cuts the first one off.
   const wasJobCutOff = jobs.some(({ stage }) => stage === 'interrupted');
   const losesToSecondCopy = (path: string): boolean =>
     request.isSecondCopy ||
     (wasJobCutOff && provenanceOf(store, states, path)?.isSecondCopy === true);
 
-  const isBatch = request.batch !== undefined;
+  const isBatch = jobs.some(({ isItemOfBatch }) => isItemOfBatch);
   const files: ShelfFile[] = [];
   for (const { path, entry, side } of losers) {
     if (postponed.has(path)) continue;
 
     shelfWriter.losses.set(path, losesToSecondCopy(path) ? 'first copy' : side);
-    // The items of a batch would overwrite each other here, too.
+    // What an item loses to another one fails their batch: see `noteLostUpdates`.
     const mayLoseToItem = isBatch && provenanceOf(store, states, path) !== undefined;
-    if (side === 'there' && isSource(states, path) && !mayLoseToItem)
-      shelfWriter.lostSources.add(path);
+    const isWork = isSource(states, path) || isUsersDatabase(store, situation, units, path);
+    if (side === 'there' && isWork && !mayLoseToItem) shelfWriter.lostSources.add(path);
 
     const winner = entryAfter(plan, states.here, path);
     files.push(

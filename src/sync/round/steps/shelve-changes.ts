@@ -1,4 +1,5 @@
 // The third step of a round saves what placing the plan would destroy.
+import { noteLostUpdates } from '../notices/lost-updates.ts';
 import type { Round } from '../running-round.ts';
 import type { Situation } from '../situation.ts';
 import type { Decided } from './decide.ts';
@@ -18,5 +19,7 @@ export async function shelveChanges(
   const unstoredRecords = await dropToolRecords(round, situation, plan, decided.fetcher);
 
   const unsteady = new Set([...decided.unsteady, ...unstored, ...unstoredRecords]);
-  return { ...decided, plan, postponed, unsteady };
+  const shelved = { ...decided, plan, postponed, unsteady };
+  noteLostUpdates(round, situation, shelved);
+  return shelved;
 }

@@ -32,7 +32,7 @@ interface ProductRules {
 }
 
 /** See https://www.sqlite.org/fileformat.html. A database that is at rest may have no journal. */
-const SQLITE_HEAD = 'SQLite format 3\0';
+export const SQLITE_HEAD = 'SQLite format 3\0';
 
 export interface PrevailingProducts {
   /** The products that both sides get as they are there, whatever has happened to them here. */
@@ -90,7 +90,7 @@ export function prevailingProducts(
   return { paths, editedSources: contested.some((path) => paths.has(path)) ? editedSources : [] };
 }
 
-function wasWritten(states: States, side: EndpointName, path: string): boolean {
+export function wasWritten(states: States, side: EndpointName, path: string): boolean {
   const entry = states[side].get(path);
   return isFileOrLink(entry) && !isSame(entry, states.agreed.get(path));
 }

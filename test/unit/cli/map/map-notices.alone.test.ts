@@ -50,6 +50,11 @@ test('a notice that holds for many arguments is printed with the first, and coun
   expect(text).toBe('meshwork: 1: the same\nmeshwork: 2: its own\nmeshwork: 4 more: the same\n');
 });
 
+test('`map` says once that updates were lost, and how to avoid that', async () => {
+  const text = await said((job) => job.end({ notice_facts: { lost_update: 'rows are lost' } }));
+  expect(text).toMatch(/^meshwork: rows are lost: .*--on NODE \[incomplete\]\n$/);
+});
+
 test('jobs that a halt has ended before they ran count as not started', async () => {
   const runAndFailOnlyFirst = (job: FakeJob, arg: string): void => {
     if (arg !== '1') return;

@@ -244,6 +244,8 @@ it.each<[keyof typeof JOBS, DoubtKind[], Verdict['follows']]>([
   ['a check', ['held change', 'conflict'], 'stands'],
   ['a check that only another node can run', ['held change'], 'stands'],
   ['a shell', ['conflict'], 'stands'],
+  ['a script', ['lost update'], 'stands'],
+  ['a build', ['lost update', 'unfit build'], 'again here'],
 ])('%s with the doubts %j: %s', (job, kinds, follows) => {
   expect(verdictAmid(doubtsOf(...kinds), job).follows).toBe(follows);
 });

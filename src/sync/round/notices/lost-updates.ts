@@ -1,0 +1,93 @@
+// Some files collect the work of many commands, as a database does its rows. If two machines write
+// such a file at once, one version takes the other's place, where one folder would have the work of
+// both. No single item of a batch is at fault then, so the batch as a whole fails.
+import { nameOf } from '../../../protocol/sync/tree-path.ts';
+import { bytesOfText } from '../../../util/index.ts';
+import { isBuildState } from '../../rules/machine-code.ts';
+import { SQLITE_HEAD, wasWritten } from '../../rules/round/job-products.ts';
+import {
+  type AtomicUnits,
+  hasSameContent,
+  isSource,
+  timeOf,
+} from '../../rules/round/path-states.ts';
+import { hasDependencyName } from '../../rules/sent-dependencies.ts';
+import { isToolCache } from '../../rules/tool-caches.ts';
+import { readHead } from '../../scan/file-entries.ts';
+import { writingOf } from '../deciding/merge-conflicts.ts';
+import type { Round } from '../running-round.ts';
+import type { Situation } from '../situation.ts';
+import type { ProjectStore } from '../state/project-store.ts';
+import type { Decided } from '../steps/decide.ts';
+import { namesOfPaths } from './report.ts';
+
+const DATABASE_NAME = /\.(?:db|duckdb|sqlite3?)$/;
+/** Commands mostly add to such a file. While it is new on both sides, only its name tells that. */
+const RECORDS_NAME = /\.(?:csv|tsv|jsonl|ndjson)$/;
+
+/** A check is not run for its files. A build, such as `cargo run`, may be, outside of its build folder. */
+const mayBeRunFor = ({ jobs }: Situation, units: AtomicUnits, path: string): boolean =>
+  jobs.some(
+    ({ purpose }) =>
+      purpose === undefined || (purpose === 'build' && units.get(path)?.kind !== 'build'),
+  );
+
+/** Tools keep databases and lists of their own, such as `.coverage` and `.ninja_log`. */
+const isOfTool = ({ states }: Situation, path: string): boolean =>
+  nameOf(path).startsWith('.') ||
+  isBuildState(path) ||
+  isToolCache(path) ||
+  hasDependencyName(states.ignoredRootOf(path) ?? '');
+
+/** Whether a file is a database whose rows a job may have been run for. */
+export function isUsersDatabase(
+  { project }: ProjectStore,
+  situation: Situation,
+  units: AtomicUnits,
+  path: string,
+): boolean {
+  if (!mayBeRunFor(situation, units, path) || isOfTool(situation, path)) return false;
+  if (units.get(path)?.kind === 'database' || DATABASE_NAME.test(path)) return true;
+  return readHead(`${bytesOfText(project.root)}/${path}`).startsWith(SQLITE_HEAD);
+}
+
+/** Notes the files of which the plan keeps the work of only one side, if a batch ran in the tree. */
+export function noteLostUpdates(round: Round, situation: Situation, decided: Decided): void {
+  const { request, store, shelfWriter } = round;
+  const { states, jobs } = situation;
+  const { units } = decided;
+  if (request.isSecondCopy || !jobs.some(({ isItemOfBatch }) => isItemOfBatch)) return;
+
+  const keepsOneVersion = (path: string): boolean =>
+    wasWritten(states, 'here', path) &&
+    wasWritten(states, 'there', path) &&
+    !decided.merged.has(path) &&
+    !decided.postponed.has(path) &&
+    !decided.holdReasons.has(path) &&
+    shelfWriter.losses.get(path) !== 'first copy';
+
+  const collectsWork = (path: string): boolean => {
+    const here = states.here.get(path);
+    const there = states.there.get(path);
+    const writing = writingOf(store, situation, path).there;
+    const isAlike = hasSameContent(here, there);
+    // Each run adds to these, so two runs may leave them alike. One write has one time.
+    if (writing === 'appended' || path.endsWith('.gcda'))
+      return !isAlike || timeOf(here) !== timeOf(there);
+
+    if (isAlike || writing === 'overwritten' || !mayBeRunFor(situation, units, path)) return false;
+    if (isSource(states, path) || isUsersDatabase(store, situation, units, path)) return true;
+    const isAppended = states.agreed.has(path)
+      ? states.grewThere.has(path)
+      : RECORDS_NAME.test(path);
+    return isAppended && !isOfTool(situation, path);
+  };
+
+  doubtUpdates(round, [...states.changed].filter(keepsOneVersion).filter(collectsWork));
+}
+
+export function doubtUpdates({ report }: Pick<Round, 'report'>, paths: readonly string[]): void {
+  if (paths.length === 0) return;
+  const text = `not all that the commands wrote to ${namesOfPaths(paths)} is here, since that was written on several machines at once`;
+  report.doubts.set('lost update', text);
+}
