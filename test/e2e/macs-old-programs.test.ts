@@ -226,6 +226,38 @@ describe.skipIf(lacks('make', 'gcc'))('two Macs that each keep their own build',
     },
   );
 
+  const namedTests = sharedRun(async () => {
+    const root = machines.project({ ...FILES, 'other.test.js': `const app = 'app';\n` });
+    await machines.on('laptop', root, 'make test');
+    await nextSecondBegins();
+    await machines.on('desk', root, 'make');
+    const ofSameSources = await machines.on('laptop', root, 'node --test');
+    await edit(root, 0);
+    await machines.on('desk', root, 'make');
+    const refused = await machines.on('laptop', root, 'node --test');
+    const otherFile = await machines.on('laptop', root, 'node --test other.test.js');
+    const advice = /`(make .*)`/.exec(refused.error?.message ?? '')?.[1] ?? 'false';
+    const advised = await machines.on('laptop', root, advice);
+    const afterAdvice = await machines.on('laptop', root, 'node --test');
+    return { ofSameSources, refused, otherFile, advised, afterAdvice };
+  });
+
+  it("tests that name the named Mac's old program are refused before they start", async () => {
+    expect((await namedTests()).refused).toMatchObject({
+      executed_on: null,
+      error: {
+        message: expect.stringMatching(/app\.test\.js names app.*`make app && node --test`/),
+      },
+    });
+  });
+
+  it.each(['ofSameSources', 'otherFile', 'advised', 'afterAdvice'] as const)(
+    'tests that meet no old program run on the named Mac: %s',
+    async (step) => {
+      expect((await namedTests())[step]).toMatchObject({ executed_on: 'laptop', success: true });
+    },
+  );
+
   const routedTests = sharedRun(async () => {
     const root = machines.project(FILES);
     await machines.on('laptop', root, 'make test');

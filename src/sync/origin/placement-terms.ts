@@ -26,6 +26,7 @@ import type { Project, ScanRefusal } from '../thread/executor-interface.ts';
 import type { SendCost, SendCosts, Survey } from '../thread/origin-interface.ts';
 import { buildsNamedBy, dependenciesTo, type JobProject } from './job-project.ts';
 import { fromOwnFolder, rootsOf } from './joined-folders.ts';
+import { usesSharedTree } from './programs-of-tests.ts';
 import type { ProductsAt } from './project-registry.ts';
 import { whyUnsynced } from './unsynced-paths.ts';
 
@@ -36,6 +37,10 @@ interface PlacementFacts extends Pick<WorkspaceTerms, 'imagesAt'> {
   readonly purpose: Purpose;
   /** Set if the job is a build whose bundle would lack the variables of a skipped file. */
   readonly reasonOfBundle: ReasonToStay | null;
+  /** The programs here that the job builds for its tests. */
+  readonly programsOfTests: readonly string[];
+  /** By node, why the job's tests would pass on an outdated program there. */
+  readonly oldPrograms: ReadonlyMap<NodeId, string>;
   readonly canRunHere: boolean;
   readonly hasSlots: boolean;
   readonly acceptsAnyPlatform: boolean;
@@ -75,14 +80,16 @@ export function placementTermsOf(facts: PlacementFacts): WorkspaceTerms {
 
   return {
     needsOwnPath: whyNeedsOwnPath(survey, scanned.typed, rootsOf(project)) ?? ofCoverage,
-    refusedBy: (node) => refusalOfDependencies(facts, node),
+    refusedBy: (node) => refusalOfDependencies(facts, node) ?? refusalOfOldProgram(facts, node),
     lockAdvice: scanned.installPlan.ok ? undefined : scanned.installPlan.error.lockAdvice,
     bytesTo: (node) => transferTo(facts, node).bytes + dependencyBytesTo(facts, node),
     lacksCopy: (node) => lacksCopy(scanned, node),
     whyAvoided: (node, hasNeededBuild = false) =>
       hasNeededBuild
         ? whyAvoided(facts, node)
-        : (whyAvoided(facts, node, neededBuild) ?? whyTestMeetsOldProgram(facts, node)),
+        : (whyAvoided(facts, node, neededBuild) ??
+          whyTestMeetsOldProgram(facts, node) ??
+          whyTestLeavesOldProgram(facts, node)),
     keepsOwnBuild: (node) => facts.placeDifference(node) !== null,
     productsAt,
     imagesAt,
@@ -181,8 +188,7 @@ function whyTestMeetsOldProgram(
   node: NodeId,
 ): WhyAvoided | null {
   if (scanned.programUse !== 'tests' || !canRunHere || !hasSlots) return null;
-  // A private tree has no program of earlier commands.
-  if (scanned.sync.clean || !scanned.sync.returns) return null;
+  if (!usesSharedTree(scanned.sync)) return null;
 
   const older = scanned.survey.olderPrograms[scanned.nodesWithTree.indexOf(node)] ?? [];
   if (older.length === 0 || placeDifference(node) === null) return null;
@@ -191,6 +197,29 @@ function whyTestMeetsOldProgram(
     text: `has an older build of ${names}, which the tests may start`,
     grammar: 'predicate',
   };
+}
+
+/** Behind the shims, nothing tells that the next command of the line starts such a program. */
+function whyTestLeavesOldProgram(
+  { programsOfTests: programs, canRunHere, hasSlots, placeDifference }: PlacementFacts,
+  node: NodeId,
+): WhyAvoided | null {
+  if (programs.length === 0 || !canRunHere || !hasSlots || placeDifference(node) === null)
+    return null;
+  const names = namesOf(programs, programs.length, NAMES_SHOWN_MAX);
+  const remedy = 'if you can do without, name that under [ship] exclude in .meshwork.toml';
+  return {
+    text: `would build ${names} for the tests, and leave yours outdated (${remedy})`,
+    grammar: 'predicate',
+  };
+}
+
+function refusalOfOldProgram(
+  { oldPrograms, placeDifference }: PlacementFacts,
+  node: NodeId,
+): { readonly code: 'products'; readonly text: string } | null {
+  const text = oldPrograms.get(node);
+  return text === undefined || placeDifference(node) === null ? null : { code: 'products', text };
 }
 
 /** Names ignored files too large for automatic routing to send, unless a node has newer ones. */

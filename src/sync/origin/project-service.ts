@@ -58,6 +58,7 @@ import {
   whyProjectStays,
 } from './placement-terms.ts';
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
+import { programsOfCargoTests, refusalsForOldPrograms } from './programs-of-tests.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
@@ -174,10 +175,8 @@ export class ProjectService {
     return { ...scanned, budget };
   }
 
-  async #placementTerms(
-    scanned: JobProject,
-    { spec, classified }: Submission,
-  ): Promise<PlacementScan> {
+  async #placementTerms(scanned: JobProject, submission: Submission): Promise<PlacementScan> {
+    const { spec, classified } = submission;
     const { registry, receiverOf, home, config, factsOfNode, self } = this.#options;
     // A skipped file or the paths of coverage only spoil a command's products. If it can't run here
     // at all, it is better off on another node, with a notice of that.
@@ -193,6 +192,8 @@ export class ProjectService {
       canRunHere,
       hasSlots,
       reasonOfBundle: canRunHere && mayMakeBundle ? await whyBundleStays(scanned, env) : null,
+      programsOfTests: programsOfCargoTests(scanned, submission),
+      oldPrograms: await refusalsForOldPrograms(scanned, submission),
       acceptsAnyPlatform: spec.requires.os === 'any',
       isForModel: spec.from_mcp === true,
       machinesRouteOs: () => currentRouteOs(home.config, config),

@@ -2,6 +2,7 @@
 // that needs a scan.
 import { relative } from 'node:path';
 import { bytesOfText, holdsPath, messageOf, nothingRun, type Variables } from '../../util/index.ts';
+import type { Caller, CargoTest } from '../../commands/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import { isLive } from '../../commands/rules/lasting-jobs.ts';
 import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
@@ -23,6 +24,8 @@ import type { Scanned } from './scan-queue.ts';
 export type ClassifiedCommand = Pick<Classification, 'class' | 'typed'> &
   Pick<PlacementRequest, 'mustLeave'>;
 
+export type RunnerCall = Pick<Caller['calls'][number], 'program' | 'words' | 'folder'>;
+
 export type CommandFacts = ClassifiedCommand &
   Pick<Classification, 'invocations' | 'files' | 'servesOrWatches' | 'purpose' | 'containers'> &
   Pick<
@@ -35,6 +38,8 @@ export type CommandFacts = ClassifiedCommand &
     readonly env?: Variables;
     readonly mayMakeBundle?: boolean;
     readonly programMaking?: ProgramMaking;
+    readonly cargoTests?: readonly CargoTest[];
+    readonly testRunners?: readonly RunnerCall[];
     readonly endsInCheck?: boolean;
   };
 
@@ -100,7 +105,7 @@ export async function describeUnscanned(
   };
 }
 
-const isLoneNamedJob = (spec: JobSpec): boolean =>
+export const isLoneNamedJob = (spec: JobSpec): boolean =>
   spec.target.kind === 'node' && !isItemOfBatch(spec);
 
 /** As in `RoundJob.losesPrograms`. Words say little of what a script makes, so the round looks. */

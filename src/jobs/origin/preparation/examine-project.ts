@@ -2,6 +2,7 @@
 // machine, such as a file outside of the project or a server on localhost.
 import {
   buildsGoByOs,
+  cargoTestsAmong,
   type CoverageTool,
   coverageWithAbsolutePaths,
   findLocalServers,
@@ -26,6 +27,7 @@ import {
   type ReasonToStay,
 } from '../../../commands/rules/reasons-to-stay.ts';
 import type { UndecidedSecret } from '../../../commands/rules/secrets/undecided-secrets.ts';
+import { isTestRunner } from '../../../commands/rules/test-runners.ts';
 import { sharePlatform } from '../../../protocol/mesh/facts.ts';
 import { relaxesPlatformRule } from '../../rules/scheduling/requirements.ts';
 import {
@@ -73,6 +75,8 @@ export async function examineProject(
     mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, buildRs ?? ''),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     programMaking: programMakingOf(caller.calls),
+    cargoTests: cargoTestsAmong(caller.calls),
+    testRunners: caller.calls.filter(({ invocation }) => isTestRunner(invocation)),
     endsInCheck: endsInCheck(classified.invocations, command.projectLists),
     needsBuildForCtest: runsCtestWithoutBuilding(caller.calls),
     toolsOfOthers: caller.toolsOfOthers,

@@ -1,7 +1,9 @@
 // Where each machine keeps its own build, either may run an old program without anybody noticing.
 // This compares the programs that both have, before a test is placed and once a command has ended.
-import type { Entries } from '../../../protocol/sync/file-entry.ts';
+import { type Entries, type Entry, isProductEntry } from '../../../protocol/sync/file-entry.ts';
 import { largestOf } from '../../../util/index.ts';
+import { isCompiledSource } from '../../rules/machine-code.ts';
+import { pathSearch } from '../../rules/related-maps.ts';
 import { isWritten } from '../../rules/round/left-there.ts';
 import {
   builtThere,
@@ -104,6 +106,24 @@ export async function programsOlderIn(
 ): Promise<string[]> {
   const older = pathsWhere(noted.all, (madeUs, path) => madeUs < madeHereUs(store, here, path));
   return [...(await machineCodeAmong(store.endpoint, filesOf(here, older)))];
+}
+
+/** Headers count, too. */
+const isCode = (path: string): boolean => isCompiledSource(path) || /\.h(?:h|pp|xx)?$/.test(path);
+const codeIn = pathSearch<Entry>((entry, path) => !isProductEntry(entry) && isCode(path));
+
+/**
+ * Those of the older programs that were built there before the last edit of code. Others may well be
+ * the same as here, and a build there would leave them as old as they are.
+ */
+export function outdatedAmong(
+  older: readonly string[],
+  { programsThere: noted }: SyncState,
+  here: Entries,
+): string[] {
+  if (older.length === 0) return [];
+  const editedUs = largestOf(codeIn(here).map((path) => timeOf(here.get(path))));
+  return older.filter((program) => (noted.all.get(program) ?? Infinity) < editedUs);
 }
 
 /** A test meets older programs only if its node was named, or if it can't run here. */

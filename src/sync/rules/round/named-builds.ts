@@ -175,8 +175,11 @@ const EXECUTABLE_BITS = 0o111;
 /** Only Cargo starts these, and it builds them first. */
 const CARGO_TEST = /\/(?:deps|examples)\/[^/]+-[\da-f]{16}$/;
 
+export const isExecutable = (entry: Entry | undefined): boolean =>
+  ((fileOf(entry)?.mode ?? 0) & EXECUTABLE_BITS) !== 0;
+
 const isProgramIn = (entries: RoundScope['there'], path: string): boolean =>
-  ((fileOf(entries.get(path))?.mode ?? 0) & EXECUTABLE_BITS) !== 0 || path.endsWith('.a');
+  isExecutable(entries.get(path)) || path.endsWith('.a');
 
 /** The executable files and libraries of the node's own builds, the topmost first. */
 export function programsThere(scope: RoundScope): string[] {

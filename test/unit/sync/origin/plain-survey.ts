@@ -47,4 +47,7 @@ export const SURVEY: Survey = {
   costsWithoutTree: lacking(PROJECT_BYTES),
   costsWithTree: [],
   olderPrograms: [],
+  outdatedPrograms: [],
+  testFiles: [],
+  crates: [],
 };
