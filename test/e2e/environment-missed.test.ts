@@ -35,6 +35,7 @@ function project(recipe: string, env: Texts) {
   return {
     meshwork,
     run: (...words: string[]) => meshwork('run', ...words) as Promise<RunObject>,
+    write: (files: Texts) => writeTree(cwd, files),
     words: (): string => readFileSync(join(cwd, 'words.txt'), 'utf8'),
   };
 }
@@ -63,6 +64,29 @@ it('a build that has changed a tracked file under a replaced locale runs again h
   const { run, words } = project('echo $$LANG >> words.txt', LOCALE);
   expect(await run('--', 'make')).toMatchObject({ executed_on: 'desk', attempts: 2 });
   expect(words()).toBe(`${LOCALE.LANG}\n`);
+  expect(await run('--', 'make')).toMatchObject({ executed_on: 'desk', attempts: 1 });
+});
+
+it('a build that writes the same tracked file under both locales runs twice only once', async () => {
+  const { run, write } = project('cat version > words.txt; echo $$LANG > app.o', LOCALE);
+  write({ version: '1', '.gitignore': 'app.o' });
+  expect(await run('--', 'make')).toMatchObject({ executed_on: 'desk', attempts: 2 });
+  write({ version: '2' });
+  expect(await run('--', 'make')).toMatchObject({ executed_on: 'tower', attempts: 1 });
+});
+
+it('a tracked file that was the same under both locales vouches for no other', async () => {
+  const { run, write } = project('cat version > $$(cat target)', LOCALE);
+  write({ version: '1', target: 'words.txt' });
+  await run('--', 'make');
+  write({ target: 'Makefile' });
+  expect(await run('--', 'make')).toMatchObject({ executed_on: 'desk', attempts: 2 });
+});
+
+it('a build that changes a further source only under your locale avoids that node', async () => {
+  const recipe = `echo 1 >> words.txt; [ $$LANG != ${LOCALE.LANG} ] || echo 1 > more.txt`;
+  const { run } = project(recipe, LOCALE);
+  await run('--', 'make');
   expect(await run('--', 'make')).toMatchObject({ executed_on: 'desk', attempts: 1 });
 });
 

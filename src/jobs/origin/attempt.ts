@@ -3,7 +3,7 @@
 import type { JobEnded, Outcome } from '../../protocol/jobs/jobs.ts';
 import type { StreamMux } from '../../protocol/streams/stream-mux.ts';
 import type { NodeId } from '../../util/index.ts';
-import type { FirstTry, SearchedOutput } from '../verdict/facts.ts';
+import type { FirstTry, MadeSources, SearchedOutput } from '../verdict/facts.ts';
 import type { OutputBytes } from './origin-streams.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 
@@ -38,6 +38,7 @@ export interface Attempt {
   /** What the watchers have found for others. */
   readonly seen: {
     output?: SearchedOutput | undefined;
+    made?: MadeSources | undefined;
     hasRunCtest?: boolean;
     isAwaitingServers?: () => boolean;
   };

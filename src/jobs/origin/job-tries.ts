@@ -326,6 +326,10 @@ export async function takeBackFirstTry(
     leftInProject.length > 0 && !(await projects.outdateUntilEnd(job, spec, leftInProject));
   if (mayMisleadBuilds) return null;
 
+  // A second try would agree on such a file even if it did not write it.
+  const seen = active.attempt?.seen;
+  if (seen?.made?.tracked.some((path) => leftInProject.includes(path))) seen.made = undefined;
+
   // The disk may have filled up during the try, or may have got room again since.
   const wasDiskFull =
     active.attempt?.firstTry?.beganOnFullDisk === true || isDiskNearlyFull(shared, place.node);
@@ -349,10 +353,12 @@ export function queueSecondTry(
 ): void {
   const { job, streams, prepared, attempt } = active;
   const leftMs = leftMsAfter(active, ended.duration_ms);
+  const { made, output } = attempt?.seen ?? {};
   active.secondTry = {
     failed,
     variables: attempt?.sent?.names ?? [],
     mayAwaitOwnModule,
+    first: made && { made, output: output && { skipped: output.skipped } },
     leftMs: Number.isSafeInteger(leftMs) ? leftMs : undefined,
   };
   dropAttempt(active);

@@ -4,7 +4,7 @@ import { isItemOfBatch } from '../../protocol/jobs/job-spec.ts';
 import { sharePlatform } from '../../protocol/mesh/facts.ts';
 import { NONE_OMITTED } from '../../protocol/sync/changes.ts';
 import type { ReturnResult } from '../../sync/index.ts';
-import { cliCommand, unreachable } from '../../util/index.ts';
+import { unreachable } from '../../util/index.ts';
 import type { AttemptEnd, Findings, Lesson, Verdict } from '../verdict/facts.ts';
 import { verdictOf } from '../verdict/verdict.ts';
 import { type ActiveJob, trackedOf } from './active-job.ts';
@@ -32,6 +32,7 @@ export function judge(
   const isAlone = end.isHere && !secondTry && origin.candidates().every(({ isSelf }) => isSelf);
   const findings: Findings = {
     output: isAlone ? null : (active.attempt?.seen.output ?? null),
+    made: active.attempt?.seen.made,
     round: returned,
     changes: returned?.changes,
     hasDelivered: returned !== undefined && hasDelivered(active, returned),
@@ -106,26 +107,6 @@ function hasItemRunHere(shared: SharedState, { spec }: ActiveJob): boolean {
   );
 }
 
-/**
- * Adds the doubt about a build that has changed a tracked file under a replaced locale. Most such
- * files are right, so a build that can't run here only gets a notice.
- */
-export function withDoubtOfLocale(
-  shared: SharedState,
-  active: ActiveJob,
-  { place, automatic }: PastTry,
-  returned: ReturnResult,
-): ReturnResult {
-  const [locale] = active.attempt?.sent?.missingLocales ?? [];
-  const mayDiffer = active.prepared?.isRunToBuild === true && returned.hasChangedTracked === true;
-  if (locale === undefined || !mayDiffer || !automatic) return returned;
-
-  const text = `it changed a tracked file on ${place.name}, which lacks your locale ${locale}, and may have sorted it otherwise: \`${cliCommand('doctor')}\` says how to install that`;
-  if (!mayRunHereAgain(shared, active, place.node))
-    return { ...returned, notices: [...returned.notices, text] };
-  return { ...returned, doubts: [...(returned.doubts ?? []), { kind: 'other locale', text }] };
-}
-
 export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson): void {
   const line = trackedOf(active);
   switch (lesson.kind) {
@@ -141,6 +122,8 @@ export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson)
       return track.noteFailureHere(line);
     case 'confirming try':
       return track.noteConfirmingTry(Math.round(lesson.tookMs));
+    case 'agreement':
+      return track.noteAgreement(line, lesson.node, lesson.paths);
     case 'mark':
       return track.mark(line, lesson.why);
     case 'signs of pass':

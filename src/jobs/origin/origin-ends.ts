@@ -33,7 +33,7 @@ import {
   takeBackFirstTry,
   type TryAtHome,
 } from './job-tries.ts';
-import { judge, learn, withDoubtOfLocale, withDoubtsOfJob } from './job-verdict.ts';
+import { judge, learn, withDoubtsOfJob } from './job-verdict.ts';
 import type { LateEnds } from './late-ends.ts';
 import { factsOfJob, type SharedState, type ProjectSync } from './shared-state.ts';
 import { recordOf, returningRecordOf, withChanges } from './records/job-records.ts';
@@ -44,6 +44,7 @@ import {
   withRemedies,
 } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
+import { withDoubtOfLocale } from './watchers/other-locale.ts';
 
 export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
@@ -228,8 +229,10 @@ export class OriginEnds {
       ? Promise.resolve(onContainers).then(() => returns.bringBack(end))
       : returns.bringBack(end);
 
-    void Promise.all([finalDrafts, returning, onContainers]).then(([final, ofRounds, notices]) => {
-      const withLocale = withDoubtOfLocale(this.#shared, active, result, ofRounds);
+    const examined = returning.then((home) =>
+      withDoubtOfLocale(this.#shared, active, result, home),
+    );
+    void Promise.all([finalDrafts, examined, onContainers]).then(([final, withLocale, notices]) => {
       const returned = withDoubtsOfJob(this.#shared, active, withLocale);
       const draft = withNotices(final.job, notices ?? []);
       const verdict = judge(this.#shared, active, result, { returned });

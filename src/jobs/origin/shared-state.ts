@@ -113,6 +113,8 @@ export interface OriginServiceOptions extends ThisNode {
     | 'noteFailureHere'
     | 'noteStates'
     | 'statesElsewhere'
+    | 'hasAgreedOn'
+    | 'noteAgreement'
     | 'mark'
     | 'close'
   >;

@@ -9,6 +9,7 @@ import type { JobId, NodeId } from '../../util/index.ts';
 import type { EndedTry } from '../rules/tries/first-try.ts';
 import type { SignsOfLack } from '../rules/tries/signs-of-lack.ts';
 import type { TrustReason } from '../rules/tries/try-texts.ts';
+import type { Run } from './compare-runs.ts';
 
 export interface ExaminedLine {
   readonly isCheckOrBuild?: boolean;
@@ -28,6 +29,14 @@ export interface FirstTry {
   readonly wasLinkPending: boolean;
 }
 
+/** What an attempt has left of the project's sources, if its locale has put them in doubt. */
+export interface MadeSources {
+  readonly root: string;
+  /** The tracked files that the first try has changed. */
+  readonly tracked: readonly string[];
+  readonly hashes: Run['sources'];
+}
+
 /** Of a first try that an earlier daemon has made, only `failed` is known. */
 export interface SecondTry {
   readonly failed: FailedTry;
@@ -35,6 +44,8 @@ export interface SecondTry {
   readonly variables?: readonly string[];
   /** The first try would have counted but for a missing module, which may not be written yet. */
   readonly mayAwaitOwnModule?: boolean;
+  /** Set if the two are to be compared. */
+  readonly first?: { readonly made: MadeSources; readonly output: Run['tests'] } | undefined;
   /** What the first try has left of the time limit, if there is one. */
   readonly leftMs?: number | undefined;
 }
@@ -83,6 +94,7 @@ export interface RoundFindings {
 export interface Findings {
   /** Null unless it is a check or build, and its output has been read here. */
   readonly output: SearchedOutput | null;
+  readonly made?: MadeSources | undefined;
   /** Absent until the changes have come home, and for an attempt without a tree. */
   readonly round?: RoundFindings | undefined;
   readonly changes?: Changes | null | undefined;
@@ -111,6 +123,7 @@ export type Lesson =
   | ({ readonly kind: 'wrong failure' | 'more skips' | 'failure on full disk' } & OnNode)
   | { readonly kind: 'failure here' }
   | { readonly kind: 'confirming try'; readonly tookMs: number }
+  | { readonly kind: 'agreement'; readonly node: NodeId; readonly paths: readonly string[] }
   | { readonly kind: 'mark'; readonly why: string }
   | {
       readonly kind: 'skips here';

@@ -6,6 +6,7 @@ import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { hasFailedByItself } from '../rules/tries/first-try.ts';
 import { failureText, leftOutText, whySecondTryStays } from '../rules/tries/try-texts.ts';
+import { compareRuns } from './compare-runs.ts';
 import type { AttemptEnd, Findings, Learned, Lesson, SecondTry } from './facts.ts';
 import { skippedIn } from './test-results.ts';
 
@@ -21,6 +22,12 @@ export function whatBothTriesTeach(
 
   if (first.doubt === 'held change' && leavesOnlyIfWorthIt(end.spec))
     return told(failed, `${why}, so it ran again locally, and runs locally from now on`);
+  // Each doubt about products is told before this one, so that no agreement settles it.
+  const paths = first.doubt === 'other locale' ? agreedFiles(end, second, findings) : null;
+  if (paths !== null) {
+    const text = `${why}, so it ran again locally. Both made the same, so ${name} is trusted with such a change from now on`;
+    return told(failed, text, { kind: 'agreement', node, paths });
+  }
   if (effectsOfDoubt(first.doubt).liesThere === true)
     return told(failed, `${why}, so it ran again locally. ${leftOutText(name)}`, wrongFailure);
   if (first.skipped !== undefined) return compareSkips(end, second, first.skipped, findings);
@@ -49,6 +56,20 @@ export function whatBothTriesTeach(
     return { ...told(failed, text), showsFirstEnding: true };
   }
   return onlyRerunCounts(failed);
+}
+
+/** The tracked files that the first try has changed; null unless both tries agree in everything. */
+function agreedFiles(
+  { exitCode }: AttemptEnd,
+  { first }: SecondTry,
+  { made, output }: Findings,
+): readonly string[] | null {
+  if (first === undefined || made === undefined) return null;
+  const differences = compareRuns(
+    { exitCode: 0, tests: first.output, sources: first.made.hashes },
+    { exitCode, tests: output ?? undefined, sources: made.hashes },
+  );
+  return differences.length === 0 ? made.tracked : null;
 }
 
 /** @param second null if the second try did not run, or if nobody knows how it ended */

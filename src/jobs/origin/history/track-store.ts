@@ -18,6 +18,7 @@ import { cliCommand, isNodeId, MeshError, type NodeId, tryOrWarn } from '../../.
 import {
   type CommandId,
   commandIdOf,
+  fileHashOf,
   type PartsKey,
   partsKeyOf,
   variableHashOf,
@@ -361,6 +362,17 @@ export class TrackStore {
 
   noteFailureHere(spec: CommandInFolder): void {
     this.#record.noteFailureHere(this.idOf(spec));
+    this.#write();
+  }
+
+  /** Whether the node has made of that file what this machine made of it, despite its locale. */
+  hasAgreedOn({ cwd }: CommandInFolder, node: NodeId, path: string): boolean {
+    return this.#record.hasAgreedOn(fileHashOf(this.#options.history.placeOf(cwd), path), node);
+  }
+
+  noteAgreement({ cwd }: CommandInFolder, node: NodeId, paths: readonly string[]): void {
+    const place = this.#options.history.placeOf(cwd);
+    for (const path of paths) this.#record.noteAgreement(fileHashOf(place, path), node);
     this.#write();
   }
 

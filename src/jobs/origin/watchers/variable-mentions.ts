@@ -174,7 +174,7 @@ async function changedSince(
 }
 
 /** Null if git has listed none, or paths that no command line can hold: too many, or not UTF-8. */
-function pathsIn(listing: string | null): string[] | null {
+export function pathsIn(listing: string | null): string[] | null {
   if (listing === null || listing.includes('\uFFFD')) return null;
   const paths = listing.split('\0').slice(0, -1);
   return paths.length > PATHS_MAX ? null : paths;
@@ -224,7 +224,7 @@ function searchOfSources(
   return gitIn(root, [...grep, '--', ...pathspecs, ...WITHOUT_DEPENDENCIES], searchPath);
 }
 
-function gitIn(root: string, args: readonly string[], searchPath: string): Program {
+export function gitIn(root: string, args: readonly string[], searchPath: string): Program {
   // A repository around the project may ignore it, and so knows nothing of its changes.
   const env = { PATH: searchPath, GIT_CEILING_DIRECTORIES: dirname(root), GIT_OPTIONAL_LOCKS: '0' };
   const bounds = { timeoutMs: SEARCH_MS_MAX, outputBytesMax: FOUND_BYTES_MAX, isUrgent: true };

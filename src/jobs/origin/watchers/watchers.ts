@@ -1,6 +1,7 @@
 import type { Watcher } from '../attempt.ts';
 import { watchCtest } from './ctest.ts';
 import { watchEngines } from './missing-engines.ts';
+import { watchSources } from './other-locale.ts';
 import { watchLateServers, watchTakenPorts } from './port-advice.ts';
 import { watchTestOutput } from './test-output.ts';
 import { watchTreePath } from './tree-path.ts';
@@ -18,6 +19,7 @@ const WATCHERS: readonly ((watched: Watched) => Watcher | undefined)[] = [
   watchTreePath,
   watchCtest,
   watchTestOutput,
+  watchSources,
 ];
 
 export function beginWatching(watched: Watched): void {

@@ -61,6 +61,10 @@ export function partsKeyOf(place: ProjectLocation, words: readonly string[]): Pa
 /** Stands for the name of a variable beside a pass. */
 export const variableHashOf = (name: string): string => fingerprint(`variable ${name}`);
 
+/** Stands for a file of a project, in all its work trees. */
+export const fileHashOf = ({ id }: ProjectLocation, path: string): string =>
+  fingerprint(`file ${id}\n${path}`);
+
 /** Stands for a line of output beside a pass. */
 export const signHashOf = (line: string): string => fingerprint(`sign ${line}`);
 

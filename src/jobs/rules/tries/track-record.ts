@@ -9,6 +9,7 @@ export const PASSED_KEYS_MAX = 8192;
 export const LEFT_OUT_MAX = 512;
 const FAILING_KEYS_MAX = 1024;
 const DOUBTS_MAX = 1024;
+const AGREEMENTS_MAX = 1024;
 const MARKS_MAX = 1024;
 const SKIP_COUNTS_MAX = 2048;
 const PASSES_WITH_SIGNS_MAX = 128;
@@ -59,6 +60,8 @@ export const trackSnapshotSchema = z.object({
   sent: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
   /** Each is a key and a node. */
   doubts: z.array(z.string()).optional(),
+  /** Each is the hash of a file, and a node. */
+  agreements: z.array(z.string()).optional(),
   skips: z.array(z.tuple([z.string(), z.number()])).optional(),
   signs: z.array(z.tuple([z.string(), z.array(z.string())])).optional(),
 });
@@ -80,6 +83,8 @@ export class TrackRecord {
   readonly #failing = new RecentMap<string, true>(FAILING_KEYS_MAX);
   /** The keys and nodes that are in doubt until the next pass there. */
   readonly #doubts = new RecentMap<string, true>(DOUBTS_MAX);
+  /** The files and nodes that have come out as here, although under another locale. */
+  readonly #agreements = new RecentMap<string, true>(AGREEMENTS_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
   /** By key and lockfiles, how many tests the command skips here. */
@@ -95,6 +100,7 @@ export class TrackRecord {
     marks = [],
     sent = [],
     doubts = [],
+    agreements = [],
     skips = [],
     signs = [],
   }: TrackSnapshot = NO_TRACK) {
@@ -105,6 +111,7 @@ export class TrackRecord {
     }
     for (const key of failing) this.#failing.set(key, true);
     for (const doubt of doubts) this.#doubts.set(doubt, true);
+    for (const agreement of agreements) this.#agreements.set(agreement, true);
     for (const [key, why] of marks) this.#marks.set(key, why);
     for (const [key, count] of skips) this.#skips.set(key, count);
     for (const [key, hashes] of signs) this.#signs.set(key, hashes);
@@ -160,6 +167,14 @@ export class TrackRecord {
     if (kept.length === 0) this.#signs.delete(`${key} ${node}`);
     else this.#signs.set(`${key} ${node}`, kept);
     return isNews;
+  }
+
+  hasAgreedOn(file: string, node: string): boolean {
+    return this.#agreements.has(`${file} ${node}`);
+  }
+
+  noteAgreement(file: string, node: string): void {
+    this.#agreements.set(`${file} ${node}`, true);
   }
 
   markOf(key: string): string | undefined {
@@ -278,6 +293,7 @@ export class TrackRecord {
       marks: [...this.#marks],
       sent: [...passesBySent],
       ...(this.#doubts.size > 0 && { doubts: [...this.#doubts.keys()] }),
+      ...(this.#agreements.size > 0 && { agreements: [...this.#agreements.keys()] }),
       ...(this.#skips.size > 0 && { skips: [...this.#skips] }),
       ...(this.#signs.size > 0 && {
         signs: [...this.#signs].map(([key, hashes]) => [key, [...hashes]]),
