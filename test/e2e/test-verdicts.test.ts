@@ -3,13 +3,13 @@
  * `tower` first. A stand-in for each runner prints what the test asks for on that node.
  */
 import { execFileSync } from 'node:child_process';
-import { chmodSync, writeFileSync } from 'node:fs';
+import { chmodSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
-import { PATIENT, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { CLI, PATIENT, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 const RUNNER = `#!/bin/sh
@@ -83,14 +83,33 @@ describe('skipped tests', () => {
     expect(await run()).toMatchObject(ONLY_HERE);
   });
 
-  it('tests that skip here too cost one second try, until a lockfile changes', async () => {
+  it('tests that skip here too cost one second try, also if a lockfile changes', async () => {
     const { cwd, run } = project(skips(2));
     expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
     expect(await run('bin/pytest -q 2>&1 | tail -1')).toMatchObject(ONCE);
     expect(await run('bin/pytest tests/test_a.py')).toMatchObject(ONCE);
 
     writeFileSync(join(cwd, 'Cargo.lock'), '');
+    expect(await run()).toMatchObject(ONCE);
+  });
+
+  it('a count of skips holds until a run here gives another', async () => {
+    const { cwd, prints, run } = project(skips(2));
+    await run();
+    writeFileSync(join(cwd, 'Cargo.lock'), '');
+    prints(skips(2), skips(1));
+    await run('bin/pytest', '--local');
     expect(await run()).toMatchObject(TWICE);
+  });
+
+  it('a file gets only the try that counts, also from a node that has passed the line', async () => {
+    const { options, prints, run } = project(GREEN);
+    await run();
+    prints(skips(1), GREEN);
+    const file = join(mesh.folder('outputs'), 'out.txt');
+    const words = [process.execPath, CLI, '--home', desk.home, 'run', '--', 'bin/pytest'];
+    await startProgram('sh', ['-c', '"$@" > "$0"', file, ...words], options).done;
+    expect(readFileSync(file, 'utf8')).toBe('on desk\n3 passed in 0.01s\n');
   });
 
   it('a count of skips holds behind another launcher, and beside another command', async () => {
@@ -210,6 +229,33 @@ describe('a line that its node has passed', () => {
     expect(await run()).toMatchObject({ ...TWICE, return_code: 1 });
     prints(RED);
     expect(await run()).toMatchObject(ONCE);
+  });
+
+  it.each([
+    { where: 'the project', output: 'echo "No such file or directory: \'$PWD/out/a.csv\'"' },
+    { where: 'a temporary folder', output: 'echo "No such file or directory: \'/tmp/t$$/a.csv\'"' },
+  ])('a file in $where that is missing here too costs one second try', async ({ output }) => {
+    const { prints, run } = await passed();
+    prints(`${output}; ${RED}`);
+    expect(await run()).toMatchObject({ ...TWICE, return_code: 1 });
+    prints(`${output}; ${RED} # edited`);
+    expect(await run()).toMatchObject({ ...ONCE, return_code: 1 });
+  });
+
+  it('such a file does not keep a new part here', async () => {
+    const { prints, run } = await passed();
+    prints(`${missing('out/a.csv')}; ${RED}`);
+    expect(await run('bin/pytest tests/test_a.py')).toMatchObject({ ...TWICE, return_code: 1 });
+    prints(`${missing('out/a.csv')}; ${RED} # edited`);
+    expect(await run('bin/pytest tests/test_a.py')).toMatchObject({ ...ONCE, return_code: 1 });
+  });
+
+  it('a file in the home that is missing here too brings a second try each time', async () => {
+    const { prints, run } = await passed();
+    prints(LACKS);
+    await run();
+    prints(LACKS, GREEN);
+    expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
   });
 
   it('only a sign that its last pass has not printed brings a second try', async () => {

@@ -1,4 +1,5 @@
 // Runs the job of `run` or `shell` to its end, and reports that end: to people, or as JSON.
+import { fstatSync } from 'node:fs';
 import type { Readable } from 'node:stream';
 import { shownRun } from '../../jobs/rules/run-object.ts';
 import { readSplitFacts, withSplitFacts } from '../../split/split-facts.ts';
@@ -37,7 +38,10 @@ import { askAfterRefusal } from '../project/deciding.ts';
 export async function runJob(call: JobCall, terminal: JobTerminal | null): Promise<number> {
   const { connect, options } = call;
   const input = { stdin: terminal === null ? pipedStdin(options) : terminal.keys, terminal };
-  const plain = foregroundSpecOf(call, input);
+  const plain: JobSpec = {
+    ...foregroundSpecOf(call, input),
+    ...(fstatSync(1).isFile() && { stdout_is_file: true }),
+  };
   // Two pipes would not keep the order of the lines.
   const asked = terminal === null && hasOneOutput() ? { ...plain, merge: true } : plain;
   // With pipes, only this process knows when all output has come, and whether its last line is

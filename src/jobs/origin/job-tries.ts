@@ -114,8 +114,9 @@ export function beginTry(
   attempt.stdoutWait = wait;
 
   if (spec.terminal !== null) return;
-  // A passed line seldom runs twice, so its stdout waits only if two reports would spoil each other.
-  if (!isPassedLine || prepared?.checks?.testRun?.namesReportFormat === true)
+  // A passed line seldom runs twice, so its stdout waits only if two runs would spoil a report or a file.
+  const isReport = prepared?.checks?.testRun?.namesReportFormat === true;
+  if (!isPassedLine || isReport || spec.stdout_is_file === true)
     streams?.holdStdout(STDOUT_WAIT_BYTES_MAX);
   streams?.keepEndings(ENDING_BYTES_MAX);
 }
@@ -348,7 +349,7 @@ export function queueSecondTry(
   shared: SharedState,
   active: ActiveJob,
   { ended }: PastTry,
-  { mayAwaitOwnModule = false }: Again,
+  { mayAwaitOwnModule = false, signs }: Again,
   failed: FailedTry,
 ): void {
   const { job, streams, prepared, attempt } = active;
@@ -358,6 +359,7 @@ export function queueSecondTry(
     failed,
     variables: attempt?.sent?.names ?? [],
     mayAwaitOwnModule,
+    signs,
     first: made && { made, output: output && { skipped: output.skipped } },
     leftMs: Number.isSafeInteger(leftMs) ? leftMs : undefined,
   };

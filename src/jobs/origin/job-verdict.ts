@@ -40,7 +40,7 @@ export function judge(
     ...known,
   };
   return verdictOf({ ...end, isGivenUp: isLast ?? end.isGivenUp }, findings, {
-    skipsHere: () => track.skipsHere(trackedOf(active), end.line.lockfiles, end.node),
+    skipsHere: () => track.skipsHere(trackedOf(active), end.node),
     signsOfPass: () => track.signsOfPass(trackedOf(active), end.node),
   });
 }
@@ -57,6 +57,7 @@ function endOf(shared: SharedState, active: ActiveJob, past: PastTry | null): At
     job,
     spec,
     line: prepared ?? {},
+    root: shared.history.placeOf(spec.cwd).root,
     node,
     name,
     isHere,
@@ -128,13 +129,8 @@ export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson)
       return track.mark(line, lesson.why);
     case 'signs of pass':
       return track.noteSignsOfPass(line, lesson.node, lesson.hashes, lesson);
-    case 'skips here': {
-      const note = (lockfiles: string): void =>
-        track.noteSkipsHere(line, lockfiles, lesson.count, lesson);
-      // The project of a job that could not leave has not been scanned, and its client does not wait for that.
-      if (lesson.lockfiles === undefined) return void track.hashOfLockfiles(active.spec).then(note);
-      return note(lesson.lockfiles);
-    }
+    case 'skips here':
+      return track.noteSkipsHere(line, lesson.count, lesson);
     default:
       unreachable(lesson);
   }

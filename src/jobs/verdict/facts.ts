@@ -44,6 +44,8 @@ export interface SecondTry {
   readonly variables?: readonly string[];
   /** The first try would have counted but for a missing module, which may not be written yet. */
   readonly mayAwaitOwnModule?: boolean;
+  /** The signs of lack in the first try's output, if its failure might have counted without them. */
+  readonly signs?: SignsOfLack | undefined;
   /** Set if the two are to be compared. */
   readonly first?: { readonly made: MadeSources; readonly output: Run['tests'] } | undefined;
   /** What the first try has left of the time limit, if there is one. */
@@ -54,6 +56,8 @@ export interface AttemptEnd extends Omit<EndedTry, 'outcome'> {
   readonly job: JobId;
   readonly spec: JobSpec;
   readonly line: ExaminedLine;
+  /** The top of its work tree here. */
+  readonly root: string;
   readonly node: NodeId;
   readonly name: string;
   readonly isHere: boolean;
@@ -125,12 +129,7 @@ export type Lesson =
   | { readonly kind: 'confirming try'; readonly tookMs: number }
   | { readonly kind: 'agreement'; readonly node: NodeId; readonly paths: readonly string[] }
   | { readonly kind: 'mark'; readonly why: string }
-  | {
-      readonly kind: 'skips here';
-      readonly count: number;
-      readonly lockfiles: string | undefined;
-      readonly isComplete: boolean;
-    }
+  | { readonly kind: 'skips here'; readonly count: number; readonly isComplete: boolean }
   | {
       readonly kind: 'signs of pass';
       readonly node: NodeId;
@@ -151,7 +150,7 @@ export interface Failure {
   readonly fate?: Fate | undefined;
 }
 
-export interface Again extends Pick<SecondTry, 'mayAwaitOwnModule'> {
+export interface Again extends Pick<SecondTry, 'mayAwaitOwnModule' | 'signs'> {
   readonly follows: 'again here';
   /** `whySecondTryStays` words it. */
   readonly why: FailedTry['outcome'];

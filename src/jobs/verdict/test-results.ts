@@ -44,8 +44,7 @@ export function lessonsOfOutput(end: AttemptEnd, output: Output): Lesson[] {
 
   if (end.isHere) {
     const count = skippedIn(end, output);
-    const { lockfiles } = end.line;
-    return count === null ? [] : [{ kind: 'skips here', count, lockfiles, isComplete }];
+    return count === null ? [] : [{ kind: 'skips here', count, isComplete }];
   }
   if (!isPass(end) || !isOfTests(end, output)) return [];
   return [{ kind: 'signs of pass', node: end.node, hashes: output.signs.hashes, isComplete }];

@@ -5,6 +5,7 @@ import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { hasFailedByItself } from '../rules/tries/first-try.ts';
+import { isPlainFailure, signsOfTestedCode } from '../rules/tries/signs-of-lack.ts';
 import { failureText, leftOutText, whySecondTryStays } from '../rules/tries/try-texts.ts';
 import { compareRuns } from './compare-runs.ts';
 import type { AttemptEnd, Findings, Learned, Lesson, SecondTry } from './facts.ts';
@@ -47,8 +48,7 @@ export function whatBothTriesTeach(
     const text = `${failureText(failed)} and passed here, which counts. ${leftOutText(name)}`;
     return told(failed, text, wrongFailure);
   }
-  // A test that is written before its code or its data prints signs of lack anywhere.
-  if (shown === 'fails here too' && first.may_lack !== true) return failsHereToo(end, second);
+  if (shown === 'fails here too') return failsHereToo(end, second, findings);
 
   // Nothing else tells the client of the failure.
   if (shown === 'cut short' && findings.hasFirstEnding === true) {
@@ -86,9 +86,20 @@ export function whatOutcomesShow(
 }
 
 function failsHereToo(
-  { line, tookMs }: AttemptEnd,
-  { failed, mayAwaitOwnModule }: SecondTry,
+  { line, tookMs, root }: AttemptEnd,
+  { failed, mayAwaitOwnModule, signs }: SecondTry,
+  { output }: Findings,
 ): Learned {
+  const hashes = signs && output ? signsOfTestedCode(signs, output.signs, root) : [];
+  const ofSigns: Lesson[] =
+    hashes.length === 0
+      ? []
+      : [{ kind: 'signs of pass', node: failed.node, hashes, isComplete: false }];
+  // A test that is written before its code or its data prints signs of lack anywhere.
+  const countsNextTime = signs !== undefined && isPlainFailure(failed.outcome, signs, hashes);
+  if (failed.outcome.may_lack === true || countsNextTime)
+    return onlyRerunCounts(failed, ...ofSigns);
+
   const wasAvoidable = line.isRunToCheck === true && failed.outcome.mishap === undefined;
   const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try', tookMs }] : [];
   if (mayAwaitOwnModule === true) return onlyRerunCounts(failed, ...lessons);
@@ -117,8 +128,8 @@ function compareSkips(
   }
   return told(
     failed,
-    `it skipped tests on ${name}, so it ran again locally. No fewer skip here, so that count is accepted until the project's lockfiles change`,
-    { kind: 'skips here', count, lockfiles, isComplete: false },
+    `it skipped tests on ${name}, so it ran again locally. No fewer skip here, so that count is accepted until a local run gives another`,
+    { kind: 'skips here', count, isComplete: false },
     { kind: 'pass', node, lockfiles, variables },
   );
 }

@@ -29,13 +29,15 @@ export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView)
   if (why !== null) {
     const wasTrusted = (end.firstTry?.trust ?? null) !== null;
     const mayAwaitOwnModule = wasTrusted && output?.signs.areOnlyOfModules === true;
+    const mightHaveCounted = wasTrusted ? output?.isCut === false : why.may_lack === true;
+    const signs = mightHaveCounted ? output?.signs : undefined;
     const lessons = [...ofHeld.lessons, ...ofOutput];
-    return { follows: 'again here', why, mayAwaitOwnModule, lessons, notices: ofHeld.notices };
+    return { ...ofHeld, follows: 'again here', why, mayAwaitOwnModule, signs, lessons };
   }
 
   const ofTries = end.secondTry
     ? whatBothTriesTeach(end, end.secondTry, findings)
-    : whatOnlyTryTeaches(end, findings);
+    : whatOnlyTryTeaches(end, findings, track);
   const ofNode = avoidIfCauseLiesThere(end, findings);
   return {
     ...ofTries,
@@ -63,7 +65,8 @@ function whyAgainForEnd(
   const skipped = doubtfulSkips(end, findings.output, track);
   if (skipped !== null) return again({ doubt: 'skipped tests', skipped }, true);
 
-  if (!firstTry.isPassedLine) return whyFailureCounts(end, findings) === null ? again({}) : null;
+  if (!firstTry.isPassedLine)
+    return whyFailureCounts(end, findings, track) === null ? again({}) : null;
   const mayLack = hasFailedByItself(outcome) && mayLackSomething(end, findings.output, track);
   return mayLack ? again({ may_lack: true }) : null;
 }
@@ -84,18 +87,21 @@ function whyAgainForChanges(end: AttemptEnd, findings: Findings): Again['why'] |
 function whyFailureCounts(
   { firstTry, outcome }: AttemptEnd,
   { output }: Findings,
+  track: TrackView,
 ): TrustReason | null {
   const trust = firstTry?.trust ?? null;
   if (trust === null || outcome === null || hasPassed(outcome)) return null;
-  return output?.isCut === false && isPlainFailure(outcome, output.signs) ? trust : null;
+  return output?.isCut === false && isPlainFailure(outcome, output.signs, track.signsOfPass())
+    ? trust
+    : null;
 }
 
-function whatOnlyTryTeaches(end: AttemptEnd, findings: Findings): Learned {
+function whatOnlyTryTeaches(end: AttemptEnd, findings: Findings, track: TrackView): Learned {
   const { outcome, line, node, name, variables } = end;
   const { changes, isRepeatedHere } = findings;
   if (outcome === null || !hasPassed(outcome)) {
     if (isRepeatedHere === true) return { lessons: [], notices: [repeatRunsHereText(name)] };
-    const trust = whyFailureCounts(end, findings);
+    const trust = whyFailureCounts(end, findings, track);
     return { lessons: [], notices: trust === null ? [] : [countedFailureText(name, trust)] };
   }
 

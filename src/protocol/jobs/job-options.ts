@@ -3,7 +3,15 @@
 import type { JobSpec } from './job-spec.ts';
 
 /** What meshwork notes of a job by itself, whatever its options are. */
-type OfCaller = 'command' | 'cwd' | 'umask' | 'context' | 'submitter' | 'from_mcp' | 'typed';
+type OfCaller =
+  | 'command'
+  | 'cwd'
+  | 'umask'
+  | 'context'
+  | 'submitter'
+  | 'from_mcp'
+  | 'typed'
+  | 'stdout_is_file';
 type OfPurpose =
   | 'batch'
   | 'sole'

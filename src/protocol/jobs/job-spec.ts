@@ -346,6 +346,8 @@ export const jobSpecSchema = z.object({
    * `meshwork shell` does.
    */
   typed: z.boolean().optional(),
+  /** The client writes stdout into a file, as after `> out.txt`. */
+  stdout_is_file: z.literal(true).optional(),
   /** `shell --no-record`: the output is passed on to the origin, and written to no disk. */
   unrecorded: z.boolean().optional(),
 });

@@ -166,9 +166,9 @@ export class TrackStore {
    * How many tests the line is known to skip here, or else the smallest suite that holds it.
    * @param node a suite's count covers no part on a node that has skipped more of it
    */
-  skipsHere(spec: CommandInFolder, lockfiles = '', node?: NodeId): number {
+  skipsHere(spec: CommandInFolder, node?: NodeId): number {
     const countsOf = (keys: readonly string[]): number[] =>
-      keys.flatMap((key) => this.#record.skipsHere(key, lockfiles) ?? []);
+      keys.flatMap((key) => this.#record.skipsHere(key) ?? []);
     const [own] = countsOf(this.#ownKeys(spec));
     if (own !== undefined || this.#options.config.jobs.second_try === 'exact') return own ?? 0;
 
@@ -179,20 +179,13 @@ export class TrackStore {
     return ofWholes.length === 0 ? 0 : Math.min(...ofWholes);
   }
 
-  noteSkipsHere(
-    spec: CommandInFolder,
-    lockfiles: string,
-    count: number,
-    { isComplete }: Completeness,
-  ): void {
-    if (!isComplete && count <= this.skipsHere(spec, lockfiles)) return;
-    const news = this.#ownKeys(spec).map((key) =>
-      this.#record.noteSkipsHere(key, lockfiles, count),
-    );
+  noteSkipsHere(spec: CommandInFolder, count: number, { isComplete }: Completeness): void {
+    if (!isComplete && count <= this.skipsHere(spec)) return;
+    const news = this.#ownKeys(spec).map((key) => this.#record.noteSkipsHere(key, count));
     if (news.includes(true)) this.#writeThrottled();
   }
 
-  /** The hashes of the signs of lack that the line's last pass on the node has printed. */
+  /** The hashes of the signs of lack that the line's last pass on the node has printed, or both tries since. */
   signsOfPass(spec: CommandInFolder, node: NodeId): readonly string[] {
     return this.#record.signsOfPass(this.idOf(spec), node);
   }

@@ -1,6 +1,7 @@
 // A node that has passed a line is trusted with it and its parts. But a new test may need a program, a
 // package or a server that no earlier one did, and the output then mostly says so.
 import type { Outcome } from '../../../protocol/jobs/jobs.ts';
+import { holdsPath } from '../../../util/index.ts';
 import { signHashOf } from '../history/command-key.ts';
 
 /** With more lines that have a sign, the others are not looked at. */
@@ -57,6 +58,8 @@ export interface SignsOfLack {
   /** A hash for each different line that has a sign. */
   readonly hashes: readonly string[];
   readonly areOnlyOfModules: boolean;
+  /** Those lines that tell of a missing file or program. */
+  readonly ofFiles?: readonly string[];
 }
 
 /** @param output without escape sequences */
@@ -66,11 +69,45 @@ export function signsOfLackIn(output: string): SignsOfLack {
   const moduleLines = ofModules.flatMap((sign) => linesWith(sign, output));
   const otherLines = OTHER_SIGNS.flatMap((sign) => linesWith(sign, output));
 
-  const hashes = [...new Set([...moduleLines, ...otherLines])].map((line) =>
-    signHashOf(line.replaceAll(CHANGING, '').replaceAll(/\W/g, '')),
-  );
+  const hashes = [...new Set([...moduleLines, ...otherLines])].map(hashOf);
   const areOnlyOfModules = otherLines.length === 0 && moduleLines.length > 0;
-  return { hashes: [...new Set(hashes)], areOnlyOfModules };
+  const ofFiles = [...new Set(otherLines.filter((line) => MISSING_PROGRAM.test(line)))];
+  return { hashes: [...new Set(hashes)], areOnlyOfModules, ofFiles };
+}
+
+const hashOf = (line: string): string =>
+  signHashOf(line.replaceAll(CHANGING, '').replaceAll(/\W/g, ''));
+
+/** Python and Node.js name the path behind these words, and Go and the shell before them. */
+const MISSING_PATH =
+  /(?:no such file or directory[:,] (?:\w+ )?|ENOENT.{0,64} path: )['"]([^'"]+)|(?<![^\s'"])([^\s'":]+)['"]?: no such file or directory(?!,)/i;
+/** Node.js repeats the code on a line of its own, and pytest shortens the lines of its summary. */
+const ECHO = /^\W*code: 'ENOENT',?\s*$|\.\.\.\s*$/;
+const TEMPORARY_FOLDER = /^(?:\/private)?\/(?:tmp|var\/tmp|var\/folders)\//;
+/** A name without a folder or an extension may be that of a program. */
+const RELATIVE_PATH = /^(?!\.\.|~).*(?:\/|\.[a-z])/i;
+const FOLDERS_OF_PATH = /(?<![^\s'"])\/[^\s'"]*\//g;
+
+/**
+ * The hashes of a first try's signs that are due to the code under test: the second try has printed
+ * them too, and they name a path that no machine brings along.
+ * @param root the top of the project here
+ */
+export function signsOfTestedCode(first: SignsOfLack, second: SignsOfLack, root: string): string[] {
+  const namesOwnPath = (line: string): boolean => {
+    const [, behind, before] = MISSING_PATH.exec(line) ?? [];
+    const path = behind ?? before ?? '';
+    if (!path.startsWith('/')) return RELATIVE_PATH.test(path);
+    return holdsPath(root, path) || TEMPORARY_FOLDER.test(path);
+  };
+  const { ofFiles: here = [] } = second;
+  const own = here.filter(namesOwnPath);
+  if (own.length === 0) return [];
+
+  // A Mac has the project at another path.
+  const likenessOf = (line: string): string => hashOf(line.replaceAll(FOLDERS_OF_PATH, ''));
+  const confirmed = new Set([...own, ...here.filter((line) => ECHO.test(line))].map(likenessOf));
+  return (first.ofFiles ?? []).filter((line) => confirmed.has(likenessOf(line))).map(hashOf);
 }
 
 function linesWith(sign: RegExp, output: string): string[] {
@@ -88,7 +125,7 @@ function linesWith(sign: RegExp, output: string): string[] {
 
 /**
  * Whether the tests have run and failed, and nothing suggests that their node is the cause.
- * @param harmless the hashes of the signs that a pass has printed, too
+ * @param harmless the hashes of the signs that a pass has printed too, or that are due to the tested code
  */
 export function isPlainFailure(
   outcome: Outcome,

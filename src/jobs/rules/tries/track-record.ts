@@ -87,9 +87,9 @@ export class TrackRecord {
   readonly #agreements = new RecentMap<string, true>(AGREEMENTS_MAX);
   /** By key, why the command stays here, whatever passes later. */
   readonly #marks = new RecentMap<string, string>(MARKS_MAX);
-  /** By key and lockfiles, how many tests the command skips here. */
+  /** By key, how many tests the command skips here. */
   readonly #skips = new RecentMap<string, number>(SKIP_COUNTS_MAX);
-  /** By key and node, the hashes of the signs of lack that the last pass there has printed. */
+  /** By key and node, the hashes of the signs of lack that the last pass there has printed, or both tries since. */
   readonly #signs = new RecentMap<string, readonly string[]>(PASSES_WITH_SIGNS_MAX);
   #leftOut: readonly LeftOut[];
 
@@ -113,7 +113,8 @@ export class TrackRecord {
     for (const doubt of doubts) this.#doubts.set(doubt, true);
     for (const agreement of agreements) this.#agreements.set(agreement, true);
     for (const [key, why] of marks) this.#marks.set(key, why);
-    for (const [key, count] of skips) this.#skips.set(key, count);
+    // A stored key may be followed by a hash of lockfiles. The newest count holds for all of them.
+    for (const [key, count] of skips) this.#skips.set(key.replace(/ .*/, ''), count);
     for (const [key, hashes] of signs) this.#signs.set(key, hashes);
     this.#leftOut = leftOut.slice(-LEFT_OUT_MAX);
   }
@@ -145,14 +146,14 @@ export class TrackRecord {
     return this.#failing.has(key);
   }
 
-  skipsHere(key: string, lockfiles: string): number | undefined {
-    return this.#skips.get(passOf(key, lockfiles));
+  skipsHere(key: string): number | undefined {
+    return this.#skips.get(key);
   }
 
   /** @returns whether that was news */
-  noteSkipsHere(key: string, lockfiles: string, count: number): boolean {
-    const isNews = this.skipsHere(key, lockfiles) !== count;
-    this.#skips.set(passOf(key, lockfiles), count);
+  noteSkipsHere(key: string, count: number): boolean {
+    const isNews = this.skipsHere(key) !== count;
+    this.#skips.set(key, count);
     return isNews;
   }
 

@@ -7,6 +7,7 @@ import {
 } from '../../../../src/commands/rules/doubts.ts';
 import type { LineChecks } from '../../../../src/commands/rules/line-checks.ts';
 import { LOST } from '../../../../src/jobs/rules/tries/first-try.ts';
+import { signsOfLackIn } from '../../../../src/jobs/rules/tries/signs-of-lack.ts';
 import type {
   AttemptEnd,
   Findings,
@@ -33,6 +34,7 @@ const PASSED_CHECK: AttemptEnd & Findings = {
   job: 'job' as JobId,
   spec: lineSpec('make'),
   line: CHECK,
+  root: '/shop',
   node: TOWER,
   name: 'tower',
   isHere: false,
@@ -72,6 +74,16 @@ function second(outcome: FailedTry['outcome'], more: Partial<SecondTry> = {}): C
 const FAILED = exit(1).outcome;
 const PASSED = exit(0).outcome;
 
+/** A second try that fails as the first one did, for want of this file. */
+function bothMiss(path: string, outcome: FailedTry['outcome']): Case {
+  const signs = signsOfLackIn(`No such file or directory: '${path}'`);
+  return {
+    ...second(outcome, { signs }),
+    ...exit(1),
+    output: { isCut: false, skipped: null, signs },
+  };
+}
+
 const doubtsOf = (...kinds: DoubtKind[]): Doubt[] => kinds.map((kind) => ({ kind, text: kind }));
 const round = (doubts: Doubt[], job: Partial<DoubtedJob> = {}): Case => ({
   round: { missing: null, doubts, doubted: { isCheck: false, isLive: false, accepts: [], ...job } },
@@ -86,6 +98,13 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
   ['a failed first try that is given up', [first(), exit(1), { isGivenUp: true }], 'stands', []],
   ['a failed part', [PART, exit(1), printed(0)], 'stands', [], 'whole suite has passed'],
   ['a failed part with a sign of lack', [PART, exit(1), printed(0, 'new')], 'again here', []],
+  [
+    'a failed part with a known sign',
+    [PART, exit(1), printed(0, 'harmless')],
+    'stands',
+    [],
+    'whole suite has passed',
+  ],
   ['a passed line with a known sign', [PASSED_LINE, exit(1), printed(0, 'harmless')], 'stands', []],
   ['a passed line with a new sign', [PASSED_LINE, exit(1), printed(0, 'new')], 'again here', []],
   ['a counted failure', [exit(1), { isRepeatedHere: true }], 'stands', [], 'unchanged repeat'],
@@ -181,6 +200,27 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
     'stands',
     [],
     'may lack something',
+  ],
+  [
+    'a passed line that misses its own file here too',
+    [bothMiss('/shop/a.csv', { ...FAILED, may_lack: true })],
+    'stands',
+    ['signs of pass'],
+    'only the local rerun',
+  ],
+  [
+    'a part that misses its own file here too',
+    [bothMiss('/shop/a.csv', FAILED)],
+    'stands',
+    ['signs of pass'],
+    'only the local rerun',
+  ],
+  [
+    'a part that misses a program here too',
+    [bothMiss('ffmpeg', FAILED)],
+    'stands',
+    ['confirming try', 'failure here'],
+    'and then here too',
   ],
   [
     'a second try that is cut short',

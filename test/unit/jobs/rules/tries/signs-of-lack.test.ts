@@ -2,6 +2,7 @@ import { expect, it } from 'vitest';
 import {
   isPlainFailure,
   signsOfLackIn,
+  signsOfTestedCode,
 } from '../../../../../src/jobs/rules/tries/signs-of-lack.ts';
 
 function failureCounts(output: string, outputOfPass = ''): boolean {
@@ -133,4 +134,46 @@ it.each([
   { pass: 'connect ECONNREFUSED 127.0.0.1:6379', now: 'connect ECONNREFUSED 127.0.0.1:5432' },
 ])('a sign counts although a pass has printed one of its kind: $now', ({ pass, now }) => {
   expect(failureCounts(`${pass}\n${now}\n`, `${pass}\n`)).toBe(false);
+});
+
+/** Whether the same failure counts on its node, once a second try in /Users/ada/shop has printed this. */
+function countsNextTime(there: string, here = there): boolean {
+  const signs = signsOfLackIn(`${there}\n`);
+  const harmless = signsOfTestedCode(signs, signsOfLackIn(`${here}\n`), '/Users/ada/shop');
+  return isPlainFailure({ kind: 'exited', code: 1 }, signs, harmless);
+}
+
+const pythonMisses = (path: string): string =>
+  `E   FileNotFoundError: [Errno 2] No such file or directory: '${path}'`;
+
+it.each([
+  { there: pythonMisses('out/a.csv') },
+  { there: pythonMisses('report.csv') },
+  {
+    there: pythonMisses('/Users/bob/meshwork-projects/shop-1a/out/a.csv'),
+    here: pythonMisses('/Users/ada/shop/out/a.csv'),
+  },
+  {
+    there: pythonMisses('/tmp/pytest-of-bob/pytest-3/test_a0/a.csv'),
+    here: pythonMisses('/private/var/folders/x1/T/pytest-of-ada/pytest-9/test_a0/a.csv'),
+  },
+  { there: "Error: ENOENT: no such file or directory, open 'out/a.json'\n    code: 'ENOENT'," },
+  { there: "Serialized Error: { errno: -2, code: 'ENOENT', syscall: 'open', path: 'out/a.json' }" },
+  { there: '    a_test.go:9: open testdata/a.json: no such file or directory' },
+])('a sign of the code under test does not count again: $there', ({ there, here }) => {
+  expect(countsNextTime(there, here)).toBe(true);
+});
+
+it.each([
+  { there: pythonMisses('ffmpeg') },
+  { there: pythonMisses('python3.12') },
+  { there: pythonMisses('/Users/ada/data.csv') },
+  { there: pythonMisses('../data/a.csv') },
+  { there: pythonMisses('out/a.csv'), here: pythonMisses('out/b.csv') },
+  { there: `${pythonMisses('out/a.csv')}\nError: spawn ffmpeg ENOENT` },
+  { there: `FAILED tests/test_a.py::test_a - ${pythonMisses('ffmpeg')}` },
+  { there: 'Error: connect ENOENT /tmp/.s.PGSQL.5432' },
+  { there: 'dial unix /tmp/mysql.sock: connect: no such file or directory' },
+])('a sign counts again although the second try has failed too: $there', ({ there, here }) => {
+  expect(countsNextTime(there, here)).toBe(false);
 });

@@ -94,3 +94,11 @@ it('a track record keeps only its newest entries', () => {
   expect(record.hasWrongFailures('0')).toBe(false);
   expect(record.hasWrongFailures(`${LEFT_OUT_MAX}`)).toBe(true);
 });
+
+it('of the counts of skips that were stored by lockfiles, the newest holds', () => {
+  const skips: [string, number][] = [
+    ['check 0123456789ab', 3],
+    ['check ba9876543210', 2],
+  ];
+  expect(new TrackRecord({ ...NO_TRACK, skips }).skipsHere('check')).toBe(2);
+});
