@@ -39,10 +39,12 @@ export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView)
     ? whatBothTriesTeach(end, end.secondTry, findings)
     : whatOnlyTryTeaches(end, findings, track);
   const ofNode = avoidIfCauseLiesThere(end, findings);
+  // A pass would end the avoidance.
+  const taught = ofTries.lessons.filter(({ kind }) => kind !== 'pass' || ofNode.length === 0);
   return {
     ...ofTries,
     ...((round && failureOf(end, round)) ?? { follows: 'stands' }),
-    lessons: [...ofHeld.lessons, ...ofNode, ...ofOutput, ...ofTries.lessons],
+    lessons: [...ofHeld.lessons, ...ofNode, ...ofOutput, ...taught],
     notices: [...ofHeld.notices, ...ofTries.notices],
   };
 }

@@ -145,6 +145,12 @@ it.each<[string, Case[], Verdict['follows'], string[], string?]>([
     ['wrong failure'],
   ],
   [
+    'a build with an unfit build and no second try',
+    [{ line: BUILD, mayRunHereAgain: false }, round(doubtsOf('unfit build'))],
+    'fails',
+    ['wrong failure'],
+  ],
+  [
     'a pass after a failure',
     [second(FAILED)],
     'stands',
