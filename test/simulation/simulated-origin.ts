@@ -13,12 +13,7 @@ import type {
 } from '../../src/jobs/rules/scheduling/origin-job.ts';
 import { JobStore } from '../../src/jobs/origin/journal/job-store.ts';
 import { recordOf } from '../../src/jobs/origin/records/job-records.ts';
-import {
-  isLostCheck,
-  LOST,
-  mayGetSecondTry,
-  needsSecondTry,
-} from '../../src/jobs/rules/tries/first-try.ts';
+import { isLostCheck, LOST, mayGetSecondTry } from '../../src/jobs/rules/tries/first-try.ts';
 import { TrackRecord } from '../../src/jobs/rules/tries/track-record.ts';
 import type { JobSpec } from '../../src/protocol/jobs/job-spec.ts';
 import { hasPassed, type JobMessage, type Outcome } from '../../src/protocol/jobs/jobs.ts';
@@ -35,6 +30,7 @@ import {
   unresolvedOf,
 } from '../../src/jobs/origin/journal/entry-conversion.ts';
 import { NOT_PLACED } from '../../src/jobs/origin/unplaced-results.ts';
+import { needsSecondTry } from '../../src/jobs/verdict/verdict.ts';
 
 export interface OriginSurroundings {
   readonly clock: VirtualClock;

@@ -21,7 +21,7 @@ import {
   STDOUT_WAIT_BYTES_MAX,
   STDOUT_WAIT_MS_MAX,
 } from '../rules/tries/first-try.ts';
-import { type TrustReason, whySecondTryStays } from '../rules/tries/try-texts.ts';
+import type { TrustReason } from '../rules/tries/try-texts.ts';
 import type { Again } from '../verdict/facts.ts';
 import { mayCountSkips } from '../verdict/test-results.ts';
 import {
@@ -39,6 +39,7 @@ import { readsStateOn } from './preparation/state-needs.ts';
 import { runTimeMs } from './records/job-records.ts';
 import type { SharedState, OriginServiceOptions } from './shared-state.ts';
 import { NO_OUTPUT } from './origin-streams.ts';
+import { whySecondTryStays } from '../verdict/two-tries.ts';
 
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;

@@ -7,7 +7,7 @@ import type { AttemptEnd, ExaminedLine, Findings, Lesson, TrackView } from './fa
 
 type Output = Findings['output'];
 
-const isPass = ({ outcome }: AttemptEnd): boolean => outcome !== null && hasPassed(outcome);
+export const isPass = ({ outcome }: AttemptEnd): boolean => outcome !== null && hasPassed(outcome);
 
 /** Whether a count of skipped tests is worth a read of the job's log. */
 export function mayCountSkips(line: ExaminedLine | null): boolean {
@@ -23,13 +23,6 @@ export const skippedIn = ({ line }: AttemptEnd, output: Output): number | null =
 /** A script may show only by its summary that it runs tests. */
 const isOfTests = ({ line }: AttemptEnd, output: NonNullable<Output>): boolean =>
   line.checks?.testRun !== undefined || output.skipped !== null;
-
-/** How many tests a pass has skipped; null unless that is more than this machine is known to skip. */
-export function doubtfulSkips(end: AttemptEnd, output: Output, track: TrackView): number | null {
-  // Who lets a command go to another platform accepts that its tests skip themselves there.
-  const skipped = isPass(end) && !end.isOtherPlatform ? skippedIn(end, output) : null;
-  return skipped !== null && skipped > track.skipsHere() ? skipped : null;
-}
 
 /** Whether tests that the node has passed before may have failed for something that it lacks. */
 export function mayLackSomething(end: AttemptEnd, output: Output, track: TrackView): boolean {

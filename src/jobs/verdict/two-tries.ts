@@ -1,12 +1,13 @@
-// Decides what a first and a second try show together, and words the notice about both. Why the
-// second one has run was decided in `verdict.ts`.
+// Words why a second try runs, decides what both tries show together, and words the notice about
+// that. Whether a second try runs is decided in `verdict.ts`.
 import { effectsOfDoubt } from '../../commands/rules/doubts.ts';
+import type { PlacementRequest } from '../../commands/rules/placement-request.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
 import { hasPassed, type Outcome } from '../../protocol/jobs/jobs.ts';
 import type { FailedTry } from '../../protocol/jobs/journal-entries.ts';
 import { hasFailedByItself } from '../rules/tries/first-try.ts';
 import { isPlainFailure, signsOfTestedCode } from '../rules/tries/signs-of-lack.ts';
-import { failureText, leftOutText, whySecondTryStays } from '../rules/tries/try-texts.ts';
+import { leftOutText } from '../rules/tries/try-texts.ts';
 import { compareRuns } from './compare-runs.ts';
 import type { AttemptEnd, Findings, Learned, Lesson, SecondTry } from './facts.ts';
 import { skippedIn } from './test-results.ts';
@@ -140,4 +141,37 @@ const onlyRerunCounts = (failed: FailedTry, ...lessons: Lesson[]): Learned =>
 function told({ name, kept }: FailedTry, text: string, ...lessons: Lesson[]): Learned {
   const onKept = `. Some files that were copied back from ${name} meanwhile remain, such as logs and the work of other commands: ${kept}`;
   return { lessons, notices: [kept === null ? text : text + onKept] };
+}
+
+function endText(outcome: Outcome): string {
+  if (outcome.kind === 'exited') return `exit ${outcome.code}`;
+  return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
+}
+
+const failureText = ({ name, outcome }: FailedTry): string =>
+  outcome.kind === 'unknown'
+    ? `its check left no exit code on ${name}`
+    : `it failed on ${name} (${endText(outcome)})`;
+
+/** Follows "Runs locally:". */
+export function whySecondTryStays(failed: FailedTry): string {
+  const { doubt } = failed.outcome;
+  // Earlier releases have stored no kind for a try that had passed.
+  if (doubt !== undefined || hasPassed(failed.outcome)) return whyDoubtStays(doubt, failed.name);
+  if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
+  if (failed.outcome.dialog === true)
+    return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
+  if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
+  if (failed.outcome.may_lack === true) return `${failureText(failed)}, which may lack something`;
+  return `${failureText(failed)}, where this exact command has never passed`;
+}
+
+/** Follows "Runs locally:". */
+export const whyDoubtStays = (kind: string | undefined, name: string): string =>
+  effectsOfDoubt(kind).whyAgain?.(name) ?? `its result on ${name} is in doubt`;
+
+/** Keeps the job here (T3). */
+export function placementOfSecondTry(first: PlacementRequest, failed: FailedTry): PlacementRequest {
+  const { workspace: _notSent, mustLeave: _notObeyed, ...placement } = first;
+  return { ...placement, reasonToStay: { kind: 'earlier run', text: whySecondTryStays(failed) } };
 }

@@ -1,20 +1,28 @@
 // Decides whether the end of an attempt stands, runs again here, or fails, and what is learned.
-import { effectsOfDoubt } from '../../commands/rules/doubts.ts';
+import { type Doubt, effectsOfDoubt, ORDER_OF_DOUBTS } from '../../commands/rules/doubts.ts';
 import { leavesOnlyIfWorthIt } from '../../protocol/jobs/job-spec.ts';
-import { hasPassed } from '../../protocol/jobs/jobs.ts';
+import { ATTEMPTS_MAX, hasPassed } from '../../protocol/jobs/jobs.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
-import { hasFailedByItself, LOST, needsSecondTry } from '../rules/tries/first-try.ts';
+import { type EndedTry, hasFailedByItself, LOST, UNTOLD } from '../rules/tries/first-try.ts';
 import { isPlainFailure } from '../rules/tries/signs-of-lack.ts';
 import {
   countedFailureText,
   repeatRunsHereText,
   type TrustReason,
-  whyDoubtStays,
 } from '../rules/tries/try-texts.ts';
-import { doubtForSecondTry, failingDoubt, failureOf, isOwnHeldChange } from './doubts.ts';
-import type { Again, AttemptEnd, Findings, Learned, Lesson, TrackView, Verdict } from './facts.ts';
-import { doubtfulSkips, lessonsOfOutput, mayLackSomething } from './test-results.ts';
-import { whatBothTriesTeach } from './two-tries.ts';
+import type {
+  Again,
+  AttemptEnd,
+  Failure,
+  Findings,
+  Learned,
+  Lesson,
+  RoundFindings,
+  TrackView,
+  Verdict,
+} from './facts.ts';
+import { isPass, lessonsOfOutput, mayLackSomething, skippedIn } from './test-results.ts';
+import { whatBothTriesTeach, whyDoubtStays } from './two-tries.ts';
 
 /**
  * It is asked when an attempt has ended, so that the changes of a failed try can be held, and again
@@ -64,7 +72,7 @@ function whyAgainForEnd(
   if (outcome === LOST) return end.mayRunHereAgain ? again({ mishap: 'lost' }) : null;
   if (firstTry === null) return null;
 
-  const skipped = doubtfulSkips(end, findings.output, track);
+  const skipped = doubtfulSkips(end, findings, track);
   if (skipped !== null) return again({ doubt: 'skipped tests', skipped }, true);
 
   if (!firstTry.isPassedLine)
@@ -139,4 +147,76 @@ function avoidIfCauseLiesThere(end: AttemptEnd, { round }: Findings): Lesson[] {
   if (round === undefined || !isNodeChosen || !canRunHere) return [];
   if (effectsOfDoubt(failingDoubt(end, round)?.kind).liesThere !== true) return [];
   return [{ kind: 'wrong failure', node, lockfiles: line.lockfiles ?? '' }];
+}
+
+/** Whether the way in which a try has ended calls for another (T2). */
+export function needsSecondTry(ended: EndedTry): boolean {
+  const { outcome, leftMs = Infinity } = ended;
+  const lacksVerdict = outcome === UNTOLD || outcome === LOST;
+  const isInDoubt = hasFailedByItself(outcome) || lacksVerdict || ended.isInDoubt === true;
+  const hasTime = leftMs > ended.tookMs;
+  if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
+  return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;
+}
+
+/** How many tests a pass has skipped; null unless that is more than this machine is known to skip. */
+function doubtfulSkips(end: AttemptEnd, { output }: Findings, track: TrackView): number | null {
+  // Who lets a command go to another platform accepts that its tests skip themselves there.
+  const skipped = isPass(end) && !end.isOtherPlatform ? skippedIn(end, output) : null;
+  return skipped !== null && skipped > track.skipsHere() ? skipped : null;
+}
+
+type Exit = Pick<AttemptEnd, 'job' | 'exitCode' | 'isNodeChosen'>;
+
+const isOwnHeldChange = ({ kind, mayBeOthers }: Doubt): boolean =>
+  kind === 'held change' && mayBeOthers !== true;
+
+/** The doubts that speak against an exit code of 0. The one to be told comes first. */
+function bindingDoubts({ doubts = [], doubted }: RoundFindings, isNodeChosen: boolean): Doubt[] {
+  if (doubted === undefined || doubted.isLive) return [];
+
+  const binds = ({ kind, mayBeOthers }: Doubt): boolean => {
+    const { ifChosen, ifNamed, acceptedBy, bindsChecks = false } = effectsOfDoubt(kind);
+    if (mayBeOthers === true || (doubted.isCheck && !bindsChecks)) return false;
+    if (acceptedBy.some((option) => doubted.accepts.includes(option))) return false;
+    return (isNodeChosen ? ifChosen : ifNamed) !== 'notice';
+  };
+  const rankOf = ({ kind }: Doubt): number => ORDER_OF_DOUBTS.indexOf(kind);
+  return doubts.filter(binds).toSorted((a, b) => rankOf(a) - rankOf(b));
+}
+
+/** The doubt that a second try could make up for, unless another doubt bars that. */
+function doubtForSecondTry(
+  { exitCode, spec, line }: AttemptEnd,
+  { round, hasDelivered }: Findings,
+): Doubt | undefined {
+  const isBarred = round?.doubts?.some(({ kind }) => effectsOfDoubt(kind).ifChosen === 'exit 125');
+  if (round === undefined || isBarred === true) return undefined;
+
+  return bindingDoubts(round, true).find((doubt) => {
+    if (!isOwnHeldChange(doubt)) return exitCode === 0;
+    const hasBuilt = line.isRunToBuild === true && exitCode === 0;
+    // A formatter may fail just because it has changed a file.
+    const hasExitedUnasked = leavesOnlyIfWorthIt(spec) && exitCode !== null;
+    return (hasBuilt || hasExitedUnasked) && hasDelivered !== true;
+  });
+}
+
+/** The exit code of a check stands, whatever is in doubt. */
+function failingDoubt(end: Exit, round: RoundFindings): Doubt | undefined {
+  if (end.exitCode !== 0 || round.doubted?.isCheck === true) return undefined;
+  return bindingDoubts(round, end.isNodeChosen)[0];
+}
+
+/**
+ * Why an attempt ends with 125; null if it does not. This is the whole verdict on an item of a group
+ * and on an end that comes late, since neither runs again or teaches anything.
+ */
+export function failureOf(end: Exit, round: RoundFindings): Failure | null {
+  if (round.missing !== null) return { follows: 'fails', why: round.missing, fate: round.fate };
+
+  const doubt = failingDoubt(end, round);
+  if (doubt === undefined) return null;
+  const fate = effectsOfDoubt(doubt.kind).waits && ({ kind: 'waiting', job: end.job } as const);
+  return { follows: 'fails', why: doubt.text, fate };
 }

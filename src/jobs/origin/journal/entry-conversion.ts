@@ -9,7 +9,7 @@ import type {
   Submission,
   UnresolvedAttempt,
 } from '../../rules/scheduling/origin-job.ts';
-import { placementOfSecondTry } from '../../rules/tries/first-try.ts';
+import { placementOfSecondTry } from '../../verdict/two-tries.ts';
 import type { UnresolvedEntry } from './job-store-state.ts';
 
 const STORED_ROUTE_CHARS_MAX = 8192;

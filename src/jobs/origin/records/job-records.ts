@@ -31,7 +31,7 @@ import {
 } from '../../rules/node-away-text.ts';
 import { NO_RECORD, SHELL_COMMAND } from '../../rules/run-object.ts';
 import type { AttemptPlace, JobResult, JobStatus } from '../../rules/scheduling/origin-job.ts';
-import { failureOf } from '../../verdict/doubts.ts';
+import { failureOf } from '../../verdict/verdict.ts';
 import type { Failure } from '../../verdict/facts.ts';
 import type { OutputBytes } from '../origin-streams.ts';
 import type { JobFacts, Loss, RecordContext } from './record-context.ts';

@@ -23,13 +23,11 @@ import {
   leavesOnlyIfWorthIt,
   runsInBackground,
 } from '../../../protocol/jobs/job-spec.ts';
-import { ATTEMPTS_MAX, type JobEnded, type Outcome } from '../../../protocol/jobs/jobs.ts';
-import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
+import type { JobEnded, Outcome } from '../../../protocol/jobs/jobs.ts';
 import { KIB, MIB, MS_PER_SECOND, type NodeId } from '../../../util/index.ts';
 import type { Candidate } from '../scheduling/candidate.ts';
 import { isAutomatic } from '../scheduling/node-objections.ts';
 import type { JobResult } from '../scheduling/origin-job.ts';
-import { whySecondTryStays } from './try-texts.ts';
 
 /**
  * A first try's stdout waits for the verdict for this long after the start, and up to this size.
@@ -73,7 +71,10 @@ export const trackedSpecOf = (spec: JobSpec, checks: LineChecks | undefined): Tr
 /** timeout(1) ends with this code when it has ended its command. */
 const TIMEOUT_CODE = 124;
 /** The line has ended, but not all of its checks have told how they did. */
-const UNTOLD: Outcome = { kind: 'unknown', message: 'its checks have not told how they ended' };
+export const UNTOLD: Outcome = {
+  kind: 'unknown',
+  message: 'its checks have not told how they ended',
+};
 
 /**
  * How the checks of a line have ended, whatever the line has made of that. Every try is judged by
@@ -152,16 +153,6 @@ export interface EndedTry {
   readonly mayHaveHadSecondTry: boolean;
 }
 
-/** Whether the way in which a try has ended calls for another (T2). */
-export function needsSecondTry(ended: EndedTry): boolean {
-  const { outcome, leftMs = Infinity } = ended;
-  const lacksVerdict = outcome === UNTOLD || outcome === LOST;
-  const isInDoubt = hasFailedByItself(outcome) || lacksVerdict || ended.isInDoubt === true;
-  const hasTime = leftMs > ended.tookMs;
-  if (!isInDoubt || !hasTime || ended.mayHaveTakenInput || ended.isGivenUp) return false;
-  return !ended.mayHaveHadSecondTry && ended.attempt < ATTEMPTS_MAX;
-}
-
 export function hasFailedByItself(outcome: Outcome): boolean {
   switch (outcome.kind) {
     case 'exited':
@@ -175,10 +166,4 @@ export function hasFailedByItself(outcome: Outcome): boolean {
     case 'unknown':
       return false;
   }
-}
-
-/** Keeps the job here (T3). */
-export function placementOfSecondTry(first: PlacementRequest, failed: FailedTry): PlacementRequest {
-  const { workspace: _notSent, mustLeave: _notObeyed, ...placement } = first;
-  return { ...placement, reasonToStay: { kind: 'earlier run', text: whySecondTryStays(failed) } };
 }

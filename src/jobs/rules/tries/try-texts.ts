@@ -1,42 +1,10 @@
-// Words what several places say about first and second tries. The reasons for a second try are decided
-// in `src/jobs/verdict/verdict.ts`.
-import { effectsOfDoubt } from '../../../commands/rules/doubts.ts';
+// Words what several places say about the track record, and about failures that count.
 import type { JobRecord } from '../../../protocol/jobs/job-record.ts';
-import type { Outcome } from '../../../protocol/jobs/jobs.ts';
-import type { FailedTry } from '../../../protocol/jobs/journal-entries.ts';
 import { cliCommand } from '../../../util/index.ts';
 
 const UNTIL_CHANGE = "until its tools or the project's lockfiles change";
 
 const unmarkHint = (id: string): string => `(\`${cliCommand(`unmark ${id}`)}\` resets this)`;
-
-function endText(outcome: Outcome): string {
-  if (outcome.kind === 'exited') return `exit ${outcome.code}`;
-  return outcome.kind === 'signaled' ? outcome.signal : 'it could not be started';
-}
-
-export const failureText = ({ name, outcome }: FailedTry): string =>
-  outcome.kind === 'unknown'
-    ? `its check left no exit code on ${name}`
-    : `it failed on ${name} (${endText(outcome)})`;
-
-/** Follows "Runs locally:". */
-export function whySecondTryStays(failed: FailedTry): string {
-  const { doubt } = failed.outcome;
-  // Earlier releases have stored no kind for a try that had passed.
-  const hasPassed = failed.outcome.kind === 'exited' && failed.outcome.code === 0;
-  if (doubt !== undefined || hasPassed) return whyDoubtStays(doubt, failed.name);
-  if (failed.outcome.mishap === 'lost') return `its run on ${failed.name} was lost`;
-  if (failed.outcome.dialog === true)
-    return `${failureText(failed)}, where macOS seems to ask in a dialog whether "node" may use the project's folder`;
-  if (failed.outcome.mishap === 'disk') return `${failureText(failed)}, whose disk is nearly full`;
-  if (failed.outcome.may_lack === true) return `${failureText(failed)}, which may lack something`;
-  return `${failureText(failed)}, where this exact command has never passed`;
-}
-
-/** Follows "Runs locally:". */
-export const whyDoubtStays = (kind: string | undefined, name: string): string =>
-  effectsOfDoubt(kind).whyAgain?.(name) ?? `its result on ${name} is in doubt`;
 
 /** The reasons for which the plain failure of a first try counts. */
 const WHY_TRUSTED = {

@@ -9,7 +9,6 @@ import {
   isLostCheck,
   LOST,
   mayGetSecondTry,
-  needsSecondTry,
   outcomeOfChecks,
 } from '../../../../../src/jobs/rules/tries/first-try.ts';
 import type { JobResult } from '../../../../../src/jobs/rules/scheduling/origin-job.ts';
@@ -17,6 +16,7 @@ import { whatOutcomesShow } from '../../../../../src/jobs/verdict/two-tries.ts';
 import type { JobSpec } from '../../../../../src/protocol/jobs/job-spec.ts';
 import type { NodeId } from '../../../../../src/util/index.ts';
 import { SHIPPED } from '../../../../fixtures/plain-spec.ts';
+import { needsSecondTry } from '../../../../../src/jobs/verdict/verdict.ts';
 
 const PLACEMENT: PlacementRequest = {
   jobClass: 'heavy',
