@@ -25,7 +25,8 @@ export const dotnet: Toolchain = {
   testSummaries: [
     {
       of: 'dotnet test',
-      counts: /(?:Passed|succeeded): +\d+, [sS]kipped: +(\d+)/,
+      // Microsoft.Testing.Platform has a line for each number.
+      counts: /(?:Passed|succeeded): +\d+(?:,|\r?\n.{0,100}) [sS]kipped: +(\d+)/,
       namesTests: /^--filter\b/,
     },
   ],

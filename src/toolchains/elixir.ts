@@ -3,6 +3,11 @@ import { of } from './forms/commands.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 
+const SUMMARY =
+  /Result: (?:[\d/]+ passed(?: \(.{1,200}\))?|0 tests(?=,))(?:, \d+ invalid)?(?:, (\d+) skipped)?(?:, (\d+) excluded)?/;
+const SUMMARY_UP_TO_1_19 =
+  /(?:tests?|propert(?:y|ies)), \d+ failures?(?:, (\d+) excluded)?(?:, \d+ invalid)?(?:, (\d+) skipped)?(?: \((\d+) excluded)?/;
+
 export const elixir: Toolchain = {
   programs: { 'elixir mix': {} },
   commands: {
@@ -20,7 +25,7 @@ export const elixir: Toolchain = {
   testSummaries: [
     {
       of: 'mix test',
-      counts: / tests?, \d+ failures?(?:, (\d+) excluded)?(?:, \d+ invalid)?(?:, (\d+) skipped)?/,
+      counts: [SUMMARY_UP_TO_1_19, SUMMARY],
       namesTests: /^--only\b|\.exs:\d/,
     },
   ],

@@ -221,7 +221,7 @@ export const node: Toolchain = {
     },
     {
       of: 'jest',
-      counts: /Tests: +(?:\d+ failed, )?(?:(\d+) skipped|\d+ (?:passed|todo))/,
+      counts: /Tests: {5,}(?:\d+ failed, )?(?:(\d+) skipped|\d+ (?:passed|todo))/,
       isRedrawn: true,
     },
     {
@@ -232,6 +232,8 @@ export const node: Toolchain = {
     {
       of: 'node --test, tsx --test',
       counts: /[#ℹ] skipped (\d+)$/,
+      // The summary counts neither a skipped `describe` nor the tests in it.
+      listsSkipped: /﹣ .| # SKIP(?<=ok \d+ - .{1,500})/,
       namesTests: /^--test-(?:name-pattern|only)\b/,
     },
     {

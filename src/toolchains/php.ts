@@ -5,6 +5,11 @@ import { valuesIn } from './forms/setting-values.ts';
 import type { Toolchain } from './forms/toolchain.ts';
 import { DASHED } from './forms/version-probe.ts';
 
+const PHPUNIT_SUMMARY = /OK \(\d+ test|, Assertions: \d+(?:.{0,100}, Skipped: (\d+))?/;
+/** `artisan test` prints it, too. More blanks follow the same word of jest. */
+const PEST_SUMMARY =
+  /Tests: {1,4}(?:\d+ (?!skipped)[a-z]+, )*(?:(\d+) skipped|\d+ (?:passed|failed))/;
+
 export const php: Toolchain = {
   programs: {
     php: {
@@ -36,7 +41,7 @@ export const php: Toolchain = {
   testSummaries: [
     {
       of: 'phpunit, pest, php artisan test',
-      counts: /OK \(\d+ test|, Assertions: \d+(?:.{0,100}, Skipped: (\d+))?/,
+      counts: [PHPUNIT_SUMMARY, PEST_SUMMARY],
       namesTests: /^--filter\b/,
     },
   ],

@@ -52,7 +52,8 @@ export const ruby: Toolchain = {
     },
     {
       of: 'rake test, rails test',
-      counts: / errors, (\d+) skips/,
+      // minitest has skips, and test-unit has pendings and omissions.
+      counts: / errors, (\d+) (?:skips|pendings, (\d+) omissions)/,
       namesTests: /^(?:-n$|--name\b)/,
     },
   ],

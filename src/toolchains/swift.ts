@@ -24,7 +24,11 @@ export const swift: Toolchain = {
   testSummaries: [
     {
       of: 'swift test',
-      counts: /Executed \d+ tests?, with (?:(\d+) tests? skipped)?/,
+      // XCTest has a number, while Swift Testing only names what it skips.
+      counts: [
+        /Executed \d+ tests?, with (?:(\d+) tests? skipped)?/,
+        /Test run with \d+ test| (skipped)(?:\.$|: ")(?<= (?:Test|Suite) .{1,300})/,
+      ],
       namesTests: /^--filter\b/,
     },
   ],

@@ -8,7 +8,7 @@ import { picksTestsByName } from './test-selection.ts';
 const SUMMARIES = fromToolchains(({ testSummaries }) => testSummaries).map((summary) => ({
   ...summary,
   calls: phrasesIn(summary.of).map(wordsIn),
-  counts: new RegExp(summary.counts, 'gm'),
+  counts: [summary.counts].flat().map((pattern) => new RegExp(pattern, 'gm')),
 }));
 
 /** Matches `-json`, `--junitxml=a.xml` and `--reporter tap`, but not `--config a.json`. */
@@ -57,9 +57,14 @@ export function testRunOf(invocations: readonly Invocation[]): TestRun | undefin
  * @returns null if it has no summary
  */
 export function skippedTestsIn(output: string, { isTerminal = false } = {}): number | null {
-  const bySummary = SUMMARIES.flatMap(({ counts, isRedrawn }) => {
-    const numbers = Array.from(output.matchAll(counts), ([, ...groups]) => sumOf(groups, countIn));
-    return isRedrawn && isTerminal ? numbers.slice(-1) : numbers;
+  const bySummary = SUMMARIES.flatMap(({ counts, listsSkipped, isRedrawn }) => {
+    const found = counts.flatMap((pattern) => [...output.matchAll(pattern)]);
+    if (found.length === 0) return [];
+
+    const summaries = isRedrawn && isTerminal ? found.slice(-1) : found;
+    const counted = sumOf(summaries, ([, ...groups]) => sumOf(groups, countIn));
+    const listed = listsSkipped && output.match(new RegExp(listsSkipped, 'g'));
+    return Math.max(counted, listed?.length ?? 0);
   });
   return bySummary.length === 0 ? null : sumOf(bySummary, (count) => count);
 }

@@ -115,7 +115,9 @@ export interface TestSummary {
    * word that stands for one such test. Colours are removed first. A task runner may put the name of
    * a package before each line, so `^` is of no use.
    */
-  readonly counts: RegExp;
+  readonly counts: RegExp | readonly RegExp[];
+  /** Matches once for each skipped test or suite, if the summary omits some. The larger count holds. */
+  readonly listsSkipped?: RegExp;
   /** At a terminal it prints its summary again and again while it runs. */
   readonly isRedrawn?: true;
   /** Matches the start of a word that picks tests by name. A runner with a `TestSyntax` needs none. */

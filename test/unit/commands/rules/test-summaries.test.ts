@@ -21,6 +21,16 @@ const OUTPUTS = [
   ],
   ['mocha', '  1 passing (1s)\n  2 pending', '  3 passing (1s)'],
   ['node --test', 'ok 2 - b # SKIP\n# pass 1\n# skipped 2', 'ℹ skipped 0'],
+  [
+    'node --test with a skipped suite',
+    '﹣ db (0.18ms) # no server\n▶ a\n  ﹣ b (0.1ms) # SKIP\nℹ skipped 1',
+    '✔ a (0.18ms) # TODO\nℹ skipped 0',
+  ],
+  [
+    'node --test with a skipped suite, as TAP',
+    'ok 1 - db # SKIP no server\n    ok 1 - b # SKIP\n# skipped 1',
+    'ok 1 - a \\# SKIP\n# skipped 0',
+  ],
   ['playwright', '  2 skipped\n  1 passed (3.3s)', '  3 passed (3.3s)'],
   ['bun', '(skip) b\n 1 pass\n 2 skip', ' 3 pass'],
   ['deno', 'ok | 1 passed | 0 failed | 2 ignored (36ms)', 'ok | 3 passed | 0 failed (34ms)'],
@@ -51,8 +61,36 @@ const OUTPUTS = [
     '3 runs, 0 assertions, 0 failures, 0 errors, 2 skips',
     '0 failures, 0 errors, 0 skips',
   ],
+  [
+    'test-unit',
+    '3 tests, 1 assertions, 0 failures, 0 errors, 1 pendings, 1 omissions, 0 notifications',
+    '3 tests, 3 assertions, 0 failures, 0 errors, 0 pendings, 0 omissions, 4 notifications',
+  ],
+  ['Pest', '  Tests:    2 skipped, 1 passed (1 assertions)', '  Tests:    3 passed (3 assertions)'],
+  [
+    'Pest with other results',
+    '  Tests:    1 deprecated, 3 todos, 2 skipped, 1 passed (1 assertions)',
+    '  Tests:    1 risky, 2 passed (3 assertions)',
+  ],
   ['PHPUnit', 'Tests: 3, Assertions: 1, Skipped: 2.', 'OK (3 tests, 3 assertions)'],
   ['ExUnit', '3 tests, 0 failures, 1 excluded, 1 skipped', '3 tests, 0 failures'],
+  ['ExUnit 1.19', '3 doctests, 0 failures, 1 skipped (1 excluded)', '1 property, 0 failures'],
+  [
+    'ExUnit 1.20',
+    'Result: 3 passed (1 doctest, 2 tests), 1 skipped, 1 excluded',
+    'Result: 3 passed',
+  ],
+  ['ExUnit 1.20 without a pass', 'Result: 0 tests, 2 skipped', 'Result: 0/2 passed'],
+  [
+    "dotnet's Testing Platform",
+    '  total: 3\n  failed: 0\n  succeeded: 1\n  skipped: 2',
+    '  total: 3\n  failed: 0\n  succeeded: 3\n  skipped: 0',
+  ],
+  [
+    'Swift Testing',
+    '➜ Test a() skipped.\n➜ Test "b c" skipped: "no server"\n✔ Test run with 3 tests passed',
+    '✔ Test run with 3 tests in 1 suite passed after 0.001 seconds.',
+  ],
   ['dotnet', 'Failed:     0, Passed:     1, Skipped:     2, Total:', 'succeeded: 3, skipped: 0'],
   [
     'swift',
