@@ -41,7 +41,6 @@ import { SimulatedRunner } from './simulated-runner.ts';
 import { isSync } from './simulated-sync.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 import { fakeNode } from '../fixtures/this-node.ts';
-import type { LateEndsOptions } from '../../src/jobs/origin/late-ends.ts';
 import type { ProjectSync } from '../../src/jobs/origin/shared-state.ts';
 
 export interface BatchNode extends MachineSetup {
@@ -301,7 +300,7 @@ export class BatchWorld {
   }
 
   /** Rounds that take their time and bring nothing. */
-  #rounds(): ProjectSync & LateEndsOptions['projects'] {
+  #rounds(): ProjectSync {
     const { projects } = IDLE_AT_ORIGIN;
     const round = (): Promise<ReturnResult> =>
       new Promise((resolve) =>

@@ -1,6 +1,7 @@
 import { lookUpCommand, viewTrialWords } from '../../processes/index.ts';
 import {
   cliCommand,
+  DAY_MS,
   err,
   escapeControls,
   MIB,
@@ -18,7 +19,7 @@ import { withLoginOptions } from './srun-options.ts';
 const ANSWER_MS_MAX = 15_000;
 const ANSWER_BYTES_MAX = 16 * MIB;
 /** A probe job that may wait without limit is given up after a week, and then submitted again. */
-const QUEUED_MS_MAX = 7 * 24 * 3600 * MS_PER_SECOND;
+const QUEUED_MS_MAX = 7 * DAY_MS;
 const OUTPUT_CHARS_MAX = 160;
 const PROBE_SCRIPT = 'if [ -w "$0" ]; then echo seen; fi; "$@" 2>&1 && echo passed; exit 0';
 /** Options by which a job takes one task on one machine, whatever the cluster's defaults are. */

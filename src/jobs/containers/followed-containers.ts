@@ -172,7 +172,7 @@ export class FollowedContainers {
   }
 
   #trackedBy(job: JobId): Tracked | undefined {
-    return [...this.#records].find((tracked) => tracked.job === job);
+    return this.#records.values().find((tracked) => tracked.job === job);
   }
 
   #ensureFollower(tracked: Tracked): JobId | null {

@@ -133,7 +133,7 @@ export class MemoryWatch {
       const pauseMs = Math.max(restMs, this.#lastScanCostMs * SCAN_COST_FACTOR);
       return ageMs >= AGE_MS_MIN && nowMs - this.#lastScanMs >= pauseMs;
     };
-    if ([...this.#watched.values()].some(isDue)) await this.#scan();
+    if (this.#watched.values().some(isDue)) await this.#scan();
 
     this.#isScanPlanned = false;
     if (this.#watched.size > 0) this.#planScan();

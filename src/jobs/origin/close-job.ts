@@ -63,13 +63,9 @@ export function closeItems(
 ): void {
   for (const [index, item] of items.entries()) {
     const earlierRecord = shared.store.finished.get(item.job);
-    if (earlierRecord !== undefined) {
-      group.client?.onEvent({ kind: 'item', index, run: runObjectOf(earlierRecord) });
-      continue;
-    }
-
-    shared.store.note({ e: 'finished', record: item });
-    group.client?.onEvent({ kind: 'item', index, run: runObjectOf(item) });
+    if (earlierRecord === undefined) shared.store.note({ e: 'finished', record: item });
+    group.client?.onEvent({ kind: 'item', index, run: runObjectOf(earlierRecord ?? item) });
+    if (earlierRecord !== undefined) continue;
     // The samples of the load are of the whole group, and not of this item.
     const load = place.load && { ...place.load, isAlone: false };
     onRecorded(shared, itemOf(group, index), item, { ...place, load });

@@ -208,7 +208,7 @@ function isLeftBy(
   // The result of a command that meshwork has ended must not hide what may be its own container.
   if (!endedByItself(ended.outcome)) return true;
 
-  return ![...jobs.values()].some((other) => {
+  return !jobs.values().some((other) => {
     const runsBeside = other.job !== job && connectedAttemptOf(other)?.node === place.node;
     if (!runsBeside || !other.prepared?.containers?.startWords.length) return false;
     const ageMs = Date.now() - other.entry.submitted_ms;

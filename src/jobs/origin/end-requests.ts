@@ -20,11 +20,8 @@ export function endJob(
   if (shared.isDaemonEnding()) return false;
 
   const active = shared.jobs.get(job);
-  if (active === undefined) {
-    const wasWaitingForClient = restore.endIfWaiting(job, request);
-    if (wasWaitingForClient) return true;
-    return endUnresolvedJob(shared, job);
-  }
+  if (active === undefined)
+    return restore.endIfWaiting(job, request) || endUnresolvedJob(shared, job);
 
   if (active.endRequest === null) shared.store.note({ e: 'cancel', job });
   requestEnd(active, request);

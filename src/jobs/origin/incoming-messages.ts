@@ -1,6 +1,6 @@
 // Passes the messages of executors on to the scheduler, and keeps a job's streams in step with
 // them.
-import { type JobEnded, type JobMessage, type JobMessageOf } from '../../protocol/jobs/jobs.ts';
+import type { JobEnded, JobMessage, JobMessageOf } from '../../protocol/jobs/jobs.ts';
 import type { AttemptKey, NodeId } from '../../util/index.ts';
 import { type ActiveJob, connectedAttemptOf } from './active-job.ts';
 import { isJudgedByLog, readLoggedOutput } from './watchers/logged-output.ts';
@@ -55,10 +55,7 @@ function onAttached(
  * longer buffered, the job is ended, since its command must not read an input with a gap.
  */
 function resumeStdinOrEndJob(shared: SharedState, active: ActiveJob, arrivedBytes: number): void {
-  if (active.streams === null) return;
-
-  const isResumed = active.streams.startStdin(arrivedBytes);
-  if (isResumed) return;
+  if (active.streams === null || active.streams.startStdin(arrivedBytes)) return;
 
   const reason =
     'part of its stdin was lost with the link to its executor: it ran in part and was ended';

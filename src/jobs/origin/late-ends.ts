@@ -3,29 +3,18 @@
 // forget it. The user is told of it with the next job of the same project.
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { endedByItself, type JobEnded } from '../../protocol/jobs/jobs.ts';
-import type { JobEnd, JobEnds } from '../../sync/index.ts';
+import type { JobEnd } from '../../sync/index.ts';
 import { type AttemptKey, attemptName, type JobId, type NodeId } from '../../util/index.ts';
 import { hasPendingChanges, lateText } from '../rules/node-away-text.ts';
 import type { UnresolvedAttempt } from '../rules/scheduling/origin-job.ts';
 import type { JobStore } from './journal/job-store.ts';
-import type { SharedState } from './shared-state.ts';
+import type { ProjectSync, SharedState } from './shared-state.ts';
 import { lateRecordOf, returningRecordOf, withChanges } from './records/job-records.ts';
 import { withoutApplyAdvice, withRemedies } from './records/record-notices.ts';
 
 const REPORTED_AT_ONCE_MAX = 3;
 
-const isUnreported = (record: JobRecord): boolean => record.untold === true;
-const asUnreported = (record: JobRecord): JobRecord => ({ ...record, untold: true });
 export const asReported = (record: JobRecord): JobRecord => ({ ...record, untold: undefined });
-
-export interface LateEndsOptions {
-  readonly projects: {
-    readonly returns: Pick<
-      JobEnds,
-      'noteAbandoned' | 'expectEnd' | 'cutOffAt' | 'resultOfHolding' | 'finished'
-    >;
-  };
-}
 
 interface LateEnd {
   readonly unresolved: UnresolvedAttempt;
@@ -34,7 +23,7 @@ interface LateEnd {
 
 export class LateEnds {
   readonly #shared: SharedState;
-  readonly #returns: LateEndsOptions['projects']['returns'];
+  readonly #returns: ProjectSync['returns'];
   /** The jobs whose changes are to come home, with their nodes. */
   readonly #expected = new Map<JobId, NodeId>();
   /** The ends that wait for a round, by the names of their attempts. */
@@ -42,14 +31,14 @@ export class LateEnds {
   /** The jobs whose changes were cut off on their way home, and are on it again. */
   readonly #refetched = new Set<JobId>();
 
-  constructor(shared: SharedState, { projects }: LateEndsOptions) {
+  constructor(shared: SharedState) {
     this.#shared = shared;
-    this.#returns = projects.returns;
+    this.#returns = shared.projects.returns;
   }
 
   /** Whether rounds still have to reckon with the job, although it was given up. */
   isOpen(job: JobId): boolean {
-    const isReturning = [...this.#returning.values()].some(({ ended }) => ended.job === job);
+    const isReturning = this.#returning.values().some(({ ended }) => ended.job === job);
     return isReturning || this.#expected.has(job) || this.#refetched.has(job);
   }
 
@@ -71,7 +60,7 @@ export class LateEnds {
     const record = this.#shared.store.finished.get(job);
     if (record === undefined || this.returningRecord(record) === null) return false;
 
-    this.#shared.projects.returns.giveUp(job);
+    this.#returns.giveUp(job);
     return true;
   }
 
@@ -96,9 +85,9 @@ export class LateEnds {
   }
 
   async #refetch(record: JobRecord, end: JobEnd): Promise<void> {
-    const { projects, store, isDaemonEnding, answerWaits } = this.#shared;
+    const { store, isDaemonEnding, answerWaits } = this.#shared;
     this.#refetched.add(end.job);
-    const returned = await projects.returns.bringBack(end);
+    const returned = await this.#returns.bringBack(end);
     if (isDaemonEnding()) return;
 
     this.#refetched.delete(end.job);
@@ -129,11 +118,10 @@ export class LateEnds {
 
   /** If this daemon ends first, the attempt stays unresolved, and the next one gets its end anew. */
   async onEnded(end: LateEnd): Promise<void> {
-    const { projects, isDaemonEnding } = this.#shared;
     const { unresolved, ended } = end;
     this.#expected.delete(ended.job);
 
-    if (projects.returns.nodeOf(ended) !== unresolved.place.node) {
+    if (this.#returns.nodeOf(ended) !== unresolved.place.node) {
       const tellsSomethingNew = ended.outcome.kind !== 'unknown';
       return this.#close(end, (record) =>
         tellsSomethingNew && awaitsOutcome(record, ended) ? withLateOutcome(record, end) : record,
@@ -142,7 +130,7 @@ export class LateEnds {
 
     this.#returning.set(attemptName(ended), end);
     const updated = await this.#settleChanges(end);
-    if (isDaemonEnding()) return;
+    if (this.#shared.isDaemonEnding()) return;
 
     this.#returning.delete(attemptName(ended));
     this.#close(end, updated);
@@ -154,13 +142,13 @@ export class LateEnds {
    */
   async #settleChanges(end: LateEnd): Promise<(record: JobRecord) => JobRecord> {
     const { ended } = end;
-    const { returns } = this.#shared.projects;
+
     if (endedByItself(ended.outcome) && this.#isWanted(ended)) {
-      const returned = await returns.bringBack(ended);
+      const returned = await this.#returns.bringBack(ended);
       return (record) => withChanges(withLateOutcome(record, end), returned);
     }
 
-    const notice = returns.holdLateChanges(ended);
+    const notice = this.#returns.holdLateChanges(ended);
     const returned = await this.#returns.resultOfHolding(ended);
     const mayBeHeld = returned === null || returned.changes.held_back.length > 0;
     const remedies = notice !== null && mayBeHeld ? [notice] : [];
@@ -203,14 +191,16 @@ const awaitsOutcome = (record: JobRecord, { attempt }: AttemptKey): boolean =>
 
 function withLateOutcome(record: JobRecord, { unresolved, ended }: LateEnd): JobRecord {
   const facts = { finishedMs: Date.now(), cancelAsked: unresolved.mustBeEnded };
-  return asUnreported(lateRecordOf(record, unresolved.place, ended, facts));
+  return { ...lateRecordOf(record, unresolved.place, ended, facts), untold: true };
 }
 
 /** Notices about a project's late results that were never reported. Marks these as reported. */
 export function takeLateResultNotices(project: string | undefined, store: JobStore): string[] {
-  const records = [...store.finished.values()]
-    .filter((record) => isUnreported(record) && record.project === project)
-    .slice(0, REPORTED_AT_ONCE_MAX);
+  const records = store.finished
+    .values()
+    .filter((record) => record.untold === true && record.project === project)
+    .take(REPORTED_AT_ONCE_MAX)
+    .toArray();
 
   for (const record of records) store.replaceRecord(asReported(record));
   return records.map((record) => lateText(record));

@@ -51,7 +51,7 @@ import { acceptBackgroundJob, acceptForegroundJob } from './job-intake.ts';
 import { silentTryOf } from './job-tries.ts';
 import { judge } from './job-verdict.ts';
 import { backgroundEntryOf, openEntryOf, type ParentJob } from './journal/entry-conversion.ts';
-import { asReported, LateEnds, type LateEndsOptions } from './late-ends.ts';
+import { asReported, LateEnds } from './late-ends.ts';
 import { outlastsClient } from './long-waits.ts';
 import { carryOutEffect } from './origin-effects.ts';
 import { OriginEnds, type SharedStateWithEnds } from './origin-ends.ts';
@@ -82,7 +82,7 @@ export class OriginService {
   #isDaemonEnding = false;
   #isGoingDownForGood = false;
 
-  constructor(options: OriginServiceOptions & LateEndsOptions) {
+  constructor(options: OriginServiceOptions) {
     const { post } = options.loop.add<OriginInput, OriginEffect>(
       options.origin,
       { kind: 'timer' },
@@ -110,7 +110,7 @@ export class OriginService {
     this.#shared = {
       ...shared,
       ends: new OriginEnds(shared),
-      lateEnds: new LateEnds(shared, options),
+      lateEnds: new LateEnds(shared),
     };
     this.#restore = new OriginRestore(this.#shared);
   }
@@ -437,19 +437,17 @@ export class OriginService {
   /** Whether an id, or the beginning of one, means a job that `parent` itself has submitted. */
   isChildOf(idOrPrefix: string, parent: string): boolean {
     const prefix = idOrPrefix.toUpperCase();
-    for (const [job, parentOfJob] of this.#shared.store.parents) {
-      if (parentOfJob === parent && job.startsWith(prefix)) return true;
-    }
-    return false;
+    return this.#shared.store.parents
+      .entries()
+      .some(([job, parentOfJob]) => parentOfJob === parent && job.startsWith(prefix));
   }
 
   // Questions of the scheduler.
 
   /** False if the job's variables or part of its stdin are gone. */
   canRerun(job: JobId): boolean {
-    const streams = this.#jobs.get(job)?.streams ?? null;
     if (this.#shared.store.hasLostVariables(job)) return false;
-    return streams === null || streams.canRestart;
+    return this.#jobs.get(job)?.streams?.canRestart ?? true;
   }
 
   /** True from `down` or `down --drain` on. A restart leaves the jobs to the next daemon. */

@@ -41,6 +41,11 @@ export interface ProjectSync {
     | 'holdLateChanges'
     | 'noticesOnUnknownOutcome'
     | 'giveUp'
+    | 'noteAbandoned'
+    | 'expectEnd'
+    | 'cutOffAt'
+    | 'resultOfHolding'
+    | 'finished'
   >;
   /** Finds the project whose files are sent for a job. It is null if the job sends no files. */
   projectOf(job: JobId): Project | null;

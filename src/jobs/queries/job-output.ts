@@ -96,7 +96,7 @@ export class JobOutput {
   async #readOn(reading: Reading): Promise<LogsResult | null> {
     const { params, signal } = reading;
     const { offset, follow } = params;
-    if (follow) reading.record = await this.#waitForStart(reading.record, signal);
+    if (follow) reading.record = await this.#waitUntil(reading.record, hasBegun, signal);
 
     const { record } = reading;
     const attempt = (reading.attempt ??= record.attempt);
@@ -167,16 +167,22 @@ export class JobOutput {
   async #attemptAfter(record: JobRecord, signal: AbortSignal): Promise<number | null> {
     if (record.first_try === undefined) return null;
 
-    let current = record;
-    while (current.attempt <= record.attempt && current.state !== 'finished' && !signal.aborted)
-      current = await this.#options.directory.wait(current.job, RECHECK_MS, signal);
-    return current.attempt > record.attempt ? current.attempt : null;
+    const { attempt } = await this.#waitUntil(
+      record,
+      (now) => now.attempt > record.attempt,
+      signal,
+    );
+    return attempt > record.attempt ? attempt : null;
   }
 
-  /** Waits until an attempt has begun or the job has ended without one. */
-  async #waitForStart(record: JobRecord, signal: AbortSignal): Promise<JobRecord> {
+  /** Also ends once the job has finished. */
+  async #waitUntil(
+    record: JobRecord,
+    holds: (now: JobRecord) => boolean,
+    signal: AbortSignal,
+  ): Promise<JobRecord> {
     let current = record;
-    while (!hasBegun(current) && current.state !== 'finished' && !signal.aborted) {
+    while (!holds(current) && current.state !== 'finished' && !signal.aborted) {
       current = await this.#options.directory.wait(current.job, RECHECK_MS, signal);
     }
     return current;

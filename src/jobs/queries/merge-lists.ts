@@ -96,7 +96,7 @@ export function validRecords(
  */
 export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   const rank = ({ state }: JobRecord): number => (state === 'finished' ? 1 : 0);
-  return [...records].sort((a, b) => rank(a) - rank(b) || compareTexts(b.job, a.job));
+  return records.toSorted((a, b) => rank(a) - rank(b) || compareTexts(b.job, a.job));
 }
 
 /**

@@ -132,9 +132,10 @@ export class PeerAnswers {
       ['list', 'watch', 'stranded', 'tools', 'only_copies', 'upkeep'].includes(question.kind) ||
       (question.kind === 'find' && !isJobId(question.prefix));
     if (!isRateLimited) return null;
-    const rateLimit =
-      this.#listLimits.get(from) ?? new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs());
-    this.#listLimits.set(from, rateLimit);
+    const rateLimit = this.#listLimits.getOrInsertComputed(
+      from,
+      () => new TokenBucket(LISTS_PER_S, LISTS_BURST, nowMs()),
+    );
     if (rateLimit.take(nowMs())) return null;
     return errorAnswer(
       'limit',

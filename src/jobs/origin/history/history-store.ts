@@ -159,8 +159,7 @@ export class HistoryStore {
    * cheap.
    */
   readonly of = (job: HistoryJob, nodes: readonly NodeView[]): JobHistory => {
-    const key = this.#keys.get(job) ?? this.#keyOf(job.cwd.path, job.command);
-    this.#keys.set(job, key);
+    const key = this.#keys.getOrInsertComputed(job, () => this.#keyOf(job.cwd.path, job.command));
     this.#durations.see(nodes);
     return this.#durations.of(key, guessedCoreUse(job.placement));
   };

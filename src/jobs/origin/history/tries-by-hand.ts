@@ -142,11 +142,7 @@ export class TriesByHand {
 
   /** Ends a counted failure, as when the command has passed on another node. */
   forget(spec: JobSpec): void {
-    const key = this.#keyOf(spec);
-    if (!this.#failures.has(key)) return;
-
-    this.#failures.delete(key);
-    this.#writeFailedList();
+    if (this.#failures.delete(this.#keyOf(spec))) this.#writeFailedList();
   }
 
   /**

@@ -71,14 +71,10 @@ export const placeOf = ({ sync_ms: syncMs, ...entry }: PlaceEntry): AttemptPlace
   syncMs,
 });
 
-export function unresolvedOf({
-  job,
-  attempt,
-  place,
-  mustBeEnded,
-}: UnresolvedEntry): UnresolvedAttempt {
-  return { job, attempt, place: placeOf(place), mustBeEnded };
-}
+export const unresolvedOf = (entry: UnresolvedEntry): UnresolvedAttempt => ({
+  ...entry,
+  place: placeOf(entry.place),
+});
 
 export const termsOf = ({ spec, parent }: OpenEntry): JobTerms => ({
   retries: spec.retries,

@@ -14,6 +14,7 @@ import {
   type MeshId,
   RecentMap,
 } from '../../../util/index.ts';
+import { fillInMesh } from '../../rules/executor/attempt-records.ts';
 
 export const DROPPED_KEPT_MAX = 10_000;
 const NESTED_KNOWN_MAX = 4096;
@@ -58,48 +59,33 @@ export class JobStoreState {
   apply(entry: OriginEntry): void {
     switch (entry.e) {
       case 'open':
-        return this.#addJob(entry);
+        this.open.set(entry.job, entry);
+        if (entry.parent !== null) this.parents.set(entry.job, entry.parent);
+        return;
       case 'finished':
-        return this.#finishJob(entry.record, entry.parent);
+        this.open.delete(entry.record.job);
+        if (entry.parent !== undefined) this.parents.set(entry.record.job, entry.parent);
+        this.finished.set(entry.record.job, entry.record);
+        return;
       case 'late':
-        return this.#replaceRecord(entry.record);
+        if (this.finished.has(entry.record.job)) this.finished.set(entry.record.job, entry.record);
+        return;
       case 'dropped':
-        return this.#dropRecord(entry);
+        this.finished.delete(entry.job);
+        this.dropped.set(entry.job, entry);
+        return;
       case 'loose':
         return this.#addUnresolved({ ...entry, mustBeEnded: entry.unwanted });
       case 'settled':
-        return this.#removeUnresolved(entry);
+        this.#unresolved.delete(attemptName(entry));
+        return;
       default:
         return this.#changeOpenJob(entry);
     }
   }
 
-  #addJob(entry: OpenEntry): void {
-    this.open.set(entry.job, entry);
-    if (entry.parent !== null) this.parents.set(entry.job, entry.parent);
-  }
-
-  #finishJob(record: JobRecord, parent: JobId | undefined): void {
-    this.open.delete(record.job);
-    if (parent !== undefined) this.parents.set(record.job, parent);
-    this.finished.set(record.job, record);
-  }
-
-  #replaceRecord(record: JobRecord): void {
-    if (this.finished.has(record.job)) this.finished.set(record.job, record);
-  }
-
-  #dropRecord(entry: DroppedEntry): void {
-    this.finished.delete(entry.job);
-    this.dropped.set(entry.job, entry);
-  }
-
   #addUnresolved({ job, attempt, place, mustBeEnded }: UnresolvedEntry): void {
     this.#unresolved.set(attemptName({ job, attempt }), { job, attempt, place, mustBeEnded });
-  }
-
-  #removeUnresolved(key: AttemptKey): void {
-    this.#unresolved.delete(attemptName(key));
   }
 
   #changeOpenJob(change: Change): void {
@@ -115,12 +101,7 @@ export class JobStoreState {
   }
 
   assignMissingMesh(mesh: MeshId): void {
-    for (const [job, entry] of this.open)
-      this.open.set(job, { ...entry, mesh: entry.mesh ?? mesh });
-    for (const [job, record] of this.finished)
-      this.finished.set(job, { ...record, mesh: record.mesh ?? mesh });
-    for (const [job, entry] of Array.from(this.dropped))
-      this.dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const jobs of [this.open, this.finished, this.dropped]) fillInMesh(jobs, mesh);
   }
 
   /** The fewest entries that add up to this state. */

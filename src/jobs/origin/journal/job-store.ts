@@ -179,10 +179,7 @@ export class JobStore {
       if (hasVariableFile(entry)) continue;
 
       const { forMemory, variables } = this.#splitOffVariables(entry);
-      if (variables === null) continue;
-
-      const areSaved = this.#saveVariables(variables);
-      if (areSaved) this.#state.apply(forMemory);
+      if (variables !== null && this.#saveVariables(variables)) this.#state.apply(forMemory);
     }
   }
 
@@ -298,19 +295,14 @@ export class JobStore {
   }
 
   dropOld(): void {
-    let dropped = 0;
-    for (const entry of this.#recordsToDrop()) {
-      if (dropped >= DROPPED_AT_ONCE_MAX) return;
-      this.note(entry);
-      dropped += 1;
-    }
+    for (const entry of this.#recordsToDrop().take(DROPPED_AT_ONCE_MAX)) this.note(entry);
   }
 
   /**
    * Yields a `dropped` entry for each expired or surplus record. Apply each entry before taking the
    * next.
    */
-  *#recordsToDrop(): Iterable<DroppedEntry> {
+  *#recordsToDrop(): Generator<DroppedEntry> {
     const { keepMax, keepDays } = this.#options;
     const nowMs = this.#options.wallMs();
     for (const [job, { finished_ms: finishedMs, mesh }] of this.#state.finished) {

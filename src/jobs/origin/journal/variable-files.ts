@@ -119,12 +119,8 @@ export class VariableFiles {
     mkdirSync(this.#folder, { recursive: true, mode: 0o700 });
     await writeJsonFileAsync(this.#pathOf(variables.job), variables);
 
-    const folder = await openFile(this.#folder);
-    try {
-      await folder.sync();
-    } finally {
-      await folder.close();
-    }
+    await using folder = await openFile(this.#folder);
+    await folder.sync();
   }
 
   /** Returns null if the job has no stored variables, or if they can't be read. */

@@ -1,6 +1,7 @@
 import type { ReportedState } from '../../rules/scheduling/origin-job.ts';
 import type { JobTrace, TracedStep } from '../../../protocol/jobs/job-record.ts';
 import type { SentFiles } from '../../../sync/index.ts';
+import { addCount } from '../../../util/index.ts';
 
 const STEP_OF_STATE: Readonly<Record<ReportedState, TracedStep>> = {
   queued: 'waiting',
@@ -33,7 +34,7 @@ export class StepTimes {
   }
 
   enter(step: TracedStep, nowMs: number): void {
-    this.#spentMs.set(this.#currentStep, this.#totalMsOfCurrentStep(nowMs));
+    addCount(this.#spentMs, this.#currentStep, Math.max(0, nowMs - this.#sinceMs));
     this.#currentStep = step;
     this.#sinceMs = nowMs;
   }
@@ -46,18 +47,12 @@ export class StepTimes {
   }
 
   trace(nowMs: number): JobTrace {
-    const steps = new Map(this.#spentMs);
-    steps.set(this.#currentStep, this.#totalMsOfCurrentStep(nowMs));
+    this.enter(this.#currentStep, nowMs);
     return {
-      ...Object.fromEntries([...steps].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
+      ...Object.fromEntries([...this.#spentMs].map(([step, ms]) => [`${step}_ms`, Math.round(ms)])),
       ...(this.#sent === null
         ? {}
         : { sent_files: this.#sent.files, sent_bytes: this.#sent.bytes }),
     };
-  }
-
-  /** Includes the earlier times that the job was in this step. */
-  #totalMsOfCurrentStep(nowMs: number): number {
-    return (this.#spentMs.get(this.#currentStep) ?? 0) + Math.max(0, nowMs - this.#sinceMs);
   }
 }

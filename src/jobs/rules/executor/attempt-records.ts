@@ -125,13 +125,7 @@ export class AttemptRecords {
   }
 
   assignMissingMesh(mesh: MeshId): void {
-    for (const attempts of [this.#running, this.#ended]) {
-      for (const [name, facts] of attempts)
-        attempts.set(name, { ...facts, mesh: facts.mesh ?? mesh });
-    }
-    const dropped = [...this.#dropped];
-    for (const [job, entry] of dropped)
-      this.#dropped.set(job, { ...entry, mesh: entry.mesh ?? mesh });
+    for (const entries of [this.#running, this.#ended, this.#dropped]) fillInMesh(entries, mesh);
   }
 
   entries(): AttemptEntry[] {
@@ -237,6 +231,15 @@ export function droppedAt(
     if (job.startsWith(prefix) && (onlyMesh === null || mesh === onlyMesh)) return atMs;
   }
   return null;
+}
+
+export function fillInMesh(
+  entries: Map<string, { mesh?: MeshId | undefined }>,
+  mesh: MeshId,
+): void {
+  // A `RecentMap` moves each entry that is set to its end, so the loop takes a copy.
+  for (const [key, entry] of Array.from(entries))
+    entries.set(key, { ...entry, mesh: entry.mesh ?? mesh });
 }
 
 function givenAttemptOf({

@@ -3,7 +3,7 @@
 import { type CoreUse, ONE_CORE, timeShare } from '../../../commands/rules/core-use.ts';
 import type { JobHistory } from '../../../commands/rules/placement-request.ts';
 import { LONG_WORK_S } from '../../../protocol/limits.ts';
-import { append, assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
+import { assert, median, type NodeId, RecentMap } from '../../../util/index.ts';
 import type { NodeView } from '../scheduling/candidate.ts';
 import { coreUseSeen, loadFactorOf, type RunLoad } from '../scheduling/run-load.ts';
 import type { DurationKeys, EvidenceKey } from './command-key.ts';
@@ -222,8 +222,7 @@ export class DurationHistory {
       .find((samples) => samples.some(({ node }) => node !== run.node));
     if (earlier === undefined) return;
 
-    const byNode = new Map<NodeId, Sample[]>();
-    for (const sample of earlier) append(byNode, sample.node, sample);
+    const byNode = Map.groupBy(earlier, ({ node }) => node);
     const spread = varianceWithin([...byNode.values()]);
 
     const compare = (node: NodeId, there: readonly Sample[], measure: readonly Sample[]): void => {
@@ -264,7 +263,7 @@ function varianceWithin(groups: readonly (readonly Sample[])[]): number {
 
 /** The third quartile divided by the first. There must be values, all of them positive. */
 export function spreadOf(values: readonly number[]): number {
-  const sorted = [...values].sort((a, b) => a - b);
+  const sorted = values.toSorted((a, b) => a - b);
   const quarter = Math.floor((sorted.length - 1) / 4);
   const low = sorted[quarter];
   const high = sorted[sorted.length - 1 - quarter];

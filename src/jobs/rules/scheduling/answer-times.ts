@@ -25,8 +25,7 @@ export class AnswerTimes {
 
   /** Of several open requests for one job, the first is answered first, so its time stays. */
   noteRequest(node: NodeId, job: JobId, nowMs: number): void {
-    const request = `${node} ${job}` as const;
-    this.#askedAtMs.set(request, this.#askedAtMs.get(request) ?? nowMs);
+    this.#askedAtMs.getOrCreate(`${node} ${job}`, () => nowMs);
   }
 
   noteGrant(node: NodeId, job: JobId, nowMs: number): void {

@@ -31,11 +31,8 @@ export function sharedPlacements(
   nodes: readonly Candidate[],
 ): (job: OriginJob) => Placement {
   const bySignature = new Map<string, Placement>();
-  return (job) => {
-    const placement = bySignature.get(job.signature) ?? placementOf(shared, job, nodes);
-    bySignature.set(job.signature, placement);
-    return placement;
-  };
+  return (job) =>
+    bySignature.getOrInsertComputed(job.signature, () => placementOf(shared, job, nodes));
 }
 
 export const isPlaceable = (shared: OriginState, job: OriginJob): boolean =>

@@ -1,4 +1,4 @@
-import { assert, type JobId, RecentMap } from '../../../util/index.ts';
+import { assert, firstIndexWhere, type JobId, RecentMap } from '../../../util/index.ts';
 
 /**
  * Each time a job has waited this long, its priority rises by 1, up to the highest priority in the
@@ -67,11 +67,10 @@ export class JobQueue {
 
   /** Adds a job. If it was taken before and comes back, its submitter gets the turn back. */
   put(waiting: QueueEntry): void {
-    const line = this.#lines.get(waiting.submitter) ?? {
-      lanes: new Map<number, QueueEntry[]>(),
+    const line = this.#lines.getOrInsertComputed(waiting.submitter, () => ({
+      lanes: new Map(),
       turn: this.#lastTurns.get(waiting.submitter) ?? this.#turnCount - NEWCOMER_TURNS,
-    };
-    this.#lines.set(waiting.submitter, line);
+    }));
     const turnBefore = this.#turnsBeforeTaking.get(waiting.job);
     if (turnBefore !== undefined) {
       const hadLatestTurn = line.turn === this.#turnCount;
@@ -80,8 +79,7 @@ export class JobQueue {
       this.#lastTurns.set(waiting.submitter, line.turn);
       this.#turnsBeforeTaking.delete(waiting.job);
     }
-    const lane = line.lanes.get(waiting.priority) ?? [];
-    line.lanes.set(waiting.priority, lane);
+    const lane = line.lanes.getOrInsert(waiting.priority, []);
     lane.splice(positionOf(lane, waiting.sequence), 0, waiting);
     this.#cachedOrder = null;
     this.#size += 1;
@@ -174,13 +172,5 @@ const isBefore = (a: Head, b: Head): boolean =>
     a.waiting.sequence - b.waiting.sequence) < 0;
 
 /** The index of the job with this sequence number in its lane, or where to insert it. */
-function positionOf(lane: readonly QueueEntry[], sequence: number): number {
-  let low = 0;
-  let high = lane.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((lane[middle]?.sequence ?? 0) < sequence) low = middle + 1;
-    else high = middle;
-  }
-  return low;
-}
+const positionOf = (lane: readonly QueueEntry[], sequence: number): number =>
+  firstIndexWhere(lane.length, (at) => (lane[at]?.sequence ?? 0) >= sequence);

@@ -1,4 +1,3 @@
-import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import { addCount, assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
@@ -9,10 +8,11 @@ import {
   type Refusals,
   type Submission,
   type WatchedJob,
+  type WhyHere,
 } from './origin-job.ts';
 import { meanThreadsOf } from './run-load.ts';
 
-export interface OriginJob {
+export interface OriginJob extends WhyHere {
   readonly submission: Submission;
   readonly sequence: number;
   readonly submittedAtMs: number;
@@ -61,10 +61,6 @@ export interface OriginJob {
    */
   readonly lowMemorySinceMs: number | null;
   readonly route: string;
-  readonly keptHereBy?: ReasonToStay | undefined;
-  readonly lockAdvice?: string | undefined;
-  readonly upgradeAdvice?: string | undefined;
-  readonly idleWithoutFolder?: readonly string[] | undefined;
 }
 
 export function withRefusal(job: OriginJob, node: NodeId, reasons: readonly Reason[]): OriginJob {

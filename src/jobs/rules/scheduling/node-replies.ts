@@ -136,8 +136,7 @@ export class NodeReplies {
    * been lost.
    */
   expireOldestRefusals(count: number): void {
-    for (const node of [...this.#refusedAtMs.keys()].slice(0, count))
-      this.#refusedAtMs.delete(node);
+    for (const node of this.#refusedAtMs.keys().take(count)) this.#refusedAtMs.delete(node);
   }
 
   /** Lets all nodes be asked again for locks, and for jobs that need no slot. */
@@ -186,10 +185,7 @@ class LockWaits {
   noteAsked(node: NodeId, job: Submission): void {
     const { locks } = job.placement;
     if (locks === undefined) return;
-    this.#askedLockKeys.set(
-      node,
-      (this.#askedLockKeys.get(node) ?? new Set<string>()).add(lockKeyOf(job)),
-    );
+    this.#askedLockKeys.getOrInsert(node, new Set()).add(lockKeyOf(job));
     this.#lastAsker.set(`${node} ${lockKeyOf(job)}`, job.job);
     this.noteReason(
       node,

@@ -223,7 +223,20 @@ export type JobEnd =
   /** The job was cancelled before it ran. */
   | { readonly kind: 'cancelled' };
 
-export type JobResult = JobEnd & {
+export interface WhyHere {
+  /** Set if the route names the job's reason to stay. */
+  readonly keptHereBy?: PlacementRequest['reasonToStay'];
+  /** Set if the job has stayed only because its dependencies have no lockfile. */
+  readonly lockAdvice?: string | undefined;
+  /** Set if it has stayed because the node that could take it has another protocol. */
+  readonly upgradeAdvice?: string | undefined;
+  /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
+  readonly idleWithoutFolder?: readonly string[] | undefined;
+}
+
+export type JobResult = JobEnd & Course;
+
+interface Course extends WhyHere {
   readonly attempts: number;
   /** From submission until the job's slot was asked for, or until the end if it got none. */
   readonly queueMs: number;
@@ -234,17 +247,10 @@ export type JobResult = JobEnd & {
   readonly dispatchMs: number;
   readonly syncMs: number;
   readonly route: string;
-  /** Set if the route names the job's reason to stay. */
-  readonly keptHereBy?: PlacementRequest['reasonToStay'];
-  /** Set if the job has stayed only because its dependencies have no lockfile. */
-  readonly lockAdvice?: string | undefined;
-  /** Set if it has stayed because the node that could take it has another protocol. */
-  readonly upgradeAdvice?: string | undefined;
-  /** The names of idle nodes that would have relieved this overloaded one, if they had the folder. */
-  readonly idleWithoutFolder?: readonly string[] | undefined;
+
   readonly automatic: boolean;
   readonly reruns: readonly string[];
-};
+}
 
 export type OriginEffect =
   | {

@@ -30,8 +30,9 @@ import { loadBeforeRun, type RunLoad } from './run-load.ts';
 import { findTimingRun } from './timing-runs.ts';
 import { type Expectation, expectationOf, type ScoreTerms } from './score.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
+import type { WhyHere } from './origin-job.ts';
 
-export interface RankedCandidate {
+export interface RankedCandidate extends Omit<WhyHere, 'idleWithoutFolder'> {
   readonly id: NodeId;
   readonly name: string;
   readonly isSelf: boolean;
@@ -42,12 +43,7 @@ export interface RankedCandidate {
   /** Present in a timing run: the node whose speed is in doubt. */
   readonly times?: NodeId;
   readonly route: string;
-  /** Set if the route names the job's reason to stay. */
-  readonly keptHereBy?: PlacementRequest['reasonToStay'];
-  /** That of the project, if nothing else keeps the job here. */
-  readonly lockAdvice?: string | undefined;
-  /** Names a node that would compete for the job after an upgrade, if no other one does now. */
-  readonly upgradeAdvice?: string | undefined;
+
   readonly tools: ReturnType<typeof toolDifferences>;
   /**
    * The tool versions that its version managers are to provide, and those that still differ. Absent

@@ -34,7 +34,7 @@ export class UnresolvedAttempts {
 
   /** The job's attempt that is left to run. */
   wantedOf(job: JobId): UnresolvedAttempt | undefined {
-    return [...this.#attempts.values()].find((one) => one.job === job && !one.mustBeEnded);
+    return this.#attempts.values().find((one) => one.job === job && !one.mustBeEnded);
   }
 
   /** Removes and returns an attempt; null if it is unknown or was sent to another node. */

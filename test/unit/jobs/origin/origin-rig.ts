@@ -21,7 +21,6 @@ import { candidate, FACTS, idOf, LOAD, RULES, self } from '../rules/scheduling/n
 import { submissionOf } from '../rules/scheduling/origin-world.ts';
 import { JoinedMuxes } from '../../protocol/streams/joined-muxes.ts';
 import { fakeNode } from '../../../fixtures/this-node.ts';
-import type { LateEndsOptions } from '../../../../src/jobs/origin/late-ends.ts';
 import type {
   OriginServiceOptions,
   ProjectSync,
@@ -92,13 +91,13 @@ export class OriginRig {
     options: {
       readonly linked?: boolean;
       readonly clientGraceMs?: number;
-      readonly projects?: ProjectSync & LateEndsOptions['projects'];
+      readonly projects?: ProjectSync;
       /** Before a job is placed. */
       readonly preparing?: () => Promise<void>;
       /** What each job inherits from its submitter. */
       readonly context?: JobContext;
       /** Further parts of the daemon. */
-      readonly services?: Partial<OriginServiceOptions & LateEndsOptions>;
+      readonly services?: Partial<OriginServiceOptions>;
     } = {},
   ) {
     const loop = new MachineLoop((error) => this.faults.push(error));

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import type { LeaseId } from '../../../../src/util/ids.ts';
-import type { LateEndsOptions } from '../../../../src/jobs/origin/late-ends.ts';
 import type { ProjectSync } from '../../../../src/jobs/origin/shared-state.ts';
 import { progressText, shareDone } from '../../../../src/sync/origin/start/progress-text.ts';
 import { RepeatedNotices } from '../../../../src/sync/origin/start/repeated-notices.ts';
@@ -11,10 +10,7 @@ import { jobId } from '../../jobs/rules/scheduling/origin-world.ts';
 import { BETA, OriginRig, specOf } from '../../jobs/origin/origin-rig.ts';
 
 /** Stands in for the sync. It adds each attempt that it hears has not started to `notStarted`. */
-function fakeSync({
-  runsInTree = true,
-  notStarted = [] as string[],
-}): ProjectSync & LateEndsOptions['projects'] {
+function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSync {
   const ignore = (): void => undefined;
   return {
     sync: { openChannelTo: ignore, begin: ignore, abort: ignore },
