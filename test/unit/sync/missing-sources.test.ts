@@ -1,6 +1,6 @@
 /** Unless a command is a check, its exit code of 0 says that its changes to sources are here. */
 import { expect, it } from 'vitest';
-import { type JobOptions, LIVE } from '../../fixtures/played-project.ts';
+import { BUILD, type JobOptions, LIVE } from '../../fixtures/played-project.ts';
 import { RoundsInProcess } from '../../fixtures/rounds-mesh.ts';
 
 const nodes = new RoundsInProcess();
@@ -71,6 +71,7 @@ it('a script whose version of a database loses fails, and is told how to apply i
 
 it.each([
   { who: 'a check', path: 'dev.db', options: CHECK },
+  { who: 'a build', path: 'dev.db', options: BUILD },
   { who: 'a script', path: 'trace.tmp', options: {} },
 ])('$who succeeds although its $path is open here', async ({ path, options }) => {
   const p = await nodes.project(FILES);

@@ -124,10 +124,12 @@ function reportOpenHere(
   if (blocked.length === 0) return;
   for (const path of blocked) report.held.add(path);
 
-  // Another item of the batch may be the program that has a database open.
-  const databases = blocked.filter((path) =>
-    isUsersDatabase(store, situation, decided.units, path),
+  // A build mostly only reads a database. That changes its files too, since SQLite empties its log.
+  const hasScript = jobs.some(({ purpose }) => purpose === undefined);
+  const databases = blocked.filter(
+    (path) => hasScript && isUsersDatabase(store, situation, decided.units, path),
   );
+  // Another item of the batch may be the program that has a database open.
   const isBatch = jobs.some(({ isItemOfBatch }) => isItemOfBatch);
   if (isBatch) doubtUpdates({ report }, databases);
   const lacksWork =
