@@ -263,9 +263,12 @@ export const isWaiting = (set: ShelfSet): boolean =>
 
 /** Whether a waiting set has work that is nowhere else, and that no check or build makes again. */
 export function hasOnlyCopy(set: ShelfSet): boolean {
+  // In one folder, too, the items of a batch overwrite each other's reports and caches.
+  const hasLostInBatch = set.why === 'conflict' && set.batch !== undefined;
+  const areProductsSpare = set.isOfChecksOrBuilds === true || hasLostInBatch;
   const isOnlyCopy = ({ isApplied, after }: ShelfFile): boolean => {
-    const isRemakeable = set.isOfChecksOrBuilds === true && after?.top !== undefined;
-    return !isApplied && isFileOrLink(after) && !isRemakeable;
+    const isSpare = areProductsSpare && after?.top !== undefined;
+    return !isApplied && isFileOrLink(after) && !isSpare;
   };
   const hasGitChange = set.git.some(({ isApplied }) => !isApplied);
   return isWaiting(set) && (hasGitChange || set.files.some(isOnlyCopy));

@@ -89,6 +89,20 @@ it.each([
   expect(readdirSync(trips.conflicts)).toEqual(row.stays ? [job] : []);
 });
 
+it.each([
+  { path: 'a', stays: true },
+  { path: 'out', stays: false },
+])("an item's losing version of $path stays: $stays", async ({ path, stays }) => {
+  const { root, trips, sweepAfter } = setUp();
+  const { job, tree, end } = await trips.begin(root, { ignored, batch: 'map' });
+  sh(tree, `echo one item > ${path}`);
+  sh(root, `echo another > ${path}`);
+  await end();
+  expect(readdirSync(trips.conflicts)).toEqual([job]);
+  await sweepAfter(8);
+  expect(await trips.overdue()).toHaveLength(stays ? 1 : 0);
+});
+
 it('a held deletion expires, since it is no copy of anything', async () => {
   const { root, trips, sweepAfter, cutOff } = setUp();
   const job = await cutOff('rm a');
