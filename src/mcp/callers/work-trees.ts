@@ -6,14 +6,19 @@ import { realPathOrNull } from '../../platform/files/user-files.ts';
 
 const WORKTREES_MAX = 256;
 
+interface Repository {
+  readonly workTreeRoot: string;
+  /** The folder lies in a linked work tree, and not in the main one. */
+  readonly isLinked: boolean;
+  readonly worktrees: readonly string[];
+}
+
 /**
  * Finds the top of a folder's repository, and the real paths of its work trees, the main one first;
  * null outside of git. It reads git's files, and does not run git (gitrepository-layout(5),
  * git-worktree(1)).
  */
-export async function repositoryAround(
-  folder: string,
-): Promise<{ readonly workTreeRoot: string; readonly worktrees: readonly string[] } | null> {
+export async function repositoryAround(folder: string): Promise<Repository | null> {
   const reader = new SmallFileReader();
   const repository = await repositoryAt(folder, reader);
   if (repository === null) return null;
@@ -23,13 +28,14 @@ export async function repositoryAround(
     own !== join(workTreeRoot, '.git') || (await reader.exists(join(own, 'HEAD')));
   if (!isRepository) return workTreeRoot === '/' ? null : repositoryAround(dirname(workTreeRoot));
 
-  const main = own === shared ? workTreeRoot : mainWorkTreeAround(shared);
+  const isLinked = own !== shared;
+  const main = isLinked ? mainWorkTreeAround(shared) : workTreeRoot;
   const found = [main, ...(await linkedWorkTreesOf(shared, reader))].filter(
     (path) => path !== null,
   );
   // git lists removed work trees until `git worktree prune`.
   const real = await Promise.all(found.map(realPathOrNull));
-  return { workTreeRoot, worktrees: [...new Set(real.filter((path) => path !== null))] };
+  return { workTreeRoot, isLinked, worktrees: [...new Set(real.filter((path) => path !== null))] };
 }
 
 /** A bare repository has no main work tree, and the git folder of a submodule lies elsewhere. */

@@ -167,8 +167,10 @@ async function defaultFolder(project: string, { client, caller }: Asker): Promis
     throw nothingRun('cwd_missing', `the project directory ${project} does not exist`);
   if (caller.place !== null || client.worksInOneFolder) return project;
 
-  const worktrees = (await repositoryAround(real))?.worktrees ?? [];
-  if (worktrees.length <= 1) return project;
+  // A session in the main work tree may have agents in the others. One that began in a linked work
+  // tree was started for that one.
+  const { worktrees = [], isLinked = false } = (await repositoryAround(real)) ?? {};
+  if (isLinked || worktrees.length <= 1) return project;
 
   const shown = worktrees.slice(0, WORKTREES_SHOWN_MAX).join(', ');
   const more = worktrees.length - WORKTREES_SHOWN_MAX;

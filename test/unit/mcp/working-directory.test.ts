@@ -179,7 +179,7 @@ describe('a repository with linked work trees', () => {
   it('a command without a cwd is refused with the list of the linked work trees', async () => {
     const linked = join(root, 'linked');
     repository(project, { linked });
-    for (const base of [project, linked, join(project, 'src')]) {
+    for (const base of [project, join(project, 'src')]) {
       const result = await new WorkingDirectory(base, noRoots, home)
         .resolve(undefined, UNKNOWN)
         .then(ok, (error: MeshError) => err(error));
@@ -187,6 +187,15 @@ describe('a repository with linked work trees', () => {
       expect(result.ok ? '' : result.error.message).toContain(`${project}, ${linked}`);
     }
   });
+
+  it.each(['linked', 'linked/src'])(
+    'a command without a cwd runs where the server began, in %s',
+    async (folder) => {
+      repository(project, { linked: join(root, 'linked') });
+      mkdirSync(join(root, 'linked/src'));
+      expect(await resolved(join(root, folder), undefined)).toBe(join(root, folder));
+    },
+  );
 
   it('the directory of a command may lie in any work tree of the repository', async () => {
     const linked = join(root, 'linked');
@@ -266,6 +275,7 @@ describe('a repository with linked work trees', () => {
     });
     expect(await repositoryAround(join(project, 'sub'))).toEqual({
       workTreeRoot: join(project, 'sub'),
+      isLinked: false,
       worktrees: [join(project, 'sub')],
     });
   });
