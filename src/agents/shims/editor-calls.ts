@@ -11,7 +11,8 @@ import { WRAPPERS } from '../../commands/rules/shell/wrapper-table.ts';
 function patternOf(commands: string): string {
   const patterns = phrasesIn(commands).flatMap((command) => {
     const [name, ...words] = wordsIn(command);
-    const rest = words.join(' ').replaceAll('*', "'*'");
+    // Options may stand between the words.
+    const rest = words.join('* ').replaceAll('*', "'*'");
     if (rest === '') return `'${name} '*`;
     if (rest.startsWith('-')) return `'${name} '*' ${rest} '*`;
     return [`'${name}  ${rest} '*`, `'${name}  -'*' ${rest} '*`];

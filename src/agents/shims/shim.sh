@@ -186,7 +186,7 @@ mw_rule=$mw_home/shims/rules/${mw_program##*/}
 # This succeeds if the tool mw_name is a language server, or formats or lints its stdin, when it gets these words.
 mw_takes_text() {
   mw_call="$mw_name  $* "
-  case $mw_call in @alwaysOfEditor@) return 0 ;; @linters@)
+  case $mw_call in @alwaysOfEditor@) return 0 ;; "$mw_name  format "* | "$mw_name  fmt "* | @linters@)
     case $mw_call in
       *' --stdin'* | *'-stdin '* | *' /dev/stdin '* | *' --lsp '* | *' --lang'*'server '*) return 0 ;;
       *' - '*) case ${mw_call%' - '*} in *' -o' | *' --output') ;; *) return 0 ;; esac ;;

@@ -91,6 +91,16 @@ it.each([
       swiftlint lint --use-stdin, golangci-lint fmt --stdin, stylua -, mypy /dev/stdin, cspell stdin://a.md`,
   },
   {
+    what: 'a linter that names stdin behind its options',
+    calls: `cspell lint --no-color stdin://a.md, cspell --no-color stdin://a.md, npx cspell lint -c a.json stdin://a.md
+      cspell lint --no-color stdin`,
+  },
+  {
+    what: 'the formatter or language server of a build tool',
+    calls: `meson format -, meson fmt -, meson format --source-file-path a/meson.build -, gn format --stdin
+      buck2 lsp, buck2 --isolation-dir ide lsp, uv run meson format -`,
+  },
+  {
     what: 'a language server',
     calls: `ruff server, ruff server --preview, ty server, deno lsp, biome lsp-proxy, tsc --lsp, tsgo --lsp --stdio
       rubocop --lsp, oxlint --lsp, taplo lsp stdio, psalm --language-server, tflint --langserver`,
@@ -116,6 +126,7 @@ it('a shim hands on the neighbours of what an editor calls', () => {
     cargo fmt, go fmt, deno fmt, deno test -, zig fmt ., dart format ., bandit -r . -o -, tsc, make test, make -f -
     make gofmt, pytest -, pytest --lsp, ffmpeg -i - a.mp4, npm run prettier, npm run clang-format -- --verbose
     yarn stylelint, npm test -- -, go test ./cmd/gofmt, go build ./cmd/goimports, uv run pytest -k yapf
-    uv run --with yapf pytest, python -m pytest tests/yapf, npx prettier --check ., timeout 60 gofmt -l .`);
+    uv run --with yapf pytest, python -m pytest tests/yapf, npx prettier --check ., timeout 60 gofmt -l .
+    cspell lint --no-color ., gn gen out, meson compile -C build format, buck2 build lsp, buck2 test //lsp:all`);
   expect(handedOn(calls)).toEqual(calls);
 });

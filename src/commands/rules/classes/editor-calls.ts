@@ -2,6 +2,7 @@
 import type { EditorCalls } from '../../../toolchains/forms/commands.ts';
 import { fromToolchains } from '../../../toolchains/tables/collect.ts';
 import { defaultClassTexts } from './default-class-patterns.ts';
+import { taskToolsThat } from './task-tools.ts';
 
 const WITHOUT_TOOLCHAIN: EditorCalls = {
   likeLinters: 'v fmt',
@@ -15,8 +16,11 @@ const WITHOUT_TOOLCHAIN: EditorCalls = {
   },
 };
 
+const BUILD_TOOLS = taskToolsThat(({ takesSubcommand }) => takesSubcommand === true);
+
 export const EDITOR_CALLS: readonly EditorCalls[] = [
   { likeLinters: defaultClassTexts.linters },
+  { always: BUILD_TOOLS.map((tool) => `${tool} lsp`).join() },
   ...fromToolchains(({ editorCalls }) => editorCalls && [editorCalls]),
   WITHOUT_TOOLCHAIN,
 ];
