@@ -167,14 +167,17 @@ export class SecretFilter {
     if (this.#isEditorsCopyOfSecret(scope, path))
       return decision === null && this.#consent.sends(path) ? SENT_SECRET : excludedAs('secret');
 
-    const why = this.#finder.whySecret(candidateAt(scope, path, treatment));
-    if (why === null) return treatment;
+    const file = candidateAt(scope, path, treatment);
+    const why = this.#finder.whyOwnSecret(file);
+    if (why === null && file.isInFolderOfSecrets !== true) return treatment;
     if (decision !== null || this.#consent.sends(path)) return this.#asDecided(path, treatment);
     if (this.#isCopyOfTracked(scope, path)) return treatment;
     if (isOfAgentOrEditor(path)) return excludedAs('secret');
 
-    const isInIgnoredFolder = this.#isInIgnoredFolder(path, treatment);
-    return excludedAs('secret', { whySecret: why, isInIgnoredFolder });
+    // Under a pattern such as `secrets/*`, git ignores each file and not the folder.
+    const countsByFolder = why === null && treatment.ignoredRoot !== null;
+    const isInIgnoredFolder = countsByFolder || this.#isInIgnoredFolder(path, treatment);
+    return excludedAs('secret', { whySecret: why ?? 'name', isInIgnoredFolder });
   }
 
   #asDecided(path: string, treatment: Treatment): Listing {

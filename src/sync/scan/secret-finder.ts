@@ -12,19 +12,34 @@ import {
 } from '../../commands/rules/secrets/secret-files.ts';
 import { mayHaveChangedSince } from '../../platform/files/disk-clock.ts';
 import { savedText } from '../../platform/files/saved-text.ts';
-import { childPath, folderOf } from '../../protocol/sync/tree-path.ts';
-import { MIB, RecentMap } from '../../util/index.ts';
-import { lstatOrNull, readBytes, statOrNull } from '../files/byte-files.ts';
+import { folderOf } from '../../protocol/sync/tree-path.ts';
+import { KIB, MIB, RecentMap } from '../../util/index.ts';
+import { listNames, lstatOrNull, readBytes, statOrNull } from '../files/byte-files.ts';
 import { hashOf } from '../files/file-content.ts';
 import { isSameStamp, type Stamp } from './disk-facts.ts';
-import { AS_FILE, type Scope, tracksBelow } from './scope.ts';
+import { type Scope, tracksBelow } from './scope.ts';
+import {
+  ignoresAllIn,
+  isAmongOwnFiles,
+  isClosedOnPurpose,
+  isDumpOrSettings,
+  isInFolderOfSecrets,
+} from './secret-places.ts';
 import type { Treatment } from './treatment.ts';
 
 /** A file whose name is suspect and that is larger than this counts as a secret without being read. */
 const SUSPECT_BYTES_MAX = MIB;
 const VERSIONS_REMEMBERED_MAX = 100_000;
-/** No file has this name, so only a pattern for all names matches it. */
-export const ANY_NAME = '\0';
+/** An RSA key of 16,384 bits has 13 KiB. */
+const KEY_BYTES_MAX = 16 * KIB;
+/** A folder with more names holds data, which would take long to read. */
+const SEARCHED_NAMES_MAX = 256;
+/** The files of a folder share one count of its names for this long. */
+const COUNT_SHARED_MS = 2000;
+const COUNTS_MAX = 1024;
+/** The header alone is also in programs that read keys, so the key or a field of it must follow. */
+const WHOLE_KEY =
+  /PRIVATE KEY(?: BLOCK)?-----(?:\s|\\[rn]){1,40}(?:[A-Za-z\d+/]{32}|[\w-]{4,20}: )|^PuTTY-User-Key-File-|^AGE-SECRET-KEY-1/m;
 
 /** What a file's place in the project says of it. */
 export interface Candidate {
@@ -32,6 +47,11 @@ export interface Candidate {
   readonly isIgnored: boolean;
   /** It is read even if its name is plain. */
   readonly isSearched: boolean;
+  /** It is searched at least for a private key. */
+  readonly mayHoldKey?: boolean;
+  readonly isInFolderOfSecrets?: boolean;
+  /** If its mode counts: the tracked files, with whose modes that is compared. */
+  readonly modeComparedWith?: readonly string[] | undefined;
 }
 
 /** Whether a job has written the content with this hash into a file that was no secret. */
@@ -47,19 +67,31 @@ export function candidateAt(scope: Scope, path: string, { gitIgnoredRoot }: Trea
     return { path, isIgnored: false, isSearched: isOfAgentOrEditor(path) };
 
   const ignoredFolder = gitIgnoredRoot === path ? folderIgnoredByStar(scope, path) : gitIgnoredRoot;
-  return { path, isIgnored: true, isSearched: isSearched(path, ignoredFolder) };
+  const mayHoldKey = ignoredFolder !== null && isAmongOwnFiles(scope, path, ignoredFolder);
+  const modeCounts = (ignoredFolder === null || mayHoldKey) && isDumpOrSettings(path);
+  return {
+    path,
+    isIgnored: true,
+    isSearched: isSearched(path, ignoredFolder),
+    mayHoldKey,
+    isInFolderOfSecrets: isInFolderOfSecrets(scope, path, gitIgnoredRoot),
+    modeComparedWith: modeCounts ? scope.repository?.tracked.paths : undefined,
+  };
 }
 
 /** The file's folder, if a pattern such as `dist/*` ignores all in it, and git tracks nothing there. */
 function folderIgnoredByStar(scope: Scope, path: string): string | null {
   const folder = folderOf(path);
   if (folder === '' || tracksBelow(scope, folder)) return null;
-  return scope.gitignore?.match(childPath(folder, ANY_NAME), AS_FILE) === true ? folder : null;
+  return ignoresAllIn(scope, folder) ? folder : null;
 }
 
 /** Whether some content would make this file a secret, or an editor's copy of one. */
 export const mayBeSecret = (file: Candidate): boolean =>
   file.isSearched ||
+  file.mayHoldKey === true ||
+  file.isInFolderOfSecrets === true ||
+  file.modeComparedWith !== undefined ||
   [file.path, ...originalsOf(file.path)].some((path) => classifySecret(path, true) !== 'plain');
 
 /** It outlasts changes of the rules, so each version of a file is read once. */
@@ -68,6 +100,9 @@ export class SecretFinder {
   readonly #isOutputOfJob: IsOutputOfJob;
   readonly #versions = new RecentMap<string, Stamp & { readonly finding: Finding | null }>(
     VERSIONS_REMEMBERED_MAX,
+  );
+  readonly #counts = new RecentMap<string, { readonly names: number; readonly untilMs: number }>(
+    COUNTS_MAX,
   );
 
   constructor(root: string, isOutputOfJob: IsOutputOfJob) {
@@ -80,10 +115,36 @@ export class SecretFinder {
    * @param readFrom the path of the content, if that is a copy of the file or has yet to move there
    */
   whySecret(file: Candidate, readFrom = file.path): SecretKind | null {
+    return this.whyOwnSecret(file, readFrom) ?? (file.isInFolderOfSecrets === true ? 'name' : null);
+  }
+
+  /** The same, without regard to the name of its folder. */
+  whyOwnSecret(file: Candidate, readFrom = file.path): SecretKind | null {
     const secrecy = classifySecret(file.path, file.isIgnored);
     if (secrecy === 'secret') return 'name';
     if (secrecy === 'content') return this.#checkSuspect(file.path, readFrom);
-    return file.isSearched ? this.#search(file.path, readFrom) : null;
+    return this.#search(file, readFrom) ?? this.#checkMode(file, readFrom);
+  }
+
+  #checkMode({ modeComparedWith }: Candidate, readFrom: string): SecretKind | null {
+    if (modeComparedWith === undefined) return null;
+    const file = `${this.#root}/${readFrom}`;
+    const stat = lstatOrNull(file);
+    if (stat?.isFile() !== true || !isClosedOnPurpose(stat.mode, this.#root, modeComparedWith))
+      return null;
+
+    const bytes = stat.size > SUSPECT_BYTES_MAX ? null : readBytes(file, SUSPECT_BYTES_MAX);
+    return bytes !== null && this.#isOutputOfJob(readFrom, hashOf(bytes)) ? null : 'private mode';
+  }
+
+  #holdsData(folder: string): boolean {
+    let count = this.#counts.get(folder);
+    if (count === undefined || count.untilMs < performance.now()) {
+      const names = listNames(`${this.#root}/${folder}`).length;
+      count = { names, untilMs: performance.now() + COUNT_SHARED_MS };
+      this.#counts.set(folder, count);
+    }
+    return count.names > SEARCHED_NAMES_MAX;
   }
 
   #checkSuspect(path: string, readFrom: string): SecretKind | null {
@@ -93,13 +154,17 @@ export class SecretFinder {
     return this.#findingIn(path, readFrom, stat, { readsBinary: true })?.kind ?? null;
   }
 
-  #search(path: string, readFrom: string): SecretKind | null {
+  #search(file: Candidate, readFrom: string): SecretKind | null {
+    const onlyKeys = !file.isSearched;
+    if (onlyKeys && (file.mayHoldKey !== true || this.#holdsData(folderOf(readFrom)))) return null;
+
+    const bytesMax = onlyKeys ? KEY_BYTES_MAX : SEARCHED_BYTES_MAX;
     const stat = lstatOrNull(`${this.#root}/${readFrom}`);
-    if (stat?.isFile() !== true || stat.size > SEARCHED_BYTES_MAX) return null;
+    if (stat?.isFile() !== true || stat.size > bytesMax) return null;
 
     // A swap file of vim has the lines of a text between NULs.
     const readsBinary = originalsOf(readFrom).length > 0;
-    const finding = this.#findingIn(path, readFrom, stat, { readsBinary });
+    const finding = this.#findingIn(file.path, readFrom, stat, { readsBinary, onlyKeys });
     return finding === null || this.#isOutputOfJob(readFrom, finding.hash) ? null : finding.kind;
   }
 
@@ -107,9 +172,12 @@ export class SecretFinder {
     path: string,
     readFrom: string,
     stat: Stats,
-    { readsBinary }: { readonly readsBinary: boolean },
+    {
+      readsBinary,
+      onlyKeys = false,
+    }: { readonly readsBinary: boolean; readonly onlyKeys?: boolean },
   ): Finding | null {
-    const key = `${path}\0${readFrom}`;
+    const key = `${path}\0${readFrom}\0${onlyKeys}`;
     const known = this.#versions.get(key);
     if (known !== undefined && isSameStamp(known, stat)) return known.finding;
 
@@ -118,7 +186,8 @@ export class SecretFinder {
     if (bytes === null) return null;
     const text = savedText(bytes);
     const isRead = readsBinary || !text.includes('\0');
-    const kind = isRead ? secretInFile(path, text.replaceAll('\0', '\n')) : null;
+    const mayHoldSecret = isRead && (!onlyKeys || WHOLE_KEY.test(text));
+    const kind = mayHoldSecret ? secretInFile(path, text.replaceAll('\0', '\n')) : null;
     const finding = kind === null ? null : { kind, hash: hashOf(bytes) };
 
     // A second change in the same tick of the clock would leave the stamp as it is.

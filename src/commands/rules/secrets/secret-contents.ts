@@ -2,8 +2,8 @@
 // first character of the next match, so that no text takes long.
 import { isNamedLikeSecret } from '../environment/variable-tables.ts';
 
-/** Why a file counts as a secret: by its name, or by what it holds. */
-export type SecretKind = 'name' | 'private key' | 'url password' | 'named value';
+/** Why a file counts as a secret: by its name, its mode, or what it holds. */
+export type SecretKind = 'name' | 'private mode' | 'private key' | 'url password' | 'named value';
 
 const joined = (...parts: readonly RegExp[]): string => parts.map(({ source }) => source).join('');
 const anyOf = (...choices: readonly RegExp[]): RegExp =>
@@ -43,6 +43,8 @@ const RUNS_MIN = 4;
 /** The runs of a text that is made of words are at least this long on average. */
 const WORD_CHARS_MIN = 3.5;
 const UNBROKEN_STRETCH = /[A-Za-z\d]{16,}/g;
+/** Short words between separators, as in `user:v2:id`. */
+const PHRASE = /^(?:(?:[a-z]+\d{0,2}|\d{1,4}|\$?\{\w*\})(?:[:._/-]|$)){3,}$/;
 const DIGITS_AROUND_LETTERS = /\d[A-Za-z]+\d/;
 
 /** Why a text counts as a secret; null if it does not. A password that a person chose is not found. */
@@ -78,6 +80,7 @@ function namesSecret(name: string): boolean {
 
 function looksRandom(value: string): boolean {
   if (PLACEHOLDER.test(value) || PATH_OF_FILE.test(value) || !/[A-Za-z]/.test(value)) return false;
+  if (PHRASE.test(value)) return false;
 
   const runs = value.match(RUN) ?? [];
   if (runs.length >= RUNS_MIN && runs.join('').length < WORD_CHARS_MIN * runs.length) return true;

@@ -41,7 +41,7 @@ const LOG = /\.(?:log(?:\.[\d.-]+)?|out|tap|trx)$/;
 const TEST_REPORT =
   /^(?:junit|report|test-).*\.xml$|(?:report|test[-_]results?|coverage)\.(?:xml|json|html)$/;
 /** Builds write keys of their own into these, and copies of the sources. */
-const HIDDEN_BUILD_FOLDERS =
+export const HIDDEN_BUILD_FOLDERS =
   wordSet(`.next .open-next .nuxt .output .svelte-kit .astro .angular .docusaurus .vite .parcel-cache
   .nyc_output .build .dart_tool .stack-work .zig-cache .cxx .deps .libs`);
 
@@ -52,6 +52,8 @@ const AGENT_FILE =
 /** What Emacs, vim, nano, Kate and the editors of JetBrains put around the name of a file. */
 const EDITORS_MARKS =
   /^\.#|^#(?=.+#$)|(?<=^#.+)#$|(?:\.~\d+~|\.un~|~|\.sw[m-px]|\.save(?:\.\d+)?|\.kate-swp|___jb_[a-z]+___)$/g;
+
+export const isTestData = (path: string): boolean => FIXTURES.test(path);
 
 type Secrecy =
   | 'secret'
@@ -70,7 +72,7 @@ export function classifySecret(path: string, isIgnored: boolean): Secrecy {
   if (TEMPLATE.test(name)) return 'plain';
   if (ENV_FILE.test(name)) return 'secret';
   if (KEY_FILE.test(name) || MAYBE_KEY.test(name)) {
-    if (!isIgnored && FIXTURES.test(path)) return 'plain';
+    if (!isIgnored && isTestData(path)) return 'plain';
     return MAYBE_KEY.test(name) ? 'content' : 'secret';
   }
   if (ACCOUNT_FILE.test(name) && !TEMPLATE.test(name.replace(/\.\w+$/, ''))) return 'secret';

@@ -13,6 +13,7 @@ const WORDS_MAX = 8;
 
 export const WHY_SECRET: Readonly<Record<SecretKind, string>> = {
   name: 'named like a secret',
+  'private mode': 'readable only by you',
   'private key': 'with a private key',
   'url password': 'with a password in a URL',
   'named value': 'with a value under a name such as password or token',

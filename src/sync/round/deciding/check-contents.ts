@@ -23,7 +23,7 @@ import { classifyToolConfig, readsLikeSettings } from '../../rules/tool-config-f
 import { IGNORE_FILE } from '../../scan/folder-contents.ts';
 import type { ScanHere } from '../../scan/scan-types.ts';
 import { AS_FILE, AS_FOLDER } from '../../scan/scope.ts';
-import { ANY_NAME } from '../../scan/secret-finder.ts';
+import { ANY_NAME } from '../../scan/secret-places.ts';
 import type { RoundRequest } from '../../thread/origin-interface.ts';
 import type { Fetcher } from '../contents/fetcher.ts';
 import { type Situation, withheldIn } from '../situation.ts';
@@ -177,7 +177,7 @@ function letsAnyTravel(change: RuleChange, withheld: readonly string[], root: st
   });
 }
 
-/** Ignored folders are not searched, so a secret with a plain name would be sent from a new one. */
+/** Ignored folders are searched less, so a secret with a plain name might be sent from a new one. */
 function endsSearch(change: RuleChange, withheld: readonly string[], here: ScanHere): boolean {
   const strictnessGainAt = ignoreChange(folderOf(change.path), change.before, change.after);
   const becomesIgnored = (folder: string): boolean =>

@@ -1,0 +1,109 @@
+import { chmodSync } from 'node:fs';
+import { expect, test } from 'vitest';
+import { scannerHere } from '../../../../src/sync/scan/scanners.ts';
+import { KIB } from '../../../../src/util/index.ts';
+import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { Bench, outOf, valueOf } from './bench.ts';
+
+const temporary = temporaryFolders();
+const HEADER = ['-----BEGIN', 'OPENSSH', 'PRIVATE', 'KEY-----'].join(' ');
+const KEY = `${HEADER}\n${'madeUp'.repeat(11)}\n`;
+
+const project = (gitignore: string, files: Readonly<Record<string, string>>): Bench =>
+  new Bench(temporary(), { '.gitignore': gitignore, ...files }, ['.gitignore']);
+
+test.each([
+  { path: 'keys/deploy', text: KEY },
+  { path: 'local/ssh/deploy', text: KEY },
+  { path: 'local/robot.json', text: JSON.stringify({ pem: KEY }) },
+  { path: 'secrets/mail', text: 'a word' },
+  { path: 'secrets/staging/mail.py', text: 'a word' },
+  { path: 'local/.secrets/mail', text: 'a word' },
+])('$path in an ignored folder stays here without a decision', async ({ path, text }) => {
+  const { facts } = await project('/keys\n/local\n/secrets', { [path]: text }).scan();
+  expect(facts).toMatchObject({ undecided: [], withheldInside: [path] });
+});
+
+test('a folder of secrets counts although git tracks a placeholder in it', async () => {
+  const made = project('secrets/*', { 'secrets/.gitkeep': '', 'secrets/mail': 'a word' });
+  made.git('add', '-f', 'secrets/.gitkeep');
+  expect((await made.scan()).facts).toMatchObject({
+    undecided: [],
+    withheldInside: ['secrets/mail'],
+  });
+});
+
+test('a folder of secrets travels once the user has decided to send it', async () => {
+  const made = project('secrets', { 'secrets/mail': 'a word' });
+  expect(outOf(await made.scan({ secrets: { 'secrets/': 'send' } }))).toEqual({});
+});
+
+test.each([
+  { what: 'a key in a build', path: 'local/build/deploy', text: KEY },
+  { what: 'a key in a cache', path: 'local/.cache/deploy', text: KEY },
+  { what: 'a key in a package', path: 'node_modules/a/deploy', text: KEY },
+  { what: 'a key among test data', path: 'local/testdata/deploy', text: KEY },
+  { what: 'a key below the searched depth', path: 'local/a/b/c/deploy', text: KEY },
+  { what: 'a key in a large file', path: 'local/a', text: KEY + ' '.repeat(16 * KIB) },
+  { what: 'code that knows the header of keys', path: 'local/a.js', text: `is('${HEADER}')` },
+  { what: 'a folder `keys` in a build', path: 'dist/keys/a.json', text: '{}' },
+  { what: 'a generated package `secrets`', path: 'local/secrets/api.go', text: 'package a' },
+  { what: 'an object beside the sources of `keys`', path: 'src/keys/a.o', text: 'code' },
+])('$what travels', async ({ path, text }) => {
+  const made = project('/local\nnode_modules\n/dist\n*.o', { [path]: text });
+  expect(outOf(await made.scan())).toEqual({});
+});
+
+test('an ignored folder with more than 256 names is not searched', async () => {
+  const rows = Array.from({ length: 256 }, (_, at) => [`data/${at}`, '']);
+  const made = project('data', { ...Object.fromEntries(rows), 'data/deploy': KEY });
+  expect(outOf(await made.scan())).toEqual({});
+});
+
+function withPrivateFile(path: string): Bench {
+  const made = project('*\n!.gitignore\n!config', { [path]: 'a word' });
+  chmodSync(made.at(path), 0o600);
+  return made;
+}
+
+test.each(['prod.sql', 'prod.sql.gz', 'latest.dump', 'database.yml', 'config.json'])(
+  'an ignored %s with the mode 600 needs a decision',
+  async (path) => {
+    const { facts } = await withPrivateFile(path).scan();
+    expect(facts).toMatchObject({ undecided: [path], whySecret: { [path]: 'private mode' } });
+  },
+);
+
+test('a dump with the mode 600 in an ignored folder stays here without a decision', async () => {
+  const { facts } = await withPrivateFile('backups/prod.sql').scan();
+  expect(facts).toMatchObject({ undecided: [], withheldInside: ['backups/prod.sql'] });
+});
+
+test.each(['model.bin', 'results.json', 'build/a.yml'])(
+  'an ignored %s with the mode 600 travels',
+  async (path) => {
+    expect(outOf(await withPrivateFile(path).scan())).toEqual({});
+  },
+);
+
+test('the mode 600 says nothing if the tracked files have it, too', async () => {
+  const made = withPrivateFile('database.yml');
+  chmodSync(made.at('.gitignore'), 0o600);
+  expect(outOf(await made.scan())).toEqual({});
+});
+
+test('a dump becomes a secret when it is given the mode 600', async () => {
+  const made = project('*.sql', { 'prod.sql': 'rows' });
+  const before = await made.scan();
+  chmodSync(made.at('prod.sql'), 0o600);
+  expect([outOf(before), outOf(await made.scan())]).toEqual([{}, { 'prod.sql': 'secret' }]);
+});
+
+test('a key or private settings that a job has written are no secrets', async () => {
+  const made = withPrivateFile('state.yml');
+  made.write({ 'local/host': KEY });
+  const { root, env } = made;
+  const hashFile = `${made.home}/hashes`;
+  const scanner = scannerHere({ root, env, hashFile, isOutputOfJob: () => true });
+  expect(outOf(valueOf(await scanner.scan(made.request(), 'thorough')))).toEqual({});
+});
