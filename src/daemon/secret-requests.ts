@@ -118,7 +118,7 @@ async function scanSecrets(
   }
 
   const { undecided, withheld, tracked, dependencies } = scanned.value;
-  const skipped = withheld.filter((path) => !undecided.includes(path));
+  const skipped = [...new Set(withheld).difference(new Set(undecided))];
   const folders = dependencies.map(bytesOfText);
   return { undecided, skipped, tracked, dependencies: folders, notices: [] };
 }

@@ -2,6 +2,7 @@
 // Stream frames there carry jobs' output and input. "Credit" is the number of bytes that a stream's
 // receiver allows (stream-mux.ts).
 import { z } from 'zod';
+import { DECISIONS_MAX } from './sync/file-limits.ts';
 import { DAY_MS } from '../util/index.ts';
 import { INVITE_TTL_MS_MAX, SUBMITTER_CHARS_MAX } from './limits.ts';
 import { LOG_STREAMS, watchShape } from './jobs/job-query.ts';
@@ -229,7 +230,7 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('secrets', {
     cwd: z.string().max(4096),
     decision: z.enum(['send', 'skip', 'ask']),
-    files: z.array(z.string().min(1).max(4096)).max(PEERS_MAX),
+    files: z.array(z.string().min(1).max(4096)).max(DECISIONS_MAX),
   }),
   request('invite', {
     ttl_ms: z.int().min(1000).max(INVITE_TTL_MS_MAX),

@@ -122,6 +122,17 @@ describe('with several undecided files and variables', () => {
     });
   });
 
+  it.each([
+    { count: 1100, code: 0, decision: 'skip' },
+    { count: 4100, code: 125, decision: null },
+  ])('`secrets skip --all` decides all of $count files or none', async (row) => {
+    const keys = Array.from({ length: row.count }, (_, at) => [`${at}.key`, 'made up']);
+    const project = shop({}, Object.fromEntries(keys));
+    const { code } = await project.meshwork('secrets skip --all');
+    const decisions = [...new Set(Object.values(await project.decisions()))];
+    expect({ code, decisions }).toEqual({ code: row.code, decisions: [row.decision] });
+  });
+
   it.each(['secrets send', 'secrets skip --all .env'])('`%s` is refused', async (words) => {
     const { code, said } = await withMany().meshwork(words);
     expect({ code, said }).toEqual({ code: 125, said: expect.stringContaining('names or --all') });

@@ -1,18 +1,15 @@
 // Decides about several secrets in one step: for `--all`, and by a question at the terminal if a job
 // has to leave.
-import { join } from 'node:path';
-import { MeshError, MS_PER_SECOND, nothingRun } from '../../util/index.ts';
+import { MeshError, MS_PER_SECOND, nothingChanged, nothingRun } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { ApiClient, JobSpec, SecretsReport } from '../../client/types.ts';
 import { pause } from '../../platform/pause.ts';
 import type { AwaitedSecrets } from '../../protocol/control-reports.ts';
+import { DECISIONS_MAX } from '../../protocol/sync/file-limits.ts';
 import { printError } from '../output/print.ts';
 import { answerTo, canAsk } from '../output/questions.ts';
 import { isUserTyped } from '../run/terminal.ts';
-
-/** How many names the daemon takes in one request. */
-export const NAMES_MAX = 64;
 
 /** After this long a batch begins without the answer, since only its jobs tell what they wait for. */
 const ANSWER_MS_MAX = 5 * MS_PER_SECOND;
@@ -31,8 +28,8 @@ export async function decideAll(
   const list = () => api.call('secrets', { cwd, decision: 'ask', files: [] });
 
   const { root, files } = await list();
-  const paths = files.filter(isUndecided).map(({ path }) => join(root, path));
-  const ofFiles = await decideEach(api, cwd, decision, paths);
+  const paths = files.filter(isUndecided).map(({ path }) => `./${path}`);
+  const ofFiles = await decideEach(api, root, decision, paths);
 
   const { variables } = await list();
   const names = variables.filter(isUndecided).map(({ name }) => `$${name}`);
@@ -45,19 +42,22 @@ export async function decideAll(
 const isUndecided = ({ decision }: { readonly decision: SecretDecision | null }): boolean =>
   decision === null;
 
-/** @returns the daemon's notices */
+/**
+ * One request decides about all names, so that it changes all or nothing.
+ * @returns the daemon's notices
+ */
 async function decideEach(
   api: ApiCaller,
   cwd: string,
   decision: SecretDecision,
   names: readonly string[],
-): Promise<string[]> {
-  const notices: string[] = [];
-  for (let at = 0; at < names.length; at += NAMES_MAX) {
-    const files = names.slice(at, at + NAMES_MAX);
-    notices.push(...(await api.call('secrets', { cwd, decision, files })).notices);
+): Promise<readonly string[]> {
+  if (names.length === 0) return [];
+  if (names.length > DECISIONS_MAX) {
+    const text = `${names.length} secrets are more than the ${DECISIONS_MAX} that can be decided one by one: name their folders instead`;
+    throw nothingChanged('limit', text);
   }
-  return notices;
+  return (await api.call('secrets', { cwd, decision, files: [...names] })).notices;
 }
 
 /**

@@ -21,7 +21,7 @@ import {
 } from '../output/print.ts';
 import { type Cell, fitted, headerOf, painter, textTable } from '../output/text-table.ts';
 import type { ApiClient } from '../../client/api-client.ts';
-import { decideAll, NAMES_MAX } from './deciding.ts';
+import { decideAll } from './deciding.ts';
 import { checkWorkspacesCommand } from './workspace-check.ts';
 
 /** The exit code if one of the named workspaces was not removed. rm(1) uses 1, too. */
@@ -176,6 +176,9 @@ async function unmarkCommand(context: CliContext, id: string): Promise<void> {
   const report = await askDaemon(context.connect, 'unmark', { id });
   printAnswer(context, report, ['the command may run on other nodes again']);
 }
+
+/** How many names may be typed at once. */
+const NAMES_MAX = 64;
 
 function refuseEmptyNameOrTooMany(names: readonly string[], noun: string): void {
   if (names.includes('')) throw nothingChanged('bad_argument', `a ${noun}'s name is empty`);

@@ -8,12 +8,11 @@ import { fileFault } from '../../platform/files/file-fault.ts';
 import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
-import { TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
+import { DECISIONS_MAX, TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { type CommitNote, commitNotesSchema, FirstCommits } from './secret-commits.ts';
 import type { WorkTrees } from './work-trees.ts';
 
 const ROOTS_MAX = 1024;
-const FILES_MAX = 1024;
 /** What begins the key of an entry that lists the skips which other work trees don't inherit. */
 const NOT_INHERITED = 'not inherited from ';
 
@@ -145,14 +144,12 @@ export class SecretDecisions {
 
     const all = read(this.#path, fileSchema) ?? {};
     const notes = this.#readNotes();
-    const before = withoutForeign(all, notes);
+    const before = structuredClone(withoutForeign(all, notes));
     const sends = (other: string, file: string): boolean =>
       before[workTreeKey(shared, other)]?.[file] === 'send';
     const store = (project: string, file: string, stored: SecretDecision | null): void => {
-      const { [file]: _earlier, ...rest } = all[project] ?? {};
-      const decided = stored === null ? rest : { ...rest, [file]: stored };
-      if (Object.keys(decided).length === 0) delete all[project];
-      else all[project] = decided;
+      delete all[project]?.[file];
+      if (stored !== null) (all[project] ??= {})[file] = stored;
     };
     const forget = (project: string, file: string): void => {
       store(project, file, null);
@@ -176,8 +173,9 @@ export class SecretDecisions {
     };
 
     // The notes are written first. So one goes only after its `send` has, or for a new `send`.
+    const named = new Set(files);
     const keptNotes = notes.filter(({ project, file }) => {
-      const isRenewed = decision === 'send' && project === own && files.includes(file);
+      const isRenewed = decision === 'send' && project === own && named.has(file);
       return all[project]?.[file] === 'send' && !isRenewed;
     });
     const related = [shared, ...others, ...workTreeKeysIn(all, shared)];
@@ -187,6 +185,8 @@ export class SecretDecisions {
       forget(own, file);
       store(own, file, decision);
     }
+    for (const [project, decided] of Object.entries(all))
+      if (Object.keys(decided).length === 0) delete all[project];
 
     this.#refuseTooMany(all, own, root);
     if (notes.length + newNotes.length > 0) write(this.#notesPath, [...keptNotes, ...newNotes]);
@@ -196,9 +196,10 @@ export class SecretDecisions {
     const skipped = files.filter((file) => related.some((key) => all[key]?.[file] === 'skip'));
     return {
       stillSending: present.filter((other) => files.some((file) => sends(other, file))),
-      stillSkipping: present.filter((other) =>
-        skipped.some((file) => this.#holdingAt(other, after)[file] === 'skip'),
-      ),
+      stillSkipping: present.filter((other) => {
+        const holding = this.#holdingAt(other, after);
+        return skipped.some((file) => holding[file] === 'skip');
+      }),
     };
   }
 
@@ -211,8 +212,12 @@ export class SecretDecisions {
   }
 
   #refuseTooMany(all: StoredDecisions, own: string, root: string): void {
-    if (Object.keys(all[own] ?? {}).length > FILES_MAX) {
-      throw new MeshError('limit', `more than ${FILES_MAX} files of ${root}: nothing was changed`);
+    // Variables count apart, since `--all` decides about them once the files are stored.
+    const keys = Object.keys(all[own] ?? {});
+    const variables = keys.filter((key) => VARIABLE_KEY.test(key)).length;
+    if (Math.max(variables, keys.length - variables) > DECISIONS_MAX) {
+      const text = `${root} would have decisions about more than ${DECISIONS_MAX} secrets: name their folders instead; nothing was changed`;
+      throw new MeshError('limit', text);
     }
     if (Object.keys(all).filter((key) => !key.startsWith(NOT_INHERITED)).length > ROOTS_MAX) {
       throw new MeshError(
@@ -258,11 +263,12 @@ const aboutFiles = (decisions: Decisions): Decisions =>
   Object.fromEntries(Object.entries(decisions).filter(([key]) => !VARIABLE_KEY.test(key)));
 
 function withoutForeign(all: StoredDecisions, notes: readonly CommitNote[]): StoredDecisions {
-  const kept = { ...all };
-  for (const { project, file } of notes.filter(({ isMissing }) => isMissing)) {
-    const { [file]: decision, ...rest } = kept[project] ?? {};
-    if (decision === 'send') kept[project] = rest;
-  }
+  const foreign = notes.filter(({ isMissing }) => isMissing);
+  if (foreign.length === 0) return all;
+
+  const kept = structuredClone(all);
+  for (const { project, file } of foreign)
+    if (kept[project]?.[file] === 'send') delete kept[project][file];
   return kept;
 }
 

@@ -38,7 +38,7 @@ const BEGINS_AS_PATH = /^\.?\//;
 
 export function skippedFromBuild({ purpose, survey }: JobProject): string[] {
   if (purpose !== 'build') return [];
-  return survey.withheld.filter((path) => !survey.undecided.includes(path)).slice(0, FILES_MAX);
+  return [...new Set(survey.withheld).difference(new Set(survey.undecided))].slice(0, FILES_MAX);
 }
 
 /**
