@@ -39,10 +39,8 @@ export class JobLinks {
     this.#receive = receive;
   }
 
-  /** An origin's link to an executor, or null if there is none. */
   readonly executor = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.origin);
 
-  /** An executor's link to an origin, or null if there is none. */
   readonly origin = (node: NodeId): JobLink | null => this.#linkTo(node, this.#loopback.executor);
 
   #linkTo(node: NodeId, ownMux: StreamMux): JobLink | null {

@@ -10,7 +10,6 @@ const IDLE = {
   memory_critical: undefined,
 };
 
-/** Wraps a probe so that it reports this machine as idle. */
 export function withoutOwnLoad(own: NodeProbe): NodeProbe {
   return {
     managers: own.managers,

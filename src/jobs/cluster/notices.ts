@@ -1,10 +1,6 @@
 import { escapeControls } from '../../util/index.ts';
 import type { NodeView } from '../rules/scheduling/candidate.ts';
 
-/**
- * Builds the notices for `status` and `explain`: one for each reachable node that reports on its
- * cluster.
- */
 export const clusterNotices = (
   nodes: readonly Pick<NodeView, 'facts' | 'load' | 'reachable'>[],
 ): string[] =>

@@ -181,7 +181,6 @@ export class ExecutorService {
       if (grant.standby) this.post({ kind: 'cancel', job });
   }
 
-  /** Ends the commands, including background ones, of nodes that are no longer members. */
   cancelNonMembers(isMember: (node: NodeId) => boolean): void {
     for (const { job, from } of this.#options.attempts.records.running) {
       if (isMember(from)) continue;
@@ -193,10 +192,6 @@ export class ExecutorService {
     }
   }
 
-  /**
-   * Cancels an origin's jobs, waits up to FORGET_MS_MAX for them, and deletes the records and logs
-   * of ended ones.
-   */
   async forget(origin: NodeId): Promise<void> {
     const { records } = this.#options.attempts;
     const isOfOrigin = ({ from }: AttemptFacts): boolean => from === origin;
@@ -338,10 +333,6 @@ export class ExecutorService {
     else link?.send(message);
   }
 
-  /**
-   * Checks a request for a slot, maybe this node's own, and posts the result. Logs refusals,
-   * except of dry runs.
-   */
   async #check(from: NodeId, reserve: JobReserve): Promise<void> {
     const checkResult = await checkSlotRequest(this.#options, this.#contexts, from, reserve);
     await this.#renewRunner();

@@ -90,10 +90,6 @@ function reportNotSent({ post }: SharedState, { job, attempt }: AttemptKey, reas
   post({ kind: 'start_not_written', job, attempt, reason });
 }
 
-/**
- * For an attempt in a tree, the notices that sending its files has left in the stage. For any
- * other, a warning if it runs in a folder of the node's own.
- */
 function fileNotices(
   { projects }: SharedState,
   { job, attempt, place, active, stage }: LinkedAttempt,

@@ -68,10 +68,6 @@ function recordOfStage(shared: OriginServiceOptions, active: ActiveJob, atMs: nu
   return record;
 }
 
-/**
- * Until the scheduler has the job, this is null for a new job, and is made from the journal for a
- * job of an earlier daemon.
- */
 function schedulerStatusOf(
   shared: OriginServiceOptions,
   active: ActiveJob,

@@ -314,7 +314,6 @@ export class OriginStreams {
     this.releaseExecutorStreams();
   }
 
-  /** Aborts the streams to the executor, and ends those of the client. */
   finish(): void {
     this.#dropAttemptStreams('abort');
     this.releaseStdout();

@@ -70,10 +70,6 @@ export class OriginRestore {
     return store.hasLostVariables(job) ? VARIABLES_LOST : null;
   }
 
-  /**
-   * Hands out the entry of a job whose client has reconnected; null if the job is not waiting for a
-   * client.
-   */
   takeForClient(job: JobId): OpenEntry | null {
     const entry = this.#waitingForClient.get(job) ?? null;
     this.#waitingForClient.delete(job);
@@ -90,7 +86,6 @@ export class OriginRestore {
     return true;
   }
 
-  /** The record of a job that waits for its client; null if there is none. */
   record(job: JobId): JobRecord | null {
     const entry = this.#waitingForClient.get(job);
     if (entry === undefined) return null;

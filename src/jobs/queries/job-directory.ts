@@ -255,7 +255,6 @@ export class JobDirectory {
     return this.locate(job, signal).catch(nullOn('job_unknown'));
   }
 
-  /** Asks one node about jobs. The result is empty if that node does not answer. */
   async #askOne(
     node: NodeId,
     question: PlainQuestion,
@@ -265,10 +264,6 @@ export class JobDirectory {
     return answer.kind === 'records' ? reportedBy(node, answer.records) : [];
   }
 
-  /**
-   * Asks this node, then all members, until all have answered, `isEnough` is true, or several jobs
-   * fit a `find`.
-   */
   async #askAll(
     question: PlainQuestion,
     signal: AbortSignal,
@@ -320,7 +315,6 @@ function whyNoRecords(name: string, answer: JobAnswer): string {
   return `${name}: ${answer.kind === 'error' ? answer.message : 'it answered something else'}`;
 }
 
-/** The error is `job_expired` if a node has dropped the job's record, else `job_unknown`. */
 function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {
   if (dropped !== null) {
     const when = new Date(dropped.atMs).toISOString();

@@ -299,10 +299,6 @@ function emptyRead(record: JobRecord, offset: number): LogRead {
   return { from: 0, next_offset: 0, ended: record.state === 'finished' };
 }
 
-/**
- * Treats "no such attempt" at offset 0 as an empty read, unless the job has ended with output.
- * Otherwise null.
- */
 function emptyReadIfNoLog(answer: JobAnswer, record: JobRecord, offset: number): LogRead | null {
   if (answer.kind !== 'error' || answer.code !== 'job_unknown' || offset > 0) return null;
   const finished = record.state === 'finished';

@@ -99,10 +99,6 @@ export function sortRecords(records: readonly JobRecord[]): JobRecord[] {
   return records.toSorted((a, b) => rank(a) - rank(b) || compareTexts(b.job, a.job));
 }
 
-/**
- * Keeps all unfinished jobs and the newest ended ones, or all with `all`; never more than
- * JOBS_LISTED_MAX.
- */
 export function listRecords(records: readonly JobRecord[], all: boolean): RecordList {
   const sorted = sortRecords(records);
   const unfinishedCount = sorted.filter(({ state }) => state !== 'finished').length;
@@ -113,7 +109,6 @@ export function listRecords(records: readonly JobRecord[], all: boolean): Record
   return { records: sorted.slice(0, listedCount), more: Math.max(0, sorted.length - listedCount) };
 }
 
-/** Keeps the first records, as many as fit into one message. */
 export function withinBytes(
   records: readonly JobRecord[],
   bytesMax = RECORDS_BYTES_MAX,

@@ -163,7 +163,6 @@ export class MeshJobs {
     return answer.kind === 'tree_root' ? answer.root : null;
   }
 
-  /** Asks a node for the running containers of an attempt. */
   async askForContainers(
     node: NodeId,
     key: AttemptKey,

@@ -96,9 +96,6 @@ export class OutputSink {
     return this.#bytes;
   }
 
-  /**
-   * Makes the stream `id` of `mux` the current source, and lets it send STREAM_WINDOW_BYTES ahead.
-   */
   switchTo(mux: StreamMux, id: number): SourceTransfer {
     this.#staleBytes = this.#outgoing.queuedBytes;
     const done = new Promise<SourceEnd>((resolve) => {

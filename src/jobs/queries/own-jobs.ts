@@ -185,10 +185,6 @@ export class LocalJobs {
     }
   }
 
-  /**
-   * Merges `asOrigin` with the jobs run here whose ids begin with `prefix`. Leaves out meshes that
-   * `only` excludes.
-   */
   #merged(asOrigin: readonly JobRecord[], prefix: string, sinceMs = 0): JobRecord[] {
     const { executorJobs, localSteering } = this.#options;
     const withStop = (one: JobRecord): JobRecord =>

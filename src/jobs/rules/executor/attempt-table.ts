@@ -153,7 +153,6 @@ export class AttemptTable {
     return true;
   }
 
-  /** The attempt with this lease; null if there is none or the lease has expired. */
   leaseOf(key: LeaseKey, nowMs: number): AttemptOf<'leased'> | null {
     const known = this.get(key);
     return known?.kind === 'leased' && known.lease === key.lease && known.expiresAtMs > nowMs

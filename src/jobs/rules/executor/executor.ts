@@ -253,10 +253,6 @@ export class Executor {
     }
   }
 
-  /**
-   * Starts an attempt that has a lease for this command, else answers `not_started`. Duplicates are
-   * ignored.
-   */
   #onStart(from: NodeId, start: JobMessageOf<'job.start'>, nowMs: number): void {
     const known = this.#attempts.get(start);
     if (hasGoneToRunner(known) && known.from === from) return;
@@ -303,10 +299,6 @@ export class Executor {
     });
   }
 
-  /**
-   * Connects an origin with its attempt again, or says what is known of it. If it was not started,
-   * its lease ends.
-   */
   #onAttach(from: NodeId, attach: JobMessageOf<'job.attach'>, nowMs: number): void {
     const known = this.#attempts.get(attach);
     if (known !== undefined && known.from !== from)
@@ -363,10 +355,6 @@ export class Executor {
       this.#answers.send(attempt.from, { t: 'job.started', ...attemptKey(attempt) });
   }
 
-  /**
-   * Frees the slot, and sends the result if the origin's link is up. Keeps the result until it is
-   * acknowledged.
-   */
   #onEnded(key: AttemptKey, result: AttemptResult, nowMs: number): void {
     const attempt = this.#attempts.get(key);
     if (attempt?.kind !== 'running') return;
@@ -443,10 +431,6 @@ export class Executor {
     return { kind: 'down', sinceMs: silenceEndsAtMs(heardAtMs, waitMs) - waitMs };
   }
 
-  /**
-   * Extends a lease while its project files are being sent, or ends it (`unlease`) if they will not
-   * arrive.
-   */
   #onLeaseInput(input: LeaseInput, nowMs: number): void {
     const leased = this.#leaseWithFiles(input, nowMs);
     if (leased === null) return;

@@ -28,7 +28,6 @@ export function newLease(
   };
 }
 
-/** Extends a lease while files are sent. */
 export function renewedLease(
   leased: Leased,
   input: Extract<LeaseInput, { ttlMs: number }>,

@@ -51,7 +51,6 @@ export class SlotRequests {
     this.#locks = new Locks(collaborators.attempts);
   }
 
-  /** Orders the check of a request, unless it can be answered without one. */
   onReserve(from: NodeId, reserve: JobReserve, nowMs: number): void {
     const { attempts, answers } = this.#collaborators;
     const request: SlotRequest = { kind: 'checking', ...attemptKey(reserve), from, reserve };
@@ -103,10 +102,6 @@ export class SlotRequests {
     this.#offerSlot(request, checkResult, decision.grant, nowMs);
   }
 
-  /**
-   * An attempt has given up its slot. Notifies the origins that wait for its locks, or for a slot
-   * that it borrowed.
-   */
   onSlotFreed(attempt: GrantHolder, nowMs: number): void {
     const { admission, answers } = this.#collaborators;
     const { grant } = attempt;
@@ -136,10 +131,6 @@ export class SlotRequests {
     this.#unjournaled.clear();
   }
 
-  /**
-   * Notifies waiting origins of free slots. If only the owner's load keeps slots from them, checks
-   * again soon.
-   */
   notifyWaiters(nowMs: number): void {
     const { admission, answers } = this.#collaborators;
     this.#ownerCheckAtMs = Number.POSITIVE_INFINITY;

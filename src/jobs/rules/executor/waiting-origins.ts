@@ -40,7 +40,6 @@ export class WaitingOrigins {
     return this.#waitingForSlot.size === 0;
   }
 
-  /** Notes what an origin that was refused waits for. Ignored if WAITERS_MAX wait already. */
   add(origin: NodeId, waitsFor: WaitsFor): void {
     if (this.#waitingForSlot.size + this.#waitingForResources.size >= WAITERS_MAX) return;
     if (waitsFor !== 'resources') this.#waitingForSlot.add(origin);

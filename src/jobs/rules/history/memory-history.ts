@@ -50,7 +50,6 @@ export class MemoryHistory {
     return [...this.#peaks];
   }
 
-  /** The peaks of commands that differ only in numbers; undefined if the peaks vary too much. */
   #similarPeaks(name: string): readonly number[] | undefined {
     const peaks = this.#peaks.get(name);
     return peaks === undefined || spreadOf(peaks) > GENERAL_SPREAD_MAX ? undefined : peaks;

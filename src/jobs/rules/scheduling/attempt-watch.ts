@@ -90,10 +90,6 @@ export class AttemptWatch {
     if (this.#isInReach(unresolved.place.node)) this.#reattachUnresolved(unresolved);
   }
 
-  /**
-   * The node has started the command. A cancelling or detached job keeps its state; only the start
-   * time is noted.
-   */
   onStarted(from: NodeId, message: AttemptKey, nowMs: number): void {
     const sent = this.#findSent(from, message);
     if (sent?.state.kind === 'starting') {
@@ -108,10 +104,6 @@ export class AttemptWatch {
     }
   }
 
-  /**
-   * Queues the job again, unless it was cancelled. Ignored if the node has said that the command
-   * runs.
-   */
   onNotStarted(from: NodeId, message: JobMessageOf<'job.not_started'>, nowMs: number): void {
     const sent = this.#findSent(from, message);
     if (sent === null || sent.state.kind === 'running') return;
@@ -125,10 +117,6 @@ export class AttemptWatch {
     this.#requeueUnstarted({ job, state: job.state }, { code: 'unreachable', text }, nowMs);
   }
 
-  /**
-   * Finishes the job, or retries it if the attempt was lost and a retry is allowed. A late end is
-   * only reported.
-   */
   onEnded(from: NodeId, ended: JobEnded, nowMs: number): void {
     const unresolved = this.#unresolved.take(ended, from);
     if (unresolved !== null) return this.#shared.emit({ kind: 'late', unresolved, ended });
@@ -162,10 +150,6 @@ export class AttemptWatch {
     this.#awaitCancel(sent.job, at, startedAtMs, nowMs);
   }
 
-  /**
-   * The node does not know the attempt. Queues the job again if certainly nothing ran, else gives
-   * the attempt up.
-   */
   onGone(from: NodeId, message: JobMessageOf<'job.gone'>, nowMs: number): void {
     const unresolved = this.#unresolved.take(message, from);
     if (unresolved !== null) {
@@ -314,10 +298,6 @@ export class AttemptWatch {
     );
   }
 
-  /**
-   * If `job.start` got no answer, asks the node about the attempt. Gives up an overdue cancelled or
-   * detached job.
-   */
   onDeadline(job: OriginJob, state: SentState, nowMs: number): void {
     const { place: at } = state;
     switch (state.kind) {
@@ -421,10 +401,6 @@ export class AttemptWatch {
     this.#shared.move(job, { ...state, ...times }, detail);
   }
 
-  /**
-   * Queues the job for its next attempt. Ends it instead if it was cancelled, or has had too many
-   * attempts.
-   */
   #requeueUnstarted({ job, state }: SentOriginJob, reason: Reason, nowMs: number): void {
     const { place: at } = state;
     if (isCancelled(state)) return this.#shared.finish(job, { kind: 'cancelled' }, nowMs);

@@ -180,7 +180,6 @@ export class JobTable {
     return this.#queue.inOrder(nowMs, countMax).flatMap(({ job }) => this.#jobs.get(job) ?? []);
   }
 
-  /** The first jobs of the line, in order. */
   inLine(nowMs: number, countMax: number): JobId[] {
     return this.#line.inOrder(nowMs, countMax).map(({ job }) => job);
   }

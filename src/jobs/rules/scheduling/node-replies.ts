@@ -110,10 +110,6 @@ export class NodeReplies {
     this.#loads.set(node, { ...replied, load: { ...load, jobs_running: running, ...freed } });
   }
 
-  /**
-   * Whether a nested job may ask for its parent's slot now: not within LEND_AGAIN_MS after
-   * `noteLendAsked`.
-   */
   mayAskToLend(job: JobId, nowMs: number): boolean {
     const askedAtMs = this.#lendAskedAtMs.get(job);
     return askedAtMs === undefined || nowMs - askedAtMs >= LEND_AGAIN_MS;

@@ -248,10 +248,6 @@ export class Origin {
     }
   }
 
-  /**
-   * Jobs not yet started on the node are placed again. Jobs that may run there become `detached`,
-   * or are given up.
-   */
   #onLinkDown(node: NodeId, nowMs: number): void {
     this.#shared.replies.forget(node);
     this.#queue.noteLinkLost(node, nowMs);
@@ -264,10 +260,6 @@ export class Origin {
     }
   }
 
-  /**
-   * Cancels a job: at once if it has not started, else by asking its node, and waiting a while for
-   * the answer.
-   */
   #onCancel(id: JobId, nowMs: number): void {
     const job = this.#shared.table.get(id);
     if (job === undefined) return this.#attempts.onCancelUnresolved(id);

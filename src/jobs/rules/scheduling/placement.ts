@@ -90,10 +90,6 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   return placeAutomatically(self, request, context);
 }
 
-/**
- * Places the job on the node that the user named, or says why not. A member without a record here
- * takes no job.
- */
 function placeOnNamed(
   typedName: string,
   self: Candidate,

@@ -36,10 +36,6 @@ export class QueueWatch {
     this.#awaited = new AwaitedNodes(shared);
   }
 
-  /**
-   * Queues a new job. Refuses it if the queue is full, or if no node can take it and none is
-   * awaited.
-   */
   onSubmit(submission: Submission, nowMs: number): void {
     const { table } = this.#shared;
     assert(table.get(submission.job) === undefined, 'a job id was submitted twice');

@@ -97,10 +97,6 @@ export function versionHere(
 export const relaxesPlatformRule = ({ os, arch }: Requirements): boolean =>
   os !== null || (arch !== null && arch !== 'any');
 
-/**
- * Reasons by the same-platform rule: OS, architecture, known versions of tools, pins. None if it is
- * relaxed.
- */
 export function platformReasons(
   request: PlacementRequest,
   here: Facts,

@@ -72,10 +72,6 @@ export class SlotExchange {
     this.#shared.emit({ kind: 'send', to: id, message: this.#requestMessage(job, node) });
   }
 
-  /**
-   * Starts the job in a granted slot, or first sends its files. Releases the slot if the job no
-   * longer needs it.
-   */
   onReserved(from: NodeId, grant: Grant, nowMs: number): void {
     this.#answerTimes.noteGrant(from, grant.job, nowMs);
     this.#shared.replies.noteLoad(from, grant.load, nowMs);

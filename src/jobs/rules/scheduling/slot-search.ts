@@ -88,10 +88,6 @@ export class SlotSearch {
     this.tryNext(job, state, nowMs);
   }
 
-  /**
-   * Asks the best node not tried yet. If there is none, the job waits again, or ends if no node can
-   * take it.
-   */
   tryNext(job: OriginJob, state: ReservingState, nowMs: number): void {
     const queued: OriginJob = { ...job, state: { kind: 'queued' } };
     this.#shared.table.put(queued);

@@ -33,10 +33,6 @@ export class SyncWatch {
     this.#queue = queue;
   }
 
-  /**
-   * Starts the job once its files are there, or queues it again if that fails. Ignored for an
-   * earlier lease.
-   */
   onInput(input: SyncInput, nowMs: number): void {
     const job = this.#shared.table.get(input.job);
     if (job?.state.kind !== 'syncing' || job.state.place.lease !== input.lease) return;
