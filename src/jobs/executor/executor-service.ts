@@ -88,23 +88,18 @@ export class ExecutorService {
     this.#heartbeat = new RunnerHeartbeat(options.runner, (answers) => this.#onHeartbeat(answers));
     this.#deadlines = new CommandDeadlines(options);
     this.#retention = new AttemptRetention(options, post);
+    const parts = { post, items: this.items, contexts: this.#contexts, streams: this.#streams };
     this.#running = new RunningAttempts(options, {
-      post,
+      ...parts,
       memory: this.memory,
-      items: this.items,
-      contexts: this.#contexts,
-      streams: this.#streams,
       deadlines: this.#deadlines,
       retention: this.#retention,
     });
     this.#starter = new AttemptStarter(options, {
-      post,
+      ...parts,
       carryOut,
       heartbeat: this.#heartbeat,
-      contexts: this.#contexts,
       refusals: this.#refusals,
-      items: this.items,
-      streams: this.#streams,
       running: this.#running,
     });
   }

@@ -26,7 +26,7 @@ import {
   withWaits,
 } from './merge-lists.ts';
 import type { LocalJobs } from './own-jobs.ts';
-import { errorOf, isNoAnswer, type PeerQuestions } from './peer-questions.ts';
+import { errorOf, errorOfOther, isNoAnswer, type PeerQuestions } from './peer-questions.ts';
 import type { ThisNode } from '../../mesh/index.ts';
 
 /** How long to wait for a member whose answer is optional. */
@@ -312,7 +312,7 @@ export class JobDirectory {
 /** Says why a member has told of no jobs, beginning with its name. */
 function whyNoRecords(name: string, answer: JobAnswer): string {
   if (isNoAnswer(answer)) return answer.message;
-  return `${name}: ${answer.kind === 'error' ? answer.message : 'it answered something else'}`;
+  return `${name}: ${errorOfOther(answer).message}`;
 }
 
 function notFound(prefix: string, { dropped, silent }: MeshAnswers): MeshError {

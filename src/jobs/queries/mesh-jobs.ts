@@ -3,7 +3,6 @@ import {
   attemptKey,
   err,
   isJobId,
-  MeshError,
   type NodeId,
   ok,
   type Result,
@@ -20,7 +19,7 @@ import { callbackSink, OutputSink, type LogsTarget } from './output-sink.ts';
 import { JobOutput, type LogsParams } from './job-output.ts';
 import type { RunnerHost } from '../executor/runner-host.ts';
 import { LocalJobs, RunnerOutput, type LocalJobsOptions } from './own-jobs.ts';
-import { errorOf, PeerQuestions } from './peer-questions.ts';
+import { errorOfOther, PeerQuestions } from './peer-questions.ts';
 import { LocalSteering } from './own-steering.ts';
 import type { OnlyCopies } from '../../protocol/sync/only-copies.ts';
 import { JobSteering } from './steering.ts';
@@ -90,8 +89,7 @@ export class MeshJobs {
   ): Promise<ApiResults['watch']> {
     const question = { kind: 'watch', ...asked } as const;
     const answer = await this.directory.ask(node as NodeId, question, WATCH_MS_MAX, signal);
-    if (answer.kind === 'error') throw errorOf(answer);
-    if (answer.kind !== 'records') throw new MeshError('refused', 'it answered something else');
+    if (answer.kind !== 'records') throw errorOfOther(answer);
     const { records, more, now_ms: nowMs = Date.now(), load } = answer;
     return { records, more, now_ms: nowMs, ...(load && { load }) };
   }
@@ -173,7 +171,7 @@ export class MeshJobs {
     const question = { kind: 'containers', ...attemptKey(key), search } as const;
     const answer = await this.questions.ask(node, question, CONTAINERS_MS_MAX);
     if (answer.kind === 'containers') return ok(answer.containers);
-    return err(answer.kind === 'error' ? answer.message : 'it answered something else');
+    return err(errorOfOther(answer).message);
   }
 
   /** @throws MeshError */
@@ -182,8 +180,7 @@ export class MeshJobs {
     if (node === self()) return upkeep();
 
     const answer = await this.questions.ask(node, { kind: 'upkeep' }, UPKEEP_MS_MAX);
-    if (answer.kind === 'error') throw errorOf(answer);
-    if (answer.kind !== 'upkeep') throw new MeshError('refused', 'it answered something else');
+    if (answer.kind !== 'upkeep') throw errorOfOther(answer);
     return answer.upkeep;
   }
 

@@ -173,3 +173,9 @@ export function errorOf(answer: Extract<JobAnswer, { kind: 'error' }>): MeshErro
     ? new PastEndError(answer.message, answer.log_bytes)
     : new MeshError(code, answer.message);
 }
+
+/** The error for an answer that is not of the expected kind. */
+export const errorOfOther = (answer: JobAnswer, who = 'it'): MeshError =>
+  answer.kind === 'error'
+    ? errorOf(answer)
+    : new MeshError('refused', `${who} answered something else`);

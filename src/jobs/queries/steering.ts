@@ -2,7 +2,7 @@ import { hasCode, type JobId, MeshError, type NodeId, RecentMap } from '../../ut
 import { pause } from '../../platform/pause.ts';
 import type { ApiParams } from '../../protocol/control-requests.ts';
 import type { Steered, Steering } from '../../protocol/jobs/steering.ts';
-import { errorOf } from './peer-questions.ts';
+import { errorOfOther } from './peer-questions.ts';
 import { endText } from './merge-lists.ts';
 import type { LocalSteering } from './own-steering.ts';
 import type { JobOutputOptions } from './job-output.ts';
@@ -100,8 +100,6 @@ export class JobSteering {
       ? localSteering.answer(node, question)
       : questions.ask(node, question, ANSWER_MS_MAX, signal));
     if (answer.kind === 'steer') return answer.steered;
-    throw answer.kind === 'error'
-      ? errorOf(answer)
-      : new MeshError('refused', `${name} answered something else`);
+    throw errorOfOther(answer, name);
   }
 }

@@ -228,9 +228,10 @@ export class TrackStore {
     const lockfiles = await this.hashOfLockfiles(spec);
     const nodes = this.#record.leftOutNodes(id, (node) => this.#circumstancesOf(node, lockfiles));
     const refusals = nodes.filter(isNodeId).flatMap((node) => {
-      const isUntilRoom = this.#record.isLeftOutUntilRoom(id, node);
+      const { until_room: isUntilRoom, has_skipped: hasSkipped } =
+        this.#record.leftOutEntry(id, node) ?? {};
       if (isUntilRoom && !withFullDisk.includes(node)) return [];
-      const why = this.#record.isLeftOutForSkips(id, node) ? whyLeftOutForSkips : whyLeftOut;
+      const why = hasSkipped ? whyLeftOutForSkips : whyLeftOut;
       const reasons = [reasonOf('other', isUntilRoom ? whyLeftOutUntilRoom(id) : why(id))];
       return [[node, reasons] as const];
     });

@@ -68,13 +68,20 @@ export class ExecutorAnswers {
     if (reserve.workspace) this.push({ kind: 'lease_ended', ...attemptKey(leased), lease });
   }
 
-  /** This node may have a slot later, and then sends `job.slot_free`. */
-  refusedForNow(request: SlotRequest, reasons: readonly Reason[], nowMs: number): void {
-    this.#refused(request, { reasons, full: true }, nowMs);
-  }
-
-  refusedForGood(request: SlotRequest, reasons: readonly Reason[], nowMs: number): void {
-    this.#refused(request, { reasons, full: false }, nowMs);
+  /** After a refusal `for now`, this node may have a slot later, and then sends `job.slot_free`. */
+  refused(
+    request: SlotRequest,
+    lasts: 'for now' | 'for good',
+    reasons: readonly Reason[],
+    nowMs: number,
+  ): void {
+    this.send(request.from, {
+      t: 'job.refused',
+      ...attemptKey(request),
+      reasons: boundedReasons(reasons),
+      full: lasts === 'for now',
+      load: this.#loadFor(request.from, nowMs),
+    });
   }
 
   notStarted(to: NodeId, key: AttemptKey, reason: Reason): void {
@@ -87,19 +94,5 @@ export class ExecutorAnswers {
 
   ended({ from, result, ...attempt }: AttemptOf<'ended'>): void {
     this.send(from, { t: 'job.ended', ...attemptKey(attempt), ...result });
-  }
-
-  #refused(
-    request: SlotRequest,
-    { reasons, full }: { readonly reasons: readonly Reason[]; readonly full: boolean },
-    nowMs: number,
-  ): void {
-    this.send(request.from, {
-      t: 'job.refused',
-      ...attemptKey(request),
-      reasons: boundedReasons(reasons),
-      full,
-      load: this.#loadFor(request.from, nowMs),
-    });
   }
 }

@@ -63,7 +63,7 @@ export class SlotRequests {
     if (this.#hasTooManyChecks(from)) {
       this.#noteWaiting(request, 'slot');
       const reason = reasonOf('full', 'is judging too many requests');
-      return answers.refusedForNow(request, [reason], nowMs);
+      return answers.refused(request, 'for now', [reason], nowMs);
     }
 
     if (!reserve.dry_run) this.#waiters.onAsked(from, nowMs);
@@ -86,16 +86,16 @@ export class SlotRequests {
     const decision = admission.decide(request, checkResult, slotsKept, nowMs);
     if (!request.reserve.dry_run) this.#waiters.onDecided(from);
     if (decision.kind === 'impossible')
-      return answers.refusedForGood(request, decision.reasons, nowMs);
+      return answers.refused(request, 'for good', decision.reasons, nowMs);
 
     const hasRoom = decision.kind === 'admitted';
     const whyLocked = this.#whyLocked(request, hasRoom, nowMs);
     if (whyLocked !== null)
-      return answers.refusedForNow(request, [reasonOf('locked', whyLocked)], nowMs);
+      return answers.refused(request, 'for now', [reasonOf('locked', whyLocked)], nowMs);
 
     if (decision.kind === 'full') {
       this.#noteWaiting(request, decision.waitsFor);
-      return answers.refusedForNow(request, decision.reasons, nowMs);
+      return answers.refused(request, 'for now', decision.reasons, nowMs);
     }
 
     assert(checkResult.ok, 'a request was admitted although its check failed');
@@ -159,7 +159,7 @@ export class SlotRequests {
       if (known.kind === 'checking') return;
       if (known.kind === 'leased') return answers.reserved(known, nowMs);
     }
-    answers.refusedForGood(request, [reasonOf('other', 'has this attempt already')], nowMs);
+    answers.refused(request, 'for good', [reasonOf('other', 'has this attempt already')], nowMs);
   }
 
   /** The attempts of the same job and origin that still run. They don't hinder a dry run. */
@@ -181,7 +181,7 @@ export class SlotRequests {
     }
     this.#noteWaiting(request, 'resources');
     const reason = reasonOf('full', 'still runs another attempt of this job');
-    answers.refusedForNow(request, [reason], nowMs);
+    answers.refused(request, 'for now', [reason], nowMs);
   }
 
   #hasTooManyChecks(origin: NodeId): boolean {

@@ -1,6 +1,6 @@
 import { type AttemptKey, type JobId, type NodeId, unreachable } from '../../../util/index.ts';
 import { isPlaceable } from './job-placement.ts';
-import { withAvoided, type OriginJob, termsOf, withRefusal } from './job-table.ts';
+import { attemptOf, type OriginJob, termsOf, withAvoided, withRefusal } from './job-table.ts';
 import { UnresolvedAttempts } from './unresolved-attempts.ts';
 import {
   type AttemptPlace,
@@ -194,7 +194,7 @@ export class AttemptWatch {
   onLinkDown(job: OriginJob, state: SentState, nowMs: number): void {
     const knownTimes = { startedAtMs: startOf(state), cancelDeadlineMs: cancelDeadlineOf(state) };
     this.#detach(job, state.place, knownTimes, nowMs);
-    this.#shared.emit({ kind: 'detached', job: job.submission.job, attempt: job.attempt });
+    this.#shared.emit({ kind: 'detached', ...attemptOf(job) });
     this.#giveUpIfLost(job.submission.job, nowMs);
   }
 
@@ -409,7 +409,7 @@ export class AttemptWatch {
       return this.#shared.refuse(job, 'refused', message, nowMs);
     }
     const updated = isPermanent(reason) ? withRefusal(job, at.node, [reason]) : job;
-    this.#shared.emit({ kind: 'requeued', job: job.submission.job, attempt: job.attempt });
+    this.#shared.emit({ kind: 'requeued', ...attemptOf(job) });
     const detail = `was not started on ${at.name}: ${reason.text}`;
     this.#shared.move({ ...updated, attempt: job.attempt + 1 }, { kind: 'queued' }, detail);
   }

@@ -1,4 +1,4 @@
-import { addCount, assert, type JobId, type NodeId } from '../../../util/index.ts';
+import { assert, type JobId, type NodeId } from '../../../util/index.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
 import { JobQueue, type QueueEntry } from './job-queue.ts';
 import {
@@ -94,6 +94,8 @@ export function withoutMemoryNeed(job: OriginJob): OriginJob {
   return withSignature({ ...job, submission: { ...submission, placement } });
 }
 
+export const attemptOf = ({ submission: { job }, attempt }: OriginJob) => ({ job, attempt });
+
 export const termsOf = (job: OriginJob) => job.submission.terms ?? PLAIN_TERMS;
 
 /**
@@ -160,7 +162,7 @@ export class JobTable {
       if (job.submission.placement.slotless) this.#slotless.set(id, job);
       if (job.submission.placement.locks !== undefined) this.#locking.add(id);
     } else if (state.kind !== 'reserving') this.#queue.settled(id);
-    if (state.kind === 'reserving') this.#countReservation(state.node, 1);
+    if (state.kind === 'reserving') changeCount(this.#reservations, state.node, 1);
     this.#countThreads(state, 1);
     if ('deadlineMs' in state) this.#deadlines.set(id, state.deadlineMs);
   }
@@ -226,7 +228,7 @@ export class JobTable {
   }
 
   #unindex({ state, submission }: OriginJob): void {
-    if (state.kind === 'reserving') this.#countReservation(state.node, -1);
+    if (state.kind === 'reserving') changeCount(this.#reservations, state.node, -1);
     this.#countThreads(state, -1);
     for (const index of [this.#nested, this.#slotless, this.#locking, this.#deadlines])
       index.delete(submission.job);
@@ -235,16 +237,15 @@ export class JobTable {
   #countThreads(state: OriginJobState, sign: 1 | -1): void {
     if (!('place' in state) || state.place.load === undefined) return;
     const { node, load } = state.place;
-    addCount(this.#threads, node, sign * meanThreadsOf(load));
-    if (this.#threads.get(node) === 0) this.#threads.delete(node);
+    changeCount(this.#threads, node, sign * meanThreadsOf(load));
   }
+}
 
-  #countReservation(node: NodeId, change: number): void {
-    const count = (this.#reservations.get(node) ?? 0) + change;
-    assert(count >= 0, 'more reservations ended than began');
-    if (count === 0) this.#reservations.delete(node);
-    else this.#reservations.set(node, count);
-  }
+function changeCount(counts: Map<NodeId, number>, node: NodeId, change: number): void {
+  const count = (counts.get(node) ?? 0) + change;
+  assert(count >= 0, 'more has ended on a node than has begun');
+  if (count === 0) counts.delete(node);
+  else counts.set(node, count);
 }
 
 /**

@@ -9,7 +9,7 @@ import {
   RecentMap,
 } from '../../../util/index.ts';
 import type { Candidate, NodeView, UnseenMember } from './candidate.ts';
-import { isInLine, JobTable, type OriginJob, termsOf } from './job-table.ts';
+import { attemptOf, isInLine, JobTable, type OriginJob, termsOf } from './job-table.ts';
 import { isAutomatic } from './node-objections.ts';
 import { NodeReplies } from './node-replies.ts';
 import { NONE_IN_REACH } from './wait-text.ts';
@@ -143,7 +143,7 @@ export class OriginState {
     const detail = `sends the project's files to ${at.name}`;
     const transfer = { place: at, sinceMs: nowMs, deadlineMs: nowMs + SYNC_SILENCE_MS };
     this.move(job, { kind: 'syncing', ...transfer, phase: 'syncing', detail }, detail);
-    this.emit({ kind: 'sync', job: job.submission.job, attempt: job.attempt, place: at });
+    this.emit({ kind: 'sync', ...attemptOf(job), place: at });
   }
 
   start(job: OriginJob, at: AttemptPlace, nowMs: number): void {
@@ -155,7 +155,7 @@ export class OriginState {
       { kind: 'starting', place: at, deadlineMs: nowMs + START_SILENCE_MS },
       `starts on ${at.name}`,
     );
-    this.emit({ kind: 'start', job: job.submission.job, attempt: job.attempt, place: at });
+    this.emit({ kind: 'start', ...attemptOf(job), place: at });
   }
 
   release({ job, attempt }: AttemptKey, node: NodeId, lease: LeaseId): void {

@@ -330,21 +330,15 @@ const routeOfBest = (ordered: readonly RankedCandidate[]): string => ordered[0]?
 
 function codeOf(reasons: readonly Reason[], node?: Pick<Candidate, 'mismatch'>): ErrorCode {
   if (node?.mismatch !== undefined) return 'protocol_mismatch';
-  const codes = new Set(reasons.map((reason) => reason.code));
-  if (codes.has('state') || codes.has('unreachable')) return 'node_unreachable';
-  if (codes.has('too_large')) return 'too_large';
-  if (codes.has('needs_prepare')) return 'needs_prepare';
-  if (codes.has('sync')) return 'sync_failed';
-  if (codes.has('cwd_missing')) return 'cwd_missing';
-  if (codes.has('cwd_not_allowed')) return 'cwd_not_allowed';
-  if (
-    codes.has('exec_off') ||
-    codes.has('denied') ||
-    codes.has('not_accepted') ||
-    codes.has('draining')
-  )
-    return 'refused';
-  return 'no_capable_node';
+  const has = (...codes: Reason['code'][]): boolean =>
+    reasons.some(({ code }) => codes.includes(code));
+  if (has('state', 'unreachable')) return 'node_unreachable';
+  if (has('too_large')) return 'too_large';
+  if (has('needs_prepare')) return 'needs_prepare';
+  if (has('sync')) return 'sync_failed';
+  if (has('cwd_missing')) return 'cwd_missing';
+  if (has('cwd_not_allowed')) return 'cwd_not_allowed';
+  return has('exec_off', 'denied', 'not_accepted', 'draining') ? 'refused' : 'no_capable_node';
 }
 
 function impossibleMessage(rejected: readonly Rejection[], self: NodeId): string {

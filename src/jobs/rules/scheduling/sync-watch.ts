@@ -1,6 +1,6 @@
 import { type NodeId, unreachable } from '../../../util/index.ts';
 import type { JobMessageOf, Reason } from '../../../protocol/jobs/jobs.ts';
-import { withAvoided, withRefusal, type OriginJob } from './job-table.ts';
+import { attemptOf, type OriginJob, withAvoided, withRefusal } from './job-table.ts';
 import type { OriginJobState } from './origin-job.ts';
 import type { SyncInput } from '../../../sync/rules/sync-events.ts';
 import { SYNC_SILENCE_MS } from '../../../protocol/timings.ts';
@@ -158,17 +158,11 @@ export class SyncWatch {
 
   #stopTransfer(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
-    this.#shared.emit({
-      kind: 'sync_abort',
-      job: job.submission.job,
-      attempt: job.attempt,
-      lease,
-      node,
-    });
+    this.#shared.emit({ kind: 'sync_abort', ...attemptOf(job), lease, node });
   }
 
   #releaseLease(job: OriginJob, state: SyncingState): void {
     const { node, lease } = state.place;
-    this.#shared.release({ job: job.submission.job, attempt: job.attempt }, node, lease);
+    this.#shared.release(attemptOf(job), node, lease);
   }
 }

@@ -197,12 +197,8 @@ export class TrackRecord {
       .map(({ node }) => node);
   }
 
-  isLeftOutForSkips(key: string, node: string): boolean {
-    return this.#leftOut.some((one) => one.key === key && one.node === node && one.has_skipped);
-  }
-
-  isLeftOutUntilRoom(key: string, node: string): boolean {
-    return this.#leftOut.some((one) => one.key === key && one.node === node && one.until_room);
+  leftOutEntry(key: string, node: string): LeftOut | undefined {
+    return this.#leftOut.find((one) => one.key === key && one.node === node);
   }
 
   /**
@@ -224,7 +220,7 @@ export class TrackRecord {
     const kept = passes.filter((one) => !oldest.includes(one));
     this.#passed.set(key, kept.slice(-PASSES_PER_KEY_MAX));
 
-    const isNews = earlier?.sent !== pass.sent || this.isLeftOutUntilRoom(key, node);
+    const isNews = earlier?.sent !== pass.sent || this.leftOutEntry(key, node)?.until_room === true;
     if (isNews) this.#removeLeftOut(key, node);
     const wasInDoubt = this.#doubts.delete(`${key} ${node}`);
     return this.#failing.delete(key) || isNews || wasInDoubt;
