@@ -10,6 +10,7 @@ import type { RunObject } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
 import { CLI, PATIENT, startProgram, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { logOf } from '../fixtures/side-steps.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 
 const RUNNER = `#!/bin/sh
@@ -154,6 +155,31 @@ describe('skipped tests', () => {
     expect(await run('bin/pytest', '--on', 'tower')).toMatchObject({ ...ONCE, return_code: 0 });
   });
 
+  it.each(['bin/pytest > test.log', 'cd bin && cd .. && make test > ignored.log 2>&1; echo $?'])(
+    'a red test that skips itself runs again if its output is redirected: %s',
+    async (line) => {
+      const { cwd, run } = project(skips(1), RED);
+      writeTree(cwd, { '.gitignore': 'ignored.log\n' });
+      expect(await run(line)).toMatchObject(TWICE);
+      expect(readFileSync(join(cwd, /\w+\.log/.exec(line)?.[0] ?? ''), 'utf8')).toMatch(
+        /^on desk\n1 failed/,
+      );
+    },
+  );
+
+  it('redirected tests that skip here too cost one second try', async () => {
+    const { run } = project(skips(2));
+    expect(await run('bin/pytest > test.log')).toMatchObject({ ...TWICE, return_code: 0 });
+    expect(await run('bin/pytest > test.log')).toMatchObject(ONCE);
+    expect(await run('bin/pytest > test.log; cat test.log')).toMatchObject(ONCE);
+  });
+
+  it('the redirected output of an earlier run does not count', async () => {
+    const { cwd, run } = project(GREEN);
+    writeTree(cwd, { 'test.log': '3 passed, 1 skipped in 0.01s\n' });
+    expect(await run('bin/pytest > test.log')).toMatchObject(ONCE);
+  });
+
   it('a summary is found behind more output than is kept', async () => {
     const { run } = project(`yes | head -c 9000000; ${skips(1)}`, GREEN);
     expect(await run()).toMatchObject(TWICE);
@@ -161,8 +187,11 @@ describe('skipped tests', () => {
 });
 
 describe('skipped tests without a client', () => {
-  async function inBackground({ options }: ReturnType<typeof project>): Promise<RunObject> {
-    const job = await desk.must(['run', '--background', '--', 'bin/pytest'], options);
+  async function inBackground(
+    { options }: ReturnType<typeof project>,
+    words = ['--', 'bin/pytest'],
+  ): Promise<RunObject> {
+    const job = await desk.must(['run', '--background', ...words], options);
     const { stdout } = await desk.run(['wait', '--json', job.trim()], options);
     return JSON.parse(stdout.toString()) as RunObject;
   }
@@ -172,7 +201,26 @@ describe('skipped tests without a client', () => {
     expect(await inBackground(made)).toMatchObject({ ...TWICE, return_code: 1 });
   });
 
-  it('so it does on a node that has passed the line, behind much output on stderr', async () => {
+  it.each([
+    { how: 'with a terminal', words: ['--tty', '--', 'bin/pytest'] },
+    { how: 'with redirected output', words: ['--', 'bin/pytest > test.log'] },
+  ])('a red test that skips itself fails in the background $how', async ({ words }) => {
+    const made = project(skips(1), RED);
+    expect(await inBackground(made, words)).toMatchObject({ ...TWICE, return_code: 1 });
+  });
+
+  it('a job that has got keys by `attach` does not run again, where it would wait for them', async () => {
+    const { options } = project(`echo ready; read answer; ${skips(1)}`, RED);
+    const words = ['run', '--background', '--tty', '--', 'bin/pytest'];
+    const job = (await desk.must(words, options)).trim();
+    await expect.poll(() => logOf(desk, job), { timeout: 60_000 }).toContain('ready');
+    await desk.must(['attach', job], { input: 'yes\n' });
+
+    const { stdout } = await desk.run(['wait', '--json', job], options);
+    expect(JSON.parse(stdout.toString())).toMatchObject({ ...ONCE, return_code: 0 });
+  });
+
+  it('a skip in the background counts on a node that has passed the line, behind much stderr', async () => {
     const made = project(GREEN);
     expect(await inBackground(made)).toMatchObject({ ...ONCE, return_code: 0 });
     made.prints(`{ yes | head -c 5000000; ${skips(1)}; } >&2`, RED);

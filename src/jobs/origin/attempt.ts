@@ -38,6 +38,7 @@ export interface Attempt {
   /** What the watchers have found for others. */
   readonly seen: {
     output?: SearchedOutput | undefined;
+    skippedInFiles?: number | null;
     made?: MadeSources | undefined;
     hasRunCtest?: boolean;
     isAwaitingServers?: () => boolean;

@@ -44,7 +44,7 @@ import { whySecondTryStays } from '../verdict/two-tries.ts';
 const KEPT_NAMES_MAX = 3;
 const KEPT_CHARS_MAX = 300;
 
-type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_ms'>;
+type TryEnd = Pick<JobEnded, 'attempt' | 'outcome' | 'check_codes' | 'duration_ms' | 'got_keys'>;
 
 export interface PastTry {
   readonly place: AttemptPlace;
@@ -280,18 +280,19 @@ export function limitsOfTry(
     attempt,
     tookMs,
     leftMs: leftMsAfter(active, tookMs),
-    mayHaveTakenInput: past !== null && mayHaveTakenInput(active, past.place),
+    mayHaveTakenInput: past !== null && mayHaveTakenInput(active, past),
     isGivenUp: endRequest !== null || (streams?.unread.length ?? 0) > 0,
     mayHaveHadSecondTry: shared.store.mayHaveLostStart(job),
   };
 }
 
-function mayHaveTakenInput(active: ActiveJob, place: AttemptPlace): boolean {
+function mayHaveTakenInput(active: ActiveJob, { place, ended }: PastTry): boolean {
   const { spec, streams } = active;
   const isInputKept = streams?.hasStdin === true && streams.canRestart;
   if (spec.terminal === null) return hadPipedInput(active) && !isInputKept;
   // This daemon has not seen the keys that went through `attach`, or through an earlier daemon.
-  return streams === null || streams.hasReceivedInput || isTakenOver(active, place);
+  if (streams === null) return ended.got_keys !== false;
+  return streams.hasReceivedInput || isTakenOver(active, place);
 }
 
 /** An attempt that a second try follows, after its last round. */

@@ -31,7 +31,7 @@ export function judge(
   // Without another node, nothing in the output is worth the search.
   const isAlone = end.isHere && !secondTry && origin.candidates().every(({ isSelf }) => isSelf);
   const findings: Findings = {
-    output: isAlone ? null : (active.attempt?.seen.output ?? null),
+    output: isAlone ? null : outputOf(active),
     made: active.attempt?.seen.made,
     round: returned,
     changes: returned?.changes,
@@ -43,6 +43,14 @@ export function judge(
     skipsHere: () => track.skipsHere(trackedOf(active), end.node),
     signsOfPass: () => track.signsOfPass(trackedOf(active), end.node),
   });
+}
+
+/** A line may print what it has redirected, so the two counts of skips are not added up. */
+function outputOf({ attempt }: ActiveJob): Findings['output'] {
+  const { output = null, skippedInFiles = null } = attempt?.seen ?? {};
+  if (output === null || skippedInFiles === null) return output;
+  const { isCut, signs, skipped } = output;
+  return { isCut, signs, skipped: Math.max(skipped ?? 0, skippedInFiles) };
 }
 
 function endOf(shared: SharedState, active: ActiveJob, past: PastTry | null): AttemptEnd {

@@ -45,6 +45,7 @@ import {
 } from './records/record-notices.ts';
 import type { SentEnvironment } from './sent-environment.ts';
 import { withDoubtOfLocale } from './watchers/other-locale.ts';
+import { readRedirectedOutput } from './watchers/redirected-output.ts';
 
 export interface SharedStateWithEnds extends SharedState {
   readonly ends: OriginEnds;
@@ -229,9 +230,10 @@ export class OriginEnds {
       ? Promise.resolve(onContainers).then(() => returns.bringBack(end))
       : returns.bringBack(end);
 
-    const examined = returning.then((home) =>
-      withDoubtOfLocale(this.#shared, active, result, home),
-    );
+    const examined = returning.then(async (home) => {
+      if (home.missing === null) await readRedirectedOutput(this.#shared, active);
+      return withDoubtOfLocale(this.#shared, active, result, home);
+    });
     void Promise.all([finalDrafts, examined, onContainers]).then(([final, withLocale, notices]) => {
       const returned = withDoubtsOfJob(this.#shared, active, withLocale);
       const draft = withNotices(final.job, notices ?? []);

@@ -26,14 +26,14 @@ import { whatBothTriesTeach, whyDoubtStays } from './two-tries.ts';
 
 /**
  * It is asked when an attempt has ended, so that the changes of a failed try can be held, and again
- * when the changes have come home. From then on, only a doubt about them brings a second try.
+ * when the changes have come home. From then on, only what they show brings a second try.
  */
 export function verdictOf(end: AttemptEnd, findings: Findings, track: TrackView): Verdict {
   const { round, output } = findings;
   const ofHeld = markIfChangesHeld(end, findings);
   const ofOutput = lessonsOfOutput(end, output);
 
-  const why = round ? whyAgainForChanges(end, findings) : whyAgainForEnd(end, findings, track);
+  const why = (round ? whyAgainForChanges : whyAgainForEnd)(end, findings, track);
   if (why !== null) {
     const wasTrusted = (end.firstTry?.trust ?? null) !== null;
     const mayAwaitOwnModule = wasTrusted && output?.signs.areOnlyOfModules === true;
@@ -81,10 +81,20 @@ function whyAgainForEnd(
   return mayLack ? again({ may_lack: true }) : null;
 }
 
-function whyAgainForChanges(end: AttemptEnd, findings: Findings): Again['why'] | null {
+function whyAgainForChanges(
+  end: AttemptEnd,
+  findings: Findings,
+  track: TrackView,
+): Again['why'] | null {
   const { outcome } = end;
   if (outcome === null || !end.mayRunHereAgain) return null;
   if (!needsSecondTry({ ...end, outcome, isInDoubt: true })) return null;
+  const doubts = findings.round?.doubts ?? [];
+  if (doubts.some(({ kind }) => effectsOfDoubt(kind).ifChosen === 'exit 125')) return null;
+
+  // Output that the line has redirected to a file could not be read before.
+  const skipped = end.firstTry && doubtfulSkips(end, findings, track);
+  if (skipped !== null) return { ...outcome, doubt: 'skipped tests', skipped };
 
   const doubt = doubtForSecondTry(end, findings);
   return doubt === undefined ? null : { ...outcome, doubt: doubt.kind };
@@ -185,13 +195,12 @@ function bindingDoubts({ doubts = [], doubted }: RoundFindings, isNodeChosen: bo
   return doubts.filter(binds).toSorted((a, b) => rankOf(a) - rankOf(b));
 }
 
-/** The doubt that a second try could make up for, unless another doubt bars that. */
+/** The doubt that a second try could make up for. */
 function doubtForSecondTry(
   { exitCode, spec, line }: AttemptEnd,
   { round, hasDelivered }: Findings,
 ): Doubt | undefined {
-  const isBarred = round?.doubts?.some(({ kind }) => effectsOfDoubt(kind).ifChosen === 'exit 125');
-  if (round === undefined || isBarred === true) return undefined;
+  if (round === undefined) return undefined;
 
   return bindingDoubts(round, true).find((doubt) => {
     if (!isOwnHeldChange(doubt)) return exitCode === 0;

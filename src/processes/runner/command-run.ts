@@ -381,6 +381,7 @@ export class CommandRun {
       truncated: output.isCut || this.#pumps.some((pump) => pump.truncated),
       ...(output.isLost ? { lost: true } : {}),
       left_running: leftRunning,
+      ...(this.#order.terminal !== null && { got_keys: this.steering?.hasGotKeys === true }),
       duration_ms: durationMs,
     };
   }

@@ -163,6 +163,7 @@ const isResult = objectWith<RunResult>({
   truncated: isFlag,
   lost: orAbsent(isFlag),
   left_running: intAtLeast(0),
+  got_keys: orAbsent(isFlag),
   items: orAbsent(listOf(objectWith<ItemEnd>(itemFields), 0)),
 });
 

@@ -37,6 +37,7 @@ export class CommandSteering {
   #size: TerminalSize | null = null;
   #isStopped = false;
   #isOver = false;
+  #hasGotKeys = false;
   /** How often the program had left the alternate screen when Ctrl-Z was last typed. */
   #altScreenExitsAtKey = 0;
 
@@ -50,11 +51,16 @@ export class CommandSteering {
     if (modes === null) return;
     command.stdout.on('data', (chunk: Buffer) => modes.read(chunk.toString('latin1')));
     command.stdin?.on('typed', (keys: Uint8Array) => {
+      this.#hasGotKeys = true;
       if (keys.includes(CTRL_Z)) this.#altScreenExitsAtKey = modes.altScreenExits;
     });
     command.stdin?.on('error', (error) =>
       log.warn('cannot type at a terminal', { error: messageOf(error) }),
     );
+  }
+
+  get hasGotKeys(): boolean {
+    return this.#hasGotKeys;
   }
 
   get state(): Omit<Steered, 'offset'> {

@@ -154,6 +154,8 @@ export const runResultSchema = itemEndSchema.extend({
    * ended anyway.
    */
   left_running: z.int().nonnegative(),
+  /** Whether anybody has typed at the command's terminal. Absent without one, or if unknown. */
+  got_keys: z.boolean().optional(),
   /**
    * The items of a group that have begun. The others have certainly not run, unless this field is
    * absent and `outcome` is unknown.

@@ -3,6 +3,7 @@ import { watchCtest } from './ctest.ts';
 import { watchEngines } from './missing-engines.ts';
 import { watchSources } from './other-locale.ts';
 import { watchLateServers, watchTakenPorts } from './port-advice.ts';
+import { watchRedirectedOutput } from './redirected-output.ts';
 import { watchTestOutput } from './test-output.ts';
 import { watchTreePath } from './tree-path.ts';
 import type { Watched } from './watched.ts';
@@ -19,6 +20,7 @@ const WATCHERS: readonly ((watched: Watched) => Watcher | undefined)[] = [
   watchTreePath,
   watchCtest,
   watchTestOutput,
+  watchRedirectedOutput,
   watchSources,
 ];
 
