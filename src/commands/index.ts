@@ -67,6 +67,6 @@ export {
 export { type Caller, directoryFrom } from './tools/tool-calls.ts';
 export { whatIsOutside } from './tools/tool-needs.ts';
 export { whatToolsChange } from './tools/tool-writes.ts';
-export { toolsAsCalled } from './tools/tools-as-called.ts';
+export { sourceToolsOf, toolsAsCalled } from './tools/tools-as-called.ts';
 export { otherSettings, toolSettings } from './tools/user-settings.ts';
 export { programWithoutView, socketUserOf } from './view-needs.ts';

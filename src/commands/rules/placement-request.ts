@@ -54,8 +54,8 @@ export interface PlacementRequest {
    */
   readonly platformTools?: readonly string[];
   /**
-   * Version-managed tools that the command's makefile or script calls. Versions must fit, but a
-   * node may lack them.
+   * Version-managed tools, generators and linters that the command's makefile or script calls.
+   * Versions must fit, but a node may lack them.
    */
   readonly innerTools?: readonly string[];
   /** Those of `tools`, and of the tools that `requires` names, that are on the PATH here. */

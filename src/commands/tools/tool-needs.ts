@@ -13,6 +13,7 @@ import { readsOf } from '../rules/tools/tool-reads.ts';
 import { findAbove } from '../tasks/task-call.ts';
 import { skippedRestoreOf } from './dotnet-restore.ts';
 import { ManifestWalk } from './manifest-walk.ts';
+import { kernelInHome } from './notebook-kernels.ts';
 import {
   BY_AGENT,
   hasSshAgent,
@@ -85,6 +86,7 @@ async function needsOfTools(
   for (const call of calls) {
     const ofRestore = toolsOfOthers.includes(call.program) ? null : skippedRestoreOf(call);
     checks.push(Promise.resolve(sshAddressOf(call, search) ?? ofRestore));
+    checks.push(kernelInHome(call, search));
 
     const key = `${call.name} ${call.operands[0]} ${call.folder}`;
     if (checkedCalls.has(key) || !isInProject(search.job, call.folder)) continue;

@@ -1,15 +1,20 @@
 // Finds a command's tools and their versions as its caller would, and says which of them another node
 // must have.
-import { dirname, resolve } from 'node:path';
+import { dirname, join, resolve } from 'node:path';
 import { familyOf } from '../../toolchains/tables/managed-tools.ts';
+import { SOURCE_TOOLS } from '../../toolchains/tables/source-tools.ts';
 import { NO_ACCESS, whenThere } from '../../platform/files/if-there.ts';
 import type { NodeProbe } from '../../platform/machine/system-probe.ts';
 import type { ToolCaller } from '../../platform/machine/tool-versions.ts';
 import { userFiles } from '../../platform/files/user-files.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
 import { exportedFunctions } from '../../protocol/jobs/inherited-variables.ts';
 import { canonicalName } from '../../settings/rules/command-pattern.ts';
 import type { PlacementRequest } from '../rules/placement-request.ts';
 import { pinSatisfied } from '../rules/tools/compatible-versions.ts';
+import { reachedAmong } from './program-use.ts';
+import { existingAmong } from './project-files.ts';
+import type { Caller } from './tool-calls.ts';
 
 interface ToolLookup {
   readonly probe: Pick<NodeProbe, 'toolsOf'>;
@@ -85,4 +90,18 @@ function pinsObeyedHere(
 
   const kept = Object.entries(pins).filter(([name]) => !overruled.includes(familyOf(name)));
   return Object.fromEntries(kept);
+}
+
+/** The generators, formatters and linters that a command or its scripts take from the PATH. */
+export async function sourceToolsOf({ calls, reader }: Caller): Promise<string[]> {
+  const names = new Set<string>();
+  for (const { name, folder, invocation } of reachedAmong(calls)) {
+    if (!SOURCE_TOOLS.has(name)) continue;
+    const ofPackages = withParents(folder).map((above) => join(above, 'node_modules/.bin', name));
+    const isFromPath =
+      invocation.onPath ||
+      (invocation.scripts.length > 0 && (await existingAmong(ofPackages, reader)).length === 0);
+    if (isFromPath) names.add(name);
+  }
+  return [...names];
 }

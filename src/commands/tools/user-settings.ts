@@ -41,7 +41,7 @@ function withRustTarget({ words, machine }: Subject): string[] {
  * The paths at which a tool looks for the file: the `places` whose variable is set, or else those
  * in the home.
  */
-export function settingsPaths({ places }: UserSettings, env: Variables): string[] {
+export function settingsPaths({ places }: Pick<UserSettings, 'places'>, env: Variables): string[] {
   const pathOf = (place: string): string[] => {
     const [start = '', variable = 'HOME'] = /^(?:~|\$(\w+))/.exec(place) ?? [];
     return env[variable] ? [`${env[variable]}${place.slice(start.length)}`] : [];

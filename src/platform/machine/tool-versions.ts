@@ -3,6 +3,7 @@ import { basename, dirname, join } from 'node:path';
 import { z } from 'zod';
 import { type Logger, messageOf, parseJson, RecentMap } from '../../util/index.ts';
 import type { VersionProbe } from '../../toolchains/forms/version-probe.ts';
+import { SOURCE_TOOLS } from '../../toolchains/tables/source-tools.ts';
 import { NO_ACCESS, whenThere } from '../files/if-there.ts';
 import { type AccountIds, runProgram } from '../run-program.ts';
 import { throughShell, userFiles } from '../files/user-files.ts';
@@ -172,6 +173,8 @@ const modernJava = (version: string): string =>
  * if that fails.
  */
 async function versionByFile(name: string, path: string): Promise<string | null> {
+  if (SOURCE_TOOLS.has(name)) return (await isAmongPackages(path)) ? '' : null;
+
   const real = await userFiles.realpath(path);
   // …/npm/bin/npm-cli.js, …/typescript/bin/tsc, …/java-17-openjdk-amd64/bin/java
   const root = dirname(dirname(real));
@@ -184,6 +187,11 @@ async function versionByFile(name: string, path: string): Promise<string | null>
   if (name === 'tsc') return packageVersion(root, 'typescript');
   return name === 'java' || name === 'javac' ? javaVersion(root) : null;
 }
+
+/** Such packages are sent or compared as a whole, so a command need not wait for one's version. */
+const isAmongPackages = async (path: string): Promise<boolean> =>
+  dirname(path).endsWith('/node_modules/.bin') ||
+  (await whenThere(userFiles.stat(join(path, '../../pyvenv.cfg')), NO_ACCESS)) !== null;
 
 /** Where Debian, Fedora and the distributions with one folder of libraries have them. */
 const LIBRARY_FOLDERS = [`/usr/lib/${machine()}-linux-gnu`, '/usr/lib64', '/usr/lib'];

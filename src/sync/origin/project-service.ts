@@ -44,6 +44,7 @@ import {
 } from './installs/install-plan.ts';
 import { findOutsideInstalls } from './installs/outside-installs.ts';
 import { Installs } from './installs/installs.ts';
+import { whyLinkedFolderRefuses } from './linked-folders.ts';
 import {
   dependenciesTo,
   type JobProject,
@@ -204,7 +205,8 @@ export class ProjectService {
       receiverOf,
       placeDifference: (node: NodeId) => this.placeDifference(scanned, node),
     };
-    return { terms: placementTermsOf(facts), reasonToStay: whyProjectStays(facts) };
+    const refusal = await whyLinkedFolderRefuses(scanned, submission);
+    return { terms: placementTermsOf(facts), reasonToStay: refusal ?? whyProjectStays(facts) };
   }
 
   /**

@@ -60,6 +60,13 @@ describe('an ignored link that leads out of the project', () => {
     return p;
   }
 
+  it('a script reads through an absolute link if `--sync` sends its folder, as a refusal advises', async () => {
+    const p = await nodes.project({ '.gitignore': 'data\n' });
+    await p.here.only('mkdir ../rows; echo 1 > ../rows/a; ln -s "$(cd ../rows; pwd -P)" data');
+    const sync = { root: `${p.root}/../rows` };
+    expect(await p.play('n1', 'test -s data/a', { sync })).toMatchObject({ success: true });
+  });
+
   it('a script that writes below an ignored link fails, and is told how to get a copy', async () => {
     const p = await projectWithLink('results');
     expect(await p.play('n1', writeBelow('results'))).toMatchObject({

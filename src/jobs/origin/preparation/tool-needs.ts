@@ -1,6 +1,12 @@
 // Finds the tools that a job needs, with their versions here and those that its project pins.
 import { familyOf, MANAGED_TOOLS } from '../../../toolchains/tables/managed-tools.ts';
-import { type Caller, programsChosen, readPins, toolsAsCalled } from '../../../commands/index.ts';
+import {
+  type Caller,
+  programsChosen,
+  readPins,
+  sourceToolsOf,
+  toolsAsCalled,
+} from '../../../commands/index.ts';
 import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import { projectPins } from '../../../commands/rules/tools/compatible-versions.ts';
 import { toolsOf } from '../../../commands/rules/tools/needed-tools.ts';
@@ -41,7 +47,8 @@ export async function toolNeedsOf(
   if (command.environment === null)
     return { tools, pins, toolsHere: await toolsHere(probe, [...tools, ...required]) };
 
-  const inner = managedToolsOf(caller).filter((tool) => !tools.includes(tool));
+  const compared = [...managedToolsOf(caller), ...(await sourceToolsOf(caller))];
+  const inner = compared.filter((tool) => !tools.includes(tool));
   const platformTools = chosen.ofPlatform.filter((tool) => !directTools.includes(tool));
   const search = { probe, caller: { env: caller.env, cwd: spec.cwd, pins }, root };
   const found = await toolsAsCalled(

@@ -31,6 +31,19 @@ function probeOf(bin: string, factsFile: string | null = null): NodeProbe {
 }
 
 describe('the probe of this machine', () => {
+  it("a linter's version is not waited for at the start, and is reported afterwards", async () => {
+    const bin = folder();
+    writeScript(join(bin, 'shellcheck'), 'echo version: 0.9.0');
+    const probe = probeOf(bin);
+    const onFacts = vi.fn<(facts: DetectedFacts) => void>();
+
+    const atStart = await probe.start(onFacts);
+
+    expect(atStart.tools['shellcheck'] ?? '').toBe('');
+    const reported = () => onFacts.mock.lastCall?.[0].tools['shellcheck'];
+    await expect.poll(reported, { timeout: 80_000 }).toBe('0.9.0');
+  });
+
   it('the probe of this machine detects facts that the wire accepts', async () => {
     const bin = folder();
     writeScript(join(bin, 'ninja'), 'echo 1.99.0');

@@ -105,6 +105,9 @@ describe('versions', () => {
     ['ninja', '1.11.1\n', '1.11.1'],
     ['tsc', 'Version 5.3.3', '5.3.3'],
     ['swift', 'swift-driver version: 1.90.11 Apple Swift version 5.10 (swiftlang)', '5.10'],
+    ['protoc', 'libprotoc 3.21.12', '3.21.12'],
+    ['clang-format', 'Debian clang-format version 14.0.6', '14.0.6'],
+    ['shellcheck', 'ShellCheck - shell script analysis tool\nversion: 0.9.0', '0.9.0'],
     ['git', 'nonsense', null],
   ])('the version of %s is read from %j', (tool, output, version) => {
     const question = VERSION_PROBES.get(tool);
@@ -161,6 +164,17 @@ describe('versions', () => {
     expect(await versionsOf('gradle', gradle)).toEqual({});
     expect(() => readFileSync(trace)).toThrow('ENOENT');
   });
+
+  it.each(['.venv/bin/pylint', 'node_modules/.bin/eslint'])(
+    'the reader of versions does not start %s, which goes along with its project',
+    async (path) => {
+      const root = folder();
+      writeTree(root, { '.venv/pyvenv.cfg': '' });
+      const name = path.replace(/.*\//, '');
+      const tool = writeScript(join(root, path), 'echo 9.9.9');
+      expect(await versionsOf(name, tool)).toEqual({ [name]: '' });
+    },
+  );
 
   it('the reader of versions takes a failing tool for one without a version', async () => {
     const broken = writeScript(join(folder(), 'cmake'), 'echo 9.9.9; exit 1');

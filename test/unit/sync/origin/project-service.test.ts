@@ -27,7 +27,7 @@ import {
 } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { Homes } from '../../../../src/protocol/mesh/hello.ts';
 import { SHIPPED } from '../../../fixtures/plain-spec.ts';
-import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
 import { specOf } from '../../jobs/origin/origin-rig.ts';
 import { lacking, PROJECT_BYTES, SURVEY, FACTS } from './plain-survey.ts';
 import { typed } from '../../../fixtures/typed.ts';
@@ -513,6 +513,53 @@ test('a link that leads out of the project keeps a command here', async () => {
   const terms = await termsAfter(ok({ ...SURVEY, outward: ['data'] }));
   expect(terms).toMatchObject({ reasonToStay: { kind: 'unsent path' } });
   expect(terms?.reasonToStay?.text).toMatch(/^data leads out of the project.*\.meshworkignore/);
+});
+
+interface LinkRow {
+  readonly what: string;
+  readonly link?: string;
+  /** The files of the disk to whose `data` the link leads. */
+  readonly disk?: Readonly<Record<string, string>>;
+  readonly command?: Partial<CommandFacts>;
+  readonly spec?: Partial<JobSpec>;
+}
+
+async function reasonForLink(row: LinkRow) {
+  const { link = 'data', disk = { 'data/rows.csv': '1' }, command, spec } = row;
+  const rig = new Rig();
+  const otherDisk = folder();
+  writeTree(otherDisk, disk);
+  symlinkSync(join(otherDisk, 'data'), join(rig.root, link));
+  rig.scan = ok({ ...SURVEY, outward: [link] });
+  rig.command = { mustLeave: 'requirement', ...command };
+  return (await rig.terms(spec))?.reasonToStay;
+}
+
+test.each<LinkRow>([
+  { what: 'a script that `--need` sends away' },
+  { what: 'a test that `--need` sends away', command: { purpose: 'check', programUse: 'tests' } },
+  {
+    what: 'a script for a named node',
+    command: { mustLeave: undefined },
+    spec: { target: { kind: 'node', node: 'tower' } },
+  },
+])('$what is refused if a link leads to a folder on another disk', async (row) => {
+  expect(await reasonForLink(row)).toMatchObject({
+    kind: 'linked folder',
+    text: expect.stringMatching(/^data leads out of the project.*--sync \S+\/data.*--exclude data/),
+  });
+});
+
+test.each<LinkRow>([
+  { what: 'a build', command: { purpose: 'build' } },
+  { what: 'a linter', command: { purpose: 'check' } },
+  { what: 'a shell', spec: { shell: true } },
+  { what: "a script beside Bazel's link", link: 'bazel-out' },
+  { what: "a script beside an editor's link", link: '.vscode' },
+  { what: "a script beside Cargo's folder", link: 'target', disk: { 'data/CACHEDIR.TAG': '' } },
+  { what: 'a script beside a link to a file', disk: { data: '' } },
+])('$what may be sent away although a link leads out of the project', async (row) => {
+  expect(await reasonForLink(row)).toMatchObject({ kind: 'unsent path' });
 });
 
 test('a project that is too large is refused for every other node', async () => {

@@ -1,0 +1,154 @@
+/** What a prepared job knows of the ways in which another node would give another result. */
+import { realpathSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
+import { NEUTRAL_TERMS } from '../../../../src/commands/rules/placement-request.ts';
+import {
+  compatible,
+  pinSatisfied,
+} from '../../../../src/commands/rules/tools/compatible-versions.ts';
+import type { PreparationContext } from '../../../../src/jobs/origin/preparation/examine-command.ts';
+import { prepareJob } from '../../../../src/jobs/origin/preparation/job-preparation.ts';
+import { namesInProject } from '../../../../src/jobs/origin/watchers/variable-mentions.ts';
+import { assessNode } from '../../../../src/jobs/rules/scheduling/node-objections.ts';
+import type { LocalDirectories } from '../../../../src/platform/machine/directory-proofs.ts';
+import type { NodeProbe } from '../../../../src/platform/machine/system-probe.ts';
+import type { Facts } from '../../../../src/protocol/mesh/facts.ts';
+import { type JobId, seededRandom } from '../../../../src/util/index.ts';
+import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
+import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
+import { candidate } from '../rules/scheduling/nodes.ts';
+import { NEW_NODE } from './new-node.ts';
+
+const folder = temporaryFolders();
+const JOB = '01ARZ3NDEKZZZZZZZZZZZZZZZZ' as JobId;
+const RULES = { compatible, pinSatisfied, isCatalogued: () => false };
+
+type Files = Readonly<Record<string, string>>;
+
+interface Desk {
+  readonly project?: Files;
+  readonly home?: Files;
+  readonly env?: Readonly<Record<string, string>>;
+  readonly here?: Partial<Facts>;
+  readonly tower?: Partial<Facts>;
+}
+
+function folderWith(files: Files = {}): string {
+  const root = realpathSync(folder());
+  writeTree(root, files);
+  return root;
+}
+
+/** Prepares a line for automatic routing, and says what speaks against tower. */
+async function prepared(line: string, desk: Desk) {
+  const root = folderWith(desk.project);
+  const self = { ...candidate('here', { facts: desk.here ?? {} }), isSelf: true };
+  const tower = candidate('tower', { facts: desk.tower ?? {} });
+  const probe: Partial<NodeProbe> = {
+    facts: () => self.facts,
+    hasTool: async () => true,
+    bareClientsAmong: async () => [],
+    toolsOf: async (names) =>
+      new Map(names.map((name) => [name, { path: null, version: self.facts.tools[name] ?? '' }])),
+  };
+  const context: PreparationContext = {
+    ...NEW_NODE,
+    machineLists: defaultClassLists,
+    probe: probe as NodeProbe,
+    directories: { evidence: async () => ({}) } as unknown as LocalDirectories,
+    origin: { canRunHere: () => true, candidates: () => [self, tower] },
+    projects: {
+      ...NEW_NODE.projects,
+      mayLeave: () => true,
+      scanForPlacement: async (_job, _spec, _needs, needsScan) => {
+        await needsScan?.([root]);
+        return { terms: NEUTRAL_TERMS, reasonToStay: null };
+      },
+    },
+    environments: {
+      ...NEW_NODE.environments,
+      unnamedIn: async (_roots, names) => {
+        const found = (await namesInProject(root, names, process.env['PATH']))?.split('\n');
+        return names.filter((name) => found?.includes(name) === false);
+      },
+    },
+  };
+  const env = { HOME: folderWith(desk.home), PATH: join(root, 'bin'), ...desk.env };
+  const spec = lineSpec(line, { cwd: root, target: { kind: 'any' }, sync: SHIPPED });
+
+  const job = await prepareJob(JOB, spec, context, env);
+  const placing = { nodes: [self, tower], rules: RULES, random: seededRandom(1) };
+  const { exclusions, platformMismatches } = assessNode(tower, self, job.placement, placing);
+  return { job, againstTower: [...exclusions, ...platformMismatches].map(({ text }) => text) };
+}
+
+describe('generators, formatters and linters', () => {
+  const desk: Desk = {
+    here: { tools: { protoc: '29.3', 'clang-format': '19.1.7', shellcheck: '0.10.0' } },
+    tower: { tools: { protoc: '3.21.12', 'clang-format': '14.0.6', shellcheck: '0.9.0' } },
+    project: {
+      Makefile:
+        'all:\n\tprotoc --cpp_out=. a.proto\nfmt:\n\tclang-format -i a.c\ntest:\n\tpytest\n',
+      'package.json': '{"scripts": {"lint": "shellcheck a.sh"}}',
+      'dev.sh': '#!/bin/sh\ncase $1 in\nlint) shellcheck a.sh;;\ntest) pytest;;\nesac\n',
+    },
+  };
+
+  it.each([
+    { line: 'make', text: 'has protoc 3.21.12 instead of 29.3' },
+    { line: 'make fmt', text: 'has clang-format 14.0.6 instead of 19.1.7' },
+    { line: 'npm run lint', text: 'has shellcheck 0.9.0 instead of 0.10.0' },
+    { line: 'sh dev.sh lint', text: 'has shellcheck 0.9.0 instead of 0.10.0' },
+  ])('`$line` avoids a node that $text', async ({ line, text }) => {
+    expect((await prepared(line, desk)).againstTower).toEqual([text]);
+  });
+
+  it.each(['make test', 'sh dev.sh test', 'uv run shellcheck a.sh'])(
+    '`%s` calls no linter of the PATH, and goes to a node whose linters differ',
+    async (line) => {
+      expect((await prepared(line, desk)).againstTower).toEqual([]);
+    },
+  );
+
+  it('a package script that finds its linter in node_modules goes to a node with another one', async () => {
+    const project = { ...desk.project, 'node_modules/.bin/shellcheck': '' };
+    expect((await prepared('npm run lint', { ...desk, project })).againstTower).toEqual([]);
+  });
+});
+
+describe('the kernel of a notebook', () => {
+  const notebook = (name: string, source = ''): string =>
+    JSON.stringify({ cells: [{ source }], metadata: { kernelspec: { display_name: 'K', name } } });
+  const desk: Desk = {
+    home: { '.local/share/jupyter/kernels/thesis/kernel.json': '{}' },
+    project: {
+      'own.ipynb': notebook('thesis'),
+      'large.ipynb': notebook('thesis', 'x'.repeat(2 ** 20)),
+      'plain.ipynb': notebook('python3'),
+    },
+  };
+
+  it.each([
+    'jupyter nbconvert --to html --execute own.ipynb',
+    'papermill plain.ipynb a.ipynb && papermill own.ipynb b.ipynb',
+    'jupyter nbconvert --execute large.ipynb',
+    'jupyter nbconvert --execute --ExecutePreprocessor.kernel_name=thesis plain.ipynb',
+    'papermill own.ipynb out.ipynb',
+    'pytest --nbmake',
+  ])('`%s` stays, since it may use a kernel that is registered in the home', async (line) => {
+    expect((await prepared(line, desk)).againstTower).toEqual([
+      expect.stringContaining('the kernel thesis'),
+    ]);
+  });
+
+  it.each([
+    'jupyter nbconvert --to html own.ipynb',
+    'jupyter nbconvert --execute plain.ipynb',
+    'papermill plain.ipynb out.ipynb',
+    'pytest',
+  ])('`%s` uses no kernel of the home, and may leave', async (line) => {
+    expect((await prepared(line, desk)).againstTower).toEqual([]);
+  });
+});
