@@ -7,11 +7,15 @@ import { withParents } from '../../platform/files/with-parents.ts';
 import { RecentMap, type Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import { tasksOf } from '../rules/classes/tasks.ts';
+import { type Flow, UNKNOWN_FLOW } from '../rules/flow.ts';
 import { isChange, type NamedFile, needsOf } from '../rules/line-needs.ts';
 import { makefileOfJustfile } from '../rules/recipes/justfile.ts';
+import { flowOfMakefile } from '../rules/recipes/make-flow.ts';
+import { Makefile } from '../rules/recipes/makefile.ts';
 import { type Recipes, recipesOf } from '../rules/recipes/recipes.ts';
-import { type Invocation, walkCommand } from '../rules/shell/command-walk.ts';
+import { type Invocation, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
 import { SHELLS } from '../rules/shell/inner-commands.ts';
+import { flowOfLine } from '../rules/shell/shell-flow.ts';
 import { keyOfTasks, likenessOf, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { ANY_MANAGER } from '../rules/shell/package-scripts.ts';
@@ -32,16 +36,18 @@ export const FILES_FOLLOWED_MAX = 16;
 const TASK_CALLS_MAX = 32;
 /** Larger scripts are generated ones, such as `configure`, and take long to parse. */
 const SCRIPT_CHARS_MAX = 32 * 1024;
+/** The most lines of one makefile that are walked, with all versions of each. */
+const LINES_MAX = 768;
 const WALKS_KEPT_MAX = 64;
 const NAMES_MANAGER = new RegExp(String.raw`\b(?:${ANY_MANAGER})\b`);
 
 /** A makefile or a shell script that a call runs. */
-export interface Source {
+interface Source {
   /** Tells this use of the file from all others. */
   readonly key: string;
   readonly text: string;
-  /** For a makefile: the same, with each included file in the place of its `include`. */
-  readonly textInOrder?: string;
+  /** For a makefile with includes: its text without theirs, which names the default goal. */
+  readonly ownText?: string | undefined;
   /** Null for a shell script. */
   readonly goals: readonly string[] | null;
   /** Where its lines run, if that is not the folder of the call. */
@@ -55,6 +61,11 @@ interface Followed extends Omit<Recipes, 'lines' | 'guessed' | 'ofTasks'> {
   readonly calls: readonly FoundCall[];
   readonly changes: readonly NamedFile[];
   readonly course?: ToolCall['course'];
+}
+
+interface FollowedSource extends Followed {
+  /** Few commands need it, so it is arranged on demand. */
+  readonly flowFor: (subcommand: string | undefined) => Flow;
 }
 
 /**
@@ -205,8 +216,8 @@ async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
   const goals = [...new Set([...(tasksOf(call.invocation) ?? []), ...assignments])];
   return {
     key: `${folder} ${named} ${goals.join(' ')}`,
-    text: [own, ...included].join('\n'),
-    textInOrder: own.replace(INCLUDE, (_, name: string) => `${textOf(name)}\n#`),
+    text: own.replace(INCLUDE, (_, name: string) => `${textOf(name)}\n#`),
+    ownText: included.some((text) => text !== null) ? own : undefined,
     goals,
   };
 }
@@ -242,16 +253,17 @@ function pathOfPossibleScript({ program, invocation }: ToolCall): string | null 
 }
 
 /** What each source runs, by its key. An entry holds as long as its `inputs` are the same. */
-const walkCache = new RecentMap<string, { readonly inputs: string; readonly followed: Followed }>(
-  WALKS_KEPT_MAX,
-);
+const walkCache = new RecentMap<
+  string,
+  { readonly inputs: string; readonly followed: FollowedSource }
+>(WALKS_KEPT_MAX);
 
-async function follow(
+export async function follow(
   source: Source,
   folder: string,
   reader: SmallFileReader,
   env: Variables,
-): Promise<Followed> {
+): Promise<FollowedSource> {
   const { key, text } = source;
   const scripts = NAMES_MANAGER.test(text) ? await readScripts(folder, reader) : {};
   const mentioned = Object.fromEntries(Object.entries(env).filter(([name]) => text.includes(name)));
@@ -266,17 +278,28 @@ async function follow(
 }
 
 function walkSource(
-  { text, goals }: Source,
+  { text, ownText, goals }: Source,
   scripts: Readonly<Record<string, string>>,
   env: Variables,
-): Followed {
-  const { lines, guessed, ofTasks, ...recipes } =
-    goals === null ? asOneRecipe(text) : recipesOf(text, goals, env);
+): FollowedSource {
+  const makefile = goals && new Makefile(text, goals, env);
+  const own = ownText === undefined ? undefined : new Makefile(ownText, [], env);
+  const { lines, guessed, ofTasks, ...recipes } = makefile
+    ? recipesOf(makefile, own?.firstTarget)
+    : asOneRecipe(text);
 
   // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.
   const context = { env: { DESTDIR: '', ...env }, scripts: lookupIn(scripts) };
+  const walked = new Map<string, Walk>();
+  const walkOf = (line: string): Walk =>
+    walked.getOrInsertComputed(line, () => walkCommand({ kind: 'line', line }, context));
+  const flowOf = (line: string, subcommand?: string): Flow =>
+    walked.has(line) || walked.size < LINES_MAX
+      ? flowOfLine(walkOf(line).course, subcommand)
+      : UNKNOWN_FLOW;
+
   const walks = lines.map((line) => ({
-    ...walkCommand({ kind: 'line', line }, context),
+    ...walkOf(line),
     isGuess: guessed.has(line),
     isOfTask: ofTasks.has(line),
   }));
@@ -290,6 +313,8 @@ function walkSource(
     ),
     changes: walks.flatMap((walk) => needsOf(walk).files.filter(isChange)),
     course: goals === null ? walks[0]?.course : undefined,
+    flowFor: (subcommand) =>
+      makefile ? flowOfMakefile(makefile, (line) => flowOf(line)) : flowOf(text, subcommand),
   };
 }
 

@@ -15,7 +15,7 @@ import {
   type Purpose,
 } from '../rules/purpose.ts';
 import { isOwnFile } from '../rules/shell/command-walk.ts';
-import { callsWithin } from '../rules/shell/sure-steps.ts';
+import { callsWithin } from '../rules/shell/shell-flow.ts';
 import type { ToolCall } from './tool-calls.ts';
 
 const SOURCE_OR_OBJECT = /\.(?:[co]|cc|cpp|cxx)$/;

@@ -1,8 +1,6 @@
 // Finds out whether a command calls a container tool whichever branches its makefiles, justfiles and
 // scripts take. What can't be told counts as not sure.
 import { homedir } from 'node:os';
-import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import type { Variables } from '../../util/index.ts';
 import type { ClassLists } from '../rules/classes/class-lists.ts';
 import {
   CONTAINER_TOOLS,
@@ -11,51 +9,71 @@ import {
   runsUnknownProgram,
 } from '../rules/classes/containers.ts';
 import { sweeps } from '../rules/classes/engine-use.ts';
+import { type CallInFlow, type Flow, mayReach, mustReach, sequenceOf } from '../rules/flow.ts';
 import { isChange, type NamedFile } from '../rules/line-needs.ts';
-import { linesOf, planOf, surelyRunsOneOf } from '../rules/recipes/sure-recipes.ts';
-import { type Invocation, type Step, type Walk, walkCommand } from '../rules/shell/command-walk.ts';
-import {
-  callsWithin,
-  hasSureProgram,
-  surelyReaches,
-  typedStepsOf,
-} from '../rules/shell/sure-steps.ts';
+import type { Invocation, Step, Walk } from '../rules/shell/command-walk.ts';
+import { callsWithin, flowOfLine, flowOfTyped, hasSureProgram } from '../rules/shell/shell-flow.ts';
 import { keyOfTasks, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
-import { callsOf, FILES_FOLLOWED_MAX, type Source, sourceOf } from './followed-calls.ts';
-import { lookupIn } from '../rules/shell/script-texts.ts';
-import { readScripts } from './project-files.ts';
+import { FILES_FOLLOWED_MAX, follow, sourceOf } from './followed-calls.ts';
 import { type Caller, callOf, directoryOf, type LineStart, type ToolCall } from './tool-calls.ts';
 
-const LINES_MAX = 512;
 const CALLS_MAX = 4096;
 
-type Line = Pick<Walk, 'invocations' | 'course'>;
-
-/** Says which calls of container tools count. */
-type Filter = (call: Invocation, line: Step) => boolean;
-
+/** @param counts says which calls of container tools count */
 export async function surelyCallsContainerTool(
-  line: Line,
+  { invocations, course }: Pick<Walk, 'invocations' | 'course'>,
   cwd: string,
-  reader: SmallFileReader,
-  env: Variables,
-  lists: ClassLists | null = null,
-  counts: Filter = () => true,
+  { calls, reader, env }: Pick<Caller, 'calls' | 'reader' | 'env'>,
+  lists: ClassLists | null,
+  counts: (call: Invocation, line: Step) => boolean = () => true,
 ): Promise<boolean> {
-  if (line.invocations.some((one) => isTypedContainerCall(one) && counts(one, line.course)))
-    return true;
+  if (invocations.some((one) => isTypedContainerCall(one) && counts(one, course))) return true;
 
   // No value makes `docker build -t app:{{.TAG}} .` do without docker. But it may choose what an
   // unknown program acts on, and that program would go along to the engine's node.
-  const acceptsUnknownValues =
-    lists !== null &&
-    !runsUnknownProgram(await callsOf(line.invocations, cwd, reader, env, lists), lists);
+  const acceptsUnknownValues = lists !== null && !runsUnknownProgram(calls, lists);
   const isCertain = ({ isGuess, isUnread, hasUnknownValues }: TaskWalk): boolean =>
     !isGuess && !isUnread && (acceptsUnknownValues || !hasUnknownValues);
 
-  const search = new Search({ reader, env, lists, counts, isCertain });
-  const sure = await search.sureCallsOf(line, { cwd, inherited: {} });
-  return typedStepsOf(line.course).some((step) => surelyReaches(step, (call) => sure.has(call)));
+  /** The answers for sources and tasks. One that is being read is not sure, so a circle ends. */
+  const known = new Map<string, boolean>();
+  let callsLeft = CALLS_MAX;
+
+  async function isSure(flow: Flow, start: LineStart): Promise<boolean> {
+    const sure = new Set<Flow>();
+    for (const one of mayReach(flow))
+      if (callsLeft-- > 0 && (await isSureCall(one, start))) sure.add(one);
+    return mustReach(flow, (one) => sure.has(one));
+  }
+
+  async function isSureCall(found: CallInFlow, start: LineStart): Promise<boolean> {
+    const { call: invocation, line } = found;
+    if (isContainerCall({ invocation }))
+      return counts(invocation, line) && hasSureProgram(found, (one) => CONTAINER_TOOLS.has(one));
+
+    const call = callOf(invocation, start, env['HOME'] ?? homedir());
+    const source = await sourceOf(call, reader);
+    const subcommand = invocation.args[0]?.text;
+    const folder = source ? (source.folder ?? call.folder) : directoryOf(invocation, start.cwd);
+    const key = source ? `${source.key} ${subcommand}` : keyOfTasks(invocation, folder);
+    if (known.has(key) || known.size >= 2 * FILES_FOLLOWED_MAX) return known.get(key) === true;
+
+    const flow = source
+      ? (await follow(source, folder, reader, { ...env, ...call.variables })).flowFor(subcommand)
+      : await flowOfTasks(invocation, folder);
+    if (flow === null) return false;
+    known.set(key, false);
+    known.set(key, await isSure(flow, { cwd: folder, inherited: call.variables }));
+    return known.get(key) === true;
+  }
+
+  async function flowOfTasks(invocation: Invocation, folder: string): Promise<Flow | null> {
+    const walks = lists === null ? [] : await walkTasks(invocation, { folder, reader, lists, env });
+    if (walks.length === 0) return null;
+    return sequenceOf(walks.filter(isCertain).map(({ asWalked }) => flowOfLine(asWalked.course)));
+  }
+
+  return isSure(flowOfTyped(course), { cwd, inherited: {} });
 }
 
 /**
@@ -75,24 +93,15 @@ export function doesOnlyManageContainers(
  * A clean-up keeps its command here, and the calls of a script include those of all its branches. So
  * a `prune` under `./dev.sh clean` would also keep `./dev.sh up` from the engine, and is left out.
  */
-export async function withoutUnreachedSweeps(
-  calls: readonly ToolCall[],
-  reader: SmallFileReader,
-  env: Variables,
-): Promise<ToolCall[]> {
+export function withoutUnreachedSweeps(calls: readonly ToolCall[]): ToolCall[] {
   const isSweep = (invocation: Invocation): boolean =>
     isContainerCall({ invocation }) && sweeps(invocation);
   const sweeping = calls.filter(({ invocation }) => isSweep(invocation));
 
   const harmless = new Set<ToolCall | undefined>();
   for (const caller of new Set(sweeping.flatMap((call) => call.caller ?? []))) {
-    const source = await sourceOf(caller, reader);
-    if (source?.goals !== null) continue;
-    const scripts = lookupIn(await readScripts(caller.folder, reader));
-    const { course } = walkCommand(
-      { kind: 'line', line: source.text },
-      { env: { ...env, ...caller.variables }, scripts },
-    );
+    const { course } = caller;
+    if (course === undefined) continue;
     // A script is followed only once, so its calls stand for each use of it in the command.
     const uses = calls.filter(({ program }) => program === caller.program);
     const reached = uses.flatMap(({ words }) => callsWithin(course, words));
@@ -103,92 +112,3 @@ export async function withoutUnreachedSweeps(
 
 const isTypedContainerCall = (invocation: Invocation): boolean =>
   invocation.scripts.length === 0 && isContainerCall({ invocation });
-
-interface Terms extends Pick<Caller, 'reader' | 'env'> {
-  readonly lists: ClassLists | null;
-  readonly counts: Filter;
-  readonly isCertain: (walk: TaskWalk) => boolean;
-}
-
-class Search {
-  readonly #terms: Terms;
-  /** The answers by source and subcommand. One that is being read is not sure, so a circle ends. */
-  readonly #known = new Map<string, boolean>();
-  readonly #tasksRead = new Set<string>();
-  #callsLeft = CALLS_MAX;
-
-  constructor(terms: Terms) {
-    this.#terms = terms;
-  }
-
-  /** The calls of a line that, once they are reached, surely lead to a container tool. */
-  async sureCallsOf({ invocations, course }: Line, start: LineStart): Promise<Set<Invocation>> {
-    const sure = new Set<Invocation>();
-    for (const invocation of invocations) {
-      if (this.#callsLeft <= 0) break;
-      this.#callsLeft -= 1;
-
-      const isSure = isContainerCall({ invocation })
-        ? this.#terms.counts(invocation, course) &&
-          hasSureProgram(course, invocation, (program) => CONTAINER_TOOLS.has(program))
-        : await this.#runsSureSource(invocation, start);
-      if (isSure) sure.add(invocation);
-    }
-    return sure;
-  }
-
-  async #runsSureSource(invocation: Invocation, start: LineStart): Promise<boolean> {
-    const call = callOf(invocation, start, this.#terms.env['HOME'] ?? homedir());
-    const source = await sourceOf(call, this.#terms.reader);
-    if (source === null) return this.#areTasksSure(call, directoryOf(invocation, start.cwd));
-
-    const subcommand = invocation.args[0]?.text;
-    const key = `${source.key} ${subcommand}`;
-    if (!this.#known.has(key) && this.#known.size < FILES_FOLLOWED_MAX) {
-      this.#known.set(key, false);
-      const inner = { cwd: source.folder ?? call.folder, inherited: call.variables };
-      this.#known.set(key, await this.#isSourceSure(source, inner, subcommand));
-    }
-    return this.#known.get(key) === true;
-  }
-
-  async #areTasksSure({ invocation, variables }: ToolCall, folder: string): Promise<boolean> {
-    const { reader, env, lists, isCertain } = this.#terms;
-    const key = keyOfTasks(invocation, folder);
-    const mayRead = !this.#tasksRead.has(key) && this.#tasksRead.size < FILES_FOLLOWED_MAX;
-    if (lists === null || !mayRead) return false;
-
-    const walks = await walkTasks(invocation, { folder, reader, lists, env });
-    if (walks.length > 0) this.#tasksRead.add(key);
-    for (const walk of walks.filter(isCertain)) {
-      const sure = await this.sureCallsOf(walk.asWalked, { cwd: folder, inherited: variables });
-      if (surelyReaches(walk.asWalked.course, (call) => sure.has(call))) return true;
-    }
-    return false;
-  }
-
-  async #isSourceSure(
-    { text, textInOrder, goals }: Source,
-    start: LineStart,
-    subcommand: string | undefined,
-  ): Promise<boolean> {
-    const env = { ...this.#terms.env, ...start.inherited };
-    const scripts = lookupIn(await readScripts(start.cwd, this.#terms.reader));
-    const isLineSure = async (line: string): Promise<boolean> => {
-      const walk = walkCommand({ kind: 'line', line }, { env, scripts });
-      const sure = await this.sureCallsOf(walk, start);
-      return surelyReaches(
-        walk.course,
-        (call) => sure.has(call),
-        goals === null ? subcommand : undefined,
-      );
-    };
-    if (goals === null) return isLineSure(text);
-
-    const plan = planOf(textInOrder ?? text, goals, env);
-    const sureLines = new Set<string>();
-    for (const line of [...new Set(linesOf(plan))].slice(0, LINES_MAX))
-      if (await isLineSure(line)) sureLines.add(line);
-    return surelyRunsOneOf(sureLines, plan);
-  }
-}

@@ -27,7 +27,7 @@ import { isContainerServer } from '../../../commands/rules/classes/container-ser
 import { withDefinitions } from '../../../commands/rules/environment/shell-functions.ts';
 import { isListedAsHeavy, listsWithProject } from '../../../commands/rules/project-classes.ts';
 import type { Invocation } from '../../../commands/rules/shell/command-walk.ts';
-import { waitsFor } from '../../../commands/rules/shell/sure-steps.ts';
+import { waitsFor } from '../../../commands/rules/shell/shell-flow.ts';
 import { type WorkForm, workFormOf } from '../../../commands/rules/work-form.ts';
 import { realPathOf, SmallFileReader } from '../../../platform/files/small-file-reader.ts';
 import {
@@ -168,7 +168,7 @@ async function findContainerCalls(
   const calls = await callsOf(classified.invocations, cwd, reader, variables, taskLists);
   if (!calls.some(isContainerCall)) return null;
 
-  const search = [classified, cwd, reader, variables, taskLists] as const;
+  const search = [classified, cwd, { calls, reader, env: variables }, taskLists] as const;
   const isContainerToolSure =
     doesOnlyManageContainers(calls, classified.files, projectLists) ||
     (await surelyCallsContainerTool(...search));
@@ -179,7 +179,7 @@ async function findContainerCalls(
       (call, line) => isContainerServer(call) && waitsFor(call, line),
     ));
   return {
-    calls: await withoutUnreachedSweeps(calls, reader, variables),
+    calls: withoutUnreachedSweeps(calls),
     isContainerToolSure,
     isContainerServerSure,
   };

@@ -1,11 +1,12 @@
 import { expect, it } from 'vitest';
 import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
+import { Makefile } from '../../../../src/commands/rules/recipes/makefile.ts';
 import { recipesOf } from '../../../../src/commands/rules/recipes/recipes.ts';
 import { programWithoutView } from '../../../../src/commands/view-needs.ts';
 
 /** The program of a makefile's first goal for which the command runs without its view. */
 function blockerOf(text: string): string | undefined {
-  const all = recipesOf(text, []).lines.flatMap(
+  const all = recipesOf(new Makefile(text, [], {})).lines.flatMap(
     (line) => walkCommand({ kind: 'line', line }, { scripts: () => null }).invocations,
   );
   return programWithoutView([], [], all)?.program;

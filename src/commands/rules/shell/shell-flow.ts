@@ -1,27 +1,19 @@
-// Tells whether a shell line reaches one of some calls, whichever of its branches it takes. No
-// condition is evaluated, but a script's subcommand picks its branch of a `case`. A way that gives up
-// with an error is none, since the line has failed then.
+// Arranges the steps of a shell line as a flow. No condition is evaluated, but a script's subcommand
+// picks its branch of a `case`. A way that gives up with an error is none, since the line has failed.
 import type { AndOr, Assignment, Case, CaseItem, Command, If, SyntaxNode, Word } from 'unbash';
 import { wordSet } from '../../../util/index.ts';
+import {
+  type CallInFlow,
+  choiceOf,
+  type Flow,
+  inOwnShell,
+  mustReach,
+  perhaps,
+  sequenceOf,
+  UNKNOWN_FLOW,
+} from '../flow.ts';
 import type { Invocation, Step } from './command-walk.ts';
 import { nodesOf, readWord } from './shell-line.ts';
-
-/** The worst that may come of a step. `returns` and `exits` skip what follows, without a failure. */
-type Outcome = 'reaches' | 'goes on' | 'returns' | 'exits';
-
-interface Wanted {
-  readonly isCall: (call: Invocation) => boolean;
-  readonly isAssignment?: (assignment: Assignment) => boolean;
-  /** The branch that is known to be taken, if any. */
-  readonly choiceOf?: (node: Case) => CaseItem | undefined;
-  /** A call counts although it hides its errors. */
-  readonly countsQuietCalls?: boolean;
-}
-
-interface Definition {
-  readonly outcome: Outcome;
-  readonly givesUp: boolean;
-}
 
 /** These ask something, so that `&&` after them is a condition, and not just the next step. */
 const QUESTIONS = wordSet('test [ command which type hash grep pgrep cmp diff true false');
@@ -32,10 +24,8 @@ const NO_OPERATIONS = wordSet('true :');
 const LONE_VARIABLE = /^"?\$(?:(\w+)|\{(\w+)(?::?[-?][^}]*)?\})"?$/;
 
 /** @param subcommand the first operand, if the line is a script that is called with one */
-export function surelyReaches(line: Step, isCall: Wanted['isCall'], subcommand?: string): boolean {
-  const choiceOf = (node: Case): CaseItem | undefined => branchOf(node, line, subcommand);
-  return new Ways({ isCall, choiceOf }).outcomeOf(line) === 'reaches';
-}
+export const flowOfLine = (line: Step, subcommand?: string): Flow =>
+  new Arranger(line, subcommand).flowOf(line);
 
 const branchOf = ({ word, items }: Case, line: Step, subcommand?: string): CaseItem | undefined =>
   isFirstParameter(word.text, line)
@@ -102,11 +92,12 @@ function isFirstParameter(word: string, line: Step): boolean {
  * The commands that the user has typed, with the package scripts that they run. Each counts as asked
  * for, whatever stands around it.
  */
-export function typedStepsOf(step: Step): Step[] {
+export function flowOfTyped(line: Step, step = line): Flow {
   const [call] = step.calls;
-  if (call !== undefined && call.scripts.length > 0) return [];
-  const own = call === undefined ? [] : [{ ...step, node: null }];
-  return [...own, ...step.steps.flatMap(typedStepsOf)];
+  if (call !== undefined && call.scripts.length > 0) return UNKNOWN_FLOW;
+  const own =
+    call === undefined ? UNKNOWN_FLOW : new Arranger(line).flowOf({ ...step, node: null });
+  return sequenceOf([inOwnShell(own), ...step.steps.map((inner) => flowOfTyped(line, inner))]);
 }
 
 /**
@@ -114,21 +105,22 @@ export function typedStepsOf(step: Step): Step[] {
  * the last value, so the line has to set that variable on every way, and only to values that fit.
  */
 export function hasSureProgram(
-  line: Step,
-  { argv }: Invocation,
+  { call, line }: CallInFlow,
   fits: (program: string) => boolean,
 ): boolean {
-  const variable = /^\$\{?(\w+)/.exec(argv[0]?.written ?? '')?.[1];
+  const variable = /^\$\{?(\w+)/.exec(call.argv[0]?.written ?? '')?.[1];
   if (variable === undefined) return true;
 
-  const isAssignment = ({ name }: Assignment): boolean => name === variable;
-  const assignments = assignmentsIn(line).filter(isAssignment);
+  const assignments = assignmentsIn(line).filter(({ name }) => name === variable);
   if (assignments.length === 0) return true;
 
   const allFit = assignments.every(
     ({ value }) => value.type === 'Word' && fits(readWord(value).text.split(' ')[0] ?? ''),
   );
-  return allFit && new Ways({ isCall: () => false, isAssignment }).outcomeOf(line) === 'reaches';
+  return (
+    allFit &&
+    mustReach(flowOfLine(line), (one) => one.kind === 'assignment' && one.name === variable)
+  );
 }
 
 /** Whether a line waits for a call, which `&` keeps it from. */
@@ -140,17 +132,20 @@ export function waitsFor(call: Invocation, { node, calls, steps }: Step): boolea
 const assignmentsIn = ({ node, steps }: Step): Assignment[] =>
   node?.type === 'Assignment' ? [node] : steps.flatMap(assignmentsIn);
 
-class Ways {
-  readonly #wanted: Wanted;
+class Arranger {
+  readonly #line: Step;
+  readonly #subcommand: string | undefined;
   /** The functions that are defined so far. A call counts as its definition does. */
-  readonly #functions: Map<string, Definition>;
+  readonly #functions = new Map<string, { readonly flow: Flow; readonly givesUp: boolean }>();
+  /** A call counts although it hides its errors. */
+  #countsQuietCalls = false;
 
-  constructor(wanted: Wanted, functions = new Map<string, Definition>()) {
-    this.#wanted = wanted;
-    this.#functions = functions;
+  constructor(line: Step, subcommand?: string) {
+    this.#line = line;
+    this.#subcommand = subcommand;
   }
 
-  outcomeOf(step: Step): Outcome {
+  flowOf(step: Step): Flow {
     const { node } = step;
     switch (node?.type) {
       case 'If':
@@ -169,41 +164,40 @@ class Ways {
       case 'ParameterExpansion':
         return perhaps(this.#ofParts(step));
       case 'Function': {
-        const outcome = afterFunction(this.#ofParts(step));
-        this.#functions.set(node.name.value, { outcome, givesUp: this.#givesUp(node.body) });
-        return 'goes on';
+        const flow = this.#ofParts(step, 'function');
+        this.#functions.set(node.name.value, { flow, givesUp: this.#givesUp(node.body) });
+        return UNKNOWN_FLOW;
       }
       case 'Script':
       case 'Subshell':
-        return this.#ofParts(step) === 'reaches' ? 'reaches' : 'goes on';
+        return this.#ofParts(step, 'shell');
       case 'Command':
         return this.#ofCommand(node, step);
       case 'Assignment':
-        return this.#wanted.isAssignment?.(node) === true ? 'reaches' : this.#ofParts(step);
+        return sequenceOf([{ kind: 'assignment', name: node.name }, this.#ofParts(step)]);
       default:
         return this.#ofParts(step);
     }
   }
 
-  #ofParts({ calls, steps }: Step): Outcome {
-    if (calls.some(this.#wanted.isCall)) return 'reaches';
-    return inOrder(steps.map((step) => this.outcomeOf(step)));
+  #ofParts({ calls, steps }: Step, kind: 'sequence' | 'function' | 'shell' = 'sequence'): Flow {
+    const own = calls.map((call): Flow => ({ kind: 'call', call, line: this.#line }));
+    return { kind, parts: [...own, ...steps.map((step) => this.flowOf(step))] };
   }
 
   /** An absent part, such as a missing `else`, does nothing. */
-  #ofPart({ steps }: Step, part: SyntaxNode | undefined): Outcome {
+  #ofPart({ steps }: Step, part: SyntaxNode | undefined): Flow {
     const step = steps.find(({ node }) => node === part);
-    return step === undefined ? 'goes on' : this.outcomeOf(step);
+    return step === undefined ? UNKNOWN_FLOW : this.flowOf(step);
   }
 
   /**
    * A call in a condition counts only if the line gives up when it fails. Otherwise, as in
    * `if docker info`, the line can do without docker.
    */
-  #ofIf(node: If, step: Step): Outcome {
+  #ofIf(node: If, step: Step): Flow {
     const afterFailure = isNegated(node.clause) ? node.then : (node.elif[0] ?? node.else);
-    if (this.#givesUp(afterFailure) && this.#ofPart(step, node.clause) === 'reaches')
-      return 'reaches';
+    const ofClause = this.#givesUp(afterFailure) ? this.#ofPart(step, node.clause) : UNKNOWN_FLOW;
 
     const isNoWay = this.#givesUp(node.then) || asksForHelp(node.clause);
     const ofThen = isNoWay ? [] : [this.#ofPart(step, node.then)];
@@ -211,11 +205,11 @@ class Ways {
       one.node?.type === 'Elif' ? this.#ofPart(one, one.node.then) : [],
     );
     const ofElse = this.#givesUp(node.else) ? [] : [this.#ofPart(step, node.else)];
-    return worstOf([...ofThen, ...ofElifs, ...ofElse]);
+    return sequenceOf([inOwnShell(ofClause), choiceOf([...ofThen, ...ofElifs, ...ofElse])]);
   }
 
-  #ofCase(node: Case, step: Step): Outcome {
-    const chosen = this.#wanted.choiceOf?.(node);
+  #ofCase(node: Case, step: Step): Flow {
+    const chosen = branchOf(node, this.#line, this.#subcommand);
     if (chosen !== undefined) return this.#ofPart(step, chosen);
 
     const { items } = node;
@@ -224,11 +218,11 @@ class Ways {
       (item) => item !== fallback && !item.pattern.some(({ value }) => HELP.has(value)),
     );
     const ways = fallback && this.#givesUp(fallback.body) ? others : [...others, fallback];
-    return worstOf(ways.map((item) => this.#ofPart(step, item)));
+    return choiceOf(ways.map((item) => this.#ofPart(step, item)));
   }
 
   /** `a && b || c` has the alternatives `a && b` and `c`. */
-  #ofList({ commands, operators }: AndOr, step: Step): Outcome {
+  #ofList({ commands, operators }: AndOr, step: Step): Flow {
     const alternatives: SyntaxNode[][] = [];
     for (const [at, command] of commands.entries()) {
       if (operators[at - 1] === '&&') alternatives.at(-1)?.push(command);
@@ -243,20 +237,20 @@ class Ways {
     const hasFallback =
       alternatives.filter(isWay).length > 1 &&
       !alternatives.some((chain) => chain.every(doesNothing));
-    const ways = hasFallback
-      ? new Ways({ ...this.#wanted, countsQuietCalls: true }, this.#functions)
-      : this;
+    const countedBefore = this.#countsQuietCalls;
+    this.#countsQuietCalls ||= hasFallback;
 
-    const outcomes = alternatives.flatMap((chain, at) => {
+    const ways = alternatives.flatMap((chain, at) => {
       if (!isWay(chain, at)) return [];
       const isLast = alternatives.slice(at + 1).every((later) => later.every(doesNothing));
       // A question that fails leads to the next alternative, if there is one.
       const question = isLast ? chain.findIndex((command) => this.#isQuestion(command, step)) : -1;
       const isAfterQuestion = (index: number): boolean => question !== -1 && index > question;
-      const ofChain = chain.map((command) => ways.#ofPart(step, command));
-      return inOrder(ofChain.map((one, index) => (isAfterQuestion(index) ? perhaps(one) : one)));
+      const ofChain = chain.map((command) => this.#ofPart(step, command));
+      return sequenceOf(ofChain.map((one, index) => (isAfterQuestion(index) ? perhaps(one) : one)));
     });
-    return worstOf(outcomes);
+    this.#countsQuietCalls = countedBefore;
+    return choiceOf(ways);
   }
 
   /** A file of the project may ask anything, unless its failure is that of the whole line. */
@@ -269,16 +263,15 @@ class Ways {
     return dynamic || QUESTIONS.has(text) || this.#functions.has(text) || hidesErrors(node);
   }
 
-  #ofCommand(node: Command, step: Step): Outcome {
+  #ofCommand(node: Command, step: Step): Flow {
     const name = nameOf(node);
-    const ofParts = afterFunction(this.#ofParts(step));
-    const outcome = inOrder([ofParts, this.#functions.get(name)?.outcome ?? 'goes on']);
-    const mayFailUnseen = hidesErrors(node) && !step.endsLine;
-    if (mayFailUnseen && this.#wanted.countsQuietCalls !== true) return perhaps(outcome);
-    if (outcome !== 'goes on' || this.#givesUp(node)) return outcome;
+    const ofFunction = this.#functions.get(name)?.flow ?? UNKNOWN_FLOW;
+    const flow = sequenceOf([this.#ofParts(step, 'function'), ofFunction]);
+    if (hidesErrors(node) && !step.endsLine && !this.#countsQuietCalls) return perhaps(flow);
 
-    if (name === 'return') return 'returns';
-    return name === 'exit' || (name === 'exec' && node.args.length > 0) ? 'exits' : 'goes on';
+    const exits = name === 'exit' || (name === 'exec' && node.args.length > 0);
+    if (this.#givesUp(node) || !(exits || name === 'return')) return flow;
+    return sequenceOf([flow, { kind: exits ? 'exits' : 'returns' }]);
   }
 
   /** Right after `||`, a bare `exit` has the code of the command that has failed. */
@@ -333,15 +326,3 @@ function hidesErrors({ redirects }: Command): boolean {
   );
   return takesErrors && files.some(({ target }) => target?.value === '/dev/null');
 }
-
-const inOrder = (outcomes: readonly Outcome[]): Outcome =>
-  outcomes.find((outcome) => outcome !== 'goes on') ?? 'goes on';
-
-const WORST_FIRST: readonly Outcome[] = ['exits', 'returns', 'goes on', 'reaches'];
-
-const worstOf = (outcomes: readonly Outcome[]): Outcome =>
-  WORST_FIRST.find((outcome) => outcomes.includes(outcome)) ?? 'goes on';
-
-const perhaps = (outcome: Outcome): Outcome => worstOf([outcome, 'goes on']);
-
-const afterFunction = (outcome: Outcome): Outcome => (outcome === 'returns' ? 'goes on' : outcome);
