@@ -25,8 +25,12 @@ export const dotnet: Toolchain = {
   testSummaries: [
     {
       of: 'dotnet test',
-      // Microsoft.Testing.Platform has a line for each number.
-      counts: /(?:Passed|succeeded): +\d+(?:,|\r?\n.{0,100}) [sS]kipped: +(\d+)/,
+      // Microsoft.Testing.Platform has a line for each number, and so has a verbose VSTest.
+      counts: [
+        /(?:Passed|succeeded): +\d+, [sS]kipped: +(\d+)/,
+        /succeeded: \d+\r?\n.{0,100} skipped: (\d+)/,
+        /Total tests: \d+(?:(?:\r?\n.{0,100}){1,3} Skipped: (\d+))?/,
+      ],
       namesTests: /^--filter\b/,
     },
   ],

@@ -16,7 +16,7 @@ export const zig: Toolchain = {
   testSummaries: [
     {
       of: 'zig test',
-      counts: /All \d+ tests passed|passed; (\d+) skipped/,
+      counts: /(?:All |; \d+\/)\d+ tests passed(?:(?:; | \()(\d+) skipped)?|passed; (\d+) skipped/,
       namesTests: /^--test-filter\b/,
     },
   ],

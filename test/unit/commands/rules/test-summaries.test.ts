@@ -97,6 +97,21 @@ const OUTPUTS = [
     'Executed 3 tests, with 2 tests skipped and 0 failures',
     'Executed 3 tests, with 0 failures',
   ],
+  [
+    'dotnet with a higher verbosity',
+    'Total tests: 4\n     Passed: 1\n     Failed: 1\n    Skipped: 2\n Total time: 0.5 Seconds',
+    'Total tests: 3\n     Passed: 3\n Total time: 0.5 Seconds',
+  ],
+  [
+    'zig build',
+    'Build Summary: 3/4 steps succeeded (1 skipped); 1/3 tests passed (2 skipped)',
+    'Build Summary: 3/3 steps succeeded; 3/3 tests passed',
+  ],
+  [
+    'an older zig build',
+    'Build Summary: 3/4 steps succeeded; 1 skipped; 1/3 tests passed; 2 skipped',
+    'Build Summary: 3/4 steps succeeded; 1 skipped; 3/3 tests passed',
+  ],
   ['zig', '1 passed; 2 skipped; 0 failed.', 'All 3 tests passed.'],
 ] as const;
 
