@@ -153,6 +153,18 @@ describe('what a command wrote and did not bring home', () => {
     expect(p.text('state')).toBe('half\n');
   });
 
+  it('a script is refused for the files behind a link, and runs once `--exclude` names that', async () => {
+    const p = await mesh.project({});
+    await p.here.only(`${LINK_OUT}; echo 1 > results/rows; echo 'echo ran' > train.sh`);
+
+    const refused = await p.cli('run', '--on', 'n1', '--', 'sh train.sh');
+    const excluded = await p.cli('run', '--on', 'n1', '--exclude', 'results', '--', 'sh train.sh');
+
+    expect(refused).toMatchObject({ code: 125, stdout: '' });
+    expect(refused.stderr).toMatch(/--sync.*--exclude results/);
+    expect(excluded).toMatchObject({ code: 0, stdout: 'ran\n' });
+  });
+
   it('the notice of a file below a link that leads out does not advise --out', async () => {
     const p = await mesh.project({});
     await p.here.only(LINK_OUT);
