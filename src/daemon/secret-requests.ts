@@ -1,6 +1,7 @@
 // Carries out `meshwork secrets`: shows or changes what was decided about a project's secrets.
 import { resolve } from 'node:path';
 import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '../util/index.ts';
+import { isAgentCredential } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secrets/secret-files.ts';
 import type { EnvironmentFilter } from '../jobs/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
@@ -77,7 +78,7 @@ export async function answerSecrets(
     root: project.root,
     notices,
     files: listFiles(new Map(Object.entries(secrets.of(project.root))), scan),
-    variables: listVariables(ofVariables, withheld),
+    variables: listVariables(ofVariables, withheld, environment ?? {}),
   };
 }
 
@@ -179,9 +180,14 @@ function listFiles(decided: Decisions, scan: SecretsScan): SecretsReport['files'
 function listVariables(
   decided: Readonly<Record<string, SecretDecision>>,
   undecided: readonly string[],
+  environment: ClientEnvironment,
 ): NonNullable<SecretsReport['variables']> {
   const names = new Set([...Object.keys(decided), ...undecided]);
-  return [...names].toSorted().map((name) => ({ name, decision: decided[name] ?? null }));
+  return [...names].toSorted().map((name) => ({
+    name,
+    decision: decided[name] ?? null,
+    ...(isAgentCredential(name, environment) && { of_agent: true }),
+  }));
 }
 
 function whyTrackedAreSent(files: readonly string[]): string {

@@ -403,6 +403,8 @@ export interface SecretsReport {
   readonly variables: readonly {
     readonly name: string;
     readonly decision: 'send' | 'skip' | null;
+    /** A coding agent may log in with it, so `send --all` passes over it. */
+    readonly of_agent?: true;
   }[];
 }
 

@@ -109,7 +109,8 @@ const withWithheldVariables = sharedRun(async () => {
       env,
     ),
     failed: await typed(cwd, 'meshwork run --on tower -- make check', env),
-    listed: await typed(cwd, 'meshwork secrets', env),
+    sentAll: await typed(cwd, 'meshwork secrets send --all', env),
+    skippedAll: await typed(cwd, 'meshwork secrets skip --all', env),
   };
 });
 
@@ -125,8 +126,15 @@ it("a failed command names the withheld variables that its output or the project
   );
 });
 
-it("`secrets` does not list an agent's key, although the project mentions it", async () => {
-  expect((await withWithheldVariables()).listed).not.toContain('ANTHROPIC');
+it("`secrets send --all` leaves an agent's key undecided", async () => {
+  const { sentAll } = await withWithheldVariables();
+  expect(sentAll).toMatch(
+    /not decided +\$ANTHROPIC_API_KEY \(an agent's key.*\n +sent +\$API_TOKEN/,
+  );
+});
+
+it("`secrets skip --all` skips an agent's key, too", async () => {
+  expect((await withWithheldVariables()).skippedAll).toMatch(/not sent +\$ANTHROPIC_API_KEY/);
 });
 
 const withUndecidedFile = sharedRun(async () => {

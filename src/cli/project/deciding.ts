@@ -32,7 +32,10 @@ export async function decideAll(
   const ofFiles = await decideEach(api, root, decision, paths);
 
   const { variables } = await list();
-  const names = variables.filter(isUndecided).map(({ name }) => `$${name}`);
+  const names = variables
+    .filter(isUndecided)
+    .filter((one) => decision === 'skip' || one.of_agent !== true)
+    .map(({ name }) => `$${name}`);
   const ofVariables = await decideEach(api, cwd, decision, names);
 
   const report = await list();

@@ -253,11 +253,14 @@ function ownProjectRows(projects: NonNullable<WorkspacesReport['projects']>): (r
 
 const DECISION_LABELS = { send: 'sent', skip: 'not sent', ask: 'not decided' } as const;
 type Decision = keyof typeof DECISION_LABELS;
+const AGENT_NOTE = " (an agent's key, which `send --all` leaves out)";
 
 export function secretsView({ root, files, variables, notices }: SecretsReport): string {
   const listed = [
     ...files.map(({ path, decision }) => secretLine(path, decision)),
-    ...variables.map(({ name, decision }) => secretLine(`$${name}`, decision)),
+    ...variables.map(({ name, decision, of_agent: isOfAgent }) =>
+      secretLine(`$${name}${isOfAgent ? AGENT_NOTE : ''}`, decision),
+    ),
   ];
   const title = `${escapeControls(root)}:${listed.length === 0 ? ' no untracked secrets' : ''}`;
 

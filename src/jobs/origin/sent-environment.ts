@@ -2,6 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { relative } from 'node:path';
 import { type JobId, MeshError, type NodeId, RecentMap } from '../../util/index.ts';
+import { hasUrlWithPassword } from '../../commands/rules/environment/secret-values.ts';
 import { isLocaleVariable, missingLocales } from '../../commands/rules/environment/locales.ts';
 import {
   type PassedOn,
@@ -34,11 +35,13 @@ import type { ThisNode } from '../../mesh/index.ts';
 import {
   CurrentSources,
   mayBeInProject,
+  type Mention,
   namesInProject,
   SKIPPED_FOR_PROGRAMS,
   SKIPPED_FOR_TEXTS,
   VariableMentions,
 } from './watchers/variable-mentions.ts';
+import { isReadBy, isReadByTool, type VariableUse, variableUseOf } from './variable-use.ts';
 import { textOf } from '../rules/history/command-key.ts';
 
 /**
@@ -64,7 +67,10 @@ interface SubmittedJob {
   readonly environment: ClientEnvironment | null;
   /** What the submitter's shell calls the job's directory. */
   readonly shownCwd?: string | null;
-  readonly prepared?: { readonly isCheckOrBuild?: boolean } | null;
+  readonly prepared?: {
+    readonly isCheckOrBuild?: boolean;
+    readonly variableUse?: VariableUse;
+  } | null;
 }
 
 /** The kinds of undecided variables for which a job stays on this machine. */
@@ -73,7 +79,7 @@ export type VariableNeeds = readonly UndecidedVariable['kind'][];
 interface SharedSearch {
   untilMs: number;
   /** Null if the search has failed. */
-  readonly found: Promise<string | null>;
+  readonly found: Promise<readonly Mention[] | null>;
 }
 
 export type SentVariables = Pick<
@@ -83,6 +89,8 @@ export type SentVariables = Pick<
 
 export interface SentEnvironment {
   readonly names: readonly string[];
+  /** The undecided secrets. A failure that prints one of them may be due to its lack. */
+  readonly withheld?: () => readonly string[];
   /**
    * Notices about withheld variables. They name those that the command, its output or its project
    * mention so far.
@@ -171,16 +179,21 @@ export class EnvironmentFilter {
 
     const shownRoot = shownCwd === null ? null : rootAbove(shownCwd, folder);
     const { login_names: loginThere = [], locales = [] } = this.#logins.get(node) ?? {};
-    const filtered = filterEnv({
+    const submitter = {
       ...this.#submitterOf(spec, environment, [root, shownRoot ?? root], decisions),
       loginThere,
       isOtherPlatform: !this.#options.hasThisPlatform(node),
-    });
+    };
+    const filtered = filterEnv(submitter);
 
     const namedLocales = (spec.named_env ?? []).filter(isLocaleVariable);
     return {
       ...this.#watchForWithheldNames(submitted, root, filtered),
       names: Object.keys({ ...filtered.everywhere, ...filtered.inProject, ...filtered.ifFound }),
+      withheld: () =>
+        undecidedVariables(submitter)
+          .filter(({ kind }) => kind === 'secret')
+          .map(nameOf),
       missingLocales: missingLocales(filtered.everywhere, locales, namedLocales),
       withoutProjectPaths: variablesThere({ ...filtered, inProject: {} }, null).env,
       at: (cwd) => ({
@@ -199,9 +212,16 @@ export class EnvironmentFilter {
     submitted: SubmittedJob,
     roots: readonly string[],
     kinds: VariableNeeds,
+    use: VariableUse,
   ): Promise<UndecidedSecret[]> {
     const submitter = await this.#submitterIn(roots, submitted.spec, submitted.environment ?? {});
-    const { inUse, wasSearched } = await this.#undecidedInUse(submitted, roots, submitter, kinds);
+    const { inUse, wasSearched } = await this.#undecidedInUse(
+      submitted,
+      roots,
+      submitter,
+      kinds,
+      use,
+    );
     const secrets = asSecrets(inUse, submitter);
     if (wasSearched) return secrets;
     return secrets.map((one) => ({ ...one, why: `${one.why}; the search of the sources failed` }));
@@ -243,11 +263,11 @@ export class EnvironmentFilter {
     roots: readonly string[],
     submitter: Submitter,
     kinds: VariableNeeds,
+    use: VariableUse,
   ): Promise<{ readonly inUse: readonly UndecidedVariable[]; readonly wasSearched: boolean }> {
     const all = undecidedVariables(submitter);
     const undecided = all.filter(({ kind }) => kinds.includes(kind));
-    if (undecided.every(({ isReadUnasked }) => isReadUnasked))
-      return { inUse: undecided, wasSearched: true };
+    if (undecided.every(countsUnnamed)) return { inUse: undecided, wasSearched: true };
 
     // An edit may add a name at any time, so only the items of a batch share this search. It is for
     // all kinds, since a search for other names would have to read all sources again.
@@ -257,16 +277,24 @@ export class EnvironmentFilter {
     if (found === null) return { inUse: undecided, wasSearched: false };
 
     const mentions = mentionsIn(spec.command, searched);
-    mentions.read(Buffer.from(found));
-    const inUse = undecided.filter(
-      ({ name, isReadUnasked }) => isReadUnasked || mentions.has(name),
-    );
+    const isUsed = async (variable: UndecidedVariable): Promise<boolean> => {
+      const { name, kind } = variable;
+      if (countsUnnamed(variable) || mentions.has(name)) return true;
+      const isUrl = hasUrlWithPassword(submitter.variables[name] ?? '');
+      if (isUrl && (await isReadByTool(name, roots[0] ?? spec.cwd, use))) return true;
+
+      // Without a path, a program may take a default, and its tests may pass on other data.
+      const areSkipsCounted = use.areSkipsCounted && kind === 'secret';
+      const own = found.filter((one) => one.name === name);
+      return isReadBy({ ...use, areSkipsCounted }, own, (names) => this.#namesIn(roots, names));
+    };
+    const areUsed = await Promise.all(undecided.map(isUsed));
+    const inUse = undecided.filter((_, at) => areUsed[at]);
     return { inUse, wasSearched: true };
   }
 
   /**
-   * What the user is asked to decide in a project: all secrets except an agent's key, and the
-   * settings that a source names.
+   * What the user is asked to decide in a project: all secrets, and the settings that a source names.
    * @param spec its `env` has the variables of `--env`, which need no decision
    * @param toSkip files below the root that count as skipped, besides those that are
    * @throws MeshError `bad_config`
@@ -290,15 +318,13 @@ export class EnvironmentFilter {
 
     const hasSettings = all.some(({ kind }) => kind === 'setting');
     const unnamed = hasSettings ? await this.unnamedIn([root], all.map(nameOf)) : [];
-    return all
-      .filter(({ name, kind }) => kind !== 'setting' || !unnamed.includes(name))
-      .filter(({ name }) => !isAgentCredential(name, environment));
+    return all.filter(({ name, kind }) => kind !== 'setting' || !unnamed.includes(name));
   }
 
   /** Those of the variables that no source names: none if the sources can't be searched. */
   async unnamedIn(roots: readonly string[], names: readonly string[]): Promise<string[]> {
     const found = await this.#namesIn(roots, names);
-    return found === null ? [] : names.filter((name) => !found.split('\n').includes(name));
+    return found === null ? [] : names.filter((name) => !found.some((one) => one.name === name));
   }
 
   async #namesIn(roots: readonly string[], names: readonly string[]): SharedSearch['found'] {
@@ -306,7 +332,7 @@ export class EnvironmentFilter {
     const ofRoots = await Promise.all(
       roots.map((folder) => this.#currentSources.namesIn(folder, names, searchPath)),
     );
-    return ofRoots.includes(null) ? null : ofRoots.join('\n');
+    return ofRoots.every((found) => found !== null) ? ofRoots.flat() : null;
   }
 
   #watchForWithheldNames(
@@ -334,12 +360,11 @@ export class EnvironmentFilter {
       },
       onOutput: (bytes) => mentions.read(bytes),
       searchProject: async (hasFailed) => {
-        if (filtered.secrets.length > 0) {
+        const use = submitted.prepared?.variableUse ?? variableUseOf([], false);
+        if (filtered.secrets.length + filtered.withPasswords.length > 0) {
           const submitter = await this.#submitterIn([root], spec, submitted.environment ?? {});
-          const { inUse } = await this.#undecidedInUse(submitted, [root], submitter, [
-            'bundle',
-            'secret',
-          ]);
+          const kinds = ['bundle', 'secret'] as const;
+          const { inUse } = await this.#undecidedInUse(submitted, [root], submitter, kinds, use);
           mentions.read(Buffer.from(`\n${inUse.map(nameOf).join('\n')}`));
         }
 
@@ -351,7 +376,10 @@ export class EnvironmentFilter {
         const found = await this.#sharedSearch([sharedBy, root, ...names], (searchPath) =>
           namesInProject(root, names, searchPath),
         );
-        mentions.read(Buffer.from(`\n${found ?? ''}`));
+        // After a failure, any mention may be a clue.
+        for (const [name, own] of Map.groupBy(found ?? [], nameOf))
+          if (hasFailed || (await isReadBy(use, own, async () => [])))
+            mentions.read(Buffer.from(`\n${name}\n`));
       },
     };
   }
@@ -383,9 +411,9 @@ export class EnvironmentFilter {
 
   async #mayFind(root: string, options: string[], skipped: string[]): Promise<boolean> {
     const found = await this.#sharedSearch([root, ...options], async (searchPath) =>
-      (await mayBeInProject(root, options, skipped, searchPath)) ? 'found' : '',
+      (await mayBeInProject(root, options, skipped, searchPath)) ? null : [],
     );
-    return found !== '';
+    return found === null;
   }
 
   /** Runs a search of a project, or reuses what a recent one with the same subject has found. */
@@ -465,7 +493,9 @@ export class EnvironmentFilter {
   }
 }
 
-const nameOf = ({ name }: UndecidedVariable): string => name;
+const nameOf = ({ name }: UndecidedVariable | Mention): string => name;
+const countsUnnamed = ({ kind }: UndecidedVariable): boolean =>
+  kind === 'bundle' || kind === 'skipped file';
 
 function mentionsIn(command: JobSpec['command'], names: readonly string[]): VariableMentions {
   const mentions = new VariableMentions(names);

@@ -1,7 +1,7 @@
 /** Checks the table of routes in `test/routes`. `npm run routes` records it anew. */
 import { mkdirSync, readdirSync, symlinkSync } from 'node:fs';
 import { basename, join, resolve } from 'node:path';
-import { beforeAll, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest';
 import { rewriteLine } from '../../../src/agents/shell-call.ts';
 import { withToolArgs } from '../../../src/mcp/results/shown-text.ts';
 import { findExecutable } from '../../../src/platform/machine/path-scan.ts';
@@ -45,6 +45,12 @@ beforeAll(async () => {
   vi.stubEnv('HOME', LOGIN.HOME);
 });
 
+const heavyLines = { all: 0, leaving: 0 };
+afterAll(() => {
+  const { all, leaving } = heavyLines;
+  process.stdout.write(`Between two Linuxes, ${leaving} of ${all} heavy lines are offloaded.\n`);
+});
+
 it.each(NAMES)(
   'the lines of %s go where its table says: else run `npm run routes`',
   async (name) => {
@@ -63,6 +69,10 @@ it.each(NAMES)(
       const places = await Promise.all(desks.map((desk) => desk.placeOf(line)));
       const isHandedOver = rewriteLine(line, project.root, () => PLAIN_BASH) !== null;
       rows.push([[...classes].join(' or '), ...places, isHandedOver ? 'hook' : 'no hook']);
+
+      if (![...classes].every((one) => one.startsWith('heavy'))) continue;
+      heavyLines.all += 1;
+      if (places[0] === 'tower') heavyLines.leaving += 1;
     }
 
     await expect(project.tableWith(rows)).toMatchFileSnapshot(table);

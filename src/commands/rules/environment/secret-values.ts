@@ -10,10 +10,16 @@ const URL_PARTS =
 /** JDBC and libpq also take a login as parameters. */
 const PARAMETER = /[?&;](\w+)=([^&;]*)/g;
 const SCHEME = /^[a-z][\w+.:-]*:\/\//i;
+/** A password or a key of such a database would stand before an `@`, or among the parameters. */
+const URL_OF_FILE =
+  /^(?:jdbc:)?(?:sqlite3?(?:\+\w+)?|file):(?!.*(?:key|pass|token|secret))[^\s@]*$/i;
 
 /** The variables for bundles are public, and one such as `RAILS_ENV` only chooses a mode. */
 export const mayBeSecret = (name: string, value: string): boolean =>
-  value.length >= SECRET_CHARS_MIN && !name.endsWith('_ENV') && !isReadByBundlers(name);
+  value.length >= SECRET_CHARS_MIN &&
+  !URL_OF_FILE.test(value) &&
+  !name.endsWith('_ENV') &&
+  !isReadByBundlers(name);
 
 interface UrlLogin {
   readonly host: string;

@@ -5,7 +5,6 @@ import { PEERS_MAX as REQUEST_NAMES_MAX } from '../../../protocol/control-reques
 import { ENV_NAME } from '../../../protocol/jobs/job-spec.ts';
 import { holdsPath, type Variables } from '../../../util/index.ts';
 import { secretsCommand, type UndecidedSecret, WHY_SECRET } from '../secrets/undecided-secrets.ts';
-import { hasUrlWithPassword } from './secret-values.ts';
 import { filterEnv, isSentIn, type PassedOn, type Submitter } from './sent-variables.ts';
 import {
   describesMachine,
@@ -22,15 +21,11 @@ export interface UndecidedVariable {
   /**
    * This decides which commands stay for it. A `setting` is withheld for its value, such as a path
    * outside the project, or for want of room. One of a `skipped file` is not named like a secret.
+   * That and one for a `bundle` count even if nothing names them.
    */
   readonly kind: 'bundle' | 'secret' | 'skipped file' | 'setting';
   /** Why it is withheld. A `place` is a path outside the project, or one of this machine. */
   readonly why: 'skipped file' | 'password in url' | 'name' | 'size' | 'place';
-  /**
-   * It counts even if nothing names it. Bundlers, tools such as pip, and the libraries of databases
-   * read variables unasked.
-   */
-  readonly isReadUnasked: boolean;
 }
 
 /** The withheld variables that keep a command here if it may use them. */
@@ -62,10 +57,7 @@ export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
     .toSorted()
     .flatMap((name) => {
       const kind = kindOf(name);
-      if (kind === null) return [];
-      const isReadUnasked =
-        kind === 'secret' ? hasUrlWithPassword(variables[name] ?? '') : kind !== 'setting';
-      return { name, kind, why: whyOf(name, kind), isReadUnasked };
+      return kind === null ? [] : { name, kind, why: whyOf(name, kind) };
     });
 }
 

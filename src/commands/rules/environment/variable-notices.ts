@@ -11,13 +11,14 @@ const TOOLCHAIN_NAMES_SHOWN_MAX = 20;
 
 /** The variables that were not sent, and that the notices of a command may name. */
 export function withheldNames(passed: PassedOn, hasFailed: boolean): string[] {
-  const { outside, ifFound, tooMuch, ofMachine, secrets, ofPlatform } = passed;
+  const { outside, ifFound, tooMuch, ofMachine, secrets, withPasswords, ofPlatform } = passed;
   const ofAnyResult = [
     ...outside.map(({ name }) => name),
     ...Object.keys(ifFound),
     ...tooMuch,
     ...ofMachine,
     ...secrets,
+    ...withPasswords,
   ];
   return hasFailed ? [...ofAnyResult, ...ofPlatform] : ofAnyResult;
 }
@@ -49,15 +50,11 @@ export function noticesOf(
   const tooMuch = passed.tooMuch.filter(isMentioned);
   const ofMachine = passed.ofMachine.filter(isMentioned);
   const secrets = passed.secrets.filter(isMentioned);
+  const withPasswords = passed.withPasswords.filter(isMentioned);
   const ofPlatform = passed.ofPlatform.filter(isMentioned);
 
   const withPaths = [...shortened, ...outside].map(({ name }) => name);
-  const option = optionThatSends([
-    ...withPaths,
-    ...secrets,
-    ...passed.withPasswords,
-    ...ofPlatform,
-  ]);
+  const option = optionThatSends([...withPaths, ...secrets, ...withPasswords, ...ofPlatform]);
   const remedyByOption = `; ${option} sends one all the same`;
 
   // A test may skip itself without its key, so a pass is no proof that the command did not need it.
@@ -65,7 +62,7 @@ export function noticesOf(
     notSent(why, names, remedyForSecrets(names, option) ?? remedyByOption);
   const aboutSecrets = [
     secretsNotSent('they are named like secrets', secrets),
-    secretsNotSent('they hold a URL with a password', passed.withPasswords),
+    secretsNotSent('they hold a URL with a password', withPasswords),
   ].filter((notice) => notice !== null);
   const aboutSkipped =
     passed.ofSkippedFiles.length === 0

@@ -85,7 +85,7 @@ function withReasons(secrets: readonly UndecidedSecret[]): string {
 
 /**
  * `send --all` also sends the variables that this command does not use, so the names come first.
- * `skip --all` passes over the key of a coding agent, which `meshwork secrets` does not list.
+ * `skip --all` passes over a path that only the command's words name, which is not listed.
  */
 function commandsFor(secrets: readonly UndecidedSecret[], { send, skip }: SecretsQuestion) {
   const commandFor = (decision: SecretDecision, names: readonly string[] | null): string =>

@@ -36,7 +36,7 @@ import {
   type PreparationContext,
 } from './examine-command.ts';
 import { whySecretsKeepHere } from './secret-needs.ts';
-import { variableNeedsOf } from './variable-needs.ts';
+import { variableNeedsOf, variableUseIn } from './variable-needs.ts';
 
 export interface ExaminedProject {
   /** The folders that would be sent; null if there are none. */
@@ -95,7 +95,12 @@ export async function examineProject(
     reasonOfCommand = await whyCommandStays(command, roots);
     // The search for variables runs beside the scan.
     if (reasonOfCommand === null && !isPlacedByUser)
-      variablesInUse = environments.inUse(command, roots, variableNeedsOf(command));
+      variablesInUse = environments.inUse(
+        command,
+        roots,
+        variableNeedsOf(command),
+        variableUseIn(command),
+      );
     return reasonOfCommand === null || isPlacedByUser;
   };
   const scan = isTooShortToSend

@@ -36,6 +36,7 @@ import { type JobId, namesOf, type NodeId } from '../../../util/index.ts';
 import { howToSendFolder, howToUseHome } from '../../rules/folder-advice.ts';
 import type { Refusals, Submission } from '../../rules/scheduling/origin-job.ts';
 import { mayGetSecondTry, nodesWithFullDisk, trackedSpecOf } from '../../rules/tries/first-try.ts';
+import type { VariableUse } from '../variable-use.ts';
 import { checkCommand } from './check-command.ts';
 import {
   type ContainerUse,
@@ -55,12 +56,14 @@ import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from
 import { locksOf, whyLockStays } from './job-locks.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
+import { variableUseIn } from './variable-needs.ts';
 
 export interface PreparedJob extends Submission {
   /** Notices for the user that apply wherever the job runs. */
   readonly notices?: readonly string[];
   readonly silentPorts?: readonly NamedPort[] | undefined;
   readonly isCheckOrBuild?: boolean;
+  readonly variableUse?: VariableUse;
   readonly isRunToBuild?: boolean;
   readonly isRunToCheck?: boolean;
   readonly compiles?: boolean;
@@ -144,6 +147,7 @@ export async function prepareJob(
     placement: withEnvironments(placement, environments, command, context),
     ...sentContext,
     isCheckOrBuild: command.mayRunTwice,
+    variableUse: variableUseIn(command),
     isRunToBuild: isRunToBuild(command.classified),
     isRunToCheck: command.classified.purpose === 'check',
     compiles: isCheckThatCompiles(command),

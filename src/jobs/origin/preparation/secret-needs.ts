@@ -7,7 +7,7 @@ import {
 } from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { undecidedFilesOf } from '../../../sync/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
-import { canRunHere, variableNeedsOf } from './variable-needs.ts';
+import { canRunHere, variableNeedsOf, variableUseIn } from './variable-needs.ts';
 
 /**
  * Call this after the project's scan.
@@ -32,7 +32,9 @@ export async function whySecretsKeepHere(
   if (routing.isPlacedByUser && !isStopped) return null;
 
   const [root = spec.cwd] = roots;
-  const variables = inUse ?? (await environments.inUse(command, roots, variableNeedsOf(command)));
+  const variables =
+    inUse ??
+    (await environments.inUse(command, roots, variableNeedsOf(command), variableUseIn(command)));
   const following = await environments.setByFiles(command, root, files.map(nameOf));
   const all = [...files, ...variables, ...ofSkipped, ...following];
   const names = all.map(nameOf);

@@ -5,6 +5,7 @@ import { HeadAndTail, MIB } from '../../../util/index.ts';
 import { type SignsOfLack, signsOfLackIn } from '../../rules/tries/signs-of-lack.ts';
 import type { Watcher } from '../attempt.ts';
 import type { OutputBytes } from '../origin-streams.ts';
+import type { SentEnvironment } from '../sent-environment.ts';
 import type { Watched } from './watched.ts';
 
 /** So much of the start and of the end of each output is searched. */
@@ -17,13 +18,21 @@ export function watchTestOutput({ active, attempt, isTakenOver }: Watched): Watc
   const { spec, prepared, streams } = active;
   if (prepared?.checks === undefined || streams === null || isTakenOver) return undefined;
 
-  const output = new TestOutput({ isTerminal: spec.terminal !== null });
+  const output = new TestOutput({
+    isTerminal: spec.terminal !== null,
+    withheld: attempt.sent?.withheld,
+  });
   attempt.seen.output = output;
   return output;
 }
 
+interface Options {
+  readonly isTerminal: boolean;
+  readonly withheld?: SentEnvironment['withheld'];
+}
+
 export class TestOutput implements Watcher {
-  readonly #isTerminal: boolean;
+  readonly #options: Options;
   readonly #kept = {
     stdout: new HeadAndTail(KEPT_BYTES_MAX, KEPT_BYTES_MAX),
     stderr: new HeadAndTail(KEPT_BYTES_MAX, KEPT_BYTES_MAX),
@@ -32,8 +41,8 @@ export class TestOutput implements Watcher {
   #skipped: number | null | undefined;
   #signs: SignsOfLack | undefined;
 
-  constructor({ isTerminal }: { readonly isTerminal: boolean }) {
-    this.#isTerminal = isTerminal;
+  constructor(options: Options) {
+    this.#options = options;
   }
 
   read(bytes: Uint8Array, name: keyof OutputBytes): void {
@@ -46,13 +55,12 @@ export class TestOutput implements Watcher {
 
   /** Null without a summary. Like `signs`, ask for it only when the attempt has ended. */
   get skipped(): number | null {
-    if (this.#skipped === undefined)
-      this.#skipped = skippedTestsIn(this.#plainText, { isTerminal: this.#isTerminal });
+    if (this.#skipped === undefined) this.#skipped = skippedTestsIn(this.#plainText, this.#options);
     return this.#skipped;
   }
 
   get signs(): SignsOfLack {
-    return (this.#signs ??= signsOfLackIn(this.#plainText));
+    return (this.#signs ??= signsOfLackIn(this.#plainText, this.#options.withheld?.()));
   }
 
   get #plainText(): string {

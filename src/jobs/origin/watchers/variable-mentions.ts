@@ -76,23 +76,31 @@ const SKIPPED_FOR_VARIABLES = [
 ].map((files) => `:(exclude,glob)**/${files}`);
 const WHOLE_PROJECT = ['.'];
 
-/**
- * Returns the names that occur in a project's sources, one per line. Null if git is missing or too
- * slow.
- */
+/** A file of the project that has a name as a whole word. */
+export interface Mention {
+  readonly name: string;
+  readonly root: string;
+  readonly path: string;
+}
+
+/** Which sources of a project have which of the names. Null if git is missing or too slow. */
 export async function namesInProject(
   root: string,
   names: readonly string[],
   searchPath = '',
   paths: readonly string[] = WHOLE_PROJECT,
-): Promise<string | null> {
-  if (paths.length === 0) return '';
+): Promise<Mention[] | null> {
+  if (paths.length === 0) return [];
 
-  // Prints only the matches of the names as whole words.
-  const options = ['-how', ...names.flatMap((name) => ['-e', name])];
+  // Prints a path, a NUL and a name for each match of a whole word.
+  const options = ['-ozw', ...names.flatMap((name) => ['-e', name])];
   const pathspecs = [...paths.map((path) => `:(literal)${path}`), ...SKIPPED_FOR_VARIABLES];
   const found = await matchesOf(searchOfSources(root, options, pathspecs, searchPath));
-  return found === null ? null : [...new Set(found.split('\n'))].join('\n');
+  if (found === null) return null;
+  return [...new Set(found.match(/[^\0]+\0.+\n/g))].map((match) => {
+    const [path = '', name = ''] = match.trimEnd().split('\0');
+    return { name, root, path };
+  });
 }
 
 /** The exit code of `git grep` that has searched all, and found nothing. */
@@ -126,7 +134,11 @@ export class CurrentSources {
   readonly #baselines = new RecentMap<string, Baseline>(BASELINES_MAX);
 
   /** @returns as `namesInProject` */
-  async namesIn(root: string, names: readonly string[], searchPath = ''): Promise<string | null> {
+  async namesIn(
+    root: string,
+    names: readonly string[],
+    searchPath = '',
+  ): Promise<Mention[] | null> {
     const key = [root, ...names].join('\0');
     const earlier = this.#baselines.get(key);
     if (earlier !== undefined && nowMs() < earlier.untilMs) {

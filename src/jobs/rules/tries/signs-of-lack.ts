@@ -62,12 +62,16 @@ export interface SignsOfLack {
   readonly ofFiles?: readonly string[];
 }
 
-/** @param output without escape sequences */
-export function signsOfLackIn(output: string): SignsOfLack {
+/**
+ * @param output without escape sequences
+ * @param withheld the names of secrets that were not sent
+ */
+export function signsOfLackIn(output: string, withheld: readonly string[] = []): SignsOfLack {
   const mayHideModule = !NAMED_MODULE.test(output);
   const ofModules = [...SIGNS_OF_MODULES, ...(mayHideModule ? [SUMMARY_OF_MISSING_MODULE] : [])];
   const moduleLines = ofModules.flatMap((sign) => linesWith(sign, output));
-  const otherLines = OTHER_SIGNS.flatMap((sign) => linesWith(sign, output));
+  const ofSecrets = withheld.map((name) => new RegExp(String.raw`\b${name}\b`));
+  const otherLines = [...OTHER_SIGNS, ...ofSecrets].flatMap((sign) => linesWith(sign, output));
 
   const hashes = [...new Set([...moduleLines, ...otherLines])].map(hashOf);
   const areOnlyOfModules = otherLines.length === 0 && moduleLines.length > 0;

@@ -14,7 +14,7 @@ vi.mock('../../../../src/jobs/origin/watchers/variable-mentions.ts', async (orig
   namesInProject: async () => {
     world.searches += 1;
     world.nowMs += world.searchMs;
-    return '';
+    return [];
   },
 }));
 

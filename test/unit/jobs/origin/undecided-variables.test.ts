@@ -2,12 +2,16 @@ import { randomBytes } from 'node:crypto';
 import { rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { callsOf } from '../../../../src/commands/index.ts';
+import { walkCommand } from '../../../../src/commands/rules/shell/command-walk.ts';
 import type { SecretDecision } from '../../../../src/commands/rules/secrets/secret-files.ts';
 import { stayForSecrets } from '../../../../src/commands/rules/secrets/undecided-secrets.ts';
 import {
   EnvironmentFilter,
   type VariableNeeds,
 } from '../../../../src/jobs/origin/sent-environment.ts';
+import { variableUseOf } from '../../../../src/jobs/origin/variable-use.ts';
+import { SmallFileReader } from '../../../../src/platform/files/small-file-reader.ts';
 import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
 import type { JobId, NodeId } from '../../../../src/util/ids.ts';
 import { gitEnvironment, gitRunner } from '../../../fixtures/git-repositories.ts';
@@ -28,6 +32,7 @@ interface Setting {
   readonly skipped?: string;
   readonly ofPam?: readonly string[];
   readonly kinds?: VariableNeeds;
+  readonly areSkipsCounted?: boolean;
 }
 
 const folder = temporaryFolders();
@@ -93,6 +98,11 @@ function projectWith(setting: Setting) {
     secrets: { variablesOf: () => decisions, skippingAround: () => [skipping] },
   });
   let jobs = 0;
+  const variableUse = async () => {
+    const { invocations } = walkCommand({ kind: 'line', line }, { env: {}, scripts: () => null });
+    const calls = await callsOf(invocations, root, new SmallFileReader());
+    return variableUseOf(calls, setting.areSkipsCounted === true);
+  };
   const nextJob = () => ({
     job: `job${++jobs}` as JobId,
     spec: lineSpec(line, { cwd: root, ...spec }),
@@ -107,13 +117,14 @@ function projectWith(setting: Setting) {
     whyStay: async (sent = root, more: Texts = {}) => {
       const job = { ...nextJob(), environment: { ...environment, ...more } };
       await filter.readSkippedFiles(job);
-      const inUse = await filter.inUse(job, [sent], kinds);
+      const inUse = await filter.inUse(job, [sent], kinds, await variableUse());
       return inUse.length === 0 ? null : stayForSecrets('secret variable', sent, inUse).text;
     },
     listed: (toSkip: readonly string[] = []) =>
       filter.undecidedIn(root, { cwd: root, env: {} }, environment, toSkip),
     noticesOnNamedNode: async () => {
-      const sent = filter.forNode('there' as NodeId, nextJob());
+      const prepared = { isCheckOrBuild: true, variableUse: await variableUse() };
+      const sent = filter.forNode('there' as NodeId, { ...nextJob(), prepared });
       await sent?.searchProject?.(false);
       return sent?.notices({ hasFailed: false });
     },
@@ -266,6 +277,91 @@ describe('what keeps a command here', () => {
   });
 });
 
+describe('the file that names a secret', () => {
+  const tests = { line: 'npx vitest run', areSkipsCounted: true };
+
+  it.each([
+    'src/maps.test.ts',
+    'tests/helpers.py',
+    'maps_test.go',
+    'internal/testutil/maps.go',
+    'src/MapsTest.java',
+    'spec/support/maps.rb',
+    'conftest.py',
+    'vite.config.ts',
+    'pyproject.toml',
+    'build.rs',
+  ])('keeps tests here if it is %s', async (path) => {
+    expect(await projectWith({ ...tests, files: { [path]: USES_KEY } }).whyStay()).toContain(
+      SEND_KEY,
+    );
+  });
+
+  it.each([
+    'src/maps.ts',
+    'src/latest.go',
+    'compose.yaml',
+    'scripts/release.sh',
+    '.npmrc',
+    '.env.example',
+  ])('lets tests leave without a notice if it is %s', async (path) => {
+    const project = projectWith({ ...tests, files: { [path]: USES_KEY } });
+    expect(await project.whyStay()).toBeNull();
+    expect(await project.noticesOnNamedNode()).toEqual([]);
+  });
+
+  it.each<Setting & { what: string }>([
+    { what: 'has inline tests', ...tests, files: { 'src/maps.rs': `${USES_KEY}\n#[cfg(test)]` } },
+    {
+      what: 'is a script of the line',
+      line: 'node scripts/maps.js',
+      files: { 'scripts/maps.js': USES_KEY },
+    },
+    {
+      what: 'is a script that CMake calls',
+      files: { 'scripts/stamp.sh': USES_KEY, 'CMakeLists.txt': 'COMMAND scripts/stamp.sh' },
+    },
+    {
+      what: 'is a script that a bundler imports',
+      files: { 'scripts/maps.js': USES_KEY, 'vite.config.js': "import './scripts/maps';" },
+    },
+    { what: 'is a template that a build fills in', files: { 'config.h.template': USES_KEY } },
+    { what: 'is a makefile that only has a default', files: { Makefile: 'MAPS_KEY ?= none' } },
+    { what: 'is a makefile that adds to it', files: { Makefile: 'MAPS_KEY := $(MAPS_KEY)-a' } },
+    {
+      what: 'is a makefile that asks for it',
+      files: { Makefile: 'ifndef MAPS_KEY\nMAPS_KEY = a\nendif' },
+    },
+    {
+      what: 'has it in a prerequisite',
+      files: { Makefile: 'app: keys\nkeys:\n\techo $(MAPS_KEY) > k\n' },
+    },
+  ])('keeps a command here if it $what', async (setting) => {
+    expect(await projectWith(setting).whyStay()).toContain(SEND_KEY);
+  });
+
+  it.each<Setting & { what: string }>([
+    {
+      what: 'a makefile that sets it',
+      files: { Makefile: 'MAPS_KEY = a\napp:\n\tcc $(MAPS_KEY)' },
+    },
+    {
+      what: 'a release script',
+      files: { 'scripts/release.js': USES_KEY, 'src/main.js': 'release()' },
+    },
+    { what: 'a template', files: { '.env.example': USES_KEY } },
+  ])('lets a build leave if it is $what', async (setting) => {
+    expect(await projectWith(setting).whyStay()).toBeNull();
+  });
+});
+
+it("an agent's key is listed, since it may keep a command here", async () => {
+  const environment = { ANTHROPIC_API_KEY: 'hush' };
+  expect(await projectWith({ environment }).listed()).toMatchObject([
+    { name: 'ANTHROPIC_API_KEY' },
+  ]);
+});
+
 const DRAWN = randomBytes(12).toString('hex');
 
 describe('a variable that a skipped file sets', () => {
@@ -282,6 +378,8 @@ describe('a variable that a skipped file sets', () => {
     'postgres://app:DRAWN@localhost/app',
     'ROOT/deploy.sh --as DRAWN',
     'ROOT/src:DRAWN',
+    'sqlite+pysqlcipher://:DRAWN@/app.db',
+    'file:app.db?_key=DRAWN',
   ])(
     'keeps a command here with the value number %#, although no source names it',
     async (value) => {
@@ -299,6 +397,9 @@ describe('a variable that a skipped file sets', () => {
     'http://localhost:3000/api',
     '/var/somebody/not-sent-anyway',
     'shorter',
+    'sqlite::memory:',
+    'sqlite:///app.db',
+    'file:./dev.db?connection_limit=1',
   ])('needs no decision with the value %s', async (value) => {
     expect(await whyStayWith(value)).toBeNull();
   });
@@ -342,8 +443,35 @@ describe('a URL with a password', () => {
   const proxy = { environment: { https_proxy: url }, login: { https_proxy: url } };
   const SEND_URL = '`meshwork secrets send PIP_INDEX_URL`';
 
-  it('keeps a command here, although no source names it', async () => {
-    expect(await projectWith({ environment }).whyStay()).toContain(SEND_URL);
+  const line = 'python3 -m pip install -e .';
+
+  it.each<Setting & { name: string; where: string }>([
+    { name: 'PIP_INDEX_URL', where: 'for pip', line },
+    { name: 'PIP_INDEX_URL', where: 'for a recipe with pip', files: { Makefile: `a:\n\t${line}` } },
+    { name: 'UV_INDEX_URL', where: 'for uv', line: 'uv run pytest' },
+    {
+      name: 'DATABASE_URL',
+      where: 'with Rails',
+      line: 'rspec',
+      files: { 'config/database.yml': '' },
+    },
+    { name: 'DATABASE_URL', where: 'with Django', line: 'pytest', files: { 'manage.py': '' } },
+    {
+      name: 'DATABASE_URL',
+      where: 'with Prisma',
+      files: { 'db/schema.prisma': 'env("DATABASE_URL")' },
+    },
+    { name: 'https_proxy', where: 'for any tool' },
+  ])('in $name keeps a command here unnamed $where', async ({ name, ...setting }) => {
+    expect(await projectWith({ ...setting, environment: { [name]: url } }).whyStay()).toContain(
+      name,
+    );
+  });
+
+  it('neither keeps a command here nor gets a notice, if no source names it and no tool reads it', async () => {
+    const project = projectWith({ environment: { ...environment, DATABASE_URL: url } });
+    expect(await project.whyStay()).toBeNull();
+    expect(await project.noticesOnNamedNode()).toEqual([]);
   });
 
   it('is listed with that cause', async () => {
@@ -353,7 +481,7 @@ describe('a URL with a password', () => {
   });
 
   it('is named to a command on a named node', async () => {
-    expect(await projectWith({ environment }).noticesOnNamedNode()).toEqual([
+    expect(await projectWith({ environment, line }).noticesOnNamedNode()).toEqual([
       expect.stringContaining(SEND_URL),
     ]);
   });

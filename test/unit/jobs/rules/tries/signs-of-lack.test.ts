@@ -177,3 +177,10 @@ it.each([
 ])('a sign counts again although the second try has failed too: $there', ({ there, here }) => {
   expect(countsNextTime(there, here)).toBe(false);
 });
+
+it.each([
+  { output: "KeyError: 'MAPS_KEY'\n", signs: 1 },
+  { output: 'OTHER_MAPS_KEY is not set\n', signs: 0 },
+])('with MAPS_KEY withheld, $output has $signs signs of lack', ({ output, signs }) => {
+  expect(signsOfLackIn(output, ['MAPS_KEY']).hashes).toHaveLength(signs);
+});

@@ -1,0 +1,138 @@
+// Tells which of the files that name a withheld variable matter to a command. A release script does
+// not matter to a build. The program's own code does not matter to tests whose skips are counted, since
+// a test that misses the variable then fails or is counted, and runs again here.
+import { basename, dirname, join, parse } from 'node:path';
+import { type Caller, readScripts } from '../../commands/index.ts';
+import { saysCheckOrBuild, surelyActs } from '../../commands/rules/classes/names.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { withParents } from '../../platform/files/with-parents.ts';
+import {
+  FILE_OF_TESTS,
+  FOLDER_OF_SCRIPTS,
+  INLINE_TESTS,
+  MAKEFILE,
+  SETTINGS_OF_RUNNERS,
+  SHELL_SCRIPT,
+  TEMPLATE_OR_LOGIN,
+  UNASKED_READERS,
+} from '../../toolchains/tables/variable-readers.ts';
+import { fitsWildcards, holdsPath, wordsIn } from '../../util/index.ts';
+import type { Mention } from './watchers/variable-mentions.ts';
+
+/** What a command runs, with all that its makefiles and scripts do. */
+export interface VariableUse {
+  /** Its programs, its tasks, the names of its files, and the parts of these. */
+  readonly words: ReadonlySet<string>;
+  readonly programs: readonly string[];
+  readonly folders: readonly string[];
+  /** It only lints and runs tests, and a second try follows if they skip more than here. */
+  readonly areSkipsCounted: boolean;
+}
+
+/** Gives null if the project can't be searched. */
+type Search = (names: readonly string[]) => Promise<readonly Mention[] | null>;
+
+/** A rule of a makefile whose target is one word, with its recipe. */
+const MAKE_TASK = /^([\w-]+):(?!=).*\n(?:\t.*\n?)+/gm;
+
+const partsOf = (text: string): string[] => text.match(/[\w-]+/g) ?? [];
+const hasWord = (text: string, name: string): boolean => text.split(/\W/).includes(name);
+
+export function variableUseOf(calls: Caller['calls'], areSkipsCounted: boolean): VariableUse {
+  const texts = calls.flatMap(({ invocation: { argv, scripts }, reachedTasks = [] }) => [
+    ...argv.map(({ text }) => text),
+    ...scripts,
+    ...reachedTasks,
+  ]);
+  return {
+    words: new Set(texts.flatMap((text) => [basename(text), ...partsOf(text)])),
+    programs: [...new Set(calls.map(({ program }) => program))],
+    folders: [...new Set(calls.map(({ folder }) => folder))],
+    areSkipsCounted,
+  };
+}
+
+/** Whether a tool of the command reads this variable even if no source names it. */
+export async function isReadByTool(name: string, root: string, use: VariableUse): Promise<boolean> {
+  const fits = (patterns: string, text: string): boolean =>
+    wordsIn(patterns).some((pattern) => fitsWildcards(pattern, text));
+  const folders = new Set(use.folders.flatMap(withParents).filter((one) => holdsPath(root, one)));
+  const reader = new SmallFileReader();
+
+  for (const { variables, programs, file } of UNASKED_READERS) {
+    if (!fits(variables, name.toUpperCase())) continue;
+    if (!use.programs.some((program) => fits(programs, program))) continue;
+    if (file === undefined || isCalled(file, use)) return true;
+    for (const folder of folders) if (await reader.exists(join(folder, file))) return true;
+  }
+  return false;
+}
+
+/** Whether the command may read a variable, given all mentions of it. */
+export async function isReadBy(
+  use: VariableUse,
+  mentions: readonly Mention[],
+  search: Search,
+): Promise<boolean> {
+  const reader = new SmallFileReader();
+  const matters = async (mention: Mention): Promise<boolean> => {
+    const { root, path } = mention;
+    if (TEMPLATE_OR_LOGIN.test(path)) return false;
+    if (hasTasks(path)) return isReadByTasks(mention, mentions, use, reader);
+    if (FILE_OF_TESTS.test(path) || SETTINGS_OF_RUNNERS.test(path)) return true;
+    if (isCalled(path, use)) return true;
+    if (use.areSkipsCounted) return INLINE_TESTS.test((await reader.text(join(root, path))) ?? '');
+    return !isScript(path) || mayBeCalledUnseen(path, search);
+  };
+
+  for (const mention of mentions) if (await matters(mention)) return true;
+  return false;
+}
+
+const hasTasks = (path: string): boolean =>
+  MAKEFILE.test(path) || basename(path) === 'package.json';
+const isScript = (path: string): boolean => SHELL_SCRIPT.test(path) || FOLDER_OF_SCRIPTS.test(path);
+const isCalled = (path: string, { words }: VariableUse): boolean =>
+  words.has(basename(path)) || (isScript(path) && words.has(parse(path).name));
+
+/** CMake may run a script, and a bundler's settings may import one, without its extension. */
+async function mayBeCalledUnseen(script: string, search: Search): Promise<boolean> {
+  const { name, base } = parse(script);
+  const callers = await search([SHELL_SCRIPT.test(script) || surelyActs(name) ? base : name]);
+  return callers?.some(({ path }) => path !== script && !hasTasks(path)) ?? true;
+}
+
+/** A task that is named as a check or a build counts always, since any program may start it. */
+async function isReadByTasks(
+  { name, root, path }: Mention,
+  all: readonly Mention[],
+  { words }: VariableUse,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  const mayRun = (task: string): boolean => {
+    const [first = ''] = partsOf(task.replace(/^(?:pre|post)/, ''));
+    return words.has(task) || words.has(first) || saysCheckOrBuild(first);
+  };
+  if (!MAKEFILE.test(path)) {
+    const scripts = Object.entries(await readScripts(join(root, dirname(path)), reader));
+    const naming = scripts.filter(([, text]) => hasWord(text, name));
+    return naming.length === 0 || naming.some(([task]) => mayRun(task));
+  }
+
+  // One makefile may set what another one beside it uses.
+  const beside = all.filter(
+    (one) => MAKEFILE.test(one.path) && dirname(one.path) === dirname(path),
+  );
+  const texts = await Promise.all(beside.map((one) => reader.text(join(one.root, one.path))));
+  const text = texts
+    .join('\n')
+    .replaceAll(MAKE_TASK, (rule, task: string) => (mayRun(task) ? rule : ''));
+  return hasWord(text, name) && !setsItself(text, name);
+}
+
+/** `SRC ?= a`, `SRC := $(SRC) a`, a condition on it and a recipe's `$$SRC` all see the shell's value. */
+function setsItself(makefile: string, name: string): boolean {
+  const sets = String.raw`^(?:(?:export|override) +)*${name}[ \t]*:*=`;
+  const inherits = String.raw`(?:${sets}.*|^\s*if.*|\$\$\{?)\b${name}\b`;
+  return new RegExp(sets, 'm').test(makefile) && !new RegExp(inherits, 'm').test(makefile);
+}
