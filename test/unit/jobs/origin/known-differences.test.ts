@@ -70,8 +70,8 @@ async function prepared(line: string, desk: Desk) {
     environments: {
       ...NEW_NODE.environments,
       unnamedIn: async (_roots, names) => {
-        const found = (await namesInProject(root, names, process.env['PATH']))?.split('\n');
-        return names.filter((name) => found?.includes(name) === false);
+        const found = await namesInProject(root, names, process.env['PATH']);
+        return names.filter((name) => found?.some((one) => one.name === name) === false);
       },
     },
   };
