@@ -330,3 +330,15 @@ describe('a line that its node has passed', () => {
     expect(await stdoutOf(line)).toBe(stdout);
   });
 });
+
+it('a failure that prints a withheld secret runs again here, although its node has passed the line', async () => {
+  const { cwd, options, prints } = project(GREEN);
+  const withKey = { cwd, env: { ...options.env, MAPS_KEY: 'hush' } };
+  const run = async (): Promise<unknown> =>
+    JSON.parse((await desk.run(['run', '--json', '--', 'bin/pytest'], withKey)).stdout.toString());
+  expect(await run()).toMatchObject(ONCE);
+
+  // As with a library that reads the key, no source has its name.
+  prints(`printf 'KeyError: MAPS_%s\\n' KEY; ${RED}`, GREEN);
+  expect(await run()).toMatchObject({ ...TWICE, return_code: 0 });
+});
