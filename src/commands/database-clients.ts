@@ -3,7 +3,7 @@
 import { basename, join, relative, resolve } from 'node:path';
 import type { SmallFileReader } from '../platform/files/small-file-reader.ts';
 import { withParents } from '../platform/files/with-parents.ts';
-import type { ServerClients } from '../toolchains/forms/server-clients.ts';
+import type { PackageManifests, ServerClients } from '../toolchains/forms/server-clients.ts';
 import { valuesIn } from '../toolchains/forms/setting-values.ts';
 import { fromToolchains } from '../toolchains/tables/collect.ts';
 import { byNames, holdsPath, wordsIn } from '../util/index.ts';
@@ -94,7 +94,7 @@ export async function portsOfClients(
     // A program that belongs to no toolchain may test a package of any language.
     const own = ECOSYSTEMS.filter(({ programs }) => programs.has(call.program));
     for (const { clients } of own.length > 0 ? own : ECOSYSTEMS)
-      for (const manifest of await manifestsOfTests(call, clients, root, reader))
+      for (const manifest of await manifestsOfCall(call, clients, root, reader))
         ports.push(...portsInManifest(manifest, clients, root));
   }
   return ports;
@@ -115,14 +115,14 @@ function portsInManifest(
 }
 
 /** Those of the packages in which a call works or whose files it names, and of their members. */
-async function manifestsOfTests(
+export async function manifestsOfCall(
   call: ToolCall,
-  clients: ServerClients,
+  form: PackageManifests,
   root: string,
   reader: SmallFileReader,
 ): Promise<Manifest[]> {
   const manifestsIn = async (folder: string): Promise<Manifest[]> => {
-    const names = (await reader.names(folder)).filter((name) => clients.manifests.test(name));
+    const names = (await reader.names(folder)).filter((name) => form.manifests.test(name));
     const paths = names.map((name) => join(folder, name));
     return Promise.all(
       paths.map(async (path) => ({ path, text: (await reader.text(path)) ?? '' })),
@@ -141,7 +141,7 @@ async function manifestsOfTests(
   );
   const own = [...new Set(nearest)];
 
-  const members = (await Promise.all(own.map((one) => membersOf(one, clients, reader)))).flat();
+  const members = (await Promise.all(own.map((one) => membersOf(one, form, reader)))).flat();
   const picked = members.filter(
     (one) => folders.includes(one) || call.words.includes(basename(one)),
   );
@@ -151,7 +151,7 @@ async function manifestsOfTests(
 
 async function membersOf(
   { path, text }: Manifest,
-  { members = [] }: ServerClients,
+  { members = [] }: PackageManifests,
   reader: SmallFileReader,
 ): Promise<string[]> {
   const folders = valuesIn(members, text).map(async (member) => {

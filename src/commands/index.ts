@@ -45,6 +45,8 @@ export {
   findOutsideEnvironments,
   NO_ENVIRONMENTS,
 } from './tools/outside-environments.ts';
+export { buildScriptsOf } from './tools/build-scripts.ts';
+export { packageForGpu, userPackagesToCompare } from './tools/python-packages.ts';
 export { programsChosen } from './tools/chosen-programs.ts';
 export {
   type CoverageTool,

@@ -1,6 +1,7 @@
 // Rust, with Cargo and rustup.
 import { INSTALL, of } from './forms/commands.ts';
 import { LIKE_GCC, LIKE_GO } from './forms/path-roles.ts';
+import type { PackageManifests } from './forms/server-clients.ts';
 import { quotedValueOf, valuesIn } from './forms/setting-values.ts';
 import {
   ANY_TEXT,
@@ -76,6 +77,12 @@ const CARGO_COMPILERS = eachVariable('CC CXX', {
 /** As in `redis = "1"`, `redis.workspace = true` and `[dependencies.redis]`. A list is a feature. */
 const CRATE = /^(?:\[[\w-]*dependencies\.)?([\w-]+)(?:[\].]|[ \t]*=[ \t]*["{])/gm;
 const DRIVER_FEATURES = /^(?:sqlx|diesel)\b[^[}]*\[([^[\]]*)/gm;
+
+export const CARGO_MANIFESTS: PackageManifests = {
+  manifests: /^Cargo\.toml$/,
+  dependenciesIn: (text) => valuesIn([CRATE, DRIVER_FEATURES], text),
+  members: [TOML_MEMBERS],
+};
 
 export const cargo: Toolchain = {
   programs: {
@@ -178,9 +185,7 @@ export const cargo: Toolchain = {
     },
   ],
   serverClients: {
-    manifests: /^Cargo\.toml$/,
-    dependenciesIn: (text) => valuesIn([CRATE, DRIVER_FEATURES], text),
-    members: [TOML_MEMBERS],
+    ...CARGO_MANIFESTS,
     names: {
       postgres: 'postgres tokio-postgres deadpool-postgres',
       mysql: 'mysql mysql_async',

@@ -1,8 +1,9 @@
 // Python, with pip, pipenv, pdm and hatch, and the test runner pytest.
-import { phrasesIn, quoteWord, wordsIn } from '../util/index.ts';
+import { phrasesIn, quoteWord, wordSet, wordsIn } from '../util/index.ts';
 import { INSTALL, of } from './forms/commands.ts';
 import type { VariableChanges } from './forms/dependency-recipe.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
+import type { PackageManifests } from './forms/server-clients.ts';
 import { valuesIn } from './forms/setting-values.ts';
 import {
   ANY_TEXT,
@@ -59,6 +60,25 @@ const PIP_FILES = /^(?:[\w.-]+[-_])?(?:requirements|constraints)(?:[-_][\w.-]+)?
 const REQUIREMENT = /(?:^[ \t]*|["'])([a-z][\w-]*)(?=[ \t]*(?:[=<>~!;@(["']|$))/gim;
 /** Comments, keywords, and what pip-compile has listed only for another package. */
 const NO_REQUIREMENTS = /^\w.*\n +# via [\w.-]+$|#.*|\bkeywords[ \t]*=[ \t]*\[[^[\]]*/gm;
+
+export const PYTHON_MANIFESTS: PackageManifests = {
+  manifests:
+    /^(?:pyproject\.toml|Pipfile|setup\.(?:py|cfg)|[\w.-]*requirements[\w.-]*\.(?:txt|in))$/,
+  dependenciesIn: (text) => valuesIn([REQUIREMENT], text.replaceAll(NO_REQUIREMENTS, '')),
+  members: [TOML_MEMBERS],
+};
+/** These use a GPU if they find one, and mostly the CPU if not. */
+export const GPU_PACKAGE = /^(?:torch|jax|tensorflow(?:-gpu)?|cupy(?:-cuda\w+)?)$/;
+/** The programs that run a project's tests and scripts. */
+export const RUNS_PYTHON: ReadonlySet<string> = wordSet('python pytest py.test unittest coverage');
+
+/** Where `pip install --user` puts packages on Linux, and for a Mac's Python. */
+export function userSitesOf(home: string, version: string): string[] {
+  const minor = /^\d+\.\d+/.exec(version)?.[0];
+  if (minor === undefined) return [];
+  const folders = [`.local/lib/python${minor}`, `Library/Python/${minor}/lib/python`];
+  return folders.map((folder) => `${home}/${folder}/site-packages`);
+}
 
 export const python: Toolchain = {
   programs: {
@@ -212,10 +232,7 @@ export const python: Toolchain = {
     },
   ],
   serverClients: {
-    manifests:
-      /^(?:pyproject\.toml|Pipfile|setup\.(?:py|cfg)|[\w.-]*requirements[\w.-]*\.(?:txt|in))$/,
-    dependenciesIn: (text) => valuesIn([REQUIREMENT], text.replaceAll(NO_REQUIREMENTS, '')),
-    members: [TOML_MEMBERS],
+    ...PYTHON_MANIFESTS,
     names: {
       postgres: 'psycopg psycopg2 psycopg2-binary asyncpg pg8000',
       mysql: 'mysqlclient pymysql mysql-connector-python aiomysql asyncmy mariadb',

@@ -157,7 +157,7 @@ describe.skipIf(cargo === null)("rustflags in the user's home", () => {
 
   it('a named node says once that it has other rustflags, and again when a command fails', async () => {
     const { first, again, failed } = (await withFlagsInHomes()).named;
-    const told = noticeWith(`peer ${REASON}: make that file alike`);
+    const told = noticeWith(`peer ${REASON}: make that alike`);
     expect(first.notices).toEqual(told);
     expect(again.notices).toEqual([]);
     expect(failed.notices).toEqual(told);

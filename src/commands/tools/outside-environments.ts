@@ -11,6 +11,8 @@ import {
   type OutsideEnvironment,
 } from '../../protocol/jobs/job-spec.ts';
 import { escapeControls, holdsPath, wordsIn } from '../../util/index.ts';
+import { canonicalName } from '../../settings/rules/command-pattern.ts';
+import { RUNS_PYTHON } from '../../toolchains/python.ts';
 import { programsWith } from '../../toolchains/tables/collect.ts';
 import { isInProject, type JobFolders, stayFor } from '../outside-files.ts';
 import { firstReason, type ReasonToStay } from '../rules/reasons-to-stay.ts';
@@ -148,6 +150,12 @@ async function waysOutside(job: JobFolders, caller: Caller): Promise<WaysOutside
     )
     .map(({ way }) => way);
   return { seen, usesProjectEnvironment };
+}
+
+export async function runsPythonOfEnvironment(job: JobFolders, caller: Caller): Promise<boolean> {
+  const { seen, usesProjectEnvironment } = await waysOutside(job, caller);
+  const programs = seen.map(({ steps }) => canonicalName(basename(steps[0]?.program ?? '')));
+  return usesProjectEnvironment || programs.some((program) => RUNS_PYTHON.has(program));
 }
 
 /**

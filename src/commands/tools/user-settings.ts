@@ -3,12 +3,12 @@
 import { createHash } from 'node:crypto';
 import type { UserSettings } from '../../toolchains/forms/user-settings.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import type { Facts } from '../../protocol/mesh/facts.ts';
 import { SETTING_CHARS_MAX, SETTINGS_MAX, type ToolSettings } from '../../protocol/jobs/jobs.ts';
 import { holdsPath, isTable, namesOf, type Variables } from '../../util/index.ts';
 import { looksSecret } from '../rules/environment/variable-tables.ts';
 import { readsOf, TOOL_READS } from '../rules/tools/tool-reads.ts';
 import { tomlOf } from '../tasks/task-call.ts';
+import { type Account, otherUserPackages, USER_PACKAGES } from './python-packages.ts';
 import type { Caller, ToolCall } from './tool-calls.ts';
 
 const HASH_CHARS = 16;
@@ -23,7 +23,7 @@ const FURTHER = 'further settings';
 
 interface Subject {
   readonly env: Variables;
-  readonly machine: Pick<Facts, 'os' | 'arch'>;
+  readonly machine: Account['machine'];
   readonly words: readonly string[];
 }
 
@@ -165,6 +165,8 @@ export async function otherSettings(
   const reader = new SmallFileReader();
   const phrases: string[] = [];
   for (const sent of theirs) {
+    if (sent.file === USER_PACKAGES)
+      phrases.push(...(await otherUserPackages(sent, { ...account, reader })));
     const keys = await differingKeys(sent, account, reader);
     if (keys.length === 0) continue;
 

@@ -26,7 +26,7 @@ import { groupRefusals } from './group-request.ts';
 import { whyNotAccepted } from './peer-access.ts';
 import { requiredTools, toolsHere, toolsHereAfterSearch } from './tools-here.ts';
 
-const SETTINGS_REMEDY = 'make that file alike on both nodes, or run the command with --local';
+const SETTINGS_REMEDY = 'make that alike on both nodes, or run the command with --local';
 const NO_MANAGED_VERSIONS: readonly string[] = [];
 
 export interface JobCheckContext extends ThisNode {

@@ -1,6 +1,7 @@
 // The second step of preparing a job: which files would go with it, and what ties it to this
 // machine, such as a file outside of the project or a server on localhost.
 import {
+  buildScriptsOf,
   buildsGoByOs,
   cargoTestsAmong,
   type CoverageTool,
@@ -35,6 +36,7 @@ import {
   mayRunElsewhere,
   type PreparationContext,
 } from './examine-command.ts';
+import { withNeedOfGpu } from './gpu-needs.ts';
 import { whySecretsKeepHere } from './secret-needs.ts';
 import { variableNeedsOf, variableUseIn } from './variable-needs.ts';
 
@@ -66,13 +68,11 @@ export async function examineProject(
   const { calls, cannotRunHere = false, hasNoSlots = false } = caller;
   await environments.readSkippedFiles(command);
   const coverage = await coverageWithAbsolutePaths(caller);
-  const cargo = caller.calls.find(({ program }) => program === 'cargo');
-  const buildRs = cargo && (await caller.reader.text(`${cargo.folder}/build.rs`));
   const needs = {
     ...classified,
     mustLeave,
     coverage,
-    mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, buildRs ?? ''),
+    mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, await buildScriptsOf(caller)),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     programMaking: programMakingOf(caller.calls),
     cargoTests: cargoTestsAmong(caller.calls),
@@ -111,7 +111,8 @@ export async function examineProject(
   const sent = projects.placeOf(job);
   if (sent !== null)
     await environments.readExcludedFiles(command, sent.root, isPlacedByUser ? sent.undecided : []);
-  const terms = scan === null ? null : await withPlatformOfGo(scan.terms, command, context);
+  const ofPlatform = scan && (await withPlatformOfGo(scan.terms, command, context));
+  const terms = ofPlatform && (await withNeedOfGpu(ofPlatform, command, roots, context));
   const outgoing = {
     ...command,
     calls,

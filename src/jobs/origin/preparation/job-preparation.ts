@@ -7,6 +7,7 @@ import {
   programUseOf,
   RELATIVE_FILES_REMEDY,
   toolSettings,
+  userPackagesToCompare,
 } from '../../../commands/index.ts';
 import { installerAmong } from '../../../commands/rules/line-needs.ts';
 import type { NamedPort } from '../../../commands/rules/environment/local-ports.ts';
@@ -362,8 +363,8 @@ const faultNotices = (settingsFault: string | null): string[] =>
 
 /** The parts of the submitter's context that are sent with the request for a slot. */
 async function sentContextOf(
-  { command, project, environments: { used } }: Findings,
-  { login, user }: PreparationContext,
+  { command, project, reasonsToStay, environments: { used } }: Findings,
+  { login, user, environments, probe }: PreparationContext,
 ): Promise<Pick<Submission, 'settings' | 'variables' | 'context'>> {
   const { spec, caller, routing } = command;
   const namedVariables = Object.keys(spec.env).filter(
@@ -380,10 +381,20 @@ async function sentContextOf(
       used.length === 0 ? undefined : { used: [...used], required: !routing.isPlacedByUser },
   };
   const runsHereAsSubmitter = user === null && !mayRunElsewhere(routing);
-  const [settings, jobContext] = await Promise.all([
+  const { roots } = project;
+  const mayLeave = routing.isPlacedByUser || firstReason(reasonsToStay) === null;
+  const [ofTools, ofPackages, jobContext] = await Promise.all([
     toolSettings(caller, project.sentRoot),
+    roots !== null && mayLeave
+      ? userPackagesToCompare(
+          { roots, cwd: caller.cwd },
+          { ...caller, machine: probe.facts() },
+          (phrases) => environments.unnamedIn(roots, phrases),
+        )
+      : [],
     captureContext(source, runsHereAsSubmitter),
   ]);
+  const settings = [...ofTools, ...ofPackages];
 
   return {
     ...(settings.length > 0 && { settings }),

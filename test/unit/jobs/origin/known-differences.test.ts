@@ -2,6 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { otherSettings } from '../../../../src/commands/index.ts';
 import { defaultClassLists } from '../../../../src/commands/rules/classes/class-lists.ts';
 import { NEUTRAL_TERMS } from '../../../../src/commands/rules/placement-request.ts';
 import {
@@ -18,7 +19,7 @@ import type { Facts } from '../../../../src/protocol/mesh/facts.ts';
 import { type JobId, seededRandom } from '../../../../src/util/index.ts';
 import { lineSpec, SHIPPED } from '../../../fixtures/plain-spec.ts';
 import { temporaryFolders, writeTree } from '../../../fixtures/temporary-folder.ts';
-import { candidate } from '../rules/scheduling/nodes.ts';
+import { candidate, FACTS } from '../rules/scheduling/nodes.ts';
 import { NEW_NODE } from './new-node.ts';
 
 const folder = temporaryFolders();
@@ -115,6 +116,78 @@ describe('generators, formatters and linters', () => {
   it('a package script that finds its linter in node_modules goes to a node with another one', async () => {
     const project = { ...desk.project, 'node_modules/.bin/shellcheck': '' };
     expect((await prepared('npm run lint', { ...desk, project })).againstTower).toEqual([]);
+  });
+});
+
+describe('a GPU', () => {
+  const desk: Desk = {
+    here: { gpus: ['NVIDIA GeForce RTX 4090'] },
+    tower: { gpus: ['Intel UHD Graphics 630'] },
+    project: { 'pyproject.toml': '[project]\ndependencies = ["torch>=2"]\n', 'train.py': '' },
+  };
+
+  it.each([
+    { line: 'pytest', dependency: 'torch>=2' },
+    { line: 'python train.py', dependency: 'jax[cuda12]' },
+    { line: 'uv run python -m train', dependency: 'tensorflow' },
+    { line: 'python3 -m unittest', dependency: 'cupy-cuda12x==13.0' },
+  ])('`$line` with $dependency avoids a node without an NVIDIA GPU', async (row) => {
+    const project = { 'requirements.txt': `${row.dependency}\n` };
+    expect((await prepared(row.line, { ...desk, project })).againstTower).toEqual([
+      expect.stringContaining('has no NVIDIA GPU'),
+    ]);
+  });
+
+  it.each<{ why: string; line: string; change?: Desk }>([
+    { why: 'it is a linter', line: 'ruff check . && python -m mypy .' },
+    { why: 'it is of another language', line: 'cargo test' },
+    { why: 'the line hides the GPU', line: 'CUDA_VISIBLE_DEVICES= pytest' },
+    { why: 'the shell hides it', line: 'pytest', change: { env: { CUDA_VISIBLE_DEVICES: '-1' } } },
+    { why: 'this machine has none', line: 'pytest', change: { here: { gpus: ['Apple M3'] } } },
+    { why: 'tower has one', line: 'pytest', change: { tower: { gpus: ['Tesla T4'] } } },
+    { why: 'no dependency uses one', line: 'pytest', change: { project: {} } },
+  ])('`$line` goes to tower whatever the GPU here, if $why', async ({ line, change }) => {
+    expect((await prepared(line, { ...desk, ...change })).againstTower).toEqual([]);
+  });
+});
+
+describe('the packages of `pip install --user`', () => {
+  const SITE = '.local/lib/python3.12/site-packages';
+  const machine = { ...FACTS, tools: { python3: '3.12.3' } };
+  const homeWith = (version: string): Files => ({
+    [`${SITE}/PyYAML-${version}.dist-info/RECORD`]: 'yaml/__init__.py,,\nyaml/nodes.py,,\n',
+  });
+  const IMPORTS = { 'test_a.py': 'import yaml\n' };
+  const DECLARES = { 'requirements.txt': 'pyyaml\n' };
+
+  async function differences(line: string, desk: Desk, homeOfTower: Files): Promise<string[]> {
+    const { job } = await prepared(line, { here: machine, home: homeWith('6.0.2'), ...desk });
+    return otherSettings(job.settings ?? [], { env: { HOME: folderWith(homeOfTower) }, machine });
+  }
+
+  it.each<{ what: string; desk: Desk; there: Files }>([
+    { what: 'an older one that is imported', desk: { project: IMPORTS }, there: homeWith('5.4') },
+    { what: 'an older one that is declared', desk: { project: DECLARES }, there: homeWith('5.4') },
+    { what: 'none of one that is imported', desk: { project: IMPORTS }, there: {} },
+    {
+      what: 'its own copy of one that is declared',
+      desk: { project: DECLARES, home: {} },
+      there: homeWith('5.4'),
+    },
+  ])('a node differs in the packages of its user if it has $what', async ({ desk, there }) => {
+    expect(await differences('python3 -m pytest', desk, there)).toEqual([
+      expect.stringMatching(/pip install --user.*pyyaml/),
+    ]);
+  });
+
+  it.each([
+    { why: 'the versions are equal', line: 'pytest', project: IMPORTS, version: '6.0.2' },
+    { why: 'the package is only mentioned', line: 'pytest', project: { 'a.py': '# yaml, PyYAML' } },
+    { why: 'uv makes the environment', line: 'uv run pytest', project: IMPORTS },
+    { why: 'no Python runs', line: 'cargo test', project: IMPORTS },
+  ])("the user's packages speak against no node if $why", async (row) => {
+    const there = homeWith(row.version ?? '5.4');
+    expect(await differences(row.line, { project: row.project }, there)).toEqual([]);
   });
 });
 
