@@ -2,6 +2,7 @@
 import { dirname, join, resolve } from 'node:path';
 import { type Variables, wordSet } from '../../util/index.ts';
 import { CONTAINER_TOOLS } from '../rules/classes/containers.ts';
+import { type FileSearch, includedPath, INCLUDES_MAX } from '../tools/included-files.ts';
 import { existingAmong } from '../tools/project-files.ts';
 import { stepsOfTaskipy } from './named-tasks.ts';
 import {
@@ -109,17 +110,55 @@ async function stepsIn(file: Taskfile, name: string, call: TaskCall): Promise<re
   return steps.flat();
 }
 
+const varsOf = (data: Table): Table => tableOf(data['vars']);
+
+/** Undefined if the file does not exist, or if its name can't be known. */
+async function pathOfIncluded(
+  included: unknown,
+  from: string,
+  variables: readonly Table[],
+  search: FileSearch,
+): Promise<string | undefined> {
+  const [written] = textsOf(valueAt(included, 'taskfile') ?? included);
+  if (written === undefined) return undefined;
+
+  const scopes = [search.env, { TASKFILE_DIR: dirname(from) }, ...variables];
+  const at = includedPath(dirname(from), fillTemplate(written, scopes, VARIABLE_DEPTH_MAX), search);
+  const paths = /\.ya?ml$/.test(at) ? [at] : TASKFILES.map((one) => join(at, one));
+  return (await existingAmong(paths, search.reader))[0];
+}
+
+/** Task loads all of them, whichever task is called. */
+export async function includedTaskfiles(folder: string, search: FileSearch): Promise<string[]> {
+  const first = await findAbove({ folder, reader: search.reader }, TASKFILES);
+  if (first === null) return [];
+
+  // The loop also reaches the files that it adds, each with the variables of those that include it.
+  const files = new Map<string, readonly Table[]>([[first, [{ ROOT_DIR: dirname(first) }]]]);
+  for (const [from, outer] of files) {
+    const data = (await readData(from, search.reader)) ?? {};
+    const variables = [...outer, varsOf(data)];
+    for (const included of Object.values(tableOf(data['includes'])).slice(0, INCLUDES_MAX)) {
+      const path = await pathOfIncluded(included, from, variables, search);
+      if (path !== undefined && files.size <= INCLUDES_MAX) files.getOrInsert(path, variables);
+    }
+  }
+  return [...files.keys()].slice(1);
+}
+
 async function stepsInIncluded(
   included: unknown,
   file: Taskfile,
   name: string,
   call: TaskCall,
 ): Promise<readonly TaskStep[]> {
-  const [place] = textsOf(valueAt(included, 'taskfile') ?? included);
-  const at = resolve(dirname(file.path), place ?? '');
-  const paths = /\.ya?ml$/.test(at) ? [at] : TASKFILES.map((one) => join(at, one));
-  const [path] = await existingAmong(paths, call.reader);
-  if (place === undefined || path === undefined) return [];
+  const path = await pathOfIncluded(
+    included,
+    file.path,
+    [...file.outer.map(varsOf), file.given],
+    call,
+  );
+  if (path === undefined) return [];
 
   const [dir] = textsOf(valueAt(included, 'dir'));
   const folder = dir === undefined ? file.folder : resolve(dirname(file.path), dir);

@@ -19,6 +19,7 @@ import { flowOfLine } from '../rules/shell/shell-flow.ts';
 import { keyOfTasks, likenessOf, type TaskWalk, walkTasks } from '../tasks/followed-tasks.ts';
 import { lookupIn } from '../rules/shell/script-texts.ts';
 import { ANY_MANAGER } from '../rules/shell/package-scripts.ts';
+import { type FileSearch, withImports, withIncludes } from './included-files.ts';
 import { readScripts } from './project-files.ts';
 import {
   ACCEPTS_FOLDER,
@@ -46,8 +47,7 @@ interface Source {
   /** Tells this use of the file from all others. */
   readonly key: string;
   readonly text: string;
-  /** For a makefile with includes: its text without theirs, which names the default goal. */
-  readonly ownText?: string | undefined;
+  readonly includes?: readonly string[];
   /** Null for a shell script. */
   readonly goals: readonly string[] | null;
   /** Where its lines run, if that is not the folder of the call. */
@@ -127,15 +127,17 @@ export async function callsOf(
     const call = { ...callOf(found.invocation, start, env['HOME'] ?? homedir()), ...found };
     if (await addTasks(call, directoryOf(call.invocation, start.cwd))) continue;
 
-    const source = followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, reader) : null;
+    const source =
+      followedKeys.size < FILES_FOLLOWED_MAX ? await sourceOf(call, { reader, env }) : null;
     if (source === null || followedKeys.has(source.key)) {
       calls.push({ ...call, isRead: source !== null });
       continue;
     }
 
     followedKeys.add(source.key);
-    const { folder = call.folder } = source;
-    addFollowed(call, await follow(source, folder, reader, { ...env, ...call.variables }), folder);
+    const { folder = call.folder, includes = [] } = source;
+    const followed = await follow(source, folder, reader, { ...env, ...call.variables });
+    addFollowed({ ...call, includes }, followed, folder);
   }
   return calls;
 }
@@ -173,14 +175,14 @@ const withFindings = (call: ToolCall, followed: Followed): ToolCall => ({
 });
 
 /** Null if the call runs no makefile and no shell script. */
-export function sourceOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
-  if (call.program === 'make') return makefileOf(call, reader);
-  return call.program === 'just' ? justfileOf(call, reader) : scriptOf(call, reader);
+export function sourceOf(call: ToolCall, search: FileSearch): Promise<Source | null> {
+  if (call.program === 'make') return makefileOf(call, search);
+  return call.program === 'just' ? justfileOf(call, search) : scriptOf(call, search.reader);
 }
 
 const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
 
-async function justfileOf(call: ToolCall, reader: SmallFileReader): Promise<Source | null> {
+async function justfileOf(call: ToolCall, search: FileSearch): Promise<Source | null> {
   const named = plainOptionValue(call.words, /^(?:-f|--justfile)$/);
   const paths =
     named === undefined
@@ -189,37 +191,27 @@ async function justfileOf(call: ToolCall, reader: SmallFileReader): Promise<Sour
 
   const goals = tasksOf(call.invocation) ?? [];
   for (const path of paths) {
-    const text = await reader.text(path);
-    if (text === null) continue;
+    if ((await search.reader.text(path)) === null) continue;
+    const { text, includes } = await withImports(path, search);
     const key = `${path} ${goals.join(' ')}`;
-    return { key, text: makefileOfJustfile(text), goals, folder: dirname(path) };
+    return { key, text: makefileOfJustfile(text), includes, goals, folder: dirname(path) };
   }
   return null;
 }
 
 const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
-const INCLUDE = /^[-s]?include[ \t]+([^\s$]+)/gm;
 
-async function makefileOf(call: ToolCall, reader: SmallFileReader): Promise<Source> {
+async function makefileOf(call: ToolCall, search: FileSearch): Promise<Source> {
   const { words, operands, folder } = call;
-  const read = (names: readonly string[]) =>
-    Promise.all(names.map((name) => reader.text(resolve(folder, name))));
-
   const named = plainOptionValue(words, MANIFEST_OPTION);
-  const candidates = await read(named === undefined ? MAKEFILES : [named]);
+  const paths = (named === undefined ? MAKEFILES : [named]).map((name) => resolve(folder, name));
+  const candidates = await Promise.all(paths.map((path) => search.reader.text(path)));
   const own = candidates.find((text) => text !== null) ?? '';
-  const includedNames = [...own.matchAll(INCLUDE)].map(([, name = '']) => name);
-  const included = await read(includedNames.slice(0, FILES_FOLLOWED_MAX));
-  const textOf = (name: string): string => included[includedNames.indexOf(name)] ?? '';
 
   const assignments = operands.filter((operand) => operand.includes('='));
   const goals = [...new Set([...(tasksOf(call.invocation) ?? []), ...assignments])];
-  return {
-    key: `${folder} ${named} ${goals.join(' ')}`,
-    text: own.replace(INCLUDE, (_, name: string) => `${textOf(name)}\n#`),
-    ownText: included.some((text) => text !== null) ? own : undefined,
-    goals,
-  };
+  const key = `${folder} ${named} ${goals.join(' ')}`;
+  return { key, goals, ...(await withIncludes(own, call, search)) };
 }
 
 /** A text without a `#!` line is run by a shell, too. Machine code holds NUL. */
@@ -278,14 +270,13 @@ export async function follow(
 }
 
 function walkSource(
-  { text, ownText, goals }: Source,
+  { text, goals }: Source,
   scripts: Readonly<Record<string, string>>,
   env: Variables,
 ): FollowedSource {
   const makefile = goals && new Makefile(text, goals, env);
-  const own = ownText === undefined ? undefined : new Makefile(ownText, [], env);
   const { lines, guessed, ofTasks, ...recipes } = makefile
-    ? recipesOf(makefile, own?.firstTarget)
+    ? recipesOf(makefile)
     : asOneRecipe(text);
 
   // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.

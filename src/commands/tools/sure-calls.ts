@@ -52,7 +52,7 @@ export async function surelyCallsContainerTool(
       return counts(invocation, line) && hasSureProgram(found, (one) => CONTAINER_TOOLS.has(one));
 
     const call = callOf(invocation, start, env['HOME'] ?? homedir());
-    const source = await sourceOf(call, reader);
+    const source = await sourceOf(call, { reader, env });
     const subcommand = invocation.args[0]?.text;
     const folder = source ? (source.folder ?? call.folder) : directoryOf(invocation, start.cwd);
     const key = source ? `${source.key} ${subcommand}` : keyOfTasks(invocation, folder);

@@ -28,6 +28,8 @@ export interface ToolCall extends SeenCall, Pick<Invocation, 'name' | 'program'>
    * What the call's makefile or shell script writes and removes. Relative paths begin at `folder`.
    */
   readonly changes?: readonly NamedFile[];
+  /** The absolute paths of the files that its makefile or justfile includes. */
+  readonly includes?: readonly string[];
   /** The call in whose makefile or script it stands. */
   readonly caller?: ToolCall | undefined;
   /** One call stands for those of all packages that are alike. They run in these directories. */

@@ -4,13 +4,14 @@ import { relative, resolve } from 'node:path';
 import { type Search, SSH_ADDRESS, type ToolReads } from '../../toolchains/forms/tool-reads.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { escapeControls, namesOf } from '../../util/index.ts';
-import { filesOutside, isInProject, type JobFolders } from '../outside-files.ts';
+import { filesOutside, isInProject, type JobFolders, stayFor } from '../outside-files.ts';
 import type { NamedFile } from '../rules/line-needs.ts';
 import type { ReasonToStay } from '../rules/reasons-to-stay.ts';
 import { UNKNOWN_DIRECTORY } from '../rules/shell/shell-scope.ts';
 import { pathsOf } from '../rules/shell/word-paths.ts';
 import { readsOf } from '../rules/tools/tool-reads.ts';
 import { findAbove } from '../tasks/task-call.ts';
+import { includedTaskfiles } from '../tasks/taskfile.ts';
 import { skippedRestoreOf } from './dotnet-restore.ts';
 import { ManifestWalk } from './manifest-walk.ts';
 import { kernelInHome } from './notebook-kernels.ts';
@@ -46,6 +47,9 @@ export async function whatIsOutside(
   if (named.length > 0) texts.unshift(`it names ${namesOf(named)}, outside the project`);
   if (texts.length > 0) return { kind: 'outside need', text: texts.join('; ') };
 
+  const included = await includesOutside(job, caller);
+  if (included !== null) return included;
+
   const folders = await toolFoldersOutside(job, calls);
   if (folders.length === 0) return null;
   return {
@@ -64,6 +68,17 @@ function whyPackagesKeepHere(needs: readonly OutsideNeed[]): ReasonToStay | null
   const step = `install the packages in this work tree, or make its node_modules a link to ${folder}`;
   const text = `it uses the node_modules of the checkout above, outside the project (${step})`;
   return { kind: 'packages above', text, step };
+}
+
+async function includesOutside(job: JobFolders, caller: Caller): Promise<ReasonToStay | null> {
+  for (const { name, program, folder, includes = [] } of caller.calls) {
+    const paths = program === 'task' ? await includedTaskfiles(folder, caller) : includes;
+    const files = paths.map((path): NamedFile => ({ path, access: 'read' }));
+    const outside = await filesOutside(job, files);
+    if (outside.length > 0)
+      return stayFor('outside need', `${name} includes ${namesOf(outside)}, outside the project`);
+  }
+  return null;
 }
 
 /** Finds folders outside the project in which a makefile's recipe or a script runs a tool. */

@@ -11,11 +11,11 @@ import { lineSpec } from '../../fixtures/plain-spec.ts';
 import { folderOfRun } from '../../fixtures/run-folder.ts';
 import { writeTree } from '../../fixtures/temporary-folder.ts';
 
-const MAKEFILE = `include db.mk
-COMPOSE ?= docker compose
+const MAKEFILE = `COMPOSE ?= docker compose
 CLIENT = true
 .PHONY: all notes.txt
 all: app
+include db.mk
 app: main.c
 \t$(CC) -o $@ main.c
 paper.pdf: paper.tex

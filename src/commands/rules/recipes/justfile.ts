@@ -1,5 +1,4 @@
-// Rewrites a justfile as a makefile, so that `recipesOf` can read it. Imports and modules are not
-// followed, and every expression but a plain variable is unknown.
+// Rewrites a justfile as a makefile. Every expression but a plain variable is unknown.
 
 const ALIAS = /^alias\s+([\w-]+)\s*:=\s*([\w-]+)/;
 const VARIABLE = /^(?:export\s+)?([\w-]+)\s*:=\s*(["'])([^"']*)\2\s*$/;

@@ -5,12 +5,12 @@ import {
   assignedText,
   LINE_CHARS_MAX,
   type Makefile,
+  namesInList,
   type Place,
   replacesValue,
   type Rule,
   VARIABLE,
   withoutCalls,
-  wordsIn,
 } from './makefile.ts';
 import { fitsPattern, forShell } from './recipes.ts';
 
@@ -36,7 +36,7 @@ export function flowOfMakefile(makefile: Makefile, flowOfLine: (line: string) =>
     kind: 'shell',
     parts: partsByTarget.getOrInsert(target, []),
   });
-  const flowOfTargets = (list: string): Flow => sequenceOf(wordsIn(list).map(flowOfTarget));
+  const flowOfTargets = (list: string): Flow => sequenceOf(namesInList(list).map(flowOfTarget));
 
   const flowOfCommand = (text: string): Flow =>
     isError(text) ? { kind: 'fails' } : choiceOf(versionsOf(text).map(forShell).map(flowOfLine));
@@ -52,7 +52,9 @@ export function flowOfMakefile(makefile: Makefile, flowOfLine: (line: string) =>
   /** A target whose name depends on a conditional has no sure rule. */
   const rulesOf = (target: string): Placed<Rule>[] =>
     (rules.get(target) ?? []).flatMap((item) => {
-      const isSure = versionsOf(item.written.targets).every((one) => wordsIn(one).includes(target));
+      const isSure = versionsOf(item.written.targets).every((one) =>
+        namesInList(one).includes(target),
+      );
       return isSure && item.place !== null ? { item, place: item.place } : [];
     });
   const hasRecipe = ({ item }: Placed<Rule>): boolean =>

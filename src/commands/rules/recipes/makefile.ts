@@ -70,7 +70,9 @@ interface Expansion {
   readonly ofEnvironment: readonly string[];
 }
 
-export const wordsIn = (list: string): string[] => list.match(/\S+/g) ?? [];
+const joinedLinesOf = (text: string): string[] => text.replace(CONTINUATION, ' ').split(/\r?\n/);
+
+export const namesInList = (list: string): string[] => list.match(/\S+/g) ?? [];
 
 export const replacesValue = (operator: string): boolean =>
   operator === '' || operator.startsWith(':');
@@ -105,6 +107,14 @@ export class MakeVariables {
       name,
       assignedText(value).replace(`$(${name})`, () => earlier),
     );
+  }
+
+  /** Takes the assignments in a part of a makefile, for which nothing else is needed. */
+  assignAll(text: string): void {
+    for (const line of joinedLinesOf(text)) {
+      const [, name, operator = '', value = ''] = ASSIGNMENT.exec(line.replace(/^ +/, '')) ?? [];
+      if (name !== undefined) this.assign(name, operator, value.slice(0, LINE_CHARS_MAX));
+    }
   }
 
   /** @param budget is reduced by the characters that are filled in, so several calls may share one */
@@ -160,7 +170,7 @@ export class Makefile {
 
     // The operands come last, since they win over what the makefile sets.
     const assignments = operands.flatMap((one) => (one.includes('=') ? `export ${one}` : []));
-    for (const line of [...text.replace(CONTINUATION, ' ').split(/\r?\n/), ...assignments])
+    for (const line of [...joinedLinesOf(text), ...assignments])
       this.#readLine(line.slice(0, LINE_CHARS_MAX));
   }
 
@@ -231,7 +241,7 @@ export class Makefile {
     if (targets === undefined) return;
 
     const wordsOf = (list: string): string[] =>
-      wordsIn(this.variables.expand(list, this.#budgetOfRules).text);
+      namesInList(this.variables.expand(list, this.#budgetOfRules).text);
     const written = { targets, prerequisites };
     this.#latestRule = { prerequisites: wordsOf(prerequisites), written, place, lines: [] };
     this.#isInRecipe = true;
