@@ -60,6 +60,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'mcp/tools/run-arguments.ts split': OTHER_MEANING,
   'sync/origin/project-settings.ts sections': OTHER_MEANING,
   'sync/rules/tool-config-files.ts CONFIG_EXTENSIONS': OTHER_MEANING,
+  'sync/scan/secret-places.ts CODE': OTHER_MEANING,
 };
 
 /** These are also words or extensions, so they count only in a list that names other tools. */

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { existsSync } from 'node:fs';
+import { chmodSync, existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject, SecretsReport } from '../../src/protocol/control-reports.ts';
@@ -200,6 +200,63 @@ describe('a job that has to leave', () => {
     const project = shop({ SHOP_DSN: DSN, THEME: 'shop-theme' });
     const ran = await project.meshwork(`run --on tower ${words} printenv SHOP_DSN THEME`);
     expect(ran).toMatchObject({ out });
+  });
+
+  it('a light command gets no variable of the 65th undecided file', async () => {
+    const settings = `token = k3x9${drawn()}\n`;
+    const files = Array.from({ length: 64 }, (_, at) => [`${at}.cfg`, settings]);
+    const project = shop(
+      { LATE_DSN: DSN },
+      { ...Object.fromEntries(files), '.gitignore': '*.cfg', 'z.cfg': `${settings}LATE_DSN=a\n` },
+    );
+    expect((await project.meshwork('run --on tower -- printenv LATE_DSN')).out).toBe('');
+  });
+
+  const WITHOUT_FILES = 'run --on tower --no-sync -- printenv SHOP_DSN THEME';
+
+  it('`--no-sync` sends no variable of an undecided file', async () => {
+    const project = shop({ SHOP_DSN: DSN, THEME: 'shop-theme' });
+    expect((await project.meshwork(WITHOUT_FILES)).out).toBe('shop-theme\n');
+  });
+
+  it('`--no-sync` sends the variables of a tracked `.envrc` and of a sent file', async () => {
+    const files = { '.envrc': 'export THEME=shop-theme\n' };
+    const project = shop({ SHOP_DSN: DSN, THEME: 'shop-theme' }, files);
+    gitRunner(gitEnvironment(project.cwd))(project.cwd, 'add', '.envrc');
+    await project.meshwork('secrets send .env');
+    expect((await project.meshwork(WITHOUT_FILES)).out).toBe(`${DSN}\nshop-theme\n`);
+  });
+
+  function withDatabase() {
+    const DATABASE_URL = `postgres://ada:${drawn()}@db.invalid/app`;
+    const files = {
+      'report.sh': 'echo "${DATABASE_URL:-default}"\n',
+      'report.js': 'console.log(process.env.DATABASE_URL ?? "default");\n',
+    };
+    const project = shop({ DATABASE_URL }, files);
+    chmodSync(join(project.cwd, 'report.sh'), 0o755);
+    return (words: string) => project.meshwork(`run --on tower --exclude .env ${words}`);
+  }
+
+  it.each(['-- ./report.sh', '-- sh report.sh', '-- node report.js', '-- printenv DATABASE_URL'])(
+    '`%s` is refused, since it names an undecided URL with a password',
+    async (words) => {
+      expect(await withDatabase()(words)).toMatchObject({
+        code: 125,
+        said: expect.stringContaining('secrets send DATABASE_URL'),
+      });
+    },
+  );
+
+  it.each([
+    { words: '--env DATABASE_URL -- ./report.sh', out: 'db.invalid' },
+    { words: '-- env DATABASE_URL=other ./report.sh', out: 'other' },
+    { words: '-- make build', out: 'built' },
+  ])('`$words` does not miss that URL, and runs', async ({ words, out }) => {
+    expect(await withDatabase()(words)).toMatchObject({
+      code: 0,
+      out: expect.stringContaining(out),
+    });
   });
 
   it('a variable that is only named like a secret does not stop it', async () => {

@@ -124,7 +124,7 @@ export class EnvironmentFilter {
   readonly #logins = new RecentMap<NodeId, LoginReport>(LOGINS_KEPT_MAX);
   /** What `readSkippedFiles` has found, by directory. It lasts as long as a job has that environment. */
   readonly #ofSkippedFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
-  /** What `readExcludedFiles` has found, by the job's options for files. */
+  /** What `readExcludedFiles` has found, by a part of the job's spec that its copies share. */
   readonly #ofExcludedFiles = new WeakMap<object, readonly string[]>();
 
   constructor(options: EnvironmentFilterOptions) {
@@ -148,13 +148,14 @@ export class EnvironmentFilter {
 
   /** Withholds the variables that the secrets of `--exclude` set, and those of `undecided`. */
   async readExcludedFiles(
-    { spec: { sync }, environment }: SubmittedJob,
+    { spec, environment }: SubmittedJob,
     root: string,
     undecided: readonly string[],
   ): Promise<void> {
-    if (environment === null || sync === null) return;
-    const files = [...sync.exclude, ...undecided];
-    this.#ofExcludedFiles.set(sync, await variablesOfExcludedFiles(root, files, environment));
+    if (environment === null) return;
+    const excluded = spec.sync?.exclude ?? [];
+    const names = await variablesOfExcludedFiles(root, excluded, undecided, environment);
+    this.#ofExcludedFiles.set(spec.sync ?? spec.env, names);
   }
 
   /**
@@ -171,7 +172,7 @@ export class EnvironmentFilter {
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
     const stored = this.#decisionsOf(root);
     if (stored instanceof MeshError) return onlyNamedVariables(spec, stored);
-    const excluded = (spec.sync && this.#ofExcludedFiles.get(spec.sync)) ?? [];
+    const excluded = this.#ofExcludedFiles.get(spec.sync ?? spec.env) ?? [];
     const decisions = {
       ...Object.fromEntries(excluded.map((name) => [name, 'skip'] as const)),
       ...stored,
@@ -238,6 +239,19 @@ export class EnvironmentFilter {
       ({ name, why }) => why === 'skipped file' && !isAgentCredential(name, submitter.variables),
     );
     return asSecrets(ofSkipped, submitter);
+  }
+
+  /** Those of the named variables that are undecided secrets. */
+  async undecidedAmong(
+    { spec, environment }: SubmittedJob,
+    roots: readonly string[],
+    names: readonly string[],
+  ): Promise<UndecidedSecret[]> {
+    const submitter = await this.#submitterIn(roots, spec, environment ?? {});
+    const named = undecidedVariables(submitter).filter(
+      ({ name, kind }) => names.includes(name) && kind !== 'setting',
+    );
+    return asSecrets(named, submitter);
   }
 
   /** The variables that would need a decision once these files below the root are skipped. */

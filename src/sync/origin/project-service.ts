@@ -11,6 +11,7 @@ import {
   RecentMap,
   type Result,
   textOfBytes,
+  type Variables,
 } from '../../util/index.ts';
 import type { Classification } from '../../commands/rules/classify.ts';
 import {
@@ -65,7 +66,7 @@ import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { ScanQueue } from './scan-queue.ts';
 import type { SecretDecisions } from './secret-decisions.ts';
-import { whyBundleStays } from './skipped-files.ts';
+import { secretNamesAround, variablesOfExcludedFiles, whyBundleStays } from './skipped-files.ts';
 import { checkSyncGlobs, outputGlobsOf } from './typed-globs.ts';
 import {
   budgetOf,
@@ -356,6 +357,24 @@ export class ProjectService {
     // The files are read anew, so the file watcher is good enough for finding them.
     const surveyed = await this.#surveyAround(spec, { isBusy: true });
     return surveyed?.lockfileHash ?? '';
+  }
+
+  /**
+   * For a job that sends no files, the undecided secrets from which its shell may have variables.
+   * The project is scanned only if a file on the way to the job's folder sets one of them.
+   */
+  async undecidedAround(
+    spec: JobSpec,
+    env: Variables,
+  ): Promise<{ readonly root: string; readonly undecided: readonly string[] } | null> {
+    const found = await this.#options.files.findProject(spec.cwd, null);
+    if (!found.ok || found.value === null) return null;
+
+    const { root } = found.value;
+    const suspects = await secretNamesAround(root, spec.cwd);
+    if ((await variablesOfExcludedFiles(root, [], suspects, env)).length === 0) return null;
+    const surveyed = await this.#surveyAround(spec, { isBusy: true });
+    return { root, undecided: surveyed?.undecided ?? suspects };
   }
 
   async #surveyAround(

@@ -95,16 +95,46 @@ export async function variablesOfSkippedFiles(
   return [...secrets];
 }
 
-/** The same for the secrets that one command goes without, since they are excluded or undecided. */
+/**
+ * The same for the secrets that one command goes without.
+ * @param excluded these may be any files
+ * @param undecided these are known to be secrets
+ */
 export async function variablesOfExcludedFiles(
   root: string,
   excluded: readonly string[],
+  undecided: readonly string[],
   env: Variables,
 ): Promise<string[]> {
-  const secrets = await secretsAmong(root, excluded, new SmallFileReader());
+  const secrets = [...undecided, ...(await secretsAmong(root, excluded, new SmallFileReader()))];
   if (secrets.length === 0) return [];
   const decisions = Object.fromEntries(secrets.map((path) => [path, 'skip'] as const));
   return variablesOfSkippedFiles([{ root, otherWorkTrees: [], decisions }], root, env);
+}
+
+/** The files on the way from the root to `cwd` that are named like secrets, relative to the root. */
+export async function secretNamesAround(root: string, cwd: string): Promise<string[]> {
+  const folders = foldersOnWay(root, await realPathOf(cwd));
+  return (await pathsIn(folders, root, new SmallFileReader())).filter(hasSecretName);
+}
+
+const hasSecretName = (path: string): boolean => classifySecret(path, true) === 'secret';
+
+const foldersOnWay = (root: string, cwd: string): string[] =>
+  withParents(cwd).filter((folder) => holdsPath(root, folder));
+
+/** What lies directly in the folders, relative to the root. */
+async function pathsIn(
+  folders: readonly string[],
+  root: string,
+  reader: SmallFileReader,
+): Promise<string[]> {
+  const listed = await Promise.all(
+    folders.map(async (folder) =>
+      (await reader.names(folder)).map((name) => relative(root, join(folder, name))),
+    ),
+  );
+  return listed.flat();
 }
 
 /**
@@ -138,17 +168,13 @@ async function skippedFilesOf(
   const named = Object.keys(decisions).map((key) => (isUtf8(key) ? textOfBytes(key) : key));
   const folders = [
     ...named.filter((path) => path.endsWith('/')).map((path) => join(root, path)),
-    ...withParents(cwd).filter((folder) => holdsPath(root, folder)),
+    ...foldersOnWay(root, cwd),
   ];
-  const listed = await Promise.all(
-    folders.map(async (folder) =>
-      (await reader.names(folder)).map((name) => relative(root, join(folder, name))),
-    ),
-  );
+  const listed = await pathsIn(folders, root, reader);
 
   const decided = new DecidedSecrets(decisions);
   const isSkipped = (path: string): boolean => skips(decided, bytesOfText(path));
-  const inFolders = [...new Set(listed.flat())].filter((path) => !named.includes(path));
+  const inFolders = [...new Set(listed).difference(new Set(named))];
   const secrets = await secretsAmong(root, inFolders.filter(isSkipped), reader);
   return [...named.filter(isSkipped), ...secrets].flatMap((path) =>
     [root, ...otherWorkTrees].map((top) => join(top, path)),
@@ -161,7 +187,6 @@ async function secretsAmong(
   paths: readonly string[],
   reader: SmallFileReader,
 ): Promise<string[]> {
-  const hasSecretName = (path: string): boolean => classifySecret(path, true) === 'secret';
   const others = paths.filter((path) => !hasSecretName(path) && isSearched(path, null));
   const searched = others.toSorted().slice(0, FILES_MAX);
   const texts = await Promise.all(

@@ -10,6 +10,7 @@ import {
   describesMachine,
   isAgentCredential,
   isForBundles,
+  isNamedLikeSecret,
   isOfTool,
   looksSecret,
   mayBeUserSet,
@@ -25,7 +26,7 @@ export interface UndecidedVariable {
    */
   readonly kind: 'bundle' | 'secret' | 'skipped file' | 'setting';
   /** Why it is withheld. A `place` is a path outside the project, or one of this machine. */
-  readonly why: 'skipped file' | 'password in url' | 'name' | 'size' | 'place';
+  readonly why: 'skipped file' | 'password in url' | 'name' | 'token' | 'size' | 'place';
 }
 
 /** The withheld variables that keep a command here if it may use them. */
@@ -51,7 +52,8 @@ export function undecidedVariables(submitter: Submitter): UndecidedVariable[] {
     if (kind === 'setting') return 'place';
     if (ofSkippedFiles.includes(name)) return 'skipped file';
     if (passed.withPasswords.includes(name)) return 'password in url';
-    return looksSecret(name, variables[name] ?? '') ? 'name' : 'place';
+    if (!looksSecret(name, variables[name] ?? '')) return 'place';
+    return isNamedLikeSecret(name) ? 'name' : 'token';
   };
   return Object.keys(variables)
     .toSorted()
@@ -78,6 +80,7 @@ function isInstallation(path: string, variables: Variables): boolean {
 
 const WHY_IT_COUNTS: Readonly<Record<UndecidedVariable['why'], string>> = {
   name: WHY_SECRET.name,
+  token: 'with a token as its value',
   'password in url': WHY_SECRET['url password'],
   'skipped file': 'set by a skipped file',
   place: 'with a path of this machine',

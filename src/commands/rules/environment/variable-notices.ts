@@ -61,7 +61,7 @@ export function noticesOf(
   const secretsNotSent = (why: string, names: readonly string[]): string | null =>
     notSent(why, names, remedyForSecrets(names, option) ?? remedyByOption);
   const aboutSecrets = [
-    secretsNotSent('they are named like secrets', secrets),
+    secretsNotSent('they look like secrets', secrets),
     secretsNotSent('they hold a URL with a password', withPasswords),
   ].filter((notice) => notice !== null);
   const aboutSkipped =

@@ -99,8 +99,8 @@ const OF_ONE_PLATFORM =
  * `--env NAME`.
  */
 const isSecretName = matcherOf(
-  '*TOKEN *TOKENS *_TOKEN_* *SECRET* *PASSWORD* *PASSWD* *PASSPHRASE* *_PASS *_PWD *CREDENTIAL*',
-  'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_PAT *_AUTH *_COOKIE',
+  '*TOKEN *TOKENS *_TOKEN_* *SECRET* *PASSWORD* *PASSWD* *PASSPHRASE* *_PASS *_PW *_PWD *CREDENTIAL*',
+  'KEY *_KEY *_KEYS *APIKEY *API_KEY* *ACCESS_KEY* *PRIVATE_KEY* *_SK *_PAT *_AUTH *_COOKIE',
 );
 
 /**
@@ -185,5 +185,9 @@ export function isAgentCredential(name: string, env: Variables): boolean {
   return name === 'GOOGLE_APPLICATION_CREDENTIALS' && usesGoogle;
 }
 
+/** How the tokens of Stripe, GitHub, GitLab, Slack, npm, PyPI and AI services begin. */
+const TOKEN_PREFIXES = String.raw`[sr]k_(?:live|test)_|gh[pousr]_|github_pat_|glpat-|xox[abprs]-|sk-(?:ant|proj)-|pypi-Ag`;
+const TOKEN = new RegExp(String.raw`\b(?:(?:${TOKEN_PREFIXES})[\w-]{8}|(?:npm|hf)_[A-Za-z\d]{30})`);
+
 export const looksSecret = (name: string, value: string): boolean =>
-  isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value);
+  (isNamedLikeSecret(name.replaceAll(/\W/g, '_')) && !SWITCH.test(value)) || TOKEN.test(value);

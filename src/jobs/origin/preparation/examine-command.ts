@@ -61,6 +61,7 @@ export interface PreparationContext
     | 'mayLeave'
     | 'staleNotice'
     | 'placeOf'
+    | 'undecidedAround'
     | 'scannedFor'
     | 'noteVersions'
     | 'hasProductsElsewhere'
@@ -89,6 +90,7 @@ export interface PreparationContext
     | 'mayStart'
     | 'inUse'
     | 'ofSkippedFiles'
+    | 'undecidedAmong'
     | 'setByFiles'
     | 'forNode'
     | 'sentToAnyNode'
@@ -160,6 +162,8 @@ export async function examineCommand(
   const routing = await decideRouting(read, statesElsewhere ?? [], context);
   const caller = await followCalls(read, routing, context);
   const command = { ...read, routing, caller };
+  if (spec.sync === null && mayRunElsewhere(routing))
+    await readUndecidedFiles({ job, spec, environment }, context);
 
   const tasks = routing.isFreeToChoose
     ? await examineTasks(read.classified, caller, read.projectLists)
@@ -183,6 +187,15 @@ export async function examineCommand(
     checks,
     workForm: tellsWhetherItPasses(command, checks) ? workFormIn(command) : undefined,
   };
+}
+
+/** No scan follows for a job that sends no files, but the variables of its secrets must stay, too. */
+async function readUndecidedFiles(
+  submitted: Pick<ExaminedCommand, 'job' | 'spec' | 'environment'>,
+  { projects, environments }: PreparationContext,
+): Promise<void> {
+  const found = await projects.undecidedAround(submitted.spec, submitted.environment ?? {});
+  if (found !== null) await environments.readExcludedFiles(submitted, found.root, found.undecided);
 }
 
 /**

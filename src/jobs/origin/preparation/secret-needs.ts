@@ -7,6 +7,7 @@ import {
 } from '../../../commands/rules/secrets/undecided-secrets.ts';
 import { undecidedFilesOf } from '../../../sync/index.ts';
 import type { ExaminedCommand, PreparationContext } from './examine-command.ts';
+import { urlsNamedBy } from './named-urls.ts';
 import { canRunHere, variableNeedsOf, variableUseIn } from './variable-needs.ts';
 
 /**
@@ -25,9 +26,12 @@ export async function whySecretsKeepHere(
   if (scanned === null) return null;
 
   const files = undecidedFilesOf(scanned);
-  const hasToLeave = (routing.isPlacedByUser || !canRunHere(command)) && !mayGoWithout(command);
+  const cannotStay = routing.isPlacedByUser || !canRunHere(command);
+  const hasToLeave = cannotStay && !mayGoWithout(command);
   const ofSkipped = hasToLeave ? await environments.ofSkippedFiles(command, roots) : [];
-  const isStopped = hasToLeave && files.length + ofSkipped.length > 0;
+  const named = cannotStay ? await urlsNamedBy(command) : [];
+  const urls = named.length > 0 ? await environments.undecidedAmong(command, roots, named) : [];
+  const isStopped = urls.length > 0 || (hasToLeave && files.length + ofSkipped.length > 0);
   // On a node that the user has chosen, any other secret only gets a notice at the job's end.
   if (routing.isPlacedByUser && !isStopped) return null;
 
@@ -36,7 +40,7 @@ export async function whySecretsKeepHere(
     inUse ??
     (await environments.inUse(command, roots, variableNeedsOf(command), variableUseIn(command)));
   const following = await environments.setByFiles(command, root, files.map(nameOf));
-  const all = [...files, ...variables, ...ofSkipped, ...following];
+  const all = [...files, ...variables, ...ofSkipped, ...urls, ...following];
   const names = all.map(nameOf);
   const secrets = all.filter(({ name }, at) => names.indexOf(name) === at);
   if (secrets.length === 0) return null;

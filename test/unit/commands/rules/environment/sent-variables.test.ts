@@ -177,6 +177,23 @@ describe('what goes to another node', () => {
     { decisions: { NPM_TOKEN: 'send', db_password: 'skip' } },
   );
 
+  const madeUp = 'madeUp'.repeat(6);
+
+  test.each([
+    { name: 'DB_PW', parts: ['hunter2'] },
+    { name: 'MAILGUN_SK', parts: ['hush'] },
+    { name: 'PAYMENTS', parts: ['sk', 'live', madeUp] },
+    { name: 'FORGE', parts: ['ghp', madeUp] },
+    { name: 'HEADER', parts: ['Bearer github', 'pat', madeUp] },
+  ])('$name is a secret by its name or its value', ({ name, parts }) => {
+    expect(filterEnv(submitter({ [name]: parts.join('_') })).secrets).toEqual([name]);
+  });
+
+  test.each(['npm_config_ignore_scripts_of_packages', 'hf_datasets', 'task_live_reload_all_pages'])(
+    'the value %s is no token',
+    (value) => expect(sent({ MODE: value })).toEqual({ MODE: value }),
+  );
+
   test('no secret is sent without consent', () => {
     expect(filterEnv(WITH_SECRETS).everywhere).toEqual({
       NPM_TOKEN: 't',
