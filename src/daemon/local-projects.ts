@@ -106,7 +106,8 @@ export class LocalProjects implements ProjectSync {
     this.registry = new ProjectRegistry(join(home.workspaces, 'projects.json'), log);
     this.#jobs = new TreeJobs(join(home.workspaces, 'jobs'), log);
     const workTrees = new WorkTrees(join(home.workspaces, 'work-trees.json'), log);
-    this.secrets = new SecretDecisions(home.secrets, workTrees, login.env['PATH']);
+    const members = (): NodeId[] => [...options.mesh().trust.members.keys()];
+    this.secrets = new SecretDecisions(home.secrets, workTrees, login.env['PATH'], members);
 
     const shared = {
       ...options,
@@ -218,6 +219,11 @@ export class LocalProjects implements ProjectSync {
   }
 
   start(): void {
+    try {
+      this.secrets.noteFirstMembers();
+    } catch (error) {
+      this.#options.log.warn('it is not known who may get secrets', { error: messageOf(error) });
+    }
     this.#liveRounds.wake();
     const sweep = (): void => {
       void this.#sweep();

@@ -42,6 +42,10 @@ export function projectHandlers(options: ProjectRequestsOptions) {
     }),
     tree_root: (params) => findTreeRoot(options, params),
     secrets: (params, _signal, environment) => answerSecrets(options, params, environment),
+    installed: ({ node }) => {
+      options.projects.secrets.noteInstalled(node);
+      return {};
+    },
     kept_files: (params) => findKeptFiles(options, params),
     run_in_place: (params) => noteRunInPlace(options.triesByHand, params),
     circumstances: ({ spec }) => options.track.circumstances(spec),

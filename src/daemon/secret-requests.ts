@@ -4,15 +4,22 @@ import { bytesOfText, escapeControls, MeshError, namesOf, textOfBytes } from '..
 import { isAgentCredential } from '../commands/rules/environment/variable-tables.ts';
 import type { SecretDecision } from '../commands/rules/secrets/secret-files.ts';
 import type { EnvironmentFilter } from '../jobs/index.ts';
+import type { ThisNode } from '../mesh/index.ts';
 import { userFiles } from '../platform/files/user-files.ts';
 import type { ApiResults, SecretsReport } from '../protocol/control-reports.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import { type ClientEnvironment, ENV_NAME } from '../protocol/jobs/job-spec.ts';
-import { type Project, type ProjectFiles, settingsOf, variableKey } from '../sync/index.ts';
+import {
+  laterMembersNotices,
+  type Project,
+  type ProjectFiles,
+  settingsOf,
+  variableKey,
+} from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { pathBelow, projectAt } from './project-paths.ts';
 
-export interface SecretRequestsOptions {
+export interface SecretRequestsOptions extends ThisNode {
   readonly environments: Pick<EnvironmentFilter, 'undecidedIn'>;
   readonly files: ProjectFiles;
   readonly projects: LocalProjects;
@@ -74,6 +81,7 @@ export async function answerSecrets(
   const ofVariables = secrets.variablesOf(project.root);
   const stillWithheld = withheld.filter((name) => ofVariables[name] === 'send');
   if (stillWithheld.length > 0) notices.push(stillWithheldNotice(stillWithheld));
+  notices.push(...laterMembersNotices(secrets.recipientsAt(project.root), options));
   return {
     root: project.root,
     notices,

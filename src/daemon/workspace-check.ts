@@ -5,7 +5,7 @@ import type { ThisNode } from '../mesh/index.ts';
 import { nodeNamed } from '../mesh/rules/node-lookup.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { CheckReport, TreeCheck } from '../protocol/sync/check.ts';
-import { type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
+import { decisionsOf, type Project, type ProjectFiles, settingsOf } from '../sync/index.ts';
 import type { LocalProjects } from './local-projects.ts';
 import { nodesWithNames } from './node-views.ts';
 import { projectAt } from './project-paths.ts';
@@ -60,6 +60,7 @@ async function checkTreeOn(
   const link = linkTo(node);
   if (link === null)
     return err(`it ${mesh().protocols.adviceOn(node)?.text ?? 'is not linked to this node now'}`);
-  const scan = projects.service.scanRequest(project, await settingsOf(project));
+  const request = projects.service.scanRequest(project, await settingsOf(project));
+  const scan = { ...request, secrets: decisionsOf(project, projects.secrets, node) };
   return projects.rounds.check({ scan, node, nodeName }, link);
 }

@@ -560,6 +560,7 @@ export interface ApiResults {
   readonly tree_root: { readonly roots: { readonly here: string; readonly there: string } | null };
   readonly passing_project: Readonly<Record<string, never>>;
   readonly secrets: SecretsReport;
+  readonly installed: Record<string, never>;
   readonly invite: InviteReport;
   readonly join: JoinReport;
   readonly leave: LeaveReport;

@@ -232,6 +232,8 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
     decision: z.enum(['send', 'skip', 'ask']),
     files: z.array(z.string().min(1).max(4096)).max(DECISIONS_MAX),
   }),
+  /** `add` has installed this node, so it gets the secrets that the user has allowed to send. */
+  request('installed', { node: nodeIdSchema }),
   request('invite', {
     ttl_ms: z.int().min(1000).max(INVITE_TTL_MS_MAX),
     admin: z.boolean(),

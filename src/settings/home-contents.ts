@@ -65,6 +65,7 @@ const NODE_FILES = new Set([
   'runner.log.1',
   'runner.sock',
   'secret-commits.json',
+  'secret-recipients.json',
   'secrets.json',
   'shims/failed',
   'state.json',

@@ -24,9 +24,10 @@ export { type CopyLease, FirstCopies } from './origin/start/first-copies.ts';
 export { JobStarts } from './origin/start/job-starts.ts';
 export type { SentFiles } from './origin/start/start-types.ts';
 export { LiveRounds } from './origin/live-rounds.ts';
-export { settingsOf } from './origin/joined-folders.ts';
+export { decisionsOf, settingsOf } from './origin/joined-folders.ts';
 export { undecidedFilesOf } from './origin/placement-terms.ts';
 export { ProjectRegistry } from './origin/project-registry.ts';
+export { laterMembersNotices } from './origin/later-members.ts';
 export { ProjectService } from './origin/project-service.ts';
 export {
   checkProjectSettings,

@@ -37,7 +37,7 @@ const LENT: Record<string, string> = {
   '(?:read|write)JsonFile(?:Async)?': `platform/files/json-file split/history mesh/identity/* mesh/stored-state jobs/origin/history/history-file jobs/origin/journal/variable-files
     sync/origin/project-registry sync/origin/secret-decisions sync/origin/tree-jobs client/system-service
     jobs/origin/history/track-store jobs/origin/journal/back-ports-file settings/network-wish platform/machine/facts-file platform/machine/core-speed
-    jobs/containers/followed-containers sync/origin/work-trees daemon/migration/*
+    jobs/containers/followed-containers sync/origin/secrets-files sync/origin/work-trees daemon/migration/*
     platform/storage/age-limits`,
   'lstatOrNull|statOrNull|readBytes|readByteText|resolveLinks':
     'sync/files/* sync/executor/preparation sync/executor/dependency-installer',

@@ -208,12 +208,17 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
   const addedFromMac = step(async () => {
     const installed = join(made.mesh.root, 'installed');
     copyPackage('.', installed);
+    const cwd = made.mesh.folder('shop');
+    writeTree(cwd, { '.meshwork.toml': '', '.env': 'TOKEN=hush\n' });
+    await made.desk.must(['secrets', 'send', '.env'], { cwd });
     made.desk.install(join(installed, 'dist/cli.js'));
     const env = process.platform === 'linux' ? new ImitatedMac().env : {};
     const added = await made.desk
       .json(['add', 'box', '--name', 'box'], { env })
       .finally(() => made.desk.install(null));
-    return { added, job: await made.desk.run(['run', '--on', 'box', '--', 'exit 7']) };
+    const job = await made.desk.run(['run', '--on', 'box', '--', 'exit 7']);
+    const ofSecret = await made.desk.run(['run', '--on', 'box', '--', 'cat', '.env'], { cwd });
+    return { added, job, secret: ofSecret.stdout.toString() };
   });
 
   it('`add` links a machine at its port', async () => {
@@ -226,6 +231,10 @@ describe.skipIf(lacks('sshd'))('add, where the port is open', () => {
 
   it('`add` makes the machine a node that runs commands, also from another platform', async () => {
     expect((await addedFromMac()).job.code).toBe(7);
+  });
+
+  it('a node that `add` has installed gets a secret that was allowed before', async () => {
+    expect((await addedFromMac()).secret).toBe('TOKEN=hush\n');
   });
 
   const addressesOfDesk = step(async () => {

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import { chmodSync, existsSync } from 'node:fs';
+import { chmodSync, existsSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import type { RunObject, SecretsReport } from '../../src/protocol/control-reports.ts';
@@ -27,14 +27,14 @@ const DSN = drawn();
 const BUILD = 'echo "built $$(test -e .env && echo with || echo without)" | tee built';
 
 /** Its `.env` is undecided, and sets SHOP_DSN. */
-function shop(env: Texts = {}, files: Texts = {}) {
+function shop(env: Texts = {}, files: Texts = {}, nodes = mesh) {
   projects += 1;
-  const cwd = mesh.folder(`shop${projects}`);
+  const cwd = nodes.folder(`shop${projects}`);
   const Makefile = `build:\n\t@${BUILD}\n`;
   writeTree(cwd, { '.meshwork.toml': '', Makefile, '.env': `SHOP_DSN=${DSN}\n`, ...files });
   gitRunner(gitEnvironment(cwd))(cwd, 'init', '-q');
 
-  const desk = mesh.node('desk');
+  const desk = nodes.node('desk');
   return {
     cwd,
     hasBuilt: (): boolean => existsSync(join(cwd, 'built')),
@@ -59,7 +59,7 @@ function shop(env: Texts = {}, files: Texts = {}) {
       const options = { cwd, env: { TERM: 'xterm', ...env }, input: 'pipe' } as const;
       const running = startProgram('script', ['-qec', line, '/dev/null'], options);
       if (answer !== null) {
-        await until('it asks', () => running.stdoutSoFar().includes('[send/skip/STOP]'));
+        await until('it asks', () => running.stdoutSoFar().includes('/STOP]'));
         running.child.stdin?.write(answer);
       }
       const { code, stdout } = await running.done;
@@ -305,5 +305,95 @@ describe('at a terminal', () => {
 
   it('a job that can stay asks nothing', async () => {
     expect((await shop().atTerminal('run -- make build', null)).code).toBe(0);
+  });
+});
+
+describe('when `laptop` joins after `secrets send`', () => {
+  const REPORT = { Makefile: `build:\n\t@${BUILD}; echo "key=$$MAPS_KEY"\n` };
+  let grown: TestMesh;
+  let sent: Record<'file' | 'variable' | 'asked' | 'deleted' | 'stored', ReturnType<typeof shop>>;
+
+  beforeAll(async () => {
+    const facts = { desk: { cpu_percent: 99 }, laptop: { cpu_percent: 1 } };
+    grown = await TestMesh.start(['desk', 'tower', 'laptop'], { facts, pair: false });
+    const desk = grown.node('desk');
+    await grown.node('tower').enter(desk);
+    const withFile = () => shop({ SHOP_DSN: DSN }, {}, grown);
+    sent = {
+      file: withFile(),
+      variable: shop({ MAPS_KEY: 'hush' }, REPORT, grown),
+      asked: withFile(),
+      deleted: withFile(),
+      stored: withFile(),
+    };
+
+    // An earlier release has left this decision.
+    await desk.down();
+    const decisions = { [sent.stored.cwd]: { '.env': 'send' } };
+    writeTree(desk.home, { 'secrets.json': JSON.stringify(decisions) });
+    await desk.begin();
+
+    for (const project of [sent.file, sent.asked, sent.deleted])
+      await project.meshwork('secrets send .env');
+    await sent.variable.meshwork('secrets skip .env');
+    await sent.variable.meshwork('secrets send MAPS_KEY');
+    await grown.node('laptop').enter(desk);
+    await grown.linked();
+  });
+  afterAll(() => grown.stop());
+
+  const SECRETS = [
+    { kind: 'file', name: '.env', out: 'built with\n' },
+    { kind: 'stored', name: '.env', out: 'built with\n' },
+    { kind: 'variable', name: 'MAPS_KEY', out: 'built without\nkey=hush\n' },
+  ] as const;
+
+  it.each(SECRETS)('an earlier member still gets the $kind secret', async ({ kind, out }) => {
+    const ran = await sent[kind].meshwork('run --on tower -- make build');
+    expect(ran).toMatchObject({ code: 0, out });
+  });
+
+  it.each(SECRETS)('routing avoids it for the $kind secret', async ({ kind, name }) => {
+    const { out } = await sent[kind].meshwork('explain -- make test');
+    expect(out).toContain('Runs on tower');
+    expect(out).toContain(`joined after you allowed sending ${name}`);
+  });
+
+  it.each(SECRETS)('naming it is refused for the $kind secret', async ({ kind, name }) => {
+    expect(await sent[kind].meshwork('run --on laptop -- make build')).toMatchObject({
+      code: 125,
+      said: expect.stringContaining(`secrets send ${name}`),
+    });
+  });
+
+  it.each([
+    { kind: 'file', words: '-- ls .env' },
+    { kind: 'file', words: '-- printenv SHOP_DSN' },
+    { kind: 'variable', words: '-- printenv MAPS_KEY' },
+  ] as const)('`$words` runs there without the secret', async ({ kind, words }) => {
+    const { code, out } = await sent[kind].meshwork(`run --on laptop ${words}`);
+    expect(out).toBe('');
+    expect(code).toBeOneOf([1, 2]);
+  });
+
+  it('`--exclude` lets a build run there', async () => {
+    const ran = await sent.file.meshwork('run --on laptop --exclude .env -- make build');
+    expect(ran).toMatchObject({ code: 0, out: 'built without\n' });
+  });
+
+  it('a secret that is gone keeps no command from it', async () => {
+    rmSync(join(sent.deleted.cwd, '.env'));
+    expect(await sent.deleted.meshwork('run --on laptop -- make build')).toMatchObject({ code: 0 });
+  });
+
+  it('`secrets` says who does not get a secret', async () => {
+    const { out, said } = await sent.file.meshwork('secrets');
+    expect(out + said).toContain('laptop joined after you allowed sending .env');
+  });
+
+  it('naming it asks at a terminal, and the answer is kept', async () => {
+    const { shown } = await sent.asked.atTerminal('run --on laptop -- make build', 'send\r');
+    expect(shown).toMatch(/laptop joined after[^]*built with\r/);
+    expect(await sent.asked.meshwork('run --on laptop -- make build')).toMatchObject({ code: 0 });
   });
 });

@@ -1,5 +1,5 @@
 // What `meshwork add` does with a machine that is no member of this mesh yet.
-import { cliCommand, MeshError, ID_CHARS_SHOWN } from '../../util/index.ts';
+import { cliCommand, MeshError, ID_CHARS_SHOWN, type NodeId } from '../../util/index.ts';
 import { formatSshUrl } from '../../platform/ssh.ts';
 import type { JoinReport, NodeReport, StatusReport } from '../../client/types.ts';
 import { nullIfDown } from '../command-context.ts';
@@ -32,6 +32,7 @@ export async function addNewMember(
   const { id } = node;
   const name = joined.numbered_name ?? node.name;
 
+  await api.call('installed', { node: id as NodeId });
   if (options.linkKey === true) await allowLinkKey(addition);
   await remote.noteMadeFolders();
 

@@ -109,10 +109,13 @@ const mayAsk = (json: boolean): boolean =>
 async function askAndStore(api: ApiCaller, awaited: AwaitedSecrets): Promise<void> {
   hasAsked = true;
   printError(`this command has to run on another machine, and ${awaited.cause}`);
-  const question =
-    'Send such secrets along, skip them, or stop? This project keeps the answer. [send/skip/STOP] ';
+  const maySkip = awaited.skip.length > 0;
+  const question = maySkip
+    ? 'Send such secrets along, skip them, or stop? This project keeps the answer. [send/skip/STOP] '
+    : 'Send such secrets there, too, or stop? This project keeps the answer. [send/STOP] ';
   const answer = await answerUnlessEnded(question);
-  if (answer !== 'send' && answer !== 'skip') throw nothingRun('refused', 'nothing was decided');
+  const isDecision = answer === 'send' || (answer === 'skip' && maySkip);
+  if (!isDecision) throw nothingRun('refused', 'nothing was decided');
 
   const notices = await decideEach(api, awaited.root, answer, awaited[answer]);
   for (const notice of new Set(notices)) printError(notice);

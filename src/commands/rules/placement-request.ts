@@ -134,8 +134,9 @@ export interface WorkspaceTerms {
    * works anywhere.
    */
   readonly needsOwnPath: string | null;
-  /** Refuses a node that can't use the dependencies as they are, if no recipe installs them. */
+  /** Refuses a node that can't get the project's dependencies, or may not get its secrets. */
   readonly refusedBy?: (node: NodeId) => Pick<Reason, 'code' | 'text'> | null;
+  readonly question?: ReasonToStay['question'];
   /** What the user is told if the job stays only because no lockfile says how to install there. */
   readonly lockAdvice?: string | undefined;
   /** Bytes of the project's files that a node lacks. */

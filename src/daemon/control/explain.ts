@@ -90,7 +90,8 @@ export class ExplainService {
 
   /** Null unless the job is refused, and a decision on secrets would let some node take it. */
   awaitedSecrets(submission: Submission): AwaitedSecrets | null {
-    const question = submission.placement.reasonToStay?.question;
+    const { reasonToStay, workspace } = submission.placement;
+    const question = reasonToStay?.question ?? workspace?.question;
     if (question === undefined) return null;
 
     const placement = this.#decide(submission, new Map());

@@ -124,6 +124,8 @@ export class EnvironmentFilter {
   readonly #logins = new RecentMap<NodeId, LoginReport>(LOGINS_KEPT_MAX);
   /** What `readSkippedFiles` has found, by directory. It lasts as long as a job has that environment. */
   readonly #ofSkippedFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
+  /** The same by member, for the files whose `send` was given before it joined. */
+  readonly #ofHeldFiles = new WeakMap<ClientEnvironment, Map<string, readonly string[]>>();
   /** What `readExcludedFiles` has found, by a part of the job's spec that its copies share. */
   readonly #ofExcludedFiles = new WeakMap<object, readonly string[]>();
 
@@ -140,10 +142,16 @@ export class EnvironmentFilter {
     // While the decisions can't be read, no variables are sent.
     if (environment === null || this.#decisionsOf(cwd) instanceof MeshError) return;
     const folder = await realPathOf(cwd);
-    const projects = this.#options.secrets.skippingAround(folder);
-    const names = await variablesOfSkippedFiles(projects, folder, environment);
+    const byNode = Map.groupBy(this.#options.secrets.skippingAround(folder), (one) => one.onlyFor);
+    const names = await variablesOfSkippedFiles(byNode.get(undefined) ?? [], folder, environment);
     const byDirectory = this.#ofSkippedFiles.get(environment) ?? new Map();
     this.#ofSkippedFiles.set(environment, byDirectory.set(cwd, names));
+
+    for (const [node, held] of byNode) {
+      if (node === undefined) continue;
+      const ofHeld = await variablesOfSkippedFiles(held, folder, environment);
+      this.#ofHeldFiles.getOrInsert(environment, new Map()).set(`${node} ${cwd}`, ofHeld);
+    }
   }
 
   /** Withholds the variables that the secrets of `--exclude` set, and those of `undecided`. */
@@ -170,11 +178,12 @@ export class EnvironmentFilter {
     if (environment === null || runsHereAsSubmitter) return null;
 
     const { root, folder } = projects.placeOf(job) ?? { root: spec.cwd, folder: '' };
-    const stored = this.#decisionsOf(root);
+    const stored = this.#decisionsOf(root, node === self() ? undefined : node);
     if (stored instanceof MeshError) return onlyNamedVariables(spec, stored);
     const excluded = this.#ofExcludedFiles.get(spec.sync ?? spec.env) ?? [];
+    const held = this.#ofHeldFiles.get(environment)?.get(`${node} ${spec.cwd}`) ?? [];
     const decisions = {
-      ...Object.fromEntries(excluded.map((name) => [name, 'skip'] as const)),
+      ...Object.fromEntries([...excluded, ...held].map((name) => [name, 'skip'] as const)),
       ...stored,
     };
 
@@ -322,7 +331,7 @@ export class EnvironmentFilter {
     const folder = await realPathOf(spec.cwd);
     const decisions = Object.fromEntries(toSkip.map((path) => [path, 'skip'] as const));
     const projects = [
-      ...this.#options.secrets.skippingAround(folder),
+      ...this.#options.secrets.skippingAround(folder).filter(({ onlyFor }) => !onlyFor),
       { root, otherWorkTrees: [], decisions },
     ];
     const all = undecidedVariables({
@@ -497,9 +506,9 @@ export class EnvironmentFilter {
   }
 
   /** Which secrets the user lets travel with this project, or why that can't be read. */
-  #decisionsOf(root: string): Readonly<Record<string, SecretDecision>> | MeshError {
+  #decisionsOf(root: string, node?: NodeId): Readonly<Record<string, SecretDecision>> | MeshError {
     try {
-      return this.#options.secrets.variablesOf(root);
+      return this.#options.secrets.variablesOf(root, node);
     } catch (error) {
       if (error instanceof MeshError) return error;
       throw error;

@@ -1,7 +1,7 @@
 // `--sync` may join several folders into a project. These functions adapt a folder's settings to
 // the common root.
 import { join, relative } from 'node:path';
-import { bytesOfText, literalGlob, quoteWord } from '../../util/index.ts';
+import { bytesOfText, literalGlob, type NodeId, quoteWord } from '../../util/index.ts';
 import type { SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import type { Project } from '../thread/executor-interface.ts';
 import { type ProjectSettings, readProjectSettings } from './project-settings.ts';
@@ -76,16 +76,18 @@ export function patternOf(project: Project, pattern: string): string {
 
 /**
  * The decisions about secrets of all the project's folders.
+ * @param node leaves out each `send` that does not hold for it
  * @throws MeshError `bad_config`
  */
 export function decisionsOf(
   project: Project,
   secrets: SecretDecisions,
+  node?: NodeId,
 ): Readonly<Record<string, SecretDecision>> {
   const { root, parts } = project;
-  if (parts === undefined) return secrets.of(root);
+  if (parts === undefined) return secrets.of(root, node);
   const decidedIn = (folder: string) =>
-    Object.entries(secrets.of(join(root, folder))).map(([path, decision]) => [
+    Object.entries(secrets.of(join(root, folder), node)).map(([path, decision]) => [
       `${bytesOfText(folder)}/${path}`,
       decision,
     ]);

@@ -62,6 +62,7 @@ import {
 import { ProducingJobs, staleProductsNotice } from './products-elsewhere.ts';
 import { programsOfCargoTests, refusalsForOldPrograms } from './programs-of-tests.ts';
 import { decisionsOf, fromOwnFolder, patternOf, rootsOf, settingsOf } from './joined-folders.ts';
+import { withoutLaterMembers } from './later-members.ts';
 import { type ProjectRegistry, PROJECTS_MAX } from './project-registry.ts';
 import type { ProjectSettings } from './project-settings.ts';
 import { ScanQueue } from './scan-queue.ts';
@@ -207,7 +208,8 @@ export class ProjectService {
       placeDifference: (node: NodeId) => this.placeDifference(scanned, node),
     };
     const refusal = await whyLinkedFolderRefuses(scanned, submission);
-    return { terms: placementTermsOf(facts), reasonToStay: refusal ?? whyProjectStays(facts) };
+    const terms = withoutLaterMembers(placementTermsOf(facts), scanned, submission, this.#options);
+    return { terms, reasonToStay: refusal ?? whyProjectStays(facts) };
   }
 
   /**

@@ -99,7 +99,7 @@ export function roundRequestOf(due: DueRound, sources: RequestSources): RoundReq
   return {
     ...terms,
     ...joinedProductTerms(terms, allTerms),
-    scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets) },
+    scan: { ...joinedScan(scan, allTerms), secrets: decisionsOf(scan.project, secrets, node) },
     ...joinedContainerTerms(due, hasContainers === true),
     mayCompress: isWorthCompressing(link),
     kind,

@@ -1,15 +1,16 @@
 import { existsSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { z } from 'zod';
-import { MeshError, messageOf } from '../../util/index.ts';
+import { MeshError, type NodeId } from '../../util/index.ts';
 import { DecidedSecrets, type SecretDecision } from '../../commands/rules/secrets/secret-files.ts';
 import { secretsCommand } from '../../commands/rules/secrets/undecided-secrets.ts';
-import { fileFault } from '../../platform/files/file-fault.ts';
-import { readJsonFile, writeJsonFile } from '../../platform/files/json-file.ts';
+import { readJsonFile } from '../../platform/files/json-file.ts';
 import { realPathOf } from '../../platform/files/small-file-reader.ts';
 import { withParents } from '../../platform/files/with-parents.ts';
 import { DECISIONS_MAX, TREE_PATH_BYTES_MAX } from '../../protocol/sync/file-limits.ts';
 import { type CommitNote, commitNotesSchema, FirstCommits } from './secret-commits.ts';
+import { SecretRecipients } from './secret-recipients.ts';
+import { readSecretsFile, writeSecretsFile } from './secrets-files.ts';
 import type { WorkTrees } from './work-trees.ts';
 
 const ROOTS_MAX = 1024;
@@ -27,6 +28,12 @@ const fileSchema = z.record(
  */
 export const variableKey = (name: string): string => `$${name}`;
 const VARIABLE_KEY = /^\$[A-Za-z_]\w*$/;
+/** The variable that a key stands for; null if it is a path. */
+export const variableOf = (key: string): string | null =>
+  VARIABLE_KEY.test(key) ? key.slice(1) : null;
+
+/** By the key of each `send`, the nodes for which it holds. */
+export type Recipients = ReadonlyMap<string, ReadonlySet<NodeId>>;
 
 type Decisions = Readonly<Record<string, SecretDecision>>;
 type StoredDecisions = z.infer<typeof fileSchema>;
@@ -36,6 +43,8 @@ export interface SkippingProject {
   readonly otherWorkTrees: readonly string[];
   /** Those about files, of which at least one is a `skip`. */
   readonly decisions: Decisions;
+  /** Set if only this member goes without the files, since it joined after their `send`. */
+  readonly onlyFor?: NodeId;
 }
 
 /**
@@ -61,12 +70,32 @@ export class SecretDecisions {
   readonly #workTrees: WorkTrees;
   readonly #notesPath: string;
   readonly #commits: FirstCommits;
+  readonly #members: () => readonly NodeId[];
+  readonly #recipients: SecretRecipients;
 
-  constructor(path: string, workTrees: WorkTrees, searchPath?: string) {
+  /** @param members gives the present members of the mesh */
+  constructor(
+    path: string,
+    workTrees: WorkTrees,
+    searchPath?: string,
+    members: () => readonly NodeId[] = () => [],
+  ) {
+    this.#members = members;
+    this.#recipients = new SecretRecipients(join(dirname(path), 'secret-recipients.json'), members);
     this.#path = path;
     this.#workTrees = workTrees;
     this.#notesPath = join(dirname(path), 'secret-commits.json');
     this.#commits = new FirstCommits(searchPath);
+  }
+
+  /** Call this when the daemon starts, so that what an earlier release has stored gets its members. */
+  noteFirstMembers(): void {
+    if (existsSync(this.#path)) this.#recipients.read();
+  }
+
+  /** Lets every `send` hold for a node that this machine has installed. */
+  noteInstalled(node: NodeId): void {
+    this.#recipients.noteInstalled(node);
   }
 
   /** Call this before the decisions for a job in this folder are read. */
@@ -89,39 +118,62 @@ export class SecretDecisions {
     if (notes.value.every((note) => note.isMissing === isMissing(note))) return;
     // The user may have decided something while git ran.
     const updated = this.#readNotes().map((note) => ({ ...note, isMissing: isMissing(note) }));
-    write(this.#notesPath, updated);
+    writeSecretsFile(this.#notesPath, updated);
   }
 
   /**
    * The decisions about files.
+   * @param node leaves out each `send` that does not hold for it
    * @throws MeshError `bad_config`: guessing could send a secret
    */
-  of(root: string): Decisions {
-    return aboutFiles(this.#holdingAt(root, this.#read()));
+  of(root: string, node?: NodeId): Decisions {
+    return aboutFiles(this.#holdingFor(node, root, this.#read()));
   }
 
   /**
-   * The projects at or above a folder in which a file is skipped.
+   * Who gets the files of `of`, and the variables of `variablesOf`.
+   * @throws MeshError `bad_config`
+   */
+  recipientsAt(root: string): Recipients {
+    const all = this.#read();
+    const nearest = this.#nearestDecided(root, all);
+    const sends = [...this.#recipientsAt(nearest, all)];
+    return new Map(sends.filter(([key]) => nearest === root || VARIABLE_KEY.test(key)));
+  }
+
+  /**
+   * The projects at or above a folder in which a file is skipped, or is held back from a member.
    * @throws MeshError `bad_config`
    */
   skippingAround(folder: string): SkippingProject[] {
     const all = this.#read();
-    return withParents(folder).flatMap((root) => {
+    const skipping = withParents(folder).flatMap((root) => {
       const decisions = aboutFiles(this.#holdingAt(root, all));
       if (!Object.values(decisions).includes('skip')) return [];
       return { root, otherWorkTrees: this.#workTrees.counterpartsOf(root).others, decisions };
+    });
+    return [...skipping, ...withParents(folder).flatMap((root) => this.#heldBackAt(root, all))];
+  }
+
+  #heldBackAt(root: string, all: StoredDecisions): SkippingProject[] {
+    const sends = [...this.#recipientsAt(root, all)].filter(([key]) => !VARIABLE_KEY.test(key));
+    if (sends.length === 0) return [];
+    return this.#members().flatMap((node) => {
+      const held = sends.filter(([, recipients]) => !recipients.has(node));
+      const decisions = Object.fromEntries(held.map(([key]) => [key, 'skip'] as const));
+      return held.length === 0 ? [] : { root, otherWorkTrees: [], decisions, onlyFor: node };
     });
   }
 
   /**
    * Decisions about variables, from the innermost project around `folder` that has any decision.
+   * @param node leaves out each `send` that does not hold for it
    * @throws MeshError `bad_config`
    */
-  variablesOf(folder: string): Decisions {
+  variablesOf(folder: string, node?: NodeId): Decisions {
     const all = this.#read();
-    const around = withParents(folder).map((root) => Object.entries(this.#holdingAt(root, all)));
-    const nearest = around.find((decided) => decided.length > 0) ?? [];
-    const ofVariables = nearest.filter(([key]) => VARIABLE_KEY.test(key));
+    const nearest = this.#holdingFor(node, this.#nearestDecided(folder, all), all);
+    const ofVariables = Object.entries(nearest).filter(([key]) => VARIABLE_KEY.test(key));
     return Object.fromEntries(ofVariables.map(([key, decision]) => [key.slice(1), decision]));
   }
 
@@ -142,7 +194,7 @@ export class SecretDecisions {
     const own = workTreeKey(shared, root);
     const newNotes = decision === 'send' ? await this.#notesFor(root, own, files) : [];
 
-    const all = read(this.#path, fileSchema) ?? {};
+    const all = readSecretsFile(this.#path, fileSchema) ?? {};
     const notes = this.#readNotes();
     const before = structuredClone(withoutForeign(all, notes));
     const sends = (other: string, file: string): boolean =>
@@ -189,8 +241,11 @@ export class SecretDecisions {
       if (Object.keys(decided).length === 0) delete all[project];
 
     this.#refuseTooMany(all, own, root);
-    if (notes.length + newNotes.length > 0) write(this.#notesPath, [...keptNotes, ...newNotes]);
-    write(this.#path, all);
+    if (decision === 'send')
+      this.#recipients.noteSend(own, files, (project, key) => all[project]?.[key] === 'send');
+    if (notes.length + newNotes.length > 0)
+      writeSecretsFile(this.#notesPath, [...keptNotes, ...newNotes]);
+    writeSecretsFile(this.#path, all);
 
     const after = withoutForeign(all, keptNotes);
     const skipped = files.filter((file) => related.some((key) => all[key]?.[file] === 'skip'));
@@ -227,6 +282,38 @@ export class SecretDecisions {
     }
   }
 
+  /** The innermost project around a folder that has any decision, or else the folder. */
+  #nearestDecided(folder: string, all: StoredDecisions): string {
+    const isDecided = (root: string): boolean => Object.keys(this.#holdingAt(root, all)).length > 0;
+    return withParents(folder).find(isDecided) ?? folder;
+  }
+
+  #holdingFor(node: NodeId | undefined, root: string, all: StoredDecisions): Decisions {
+    const holding = this.#holdingAt(root, all);
+    if (node === undefined) return holding;
+    const recipients = this.#recipientsAt(root, all);
+    const isHeldBack = (key: string): boolean => recipients.get(key)?.has(node) === false;
+    return Object.fromEntries(Object.entries(holding).filter(([key]) => !isHeldBack(key)));
+  }
+
+  /** A work tree's own `send` comes first. Without one, it inherits the recipients of all others. */
+  #recipientsAt(root: string, all: StoredDecisions): Recipients {
+    const sent = Object.entries(this.#holdingAt(root, all)).filter(([, one]) => one === 'send');
+    if (sent.length === 0) return new Map();
+
+    const { shared, others } = this.#workTrees.counterpartsOf(root);
+    const own = workTreeKey(shared, root);
+    const related = [shared, root, ...others, ...workTreeKeysIn(all, shared)];
+    const recipientsOf = this.#recipients.read();
+    return new Map(
+      sent.map(([key]) => {
+        const sends = (project: string): boolean => all[project]?.[key] === 'send';
+        const senders = sends(own) ? [own] : related.filter(sends);
+        return [key, new Set(senders.flatMap((project) => [...recipientsOf(project, key)]))];
+      }),
+    );
+  }
+
   #holdingAt(root: string, all: StoredDecisions): Decisions {
     const { shared, others } = this.#workTrees.counterpartsOf(root);
     const storedAt = (project: string): Decisions => all[project] ?? {};
@@ -251,11 +338,11 @@ export class SecretDecisions {
 
   /** The stored decisions, without each `send` that was given for another repository. */
   #read(): StoredDecisions {
-    return withoutForeign(read(this.#path, fileSchema) ?? {}, this.#readNotes());
+    return withoutForeign(readSecretsFile(this.#path, fileSchema) ?? {}, this.#readNotes());
   }
 
   #readNotes(): CommitNote[] {
-    return read(this.#notesPath, commitNotesSchema) ?? [];
+    return readSecretsFile(this.#notesPath, commitNotesSchema) ?? [];
   }
 }
 
@@ -270,29 +357,6 @@ function withoutForeign(all: StoredDecisions, notes: readonly CommitNote[]): Sto
   for (const { project, file } of foreign)
     if (kept[project]?.[file] === 'send') delete kept[project][file];
   return kept;
-}
-
-function write(path: string, value: unknown): void {
-  try {
-    writeJsonFile(path, value, { indent: 1, makesFolder: true });
-  } catch (error) {
-    const why =
-      fileFault(error, path)?.message ?? `${path} cannot be written (${messageOf(error)})`;
-    throw new MeshError('io', `${why}; nothing was changed`, error);
-  }
-}
-
-function read<T>(path: string, schema: z.ZodType<T>): T | null {
-  const stored = readJsonFile(path, schema);
-  if (stored.ok) return stored.value;
-
-  const { cause } = stored.error;
-  const what = `${path} cannot be read (${messageOf(cause).slice(0, 200)})`;
-  throw new MeshError(
-    'bad_config',
-    `${what}: correct or remove it; nothing was sent or run`,
-    cause,
-  );
 }
 
 /**

@@ -37,6 +37,8 @@ export type CommandFacts = ClassifiedCommand &
     /** The submitter's environment. */
     readonly env?: Variables;
     readonly mayMakeBundle?: boolean;
+    /** It makes no product that a missing secret would spoil unseen. */
+    readonly mayGoWithoutSecrets?: boolean;
     readonly programMaking?: ProgramMaking;
     readonly cargoTests?: readonly CargoTest[];
     readonly testRunners?: readonly RunnerCall[];

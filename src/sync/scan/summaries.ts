@@ -224,6 +224,7 @@ function factsOfRemarks(remarks: RemarkList): Omit<Summary['facts'], 'notices' |
   return {
     withheld: [...pathsWith(remarks, ['skipped secret']), ...undecided].toSorted().map(shown),
     undecided: undecided.map(shown),
+    sentSecrets: pathsWith(remarks, ['sent secret']),
     withheldInside: inside.slice(0, WITHHELD_INSIDE_MAX),
     whySecret: Object.fromEntries(secrets.map(({ path, whySecret }) => [shown(path), whySecret])),
     tracked: pathsWith(remarks, ['tracked secret']).map(shown),

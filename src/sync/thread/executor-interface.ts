@@ -62,6 +62,8 @@ export interface ProjectFacts {
    */
   readonly withheld: readonly string[];
   readonly undecided: readonly string[];
+  /** The untracked secrets that are sent, as bytes. */
+  readonly sentSecrets: readonly string[];
   /**
    * Secrets in ignored folders that travel without them. Nobody is asked about these. Paths are
    * bytes.

@@ -37,7 +37,7 @@ import {
   type PreparationContext,
 } from './examine-command.ts';
 import { withNeedOfGpu } from './gpu-needs.ts';
-import { whySecretsKeepHere } from './secret-needs.ts';
+import { mayGoWithout, whySecretsKeepHere } from './secret-needs.ts';
 import { variableNeedsOf, variableUseIn } from './variable-needs.ts';
 
 export interface ExaminedProject {
@@ -73,6 +73,7 @@ export async function examineProject(
     mustLeave,
     coverage,
     mayMakeBundle: mayMakeBundle(caller.calls, command.projectLists, await buildScriptsOf(caller)),
+    mayGoWithoutSecrets: mayGoWithout(command),
     programUse: programUseOf(classified.purpose, caller.calls, command.projectLists),
     programMaking: programMakingOf(caller.calls),
     cargoTests: cargoTestsAmong(caller.calls),

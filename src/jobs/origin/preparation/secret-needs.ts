@@ -55,7 +55,7 @@ export async function whySecretsKeepHere(
 const nameOf = ({ name }: UndecidedSecret): string => name;
 
 /** Such a job makes no product that a missing secret would spoil unseen. */
-function mayGoWithout({ spec, classified }: ExaminedCommand): boolean {
+export function mayGoWithout({ spec, classified }: ExaminedCommand): boolean {
   if (spec.shell === true || spec.serves !== undefined) return true;
   if (classified.class === 'bound' || classified.class === 'light') return true;
   return (spec.group?.commands ?? [spec.command]).every(onlyAsksAboutMachine);

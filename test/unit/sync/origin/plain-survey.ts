@@ -22,6 +22,7 @@ export const FACTS = {
 export const SURVEY: Survey = {
   withheld: [],
   undecided: [],
+  sentSecrets: [],
   withheldInside: [],
   whySecret: {},
   tracked: [],

@@ -6,8 +6,9 @@ import { DecidedSecrets } from '../../../../src/commands/rules/secrets/secret-fi
 import { SecretDecisions } from '../../../../src/sync/origin/secret-decisions.ts';
 import { WorkTrees } from '../../../../src/sync/origin/work-trees.ts';
 import { SecretConsent } from '../../../../src/sync/scan/secret-filter.ts';
-import { silentLogger } from '../../../../src/util/index.ts';
+import { type NodeId, silentLogger } from '../../../../src/util/index.ts';
 import { temporaryFolders } from '../../../fixtures/temporary-folder.ts';
+import { idOf } from '../../jobs/rules/scheduling/nodes.ts';
 
 const temporary = temporaryFolders();
 const KEY = 'keys/a.pem';
@@ -29,9 +30,15 @@ function repository(stored: Stored = {}) {
   const byRoot = Object.entries(stored).map(([name, decided]) => [join(top, name), decided]);
   writeFileSync(file, JSON.stringify(Object.fromEntries(byRoot)));
 
+  const members: NodeId[] = [idOf('tower')];
   // Each use has a new instance, as after a restart.
   const open = (): SecretDecisions =>
-    new SecretDecisions(file, new WorkTrees(join(top, 'work-trees.json'), silentLogger));
+    new SecretDecisions(
+      file,
+      new WorkTrees(join(top, 'work-trees.json'), silentLogger),
+      undefined,
+      () => members,
+    );
   const decisionIn = async (name: string): Promise<string | null> => {
     await open().locate(join(top, name));
     const decided = new DecidedSecrets(open().of(join(top, name)));
@@ -40,6 +47,12 @@ function repository(stored: Stored = {}) {
   return {
     sh,
     decisionIn,
+    open,
+    admit: (node: string): void => void members.push(idOf(node)),
+    sendsTo: async (node: string, name: string): Promise<boolean> => {
+      await open().locate(join(top, name));
+      return open().of(join(top, name), idOf(node))[KEY] === 'send';
+    },
     storedFor: (name: string): unknown =>
       (JSON.parse(readFileSync(file, 'utf8')) as Stored)[`${top}/main/.git for ${top}/${name}`],
     decide: (name: string, decision: 'send' | 'skip' | null): Promise<unknown> =>
@@ -300,4 +313,26 @@ it('a `send` from before the first commit holds after it', async () => {
   await decide('main', 'send');
   sh(COMMIT);
   expect(await decisionIn('main')).toBe('send');
+});
+
+it.each([
+  { name: 'main', how: 'has only its earlier `send`', isSent: false },
+  { name: 'one', how: 'has the new `send`', isSent: true },
+  { name: 'two', how: 'inherits both', isSent: true },
+])('a later member and a work tree that $how: $isSent', async ({ name, isSent }) => {
+  const { decide, admit, sendsTo } = repository();
+  await decide('main', 'send');
+  admit('laptop');
+  await decide('one', 'send');
+  expect(await sendsTo('laptop', name)).toBe(isSent);
+});
+
+it.each([
+  { node: 'tower', isSent: true },
+  { node: 'laptop', isSent: false },
+])('a `send` of 1.4.0 holds for the members at the upgrade: $node', async ({ node, isSent }) => {
+  const { open, admit, sendsTo } = repository({ main: { [KEY]: 'send' } });
+  open().noteFirstMembers();
+  admit('laptop');
+  expect(await sendsTo(node, 'one')).toBe(isSent);
 });
