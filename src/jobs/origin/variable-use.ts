@@ -35,6 +35,9 @@ type Search = (names: readonly string[]) => Promise<readonly Mention[] | null>;
 /** A rule of a makefile whose target is one word, with its recipe. */
 const MAKE_TASK = /^([\w-]+):(?!=).*\n(?:\t.*\n?)+/gm;
 
+/** All from a makefile's first condition to the end of its last one. */
+const CONDITIONAL_PART = /^ *ifn?(?:eq|def)\b.*^ *endif\b/ms;
+
 const partsOf = (text: string): string[] => text.match(/[\w-]+/g) ?? [];
 const hasWord = (text: string, name: string): boolean => text.split(/\W/).includes(name);
 
@@ -49,6 +52,20 @@ export function variableUseOf(calls: Caller['calls'], areSkipsCounted: boolean):
     programs: [...new Set(calls.map(({ program }) => program))],
     folders: [...new Set(calls.map(({ folder }) => folder))],
     areSkipsCounted,
+  };
+}
+
+/** Adds the shell lines by which a node installs dependencies. Only the user's own call scripts. */
+export function withInstalls(
+  use: VariableUse,
+  lines: readonly string[],
+  areOwn: boolean,
+): VariableUse {
+  const words = lines.flatMap(wordsIn).map((word) => basename(word));
+  return {
+    ...use,
+    programs: [...use.programs, ...words],
+    words: areOwn ? new Set([...use.words, ...words]) : use.words,
   };
 }
 
@@ -134,5 +151,6 @@ async function isReadByTasks(
 function setsItself(makefile: string, name: string): boolean {
   const sets = String.raw`^(?:(?:export|override) +)*${name}[ \t]*:*=`;
   const inherits = String.raw`(?:${sets}.*|^\s*if.*|\$\$\{?)\b${name}\b`;
-  return new RegExp(sets, 'm').test(makefile) && !new RegExp(inherits, 'm').test(makefile);
+  const isAlwaysSet = new RegExp(sets, 'm').test(makefile.replace(CONDITIONAL_PART, ''));
+  return isAlwaysSet && !new RegExp(inherits, 'm').test(makefile);
 }

@@ -14,7 +14,15 @@ export const SETTINGS_OF_RUNNERS =
   /(?:^|\/)(?:[^/]*\.(?:config\.\w+|gradle|gradle\.kts|cmake|prisma|\w\wproj|runsettings|mk)|[^/]*setup[^/]*|\.?(?:jest|vitest|mocharc|rspec|phpunit|mise)[^/]*|(?:pyproject|Cargo|nextest)\.toml|(?:tox|\.?pytest)\.ini|(?:package|deno|composer|turbo|nx|project)\.jsonc?|pom\.xml|build\.(?:rs|zig)|meson\.build|CMakeLists\.txt|mix\.exs|Package\.swift|noxfile\.py|settings(?:\/\w+)?\.py|database\.yml|\.?(?:GNUmake|[Mm]ake|Rake|[Jj]ust|Task)file[^/]*|\.cargo\/[^/]+)$/;
 
 /** Matches a program with its words if a pass may print no count of the skipped tests. */
-export const HIDES_SKIPS = /^(?:gradle\b|go (?!.*-(?:v|json)\b)|mvn .*\B-(?:q|-quiet)\b)/;
+export const HIDES_SKIPS =
+  /^(?:gradle\b|go (?!.*-(?:v|json)\b)|mvn .*\B-(?:q|-quiet)\b)| -q(?:q|.* -q\b)| --(?:test-)?reporters?[= ](?!verbose|default|spec)/;
+
+/** pytest prints no summary if both the line and its settings make it quiet. */
+export const QUIET_PYTEST = {
+  option: /^-(?:[a-z]*q[a-z]*|-quiet)$/,
+  files: ['pyproject.toml', 'pytest.toml', 'pytest.ini', 'tox.ini', 'setup.cfg'],
+  setting: /^addopts *=[^\n]*?(?:\n[ \t][^\n]*?)*?[\s"'](?:-[a-z]*q|--quiet\b)/m,
+};
 
 /** Nothing reads a template. A package manager that lacks its token fails, and says so. */
 export const TEMPLATE_OR_LOGIN =

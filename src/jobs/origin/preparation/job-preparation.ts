@@ -57,7 +57,7 @@ import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from
 import { locksOf, whyLockStays } from './job-locks.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
-import { variableUseIn } from './variable-needs.ts';
+import { variableUseIn, whyScannedNeedsSecrets } from './variable-needs.ts';
 
 export interface PreparedJob extends Submission {
   /** Notices for the user that apply wherever the job runs. */
@@ -117,6 +117,9 @@ export async function prepareJob(
   const ofLocks = whyLockStays(locks, command, project);
   const reasonsToStay = [
     ...project.reasonsToStay,
+    firstReason(project.reasonsToStay) === null
+      ? await whyScannedNeedsSecrets(command, project.roots, project.syncTerms, context)
+      : null,
     ofLocks,
     ofEarlierRuns,
     environments.reasonToStay,

@@ -333,6 +333,10 @@ describe('the file that names a secret', () => {
       files: { Makefile: 'ifndef MAPS_KEY\nMAPS_KEY = a\nendif' },
     },
     {
+      what: 'is a makefile that sets it only under a condition',
+      files: { Makefile: 'ifdef CI\nMAPS_KEY = a\nendif\napp:\n\tcc $(MAPS_KEY)' },
+    },
+    {
       what: 'has it in a prerequisite',
       files: { Makefile: 'app: keys\nkeys:\n\techo $(MAPS_KEY) > k\n' },
     },
