@@ -15,8 +15,8 @@ const COMPILERS = `nm strip objdump nasm gfortran kotlinc scalac ghc ocamlfind n
   ldc2 nim crystal esbuild swc emcc wasm-pack`;
 const RUNTIMES = `perl lua luajit R Rscript julia erl mono guile racket sbcl wasmtime
   octave bash zsh fish pwsh qemu-system-x86_64`;
-const PACKAGES = `conda mamba nvm pyenv rbenv mise asdf brew apt-get dnf apk nix opam stack cabal
-  sbt lein rebar3 vcpkg conan`;
+const PACKAGES = `conda mamba nvm fnm volta pyenv rbenv mise asdf brew apt-get dnf apk nix opam
+  stack cabal sbt lein rebar3 vcpkg conan`;
 const BUILDERS = `meson bazel bazelisk buck2 scons autoconf automake libtool pkg-config
   ccache sccache distcc just task ant rake turbo nx xcodebuild msbuild`;
 const CHECKERS = 'mocha tox nox valgrind gdb lldb strace perf';
