@@ -92,7 +92,7 @@ export type GroupEvent =
  * fills in `stdout`, `stderr`.
  */
 export interface RunObject extends Readonly<
-  Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'> | 'notice_facts'>
+  Pick<JobRecord, Exclude<ResultName, 'notices' | 'changes'> | 'notice_facts' | 'local_cause'>
 > {
   readonly notices: readonly string[];
   readonly stdout: string;

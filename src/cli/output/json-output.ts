@@ -37,7 +37,7 @@ export function withOutput<R extends RunReport>(
   result: R,
   stdout: JsonOutput,
   stderr: JsonOutput,
-): Omit<R, 'notice_facts' | 'away' | 'group_index'> {
+): Omit<R, 'notice_facts' | 'local_cause' | 'away' | 'group_index'> {
   const dropped = stdout.droppedBytes + stderr.droppedBytes > 0;
   return {
     ...shownRun(result),

@@ -17,6 +17,7 @@ import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
 import { keepStopSignal } from './outgoing-messages.ts';
 import type { SharedState } from './shared-state.ts';
+import { outcomeFieldsOf } from './records/outcome-fields.ts';
 import { withNotices } from './records/record-notices.ts';
 import { withoutRepeatInfo } from './records/repeat-info.ts';
 import { timeHereOf } from './records/time-here.ts';
@@ -92,6 +93,7 @@ function completeRecord(
 
   const record = {
     ...withNotices(draft, [...stateNotices, ...verdict.notices, ...markNotices, ...lateNotices]),
+    ...outcomeFieldsOf(shared, active, result),
     trace: active.stepTimes?.trace(nowMs()),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;

@@ -77,14 +77,21 @@ export function runObjectOf(
     ...(record.away === undefined ? {} : { away: record.away }),
     ...(record.late ? { late: true as const } : {}),
     ...(record.notice_facts === undefined ? {} : { notice_facts: record.notice_facts }),
+    ...(record.local_cause === undefined ? {} : { local_cause: record.local_cause }),
   };
 }
 
 /** A run object as users and their scripts get it. */
-export function shownRun<Run extends Pick<RunObject, 'changes' | 'notice_facts' | 'away'>>(
-  run: Run & { readonly group_index?: number },
-) {
-  const { notice_facts: _noticeFacts, away: _away, group_index: _index, ...shown } = run;
+export function shownRun<
+  Run extends Pick<RunObject, 'changes' | 'notice_facts' | 'local_cause' | 'away'>,
+>(run: Run & { readonly group_index?: number }) {
+  const {
+    notice_facts: _noticeFacts,
+    local_cause: _cause,
+    away: _away,
+    group_index: _index,
+    ...shown
+  } = run;
   const { summary: _summary, ...changes } = run.changes;
   return { ...shown, changes };
 }

@@ -126,6 +126,17 @@ const noticeFactsSchema = z.object({
 });
 export type NoticeFacts = z.infer<typeof noticeFactsSchema>;
 
+/** The one cause for which a job ran on its origin. */
+const localCauseSchema = z.object({
+  /** The kind of cause, such as `tool_missing`, `secret_file` or `second_try`. */
+  code: z.string().max(64),
+  /** A clause, such as "tower has no pnpm". Further sentences may follow it. */
+  text,
+  /** What the user can do about it. Absent if no step is known for this job. */
+  remedy: text.optional(),
+});
+export type LocalCause = z.infer<typeof localCauseSchema>;
+
 /** The schemas that the `type` of each row in RESULT_FIELDS refers to. */
 const TYPES = {
   flag: z.boolean(),
@@ -197,6 +208,16 @@ export const jobRecordSchema = z.object({
   session: z.string().max(SUBMITTER_CHARS_MAX).optional(),
   /** The work tree, or the directory, in which it was submitted. */
   project: z.string().max(PATH_CHARS_MAX).optional(),
+  /** For an ended job in a linked work tree: the top of its repository's main work tree. */
+  repository: z.string().max(PATH_CHARS_MAX).optional(),
+  /** The class of an ended command. Absent for servers, shells, groups and meshwork's own work. */
+  class: z.enum(['heavy', 'other', 'light', 'bound']).optional(),
+  /** Why an ended job ran on its origin. Absent for light commands, and after a restart. */
+  local_cause: localCauseSchema.optional(),
+  /** For a job that has ended with a second try: the name of the node of its first. */
+  first_try_on: z.string().max(63).optional(),
+  /** The exit code of a failed check in a line that has exited with 0, as `pytest | tail` does. */
+  check_code: z.int().optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
   /** The queued job waits for a node that is drained or away, which `detail` names. */

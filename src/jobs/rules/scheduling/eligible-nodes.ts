@@ -21,13 +21,22 @@ import { type Assessment, hasPrograms, reasonsOf } from './node-objections.ts';
 import { objectionText, relativeObjectionText, staysText } from './route-text.ts';
 import type { Expectation } from './score.ts';
 
+type RuleCode =
+  | 'bound'
+  | 'light'
+  | 'not_overloaded'
+  | 'short'
+  | 'containers'
+  | 'products'
+  | 'stays';
+
 /**
  * Why these nodes were chosen. A `note` is empty, or says that the project's products are
  * elsewhere.
  */
 export type Explanation =
   /** A rule has decided, and `why` says all that there is to say. */
-  | { readonly kind: 'rule'; readonly why: string }
+  | { readonly kind: 'rule'; readonly code: RuleCode; readonly why: string }
   /** All capable nodes were chosen, and compete. */
   | { readonly kind: 'capable'; readonly note: string }
   /** No node is capable, so the job runs here, where the shell reports what `lack` names. */
@@ -41,7 +50,7 @@ export interface Choice {
   readonly keptHereBy?: ReasonToStay;
 }
 
-const byRule = (why: string): Explanation => ({ kind: 'rule', why });
+const byRule = (code: RuleCode, why: string): Explanation => ({ kind: 'rule', code, why });
 
 /**
  * Chooses the nodes that may get the job, by its class, the project's products and the time that it
@@ -59,7 +68,11 @@ export function chooseNodes(
   const when = whenClassLeaves({ ...request, mustLeave });
   if (when === 'never') {
     const nodes = isAllowed(here) ? [self] : [];
-    return chosenByRule(nodes, request.classReason, 'gets such a command only if you name it');
+    return chosenByRule(
+      nodes,
+      byRule('bound', request.classReason),
+      'gets such a command only if you name it',
+    );
   }
   if (request.mustLeave !== undefined && request.usesContainers)
     return chooseForContainers(assessed, self, request);
@@ -68,10 +81,15 @@ export function chooseNodes(
   if (choice !== undefined) return choice;
 
   if (when === 'if it cannot run here' && isCapable(here))
-    return chosenByRule([self], request.classReason + note, 'sending it would save no time');
+    return chosenByRule(
+      [self],
+      byRule('light', request.classReason + note),
+      'sending it would save no time',
+    );
   if (when === 'if overloaded' && isCapable(here) && self.load?.overloaded !== true) {
     const noNeed = 'this machine is not overloaded';
-    const calm = chosenByRule([self], `${request.classReason}, and ${noNeed}${note}`, noNeed);
+    const why = `${request.classReason}, and ${noNeed}${note}`;
+    const calm = chosenByRule([self], byRule('not_overloaded', why), noNeed);
     // A reason that lies in the command itself says more, and tells how to let it go.
     if (request.reasonToStay === undefined || getsNotice(request.reasonToStay)) return calm;
     return { ...chooseCapable(assessed, self, request, note), othersStayOut: calm.othersStayOut };
@@ -84,8 +102,12 @@ const isAllowed = (node: Assessment | undefined): boolean => node?.exclusions.le
 const isCapable = (node: Assessment | undefined): boolean =>
   isAllowed(node) && node?.missingTools.length === 0;
 
-function chosenByRule(nodes: readonly Candidate[], why: string, againstOthers: string): Choice {
-  return { nodes, explanation: byRule(why), othersStayOut: reasonOf('other', againstOthers) };
+function chosenByRule(
+  nodes: readonly Candidate[],
+  explanation: Explanation,
+  againstOthers: string,
+): Choice {
+  return { nodes, explanation, othersStayOut: reasonOf('other', againstOthers) };
 }
 
 /**
@@ -115,7 +137,8 @@ function chooseHereAsShort(self: Candidate, expected: Expectation, note: string)
   const usualTime = formatDuration(expected.hereS * MS_PER_SECOND);
   const limit = formatDuration(SHORT_COMMAND_S * MS_PER_SECOND);
   const why = `it takes only about ${usualTime}, so sending it would save no time${note}`;
-  return chosenByRule([self], why, `commands known to take less than ${limit} stay here`);
+  const againstOthers = `commands known to take less than ${limit} stay here`;
+  return chosenByRule([self], byRule('short', why), againstOthers);
 }
 
 /**
@@ -139,7 +162,7 @@ function chooseForContainers(
       ? 'has no container engine for it'
       : 'is not what you required';
   const why = `the local machine ${lack}, and ${rule}`;
-  return chosenByRule([largest], why, rule);
+  return chosenByRule([largest], byRule('containers', why), rule);
 }
 
 /**
@@ -157,7 +180,7 @@ function chooseCapable(
   const choose = (nodes: Choice['nodes'], explanation: Explanation, although = note): Choice => {
     if (keptHereBy === undefined) return { nodes, explanation, othersStayOut: null };
     const why = staysText(withHint(keptHereBy), although);
-    return { nodes, explanation: byRule(why), othersStayOut: null, keptHereBy };
+    return { nodes, explanation: byRule('stays', why), othersStayOut: null, keptHereBy };
   };
   if (capable.length > 0) return choose(capable, { kind: 'capable', note });
 
@@ -199,7 +222,7 @@ function followProducts(
     return { note: `, although ${productsText} are on ${name}${why}` };
   }
   const othersStayOut = reasonOf('products', `${productsText} are on ${name}`);
-  const explanation = byRule(`${productsText} are there`);
+  const explanation = byRule('products', `${productsText} are there`);
   return { choice: { nodes: [holder.node], explanation, othersStayOut } };
 }
 

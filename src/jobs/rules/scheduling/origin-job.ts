@@ -1,7 +1,7 @@
 // The states of a job at its origin, and the inputs and effects of the `Origin` state machine.
 import type { LeaseKey, SyncInput, SyncPhase } from '../../../sync/rules/sync-events.ts';
 import type { AttemptKey, ErrorCode, JobId, LeaseId, NodeId } from '../../../util/index.ts';
-import type { NodeAway } from '../../../protocol/jobs/job-record.ts';
+import type { LocalCause, NodeAway } from '../../../protocol/jobs/job-record.ts';
 import type {
   JobEnded,
   JobMessage,
@@ -224,6 +224,8 @@ export type JobEnd =
   | { readonly kind: 'cancelled' };
 
 export interface WhyHere {
+  /** Set if the job was placed on this node. */
+  readonly localCause?: LocalCause | undefined;
   /** Set if the route names the job's reason to stay. */
   readonly keptHereBy?: PlacementRequest['reasonToStay'];
   /** Set if the job has stayed only because its dependencies have no lockfile. */

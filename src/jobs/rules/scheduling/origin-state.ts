@@ -269,6 +269,7 @@ function resultOf(job: OriginJob, end: JobEnd, nowMs: number): JobResult {
         : Math.max(0, startedAtMs - at.reservedAtMs - at.syncMs),
     syncMs: syncMsOf(state, nowMs),
     route: job.route,
+    localCause: job.localCause,
     keptHereBy: job.keptHereBy,
     upgradeAdvice: job.upgradeAdvice,
     lockAdvice: job.lockAdvice,

@@ -5,6 +5,7 @@ import { type ErrorCode, type NodeId, assert, ID_CHARS_SHOWN } from '../../../ut
 import { type Candidate, isDrained, type Rejection, type UnseenMember } from './candidate.ts';
 import { type Choice, chooseNodes } from './eligible-nodes.ts';
 import { fitVersions } from './fitting-versions.ts';
+import { ASKED_FOR, localCauseOf } from './local-cause.ts';
 import { findMissingCopies } from './missing-copies.ts';
 import {
   type Assessment,
@@ -85,8 +86,7 @@ export function place(request: PlacementRequest, context: PlacementContext): Pla
   assert(self !== undefined, 'this node is not among its own nodes');
   const { target } = request;
   if (target.kind === 'node') return placeOnNamed(target.node, self, request, context);
-  if (target.kind === 'local')
-    return placeOn(self, self, request, context, 'you asked for this machine');
+  if (target.kind === 'local') return placeOn(self, self, request, context, ASKED_FOR.text);
   return placeAutomatically(self, request, context);
 }
 
@@ -143,7 +143,9 @@ function placeOn(
   }
   const expected = expectedOf(self, request, context);
   const scored = rank([node], self, expected, context.random);
-  const ordered = toRankedCandidates(scored, self, request, context, expected, () => why);
+  const ordered = toRankedCandidates(scored, self, request, context, expected, () => why).map(
+    (one) => (one.isSelf ? { ...one, localCause: ASKED_FOR } : one),
+  );
   return {
     kind: 'candidates',
     ordered,
@@ -185,7 +187,7 @@ function placeAutomatically(
   const missingCopies = findMissingCopies(request, byEstimate, expected);
   const timing = missingCopies.length === 0 ? findTimingRun(byEstimate, self, expected) : null;
   const scored = timing === null ? byEstimate : [...new Set([timing.on, ...byEstimate])];
-  const sentenceFor = routeSentences({
+  const findings = {
     request,
     choice,
     ranked: scored,
@@ -194,14 +196,21 @@ function placeAutomatically(
     rejected,
     nodes: context.nodes,
     expected,
-  });
+  };
+  const sentenceFor = routeSentences(findings);
   const ranked = toRankedCandidates(scored, self, request, context, expected, sentenceFor).map(
     (node) => (node.id === timing?.on.node.id ? { ...node, times: timing.of.node.id } : node),
   );
   const { keptHereBy } = choice;
   const lockAdvice = staysForInstall(choice, assessed) ? request.workspace?.lockAdvice : undefined;
   const upgradeAdvice = upgradeAdviceFor(choice, assessed);
-  const ordered = ranked.map((node) => ({ ...node, keptHereBy, lockAdvice, upgradeAdvice }));
+  const ordered = ranked.map((node) => ({
+    ...node,
+    keptHereBy,
+    lockAdvice,
+    upgradeAdvice,
+    localCause: node.isSelf ? localCauseOf(findings) : undefined,
+  }));
   return {
     kind: 'candidates',
     ordered,

@@ -59,6 +59,7 @@ export class SlotExchange {
       {
         ...job,
         route,
+        localCause: node.localCause,
         keptHereBy: node.keptHereBy,
         lockAdvice: node.lockAdvice,
         upgradeAdvice: node.upgradeAdvice,

@@ -1,0 +1,62 @@
+// The fields of an ended job's record that `meshwork stats` counts and `meshwork jobs` shows.
+import {
+  type JobRecord,
+  type LocalCause,
+  NOTICE_CHARS_MAX,
+} from '../../../protocol/jobs/job-record.ts';
+import { bounded } from '../../../util/index.ts';
+import type { JobResult } from '../../rules/scheduling/origin-job.ts';
+import { whySecondTryStays } from '../../verdict/two-tries.ts';
+import type { ActiveJob } from '../active-job.ts';
+import { outcomeOfTry } from '../job-tries.ts';
+import type { SharedState } from '../shared-state.ts';
+
+type OutcomeFields = Pick<
+  JobRecord,
+  'class' | 'repository' | 'local_cause' | 'first_try_on' | 'check_code'
+>;
+
+export function outcomeFieldsOf(
+  { history, self }: SharedState,
+  active: ActiveJob,
+  result: JobResult,
+): OutcomeFields {
+  const { id, root } = history.placeOf(active.spec.cwd);
+  const jobClass = countedClassOf(active);
+  const hasRunHere = 'place' in result && result.place?.node === self();
+  const cause = hasRunHere && jobClass !== 'light' ? causeOf(active, result) : undefined;
+  return {
+    class: jobClass,
+    repository: id === root ? undefined : id,
+    local_cause: cause && boundedCause(cause),
+    first_try_on: active.secondTry?.failed.name,
+    check_code: hiddenFailureOf(active, result),
+  };
+}
+
+/** Servers, shells, groups and the jobs that do meshwork's own work have no class in their record. */
+function countedClassOf({ spec, prepared }: ActiveJob): JobRecord['class'] {
+  const isCommand = spec.serves === undefined && spec.shell !== true && spec.group === undefined;
+  if (!isCommand || prepared === null || prepared.placement.slotless === true) return undefined;
+  return prepared.placement.jobClass;
+}
+
+const causeOf = ({ secondTry }: ActiveJob, { localCause }: JobResult): LocalCause | undefined =>
+  secondTry === null
+    ? localCause
+    : { code: 'second_try', text: whySecondTryStays(secondTry.failed) };
+
+const boundedCause = ({ code, text, remedy }: LocalCause): LocalCause => ({
+  code,
+  text: bounded(text, NOTICE_CHARS_MAX),
+  remedy: remedy && bounded(remedy, NOTICE_CHARS_MAX),
+});
+
+function hiddenFailureOf(active: ActiveJob, result: JobResult): number | undefined {
+  if (result.kind !== 'ended') return undefined;
+  const { outcome } = result.ended;
+  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+
+  const ofChecks = outcomeOfTry(active, result.ended);
+  return ofChecks.kind === 'exited' && ofChecks.code !== 0 ? ofChecks.code : undefined;
+}

@@ -1,0 +1,49 @@
+// Finds the one cause for which a job runs on its origin, as data for its record. `routes.ts` tells
+// the same decision as a sentence.
+import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
+import type { LocalCause } from '../../../protocol/jobs/job-record.ts';
+import type { Rejection } from './candidate.ts';
+import { objectionText } from './route-text.ts';
+import type { Findings } from './routes.ts';
+import { stepsToLeave } from './steps-to-leave.ts';
+
+export const ASKED_FOR: LocalCause = { code: 'asked', text: 'you asked for this machine' };
+
+/** Why an automatically placed job runs here, if it comes to that. */
+export function localCauseOf(findings: Findings): LocalCause {
+  const { request, choice, ranked, missingCopies, nodes } = findings;
+  const { keptHereBy, explanation } = choice;
+  if (keptHereBy !== undefined) {
+    const { kind, text, step } = keptHereBy;
+    return { code: kind.replaceAll(' ', '_'), text, remedy: step };
+  }
+  if (explanation.kind === 'rule') return { code: explanation.code, text: explanation.why };
+
+  const [best] = ranked;
+  if (best?.node.isSelf === false)
+    return { code: 'full', text: `${best.node.name} could not start it at once` };
+  const [withoutCopy] = missingCopies;
+  if (withoutCopy !== undefined)
+    return { code: 'no_copy', text: `${withoutCopy.node.name} had no copy of the project yet` };
+  if (ranked.length > 1)
+    return { code: 'best_here', text: 'no other node was expected to finish it sooner' };
+
+  const others = findings.rejected.filter(
+    ({ id }) => !nodes.some((node) => node.id === id && (node.isSelf || node.state === 'left')),
+  );
+  return causeAmong(others, request);
+}
+
+/** The cause against the node that is nearest to taking the job. */
+function causeAmong(others: readonly Rejection[], request: PlacementRequest): LocalCause {
+  const stepsOf = (node: Rejection): string[] => stepsToLeave(request, [node]);
+  const stepCount = (node: Rejection): number => stepsOf(node).length || Number.MAX_SAFE_INTEGER;
+  const [nearest] = others.toSorted((one, other) => stepCount(one) - stepCount(other));
+  if (nearest === undefined) return { code: 'no_other_node', text: 'the mesh has no other node' };
+
+  return {
+    code: nearest.reasons[0]?.code ?? 'other',
+    text: objectionText(nearest.name, nearest.reasons),
+    remedy: stepsOf(nearest).join('; and ') || undefined,
+  };
+}
