@@ -47,6 +47,8 @@ interface Source {
   /** Tells this use of the file from all others. */
   readonly key: string;
   readonly text: string;
+  /** For a makefile with includes: its text without theirs. */
+  readonly ownText?: string | undefined;
   readonly includes?: readonly string[];
   /** Null for a shell script. */
   readonly goals: readonly string[] | null;
@@ -211,7 +213,8 @@ async function makefileOf(call: ToolCall, search: FileSearch): Promise<Source> {
   const assignments = operands.filter((operand) => operand.includes('='));
   const goals = [...new Set([...(tasksOf(call.invocation) ?? []), ...assignments])];
   const key = `${folder} ${named} ${goals.join(' ')}`;
-  return { key, goals, ...(await withIncludes(own, call, search)) };
+  const { text, includes } = await withIncludes(own, call, search);
+  return { key, goals, text, includes, ownText: includes.length > 0 ? own : undefined };
 }
 
 /** A text without a `#!` line is run by a shell, too. Machine code holds NUL. */
@@ -270,13 +273,16 @@ export async function follow(
 }
 
 function walkSource(
-  { text, goals }: Source,
+  { text, ownText, goals }: Source,
   scripts: Readonly<Record<string, string>>,
   env: Variables,
 ): FollowedSource {
   const makefile = goals && new Makefile(text, goals, env);
+  // Included files often begin with what only looks like a rule, such as a template.
+  const isOwnFirst = ownText !== undefined && makefile?.beginsWithPlainRule === false;
+  const ownFirstTarget = isOwnFirst ? new Makefile(ownText, [], env).firstTarget : undefined;
   const { lines, guessed, ofTasks, ...recipes } = makefile
-    ? recipesOf(makefile)
+    ? recipesOf(makefile, ownFirstTarget)
     : asOneRecipe(text);
 
   // DESTDIR counts as empty if it is unset, so that `$DESTDIR/usr` is a known path.

@@ -87,6 +87,17 @@ describe('a makefile', () => {
 
     expect(await reasonWith('include tools.mk', files, 'make')).toEqual(WRITES_HOME);
   });
+
+  it.each([
+    { what: 'a template', text: 'define PROGRAM\n$(1): $(1).o\n\tcc $(1).o\nendef' },
+    { what: 'a conditional rule', text: 'ifdef CI\nci:\n\tcc main.c\nendif' },
+    { what: "a target's variable", text: 'debug: CFLAGS += -g' },
+    { what: 'a search path', text: 'vpath %.c src:lib' },
+  ])('keeps its own default goal if an included file begins with $what', async ({ text }) => {
+    const files = { Makefile: `include common.mk\nall:\n\t${INSTALL}`, 'common.mk': text };
+
+    expect(await reasonFor('make', files)).toEqual(WRITES_HOME);
+  });
 });
 
 describe('a justfile', () => {

@@ -179,6 +179,14 @@ export class Makefile {
     return this.rules.keys().find((target) => !/^\.|%/.test(target)) ?? '';
   }
 
+  /** Whether `firstTarget` is written out, in a rule that no conditional or definition holds. */
+  get beginsWithPlainRule(): boolean {
+    const { firstTarget } = this;
+    const [rule] = this.rules.get(firstTarget) ?? [];
+    if (rule?.place?.length !== 0 || rule.written.prerequisites.includes('=')) return false;
+    return rule.written.targets.trim() === firstTarget;
+  }
+
   #readLine(line: string): void {
     const text = line.trim();
     const hasTab = line.startsWith('\t');

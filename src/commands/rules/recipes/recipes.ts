@@ -51,10 +51,10 @@ export function splitMakeOption(arg: CommandArg): CommandArg[] {
   return [`-${letter}`, value].filter((text) => text !== '').map((text) => ({ ...arg, text }));
 }
 
-export function recipesOf(makefile: Makefile): Recipes {
+export function recipesOf(makefile: Makefile, firstTarget = makefile.firstTarget): Recipes {
   const { goals, variables, rules, shellCommands, isGenerated } = makefile;
 
-  const defaultGoal = variables.values.get('.DEFAULT_GOAL') ?? makefile.firstTarget;
+  const defaultGoal = variables.values.get('.DEFAULT_GOAL') ?? firstTarget;
   const targets = goals.length > 0 ? goals : [variables.expand(defaultGoal).text.trim()];
   const { lines, ofTasks, lacksRule, mayCompile, reachedTasks } = linesFor(targets, rules, mayMake);
   const needed = new Set(linesFor(targets, rules, fitsPattern).lines);
