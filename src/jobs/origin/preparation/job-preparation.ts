@@ -385,10 +385,13 @@ async function sentContextOf(
   };
   const runsHereAsSubmitter = user === null && !mayRunElsewhere(routing);
   const { roots } = project;
-  const mayLeave = routing.isPlacedByUser || firstReason(reasonsToStay) === null;
+  // A job that can't run here would be left without any node.
+  const canStay = !caller.cannotRunHere && !caller.hasNoSlots;
+  const comparesPackages =
+    routing.isPlacedByUser || (canStay && firstReason(reasonsToStay) === null);
   const [ofTools, ofPackages, jobContext] = await Promise.all([
     toolSettings(caller, project.sentRoot),
-    roots !== null && mayLeave
+    roots !== null && comparesPackages
       ? userPackagesToCompare(
           { roots, cwd: caller.cwd },
           { ...caller, machine: probe.facts() },

@@ -34,6 +34,8 @@ interface Desk {
   readonly env?: Readonly<Record<string, string>>;
   readonly here?: Partial<Facts>;
   readonly tower?: Partial<Facts>;
+  /** A program that this machine does not have. */
+  readonly lacks?: string;
 }
 
 function folderWith(files: Files = {}): string {
@@ -49,10 +51,14 @@ async function prepared(line: string, desk: Desk) {
   const tower = candidate('tower', { facts: desk.tower ?? {} });
   const probe: Partial<NodeProbe> = {
     facts: () => self.facts,
-    hasTool: async () => true,
+    hasTool: async (name) => name !== desk.lacks,
     bareClientsAmong: async () => [],
     toolsOf: async (names) =>
-      new Map(names.map((name) => [name, { path: null, version: self.facts.tools[name] ?? '' }])),
+      new Map(
+        names
+          .filter((name) => name !== desk.lacks)
+          .map((name) => [name, { path: null, version: self.facts.tools[name] ?? '' }]),
+      ),
   };
   const context: PreparationContext = {
     ...NEW_NODE,
@@ -188,6 +194,14 @@ describe('the packages of `pip install --user`', () => {
   ])("the user's packages speak against no node if $why", async (row) => {
     const there = homeWith(row.version ?? '5.4');
     expect(await differences(row.line, { project: row.project }, there)).toEqual([]);
+  });
+
+  it.each<{ why: string; desk: Desk }>([
+    { why: 'has no pytest', desk: { lacks: 'pytest', tower: { tools: { pytest: '8.3.4' } } } },
+    { why: 'runs no jobs', desk: { here: { ...machine, slots: 0 } } },
+  ])("a node's own packages don't speak against it if this machine $why", async ({ desk }) => {
+    const bare = { ...desk, project: DECLARES, home: {} };
+    expect(await differences('pytest', bare, homeWith('5.4'))).toEqual([]);
   });
 });
 
