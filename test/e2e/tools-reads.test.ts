@@ -425,7 +425,7 @@ describe('the Node.js of nvm', () => {
 
   it('routing keeps a command from a node whose nvm has no Node.js that fits', async () => {
     const { routed } = (await beforeAndAfterInstall()).lacking;
-    expect(routed).toMatchObject(ranOn('here', 'v98.1.0', 'instead of 98.1.0'));
+    expect(routed).toMatchObject(ranOn('here', 'v98.1.0', 'has no Node.js 98'));
   });
 
   it('a named node says that it has no Node.js that fits', async () => {

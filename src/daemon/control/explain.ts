@@ -254,7 +254,7 @@ function reportOf(
     would_run_on_id: chosen?.id ?? null,
     route: withCandidates?.route ?? '',
     ...(chosen?.keptHereBy && { kept_here_by: asObjection(chosen.keptHereBy).text }),
-    steps: stepsToLeave(submission.placement, placement.rejected),
+    steps: stepsToLeave(submission.placement, placement.rejected, nodes),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: withCandidates && expectedOf(withCandidates.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({

@@ -80,7 +80,7 @@ const reasonSchema = z.object({
    * name, and a `clause` has a subject of its own.
    */
   grammar: z.enum(['predicate', 'clause']).optional(),
-  /** With `tool_missing`: the program. */
+  /** With `tool_missing` and `tool_version`: the program. */
   tool: z.string().max(TOOL_CHARS_MAX).optional(),
 });
 export type Reason = z.infer<typeof reasonSchema>;

@@ -10,6 +10,8 @@ import {
 import type { Facts, Load } from '../../../protocol/mesh/facts.ts';
 import type { Requirements } from '../../../protocol/jobs/job-spec.ts';
 import type { Reason } from '../../../protocol/jobs/jobs.ts';
+import { companionsOf, familyOf } from '../../../toolchains/tables/managed-tools.ts';
+import { toolTitle } from './install-advice.ts';
 
 /**
  * Lists unmet requirements. A null OS or architecture is left to `platformReasons`; free memory
@@ -109,21 +111,31 @@ export function platformReasons(
   if (request.requires.arch === null && there.arch !== here.arch) {
     reasons.push(reasonOf('arch', `is ${there.arch} instead of ${here.arch}`));
   }
-  for (const tool of [...request.tools, ...(request.innerTools ?? [])]) {
+  return [...reasons, ...versionReasons(request, here, there, rules)];
+}
+
+/** Another npx is no reason of its own if the Node.js that brings it differs, too. */
+function versionReasons(
+  request: PlacementRequest,
+  here: Facts,
+  there: Facts,
+  rules: ToolRules,
+): Reason[] {
+  const misfits = [...request.tools, ...(request.innerTools ?? [])].flatMap((tool) => {
     const ours = versionHere(request, here, tool);
     const theirs = versionOf(there, tool);
-    if (theirs === '') continue;
+    if (theirs === '') return [];
+
     const pin = Object.hasOwn(request.pins, tool) ? request.pins[tool] : undefined;
-    if (ours !== '' && !rules.compatible(tool, ours, theirs)) {
-      reasons.push(reasonOf('tool_version', `has ${tool} ${theirs} instead of ${ours}`));
-    }
-    if (pin !== undefined && !rules.pinSatisfied(pin, theirs, tool)) {
-      reasons.push(
-        reasonOf('tool_version', `has ${tool} ${theirs} though the project pins ${pin}`),
-      );
-    }
-  }
-  return reasons;
+    if (pin !== undefined && !rules.pinSatisfied(pin, theirs, tool))
+      return [{ tool, text: `has no ${toolTitle(tool, pin)}, which the project pins` }];
+    const fits = ours === '' || rules.compatible(tool, ours, theirs);
+    return fits ? [] : [{ tool, text: `has ${tool} ${theirs} instead of ${ours}` }];
+  });
+  const companions = misfits.flatMap(({ tool }) => companionsOf(familyOf(tool)));
+  return misfits
+    .filter(({ tool }) => !companions.includes(tool))
+    .map(({ tool, text }) => ({ ...reasonOf('tool_version', text), tool }));
 }
 
 /**

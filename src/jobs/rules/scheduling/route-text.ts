@@ -83,11 +83,14 @@ function causeOf(reasons: readonly Reason[]): string {
   if (first === undefined) return '';
   if (grammarOf(reasons) === 'quote') return `says "${withoutQuotedOutput(first.text)}"`;
   if (first.code === 'draining') return upToColon(first.text);
-  if (first.tool === undefined) return withoutQuotedOutput(first.text);
+  if (!isMissingTool(first)) return withoutQuotedOutput(first.text);
 
-  const lacks = reasons.flatMap(({ tool }) => (tool === undefined ? [] : [`no ${tool}`]));
+  const lacks = reasons.filter(isMissingTool).map(({ tool }) => `no ${tool}`);
   return `has ${lacks.join(' and ')}`;
 }
+
+const isMissingTool = ({ code, tool }: Reason): boolean =>
+  code === 'tool_missing' && tool !== undefined;
 
 const upToColon = (text: string): string => text.split(': ')[0] ?? text;
 

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { NEUTRAL_TERMS } from '../../../../../src/commands/rules/placement-request.ts';
 import type { Candidate } from '../../../../../src/jobs/rules/scheduling/candidate.ts';
 import { place } from '../../../../../src/jobs/rules/scheduling/placement.ts';
@@ -67,5 +67,43 @@ test.each<{ what: string; terms: ProjectFindings; nodes: Candidate[]; steps: str
     rules: RULES,
     random: seededRandom(1),
   };
-  expect(stepsToLeave(asked, place(asked, context).rejected)).toEqual(steps);
+  expect(stepsToLeave(asked, place(asked, context).rejected, context.nodes)).toEqual(steps);
+});
+
+describe('a project that pins Node.js 20', () => {
+  const asked = request({
+    tools: ['npx'],
+    innerTools: ['node'],
+    pins: { node: '20' },
+    workspace: { ...NEUTRAL_TERMS, ...CHECK },
+  });
+  const NEWER = { node: '26.1.0', npx: '11.6.0', mise: '' };
+
+  function placedBeside(facts: Partial<Candidate['facts']>) {
+    const nodes = [
+      self({ facts: { tools: { node: '20.19.0', npx: '10.8.2' } } }),
+      candidate('tower', { facts }),
+    ];
+    const placement = place(asked, { nodes, rules: RULES, random: seededRandom(1) });
+    return { ...placement, steps: stepsToLeave(asked, placement.rejected, nodes) };
+  }
+
+  test('the route names the pinned version, and not the npx that comes with it', () => {
+    expect(placedBeside({ tools: NEWER })).toMatchObject({
+      route: expect.stringContaining('tower has no Node.js 20, which the project pins'),
+    });
+  });
+
+  test.each([
+    { what: 'another version', tools: NEWER },
+    { what: 'no Node.js', tools: { mise: '' } },
+  ])('the step for a node with $what installs the pinned one', ({ tools }) => {
+    expect(placedBeside({ tools }).steps).toEqual([
+      'install Node.js 20 on tower with `mise install node@20`',
+    ]);
+  });
+
+  test('a node of another platform needs only the setting, which allows any version', () => {
+    expect(placedBeside({ os: 'darwin', tools: NEWER }).steps).toEqual(['set the setting']);
+  });
 });
