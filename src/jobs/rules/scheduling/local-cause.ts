@@ -1,6 +1,5 @@
 // Finds the one cause for which a job runs on its origin, as data for its record. `routes.ts` tells
 // the same decision as a sentence.
-import type { PlacementRequest } from '../../../commands/rules/placement-request.ts';
 import type { LocalCause } from '../../../protocol/jobs/job-record.ts';
 import type { Rejection } from './candidate.ts';
 import { objectionText } from './route-text.ts';
@@ -11,7 +10,7 @@ export const ASKED_FOR: LocalCause = { code: 'asked', text: 'you asked for this 
 
 /** Why an automatically placed job runs here, if it comes to that. */
 export function localCauseOf(findings: Findings): LocalCause {
-  const { request, choice, ranked, missingCopies, nodes } = findings;
+  const { choice, ranked, missingCopies, nodes } = findings;
   const { keptHereBy, explanation } = choice;
   if (keptHereBy !== undefined) {
     const { kind, text, step } = keptHereBy;
@@ -31,12 +30,12 @@ export function localCauseOf(findings: Findings): LocalCause {
   const others = findings.rejected.filter(
     ({ id }) => !nodes.some((node) => node.id === id && (node.isSelf || node.state === 'left')),
   );
-  return causeAmong(others, request);
+  return causeAmong(others, findings);
 }
 
 /** The cause against the node that is nearest to taking the job. */
-function causeAmong(others: readonly Rejection[], request: PlacementRequest): LocalCause {
-  const stepsOf = (node: Rejection): string[] => stepsToLeave(request, [node]);
+function causeAmong(others: readonly Rejection[], { request, nodes }: Findings): LocalCause {
+  const stepsOf = (node: Rejection): string[] => stepsToLeave(request, [node], nodes);
   const stepCount = (node: Rejection): number => stepsOf(node).length || Number.MAX_SAFE_INTEGER;
   const [nearest] = others.toSorted((one, other) => stepCount(one) - stepCount(other));
   if (nearest === undefined) return { code: 'no_other_node', text: 'the mesh has no other node' };
