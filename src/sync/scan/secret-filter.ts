@@ -169,7 +169,7 @@ export class SecretFilter {
 
     const file = candidateAt(scope, path, treatment);
     const why = this.#finder.whyOwnSecret(file);
-    if (why === null && file.isInFolderOfSecrets !== true) return treatment;
+    if (why === null && !this.#finder.countsByFolder(file)) return treatment;
     if (decision !== null || this.#consent.sends(path)) return this.#asDecided(path, treatment);
     if (this.#isCopyOfTracked(scope, path)) return treatment;
     if (isOfAgentOrEditor(path)) return excludedAs('secret');

@@ -115,7 +115,14 @@ export class SecretFinder {
    * @param readFrom the path of the content, if that is a copy of the file or has yet to move there
    */
   whySecret(file: Candidate, readFrom = file.path): SecretKind | null {
-    return this.whyOwnSecret(file, readFrom) ?? (file.isInFolderOfSecrets === true ? 'name' : null);
+    return (
+      this.whyOwnSecret(file, readFrom) ?? (this.countsByFolder(file, readFrom) ? 'name' : null)
+    );
+  }
+
+  /** Tests make such folders for themselves, and need them on any node. */
+  countsByFolder(file: Candidate, readFrom = file.path): boolean {
+    return file.isInFolderOfSecrets === true && !this.#isWrittenByJob(readFrom);
   }
 
   /** The same, without regard to the name of its folder. */
@@ -128,13 +135,19 @@ export class SecretFinder {
 
   #checkMode({ modeComparedWith }: Candidate, readFrom: string): SecretKind | null {
     if (modeComparedWith === undefined) return null;
-    const file = `${this.#root}/${readFrom}`;
-    const stat = lstatOrNull(file);
+    const stat = lstatOrNull(`${this.#root}/${readFrom}`);
     if (stat?.isFile() !== true || !isClosedOnPurpose(stat.mode, this.#root, modeComparedWith))
       return null;
+    return this.#isWrittenByJob(readFrom) ? null : 'private mode';
+  }
 
-    const bytes = stat.size > SUSPECT_BYTES_MAX ? null : readBytes(file, SUSPECT_BYTES_MAX);
-    return bytes !== null && this.#isOutputOfJob(readFrom, hashOf(bytes)) ? null : 'private mode';
+  #isWrittenByJob(path: string): boolean {
+    const file = `${this.#root}/${path}`;
+    const stat = lstatOrNull(file);
+    if (stat?.isFile() !== true || stat.size > SUSPECT_BYTES_MAX) return false;
+
+    const bytes = readBytes(file, SUSPECT_BYTES_MAX);
+    return bytes !== null && this.#isOutputOfJob(path, hashOf(bytes));
   }
 
   #holdsData(folder: string): boolean {
