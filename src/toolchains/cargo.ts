@@ -111,6 +111,7 @@ export const cargo: Toolchain = {
     },
     rustup: {},
   },
+  usualLines: [{ files: 'Cargo.toml', lines: ['cargo test', 'cargo clippy', 'cargo build'] }],
   commands: {
     builds: of(
       'cargo',

@@ -11,6 +11,7 @@ export const deno: Toolchain = {
       tasks: { are: 'first operand', subcommands: ['task'] },
     },
   },
+  usualLines: [{ files: 'deno.json deno.jsonc', lines: ['deno test', 'deno lint'] }],
   commands: {
     builds: of('deno', 'test, lint, check, compile, bench, fmt, bundle, coverage, doc'),
     checks: [],

@@ -10,6 +10,7 @@ const DOTNET_FILES =
 
 export const dotnet: Toolchain = {
   programs: { dotnet: { isAlwaysInPath: true, valuedOptions: '--project' } },
+  usualLines: [{ files: '*.sln *.slnx *.csproj *.fsproj', lines: ['dotnet test'] }],
   commands: {
     builds: of('dotnet', 'build, test, publish, pack, msbuild, vstest, format, clean'),
     checks: [],

@@ -10,6 +10,7 @@ const SUMMARY_UP_TO_1_19 =
 
 export const elixir: Toolchain = {
   programs: { 'elixir mix': {} },
+  usualLines: [{ files: 'mix.exs', lines: ['mix test'] }],
   commands: {
     builds: [...of('mix', 'test, compile, credo, dialyzer, format, release'), 'elixirc'],
     checks: [],

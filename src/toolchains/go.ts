@@ -65,6 +65,10 @@ export const go: Toolchain = {
     },
     'golangci-lint': {},
   },
+  usualLines: [
+    { files: 'go.mod', lines: ['go test ./...', 'go vet ./...'] },
+    { files: '.golangci.yml .golangci.yaml .golangci.toml', lines: ['golangci-lint run'] },
+  ],
   commands: {
     builds: of('go', 'build, test, vet, fmt, fix'),
     checks: [],

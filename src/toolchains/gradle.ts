@@ -60,6 +60,13 @@ export const gradle: Toolchain = {
       },
     },
   },
+  usualLines: [
+    {
+      files: 'build.gradle build.gradle.kts settings.gradle settings.gradle.kts',
+      lines: ['gradle test'],
+      startedBy: { gradlew: './gradlew' },
+    },
+  ],
   commands: {
     // All its calls are builds, by `tasks`. These only write into the project, despite their names.
     builds: of('gradle', 'installDist, installShadowDist, installBootDist, jibBuildTar'),

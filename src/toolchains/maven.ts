@@ -48,6 +48,7 @@ export const maven: Toolchain = {
       },
     },
   },
+  usualLines: [{ files: 'pom.xml', lines: ['mvn test'], startedBy: { mvnw: './mvnw' } }],
   commands: {
     builds: ['mvn jib:buildTar'],
     checks: [],

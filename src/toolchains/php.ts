@@ -21,6 +21,7 @@ export const php: Toolchain = {
     },
     composer: { tasks: { are: 'composer' } },
   },
+  usualLines: [{ files: 'phpunit.xml phpunit.xml.dist', lines: ['vendor/bin/phpunit'] }],
   commands: {
     builds: ['php artisan test'],
     checks: [],

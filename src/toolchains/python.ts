@@ -1,6 +1,6 @@
 // Python, with pip, pipenv, pdm and hatch, and the test runner pytest.
 import { phrasesIn, quoteWord, wordSet, wordsIn } from '../util/index.ts';
-import { INSTALL, of } from './forms/commands.ts';
+import { INSTALL, of, type UsualLines } from './forms/commands.ts';
 import type { VariableChanges } from './forms/dependency-recipe.ts';
 import { LIKE_PYTHON } from './forms/path-roles.ts';
 import type { PackageManifests } from './forms/server-clients.ts';
@@ -80,6 +80,20 @@ export function userSitesOf(home: string, version: string): string[] {
   return folders.map((folder) => `${home}/${folder}/site-packages`);
 }
 
+/** A project uses such a tool if it has one of the tool's own files, or a section for it. */
+function pythonTool(name: string, line: string, ownFiles: string): UsualLines[] {
+  const startedBy = {
+    'uv.lock': `uv run ${name}`,
+    'poetry.lock': `poetry run ${name}`,
+    [`.venv/bin/${name}`]: `.venv/bin/${name}`,
+  };
+  const section = new RegExp(String.raw`^\[(?:tool[.:])?${name}\b`, 'm');
+  return [
+    { files: ownFiles, lines: [line], startedBy },
+    { files: 'pyproject.toml setup.cfg tox.ini', holding: section, lines: [line], startedBy },
+  ];
+}
+
 export const python: Toolchain = {
   programs: {
     python: {
@@ -126,6 +140,11 @@ export const python: Toolchain = {
       hasBrowserOption: true,
     },
   },
+  usualLines: [
+    pythonTool('pytest', 'pytest', 'pytest.ini conftest.py tests/conftest.py'),
+    pythonTool('ruff', 'ruff check', 'ruff.toml .ruff.toml'),
+    pythonTool('mypy', 'mypy .', 'mypy.ini .mypy.ini'),
+  ].flat(),
   commands: {
     builds: [
       ...of(

@@ -19,6 +19,10 @@ export const ruby: Toolchain = {
     bundle: { valuedOptions: '--gemfile' },
     rubocop: { script: /(?:^|\/)bin\/(rubocop[^/]*)$/ },
   },
+  usualLines: [
+    { files: '.rspec', lines: ['bundle exec rspec'] },
+    { files: '.rubocop.yml', lines: ['bundle exec rubocop'] },
+  ],
   commands: {
     builds: [],
     checks: [],

@@ -10,6 +10,7 @@ export const swift: Toolchain = {
     },
     swiftc: {},
   },
+  usualLines: [{ files: 'Package.swift', lines: ['swift test'] }],
   commands: {
     builds: [...of('swift', 'build, test'), 'swiftc'],
     checks: [],

@@ -5,6 +5,7 @@ import { ANY_VERSION } from './forms/version-probe.ts';
 
 export const zig: Toolchain = {
   programs: { zig: { version: { args: ['version'], pattern: ANY_VERSION } } },
+  usualLines: [{ files: 'build.zig', lines: ['zig build test'] }],
   commands: {
     builds: of('zig', 'build, test, cc, c++, build-exe, build-lib, fmt'),
     checks: [],

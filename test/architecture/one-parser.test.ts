@@ -41,6 +41,7 @@ const USES: Readonly<Record<string, string>> = {
   'cli/run/changes-view.ts': 'asks whether it exists',
   'cli/second-try-offer.ts': 'has it parsed, and gives it to saveIfLacking',
   'client/kept-name.ts': 'has it parsed, and gives it to saveName',
+  'client/project/this-project.ts': 'has it parsed, and gives it to saveSettings',
   'client/settings/node-settings.ts': 'has it parsed, and gives it to saveSettings',
   'client/settings/start-settings.ts': 'has it parsed, and names it',
   'split/project-split.ts': 'asks whether it exists',

@@ -40,6 +40,17 @@ export const of = (program: string, subcommands: string): string[] =>
 
 export const INSTALL = /(?:^| )(?:un)?install\b/;
 
+/** The checks and builds that people run in a project with certain files. `init` offers them. */
+export interface UsualLines {
+  /** One of these lies in the project's root. A name may begin with `*`. */
+  readonly files: string;
+  /** If given, that file's text must match. */
+  readonly holding?: RegExp;
+  readonly lines: readonly string[];
+  /** What replaces the first word of each line if the project has one of these files. */
+  readonly startedBy?: Readonly<Record<string, string>>;
+}
+
 /** How a package manager runs the scripts of a package.json. */
 export interface PackageScripts {
   /** These are never a script's name. npm needs none, since it takes such a name only after `run`. */

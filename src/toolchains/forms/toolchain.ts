@@ -7,6 +7,7 @@ import type {
   Tasks,
   TestSummary,
   TestSyntax,
+  UsualLines,
 } from './commands.ts';
 import type { DependencyRecipe } from './dependency-recipe.ts';
 import type { PathRoles } from './path-roles.ts';
@@ -20,6 +21,7 @@ export interface Toolchain {
   /** Its programs. A key may have several names, and no name stands in two keys. */
   readonly programs: Readonly<Record<string, Program>>;
   readonly commands: Commands;
+  readonly usualLines?: readonly UsualLines[];
   readonly editorCalls?: EditorCalls;
   /** Its commands that run another command, as `go run` does. Commas separate those of one key. */
   readonly wrappers?: Readonly<Record<string, Wrapper>>;

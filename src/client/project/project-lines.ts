@@ -1,0 +1,120 @@
+// Reads the lines that check or build a project as automatic routing does, for `init` and `doctor`.
+import type { MachineLists } from '../../commands/rules/classes/class-lists.ts';
+import { workIn, type WorkingCommand } from '../../commands/rules/classes/invocation-class.ts';
+import { tasksOf } from '../../commands/rules/classes/tasks.ts';
+import { examineTasks, type TaskFindings } from '../../commands/task-findings.ts';
+import { callsOf } from '../../commands/tools/followed-calls.ts';
+import {
+  type CommandInProject,
+  readCommand,
+} from '../../jobs/origin/preparation/command-in-project.ts';
+import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { jobTemplateOf } from '../job-spec.ts';
+import { namedLinesOf, usualLinesOf } from './candidate-lines.ts';
+
+/** Each line costs the reading of all that it runs. */
+export const EXAMINED_MAX = 64;
+
+/** A script such as `coverage` may only upload a report. No run of it would earn evidence. */
+const UPLOADER = /^(?:codecov|coveralls)\b/;
+const MEASURES = /\b(?:bench|benchmarks?|perf|profile)\b/i;
+const FORMATS = /\b(?:\w*fmt|format|fix|black|isort)\b/i;
+const ONLY_CHECKS = /\b(?:check|diff|dry-run|verify|list-different)\b/i;
+const REWRITING_OPTION =
+  /^(?:--write|--fix(?:=true)?|--in-place|--update|--updateSnapshot|--autocorrect)$/;
+
+/** What automatic routing makes of a line before it has run. */
+export type Standing =
+  /** Its tools are known, or the project's `[classes] heavy` has it. */
+  | 'known'
+  /** Only a name says that it checks or builds. */
+  | 'only a name'
+  | 'unknown'
+  /** It acts on this machine, or may. `[classes] heavy` of a project does not change that. */
+  | 'stays';
+
+export interface ProjectLine {
+  readonly line: string;
+  /** The commands that it comes to, through its scripts and recipes. */
+  readonly runs: readonly string[];
+  readonly standing: Standing;
+  readonly isCheck: boolean;
+  /** It serves, formats or measures, or does no work. */
+  readonly hasOtherPurpose: boolean;
+}
+
+/** The project's tests, linters, type checks and builds. Of lines that run the same, the first counts. */
+export async function findLines(root: string, lists: MachineLists): Promise<ProjectLine[]> {
+  const reader = new SmallFileReader();
+  const usual = usualLinesOf(root, process.env['PATH'] ?? '');
+  const candidates = [...(await namedLinesOf(root, reader)), ...usual];
+
+  const byWork = new Map<string, ProjectLine>();
+  for (const line of candidates.slice(0, EXAMINED_MAX)) {
+    const read = await readLine(line, root, lists, reader);
+    const isOffered = read.standing !== 'stays' && !read.hasOtherPurpose;
+    if (isOffered) byWork.getOrInsert(read.runs.join('\n'), read);
+  }
+  return [...byWork.values()];
+}
+
+export async function readLine(
+  line: string,
+  cwd: string,
+  machineLists: MachineLists,
+  reader = new SmallFileReader(),
+): Promise<ProjectLine> {
+  const template = jobTemplateOf({ cwd, env: {}, submitter: 'reader', requires: {}, sync: {} });
+  const spec = { ...template, command: { kind: 'line', line }, target: { kind: 'bash' } } as const;
+  const read = await readCommand(spec, machineLists, null, reader);
+  const { classified, projectLists, taskLists, isListedAsHeavy } = read;
+
+  const around = { cwd, reader, env: {}, taskLists, isListedAsHeavy };
+  const findings = await examineTasks(classified, around, projectLists);
+  const calls = await callsOf(classified.invocations, cwd, reader, {}, taskLists);
+  const reached = calls.filter(({ isRead, isGuess }) => isRead !== true && isGuess !== true);
+  const work = workIn(
+    reached.map(({ invocation }) => invocation),
+    projectLists,
+  ).filter(({ invocation }) => !invocation.onlyRunsOthers);
+
+  return {
+    line,
+    runs: [...new Set(work.map(wordsOf))],
+    standing: standingOf(read, findings),
+    isCheck: classified.purpose === 'check',
+    hasOtherPurpose:
+      classified.servesOrWatches ||
+      work.length === 0 ||
+      MEASURES.test(line.replaceAll('_', ' ')) ||
+      work.some(formatsOrMeasures) ||
+      (formats(line) && !work.every((one) => ONLY_CHECKS.test(wordsOf(one)))),
+  };
+}
+
+function standingOf(
+  { classified, isListedAsHeavy }: CommandInProject,
+  { bound, unknown, evidence }: TaskFindings,
+): Standing {
+  const isHeld = classified.class === 'bound' || bound !== null || unknown !== null;
+  if (isHeld || evidence.kind === 'acts') return 'stays';
+  if (isListedAsHeavy || evidence.kind === 'known') return 'known';
+  if (evidence.kind === 'none') return 'unknown';
+  return UPLOADER.test(evidence.unknown ?? '') ? 'stays' : 'only a name';
+}
+
+const wordsOf = ({ invocation }: WorkingCommand): string =>
+  invocation.argv.map(({ written, text }) => written ?? text).join(' ');
+
+const formats = (words: string): boolean => FORMATS.test(words) && !ONLY_CHECKS.test(words);
+
+function formatsOrMeasures(command: WorkingCommand): boolean {
+  const { invocation } = command;
+  if (invocation.args.some(({ text }) => REWRITING_OPTION.test(text))) return true;
+
+  // Other words may be paths or values, as in `eslint --format json`.
+  const [subcommand = ''] = invocation.args.map(({ text }) => text);
+  const names = [invocation.name, ...(tasksOf(invocation) ?? subcommand.match(/^\w+$/) ?? [])];
+  if (MEASURES.test(names.join(' '))) return true;
+  return FORMATS.test(names.join(' ')) && !ONLY_CHECKS.test(wordsOf(command));
+}
