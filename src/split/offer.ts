@@ -3,6 +3,7 @@
 // its words and its history, and decides no verdict.
 import { nullIfRefused } from '../client/run-reports.ts';
 import type { ApiResults, ExplainReport, Home, JobSpec, SplitOffer } from '../client/types.ts';
+import { walkCommand } from '../commands/rules/shell/command-walk.ts';
 import { type Facts, sharePlatform } from '../protocol/mesh/facts.ts';
 import { LONG_SUITE_MS } from '../protocol/timings.ts';
 import { cliCommand, sumOf } from '../util/index.ts';
@@ -66,7 +67,7 @@ async function offerAfterRun(
 ): Promise<SplitOffer> {
   const file = commandHistory(context.home, spec.cwd, lineOf(spec.command));
   const history = await file.read();
-  if (tookMs <= LONG_SUITE_MS || history.was_hinted) return NO_OFFER;
+  if (tookMs <= LONG_SUITE_MS || history.was_hinted || namesOneTestFile(spec)) return NO_OFFER;
 
   const settings = await validSettingsOf(spec);
   if (settings === null || settings.auto) return NO_OFFER;
@@ -76,6 +77,26 @@ async function offerAfterRun(
 
   await file.write({ ...history, was_hinted: true });
   return { auto: false, hint: hintOf(spec, sharing) };
+}
+
+/** Such as `a.test.ts` and `test_a.py`. */
+const NAMED_AS_TEST = /(?:[._](?:test|spec)\.\w+|(?:^|\/)test_\w+\.py)$/;
+const IN_TEST_FOLDER = /(?:^|\/)(?:tests?|__tests__)\/.*\.(?:[cm]?[jt]sx?|py)$/;
+
+/** A split run divides a suite by files, so one file gains nothing. */
+function namesOneTestFile({ command }: JobSpec): boolean {
+  const { invocations } = walkCommand(command, { scripts: () => null });
+  const files = invocations.flatMap(({ args }) =>
+    args
+      .map(({ text }) => text.replace(/::.*|:\d+$/s, ''))
+      .filter((word, at, words) => {
+        const mayBeValueOfOption = /^--?\w/.test(words[at - 1] ?? '');
+        const isFile =
+          NAMED_AS_TEST.test(word) || (IN_TEST_FOLDER.test(word) && !mayBeValueOfOption);
+        return isFile && !word.startsWith('-');
+      }),
+  );
+  return new Set(files).size === 1 && !files.some((file) => /[*?{$]/.test(file));
 }
 
 /** How long the command takes on one node, as its split runs have shown; 0 if it has had none. */
