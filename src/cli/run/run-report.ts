@@ -1,6 +1,7 @@
 // Prints the end of a job for the user: notices, errors, and the summary of where it ran.
 import { escapeControls, formatDuration, cliCommand } from '../../util/index.ts';
 import { lastRemedyOf } from '../../jobs/rules/node-away-text.ts';
+import { firstSentenceOf } from '../../jobs/rules/scheduling/route-text.ts';
 import { countedFailureTexts, repeatRunsHereText } from '../../jobs/rules/tries/try-texts.ts';
 import { nullIfRefused } from '../../client/run-reports.ts';
 import type { SplitFacts } from '../../split/split-facts.ts';
@@ -205,7 +206,28 @@ export function summaryOf(result: RunObject, ownName: string | null): string | n
   const where = node === ownName ? 'here' : `on ${escapeControls(node)}`;
   const when = `${reason === 'exited' ? 'in' : 'after'} ${formatDuration(result.duration_ms)}`;
   const attempt = attempts > 1 ? `, at the ${ordinal(attempts)} attempt` : '';
-  return `${endOf(result)} ${where} ${when}${waitsOf(result)}${attempt}${savingOf(result)}`;
+  return `${endOf(result)} ${where} ${when}${waitsOf(result)}${attempt}${savingOf(result)}${causeOf(result)}`;
+}
+
+/** The user expects a command to run here for these causes, or a notice has told of both tries. */
+const EXPECTED_CAUSES: ReadonlySet<string> = new Set([
+  'asked',
+  'bound',
+  'light',
+  'short',
+  'not_overloaded',
+  'no_other_node',
+  'second_try',
+]);
+/** Nobody asks why a shorter run was not offloaded. */
+const EXPLAINED_MS_MIN = 1000;
+
+/** Why a command was not offloaded, such as `: tower has no pnpm`, or ''. */
+function causeOf({ local_cause: cause, duration_ms: ms, notices }: RunObject): string {
+  if (cause === undefined || EXPECTED_CAUSES.has(cause.code) || ms < EXPLAINED_MS_MIN) return '';
+
+  const text = firstSentenceOf(cause.text);
+  return notices.some((notice) => notice.includes(text)) ? '' : `: ${escapeControls(text)}`;
 }
 
 /** How a command ended, as the summary begins, such as `ran`, `exit 1` or `timed out`. */

@@ -47,7 +47,7 @@ function grammarOf([first]: readonly Reason[]): Grammar {
   return first.grammar ?? USUAL_GRAMMAR[first.code];
 }
 
-const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
+export const firstSentenceOf = (text: string): string => text.split('. ')[0] ?? text;
 
 /**
  * @param although is empty, or says what speaks against staying. It follows the cause, before any

@@ -272,6 +272,26 @@ describe('the last line of a run on a terminal', () => {
     expect(summaryOf(ran(facts), thisNode ?? null)).toBe(line);
   });
 
+  const LACKS = { code: 'tool_version', text: 'tower has no Node.js 20' };
+
+  test.each([
+    { local_cause: LACKS, line: 'ran here in 12.3 s: tower has no Node.js 20' },
+    {
+      local_cause: { code: 'unknown_program', text: 'a.py might change this machine. Name a node' },
+      line: 'ran here in 12.3 s: a.py might change this machine',
+    },
+  ])('the last line of a command that had to stay is "$line"', ({ line, ...facts }) => {
+    expect(summaryOf(ran(facts), 'laptop')).toBe(line);
+  });
+
+  test.each([
+    { what: 'the user has asked for it', local_cause: { code: 'asked', text: 'you asked' } },
+    { what: 'a notice has it', local_cause: LACKS, notices: [`ran here: ${LACKS.text}`] },
+    { what: 'it took no time', local_cause: LACKS, duration_ms: 200 },
+  ])('the last line does not say why a command ran here if $what', (facts) => {
+    expect(summaryOf(ran(facts), 'laptop')).toMatch(/^ran here in [\d.]+ m?s$/);
+  });
+
   test.each([
     { executed_on: null },
     { reason: 'exited', error: { code: 'incomplete', message: '' } },
