@@ -154,7 +154,11 @@ it.each([
     '/bin/sh',
     /~\/\.bashrc[^]*eval "\$\(meshwork shims bash\)"[^]*~\/\.gemini\/settings\.json/,
   ],
-  ['antigravity', '/bin/bash', /mcp_config\.json:\n.*cli\.js","--home",".*\/node","mcp"\]/],
+  [
+    'antigravity',
+    '/bin/bash',
+    /mcp_config\.json:\n.*cli\.js","args":\["--home",".*\/node","mcp"\]/,
+  ],
   [
     'opencode',
     '/usr/bin/fish',
