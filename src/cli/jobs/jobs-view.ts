@@ -174,9 +174,10 @@ function sharedStartChars(one: string, other: string): number {
 
 /** The node that runs or ran the job; or for which job it waits, such as `after 01MA54W5KB +2`. */
 function placeOf(
-  { executed_on: node, waits_for: waitsFor = [] }: ListedJob,
+  { executed_on: node, first_try_on: firstNode, waits_for: waitsFor = [] }: ListedJob,
   idChars: number,
 ): string {
+  if (node !== null && firstNode !== undefined) return `${node} (second try)`;
   const [first, ...more] = waitsFor;
   if (first === undefined) return node ?? '-';
   return `after ${first.slice(0, idChars)}${more.length === 0 ? '' : ` +${more.length}`}`;
@@ -205,6 +206,7 @@ function cellsOf(job: ListedJob, idChars: number, nowMs: number): Cell[] {
 
 function colourOf(job: JobRecord): Colour {
   if (job.state !== 'finished') return stateText(job) === 'running' ? 'green' : 'yellow';
+  if (job.check_code !== undefined) return 'red';
   return hasSucceeded(job) || job.reason === 'cancelled' ? 'dim' : 'red';
 }
 
@@ -231,6 +233,7 @@ export function notYetText(record: JobRecord): string {
 }
 
 function endText(record: JobRecord): string {
+  if (record.check_code !== undefined) return 'exit 0 (check failed)';
   if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}`;
   if (record.reason === 'signaled') return record.signal ?? 'signal';
   if (record.reason === 'lost' && endedByShutdown(record)) return 'node went down';

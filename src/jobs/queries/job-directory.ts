@@ -15,7 +15,9 @@ import { isListed } from '../../protocol/jobs/groups.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import {
   contestedJobs,
+  countJobs,
   endText,
+  type OriginTotal,
   validRecords,
   listRecords,
   mergeReported,
@@ -60,6 +62,8 @@ interface MeshAnswers {
   readonly reported: readonly ReportedRecord[];
   /** How many further records the nodes have, but have not sent. */
   readonly more: number;
+  /** What each node has told of the number of its jobs, in answer to a list. */
+  readonly totals: readonly (OriginTotal & { readonly by: NodeId })[];
   /** A node that has dropped the record of the job that was looked for, and when. */
   readonly dropped: { readonly name: string; readonly atMs: number } | null;
   /** One line for each member that did not answer, with the reason. */
@@ -89,7 +93,7 @@ export class JobDirectory {
   async jobs(all: boolean, signal: AbortSignal): Promise<JobsReport> {
     const question = { kind: 'list', all } as const;
     const isNeverEnough = (): boolean => false;
-    const { reported, more, silent } = await this.#askAll(question, signal, isNeverEnough);
+    const { reported, totals, silent } = await this.#askAll(question, signal, isNeverEnough);
     // After the wait for a silent node, the times in this node's own records are out of date.
     const self = this.#options.self();
     const freshOwn = silent.length === 0 ? [] : await this.#askOne(self, question, signal);
@@ -106,7 +110,7 @@ export class JobDirectory {
     return {
       notices,
       jobs: withWaits(fitting.records),
-      more: more + listed.more + fitting.more,
+      more: Math.max(countJobs(totals) - fitting.records.length, listed.more + fitting.more),
     };
   }
 
@@ -275,6 +279,7 @@ export class JobDirectory {
     const reported: ReportedRecord[] = [];
     const silent: string[] = [];
     let more = 0;
+    const totals: MeshAnswers['totals'][number][] = [];
     let dropped: MeshAnswers['dropped'] = null;
     const addAnswer = (id: NodeId, name: string, answer: JobAnswer): void => {
       if (answer.kind !== 'records') {
@@ -283,6 +288,7 @@ export class JobDirectory {
       }
       reported.push(...reportedBy(id, answer.records));
       more += answer.more;
+      totals.push(...(answer.totals ?? []).map((total) => ({ ...total, by: id })));
       if (answer.dropped_ms !== null) dropped = { name, atMs: answer.dropped_ms };
     };
     const isSettled = (): boolean =>
@@ -305,7 +311,7 @@ export class JobDirectory {
       clearTimeout(furtherAnswersTimer);
       signal.removeEventListener('abort', stop);
     }
-    return { reported, more, dropped, silent };
+    return { reported, more, totals, dropped, silent };
   }
 }
 

@@ -3,7 +3,16 @@ import type { ListedJob } from '../../protocol/control-reports.ts';
 import type { PlainQuestion, WatchQuestion } from '../../protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../protocol/jobs/job-record.ts';
 import { JOBS_LISTED_MAX } from '../../protocol/limits.ts';
-import { append, compareTexts, firstThatFit, type JobId, type NodeId } from '../../util/index.ts';
+import {
+  append,
+  compareTexts,
+  firstThatFit,
+  type JobId,
+  largestOf,
+  type NodeId,
+  sumOf,
+  totalOf,
+} from '../../util/index.ts';
 import { blockersOf, type Claim } from '../rules/blockers.ts';
 
 /**
@@ -107,6 +116,29 @@ export function listRecords(records: readonly JobRecord[], all: boolean): Record
     all ? sorted.length : unfinishedCount + ENDED_LISTED,
   );
   return { records: sorted.slice(0, listedCount), more: Math.max(0, sorted.length - listedCount) };
+}
+
+export interface OriginTotal {
+  readonly origin: NodeId;
+  readonly jobs: number;
+}
+
+export function totalsOf(records: readonly JobRecord[]): OriginTotal[] {
+  const byOrigin = [...Map.groupBy(records, (record) => record.origin_id)];
+  return byOrigin
+    .slice(0, JOBS_LISTED_MAX)
+    .map(([origin, { length }]) => ({ origin, jobs: length }));
+}
+
+/**
+ * Counts the jobs that the nodes have, and each only once, although its origin and its executor both
+ * have it. The jobs of a silent origin are spread over their executors.
+ */
+export function countJobs(totals: readonly (OriginTotal & { readonly by: NodeId })[]): number {
+  return sumOf([...Map.groupBy(totals, ({ origin }) => origin)], ([origin, ofOrigin]) => {
+    const counts = ofOrigin.map(({ jobs }) => jobs);
+    return ofOrigin.some(({ by }) => by === origin) ? largestOf(counts) : totalOf(counts);
+  });
 }
 
 export function withinBytes(

@@ -21,6 +21,7 @@ import {
   mayHaveChanged,
   mergeReported,
   reportedBy,
+  totalsOf,
   watchedPage,
   withinBytes,
 } from './merge-lists.ts';
@@ -70,10 +71,10 @@ export class LocalJobs {
   async answer(question: PlainQuestion, signal: AbortSignal): Promise<JobAnswer> {
     const { originJobs: origin, executorJobs: executor } = this.#options;
     switch (question.kind) {
-      case 'list':
-        return recordsAnswer(
-          listRecords(this.#merged(origin.records(), ANY_PREFIX).filter(isListed), question.all),
-        );
+      case 'list': {
+        const listed = this.#merged(origin.records(), ANY_PREFIX).filter(isListed);
+        return { ...recordsAnswer(listRecords(listed, question.all)), totals: totalsOf(listed) };
+      }
       case 'watch': {
         const { since_ms: sinceMs, samples_s: seconds } = question;
         const load =

@@ -142,6 +142,11 @@ export const jobAnswerSchema = z.discriminatedUnion('kind', [
     kind: z.literal('records'),
     records: z.array(jobRecordSchema).max(JOBS_LISTED_MAX),
     more: z.int().nonnegative(),
+    /** For a list: how many jobs of each origin the node has, those in `records` included. */
+    totals: z
+      .array(z.object({ origin: nodeIdSchema, jobs: z.int().nonnegative() }))
+      .max(JOBS_LISTED_MAX)
+      .optional(),
     dropped_ms: wallMsSchema.nullable(),
     now_ms: wallMsSchema.optional(),
     load: reportedLoadSchema.optional(),

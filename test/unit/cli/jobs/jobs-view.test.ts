@@ -308,3 +308,15 @@ test('the line on a queued job has one position', () => {
     `queued (${detail})`,
   );
 });
+
+test('`jobs` shows a failed check that its line hides, and a second try', () => {
+  const job = ended({
+    command: 'pytest | tail',
+    executed_on: 'desk',
+    first_try_on: 'tower',
+    check_code: 1,
+  });
+  expect(tableOf({ jobs: [job], more: 0, notices: [] })).toMatch(
+    / exit 0 \(check failed\) +desk \(second try\) /,
+  );
+});

@@ -348,6 +348,23 @@ describe('jobs of the mesh', () => {
     expect(await listOfMany({ all: false })).toMatchObject({ jobs: { length: 20 }, more: 680 });
   });
 
+  test('a job that its origin and its executor both know counts once among those not listed', async () => {
+    const net = new Net('ab');
+    const offloaded = Array.from({ length: 30 }, (_, i) =>
+      jobRecord({
+        job: jobId(`C${String(i).padStart(4, '0')}`),
+        ...ofOrigin('a'),
+        ...ended,
+        executed_on_id: idOf('b'),
+      }),
+    );
+    net.node('a').asOrigin = offloaded;
+    net.node('b').asExecutor = offloaded;
+
+    const listed = await net.node('a').directory.jobs(false, LIVE);
+    expect(listed).toMatchObject({ jobs: { length: 20 }, more: 10 });
+  });
+
   test('the lists of jobs show up to 500 ended ones where all are asked for', async () => {
     expect(await listOfMany({ all: true })).toMatchObject({ jobs: { length: 500 }, more: 200 });
   });
