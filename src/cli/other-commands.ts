@@ -4,6 +4,7 @@ import { Argument } from 'commander';
 import { PORT_MAX } from '../util/index.ts';
 import type { HookedAgent } from '../agents/hook-command.ts';
 import { addAddCommand, addLinkCommand } from './mesh/ssh-commands.ts';
+import { addCompareCommand } from './compare/compare-command.ts';
 import { addCopyCommand } from './transfer/copy-command.ts';
 import { addCompletionCommands } from './help/completion.ts';
 import { addDrainCommands, addMemberCommands } from './mesh/member-commands.ts';
@@ -38,6 +39,7 @@ export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints):
   addUpgradeCommand(program);
   addLinkCommand(program);
   addDrainCommands(program);
+  addCompareCommand(program);
   addShellCommand(program);
   addAttachCommand(program);
   addPortsCommand(program);

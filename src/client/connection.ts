@@ -44,6 +44,8 @@ const NEEDS_ENVIRONMENT: ReadonlySet<ApiMethod> = new Set([
   'attach',
   'explain',
   'awaited_secrets',
+  'comparison_terms',
+  'node_differs',
   'classify',
   'secrets',
 ]);

@@ -10,6 +10,7 @@ import { daemonRestarting } from '../client/connection.ts';
 import type { ApiParams } from '../protocol/control-requests.ts';
 import type { StatusReport } from '../protocol/control-reports.ts';
 import type { ApiHandlers } from './control/server.ts';
+import { avoidDifferingNode, comparisonTermsOf } from './control/comparison-requests.ts';
 import { classOf, newJobId, type PreparedJob, recordWorkWithoutJob } from '../jobs/index.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
@@ -199,7 +200,7 @@ export class LocalNode {
 
   /** These say where and how a command would run, and run nothing. */
   #placementHandlers() {
-    const { origin, history } = this.#services;
+    const { origin, history, track } = this.#services;
     return {
       explain: ({ spec }, _signal, environment, parent) =>
         this.#explainPlacement(this.#withCwdHere(parent, spec), environment),
@@ -207,6 +208,12 @@ export class LocalNode {
         this.#withPrepared(this.#withCwdHere(parent, spec), environment, async (prepared) => ({
           awaited: this.#services.explain.awaitedSecrets(prepared),
         })),
+      comparison_terms: ({ spec }, _signal, environment) =>
+        this.#withPrepared(spec, environment, async (prepared) => comparisonTermsOf(prepared)),
+      node_differs: (report, _signal, environment) =>
+        this.#withPrepared(report.spec, environment, async (prepared) =>
+          avoidDifferingNode(track, prepared, report),
+        ),
       split_offer: ({ spec, took_ms: tookMs }, _signal, environment, parent) =>
         this.#offerSplit(this.#withCwdHere(parent, spec), tookMs, environment),
       classify: ({ spec }, _signal, environment) => {

@@ -444,6 +444,11 @@ export interface DiffReport {
   /** Lines for people about branches and stashes. */
   readonly git: readonly string[];
   readonly files: readonly DiffFile[];
+  /**
+   * For `compare`, on the first page: by path, what the held changes leave of each source. That is
+   * the hash of its content, `link TARGET` or `deleted`. Null if they are too many.
+   */
+  readonly held_sources?: Readonly<Record<string, string>> | null;
   /** How many later files were left out for their size. `files` is not empty then. */
   readonly more: number;
 }
@@ -486,6 +491,15 @@ export interface ApiResults {
     readonly job: string;
   };
   readonly run_in_place: { readonly notices: readonly string[] };
+  readonly comparison_terms: {
+    /** Why the command can't be compared; null if it can. */
+    readonly refusal: string | null;
+    /** Why automatic routing would not offload it; null if it may. */
+    readonly why_local: string | null;
+    readonly is_build: boolean;
+  };
+  /** `avoided` is false if `jobs.second_try` is off. */
+  readonly node_differs: { readonly avoided: boolean };
   readonly ran_long: Readonly<Record<string, never>>;
   /** By the id of each other node; null if `jobs.second_try` is off. */
   readonly circumstances: {

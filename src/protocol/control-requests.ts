@@ -102,6 +102,10 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
    * and forgets its failures, so it can be sent again.
    */
   request('unmark', { id: z.string().max(64) }),
+  /** Asks what `compare` has to know of a command before it runs it. */
+  request('comparison_terms', { spec: jobSpecSchema }),
+  /** Reports that `compare` has got another result on that node than a pass here. */
+  request('node_differs', { spec: jobSpecSchema, node: nodeIdSchema, has_skipped: z.boolean() }),
   /** Asks for the tools of other nodes and a hash of the lockfiles of the job's project. */
   request('circumstances', { spec: jobSpecSchema }),
   /** Asks for a spread build which of the files of one compilation may not be sent. */

@@ -10,6 +10,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'shell',
     'map',
     'explain',
+    'compare',
     'status',
     'jobs',
     'logs',

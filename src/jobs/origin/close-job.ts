@@ -89,12 +89,16 @@ function completeRecord(
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
   for (const lesson of verdict.lessons) learn(shared, active, lesson);
   const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
-  const stateNotices = hasRun ? learnStates(shared, active, result, draft.changes) : [];
+  const { compared } = active.spec;
+  const stateNotices =
+    hasRun && !compared ? learnStates(shared, active, result, draft.changes) : [];
 
   const record = {
     ...withNotices(draft, [...stateNotices, ...verdict.notices, ...markNotices, ...lateNotices]),
     ...outcomeFieldsOf(shared, active, result),
     trace: active.stepTimes?.trace(nowMs()),
+    // Nobody is to be reminded of its held changes.
+    ...(compared && { all_applied: compared }),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;
 }
@@ -185,7 +189,8 @@ function onRecorded(
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  if (spec.group === undefined) history.onFinished(record, spec, hadInput, place);
+  // A compared run has begun in a new tree, so its time is not the usual one.
+  if (spec.group === undefined && !spec.compared) history.onFinished(record, spec, hadInput, place);
 
   answerWaits(record.job);
 }

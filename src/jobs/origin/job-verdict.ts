@@ -97,6 +97,8 @@ export function withDoubtsOfJob(
   active: ActiveJob,
   returned: ReturnResult,
 ): ReturnResult {
+  // No change of such a run is wanted here.
+  if (active.spec.compared) return { ...returned, doubts: [] };
   const ofRounds = returned.doubts ?? [];
   // To a round, the items of a group are one job.
   const isGroup = (active.spec.group?.commands.length ?? 0) > 1;

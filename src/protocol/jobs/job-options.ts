@@ -17,6 +17,7 @@ type OfPurpose =
   | 'sole'
   | 'of_map'
   | 'of_split'
+  | 'compared'
   | 'avoid'
   | 'serves'
   | 'forward'

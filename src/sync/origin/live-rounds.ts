@@ -100,13 +100,14 @@ export class LiveRounds {
     }
   }
 
-  /** A job with `--no-return` does not count, nor does a batch's second copy of a slow job. */
+  /** A job with `--no-return` does not count, nor does a batch's second copy or a run of `compare`. */
   #treesWithRunningJobs(): Map<string, TreeTerms> {
     const { jobs, isOpen } = this.#options;
     const trees = new Map<string, TreeTerms>();
-    for (const { job, stage, terms, returns } of jobs.all) {
+    for (const { job, stage, terms, returns, isCompared } of jobs.all) {
       const mayBeRunning = (stage === 'running' || stage === 'lost') && isOpen(job);
-      if (mayBeRunning && returns && !terms.isSecondCopy) trees.set(treeIdOf(terms), terms);
+      if (mayBeRunning && returns && !terms.isSecondCopy && isCompared !== true)
+        trees.set(treeIdOf(terms), terms);
     }
     return trees;
   }

@@ -38,6 +38,8 @@ export interface TreeJob extends AttemptKey, Omit<RoundJob, 'stage'> {
   readonly stage: TreeJobStage;
   /** The job only follows containers. */
   readonly isFollower?: boolean;
+  /** The job is a run of `compare`, so not even its logs come home. */
+  readonly isCompared?: boolean;
   /** How the job has ended, if its node then went out of reach with its changes. */
   readonly cutOffEnd?: Outcome | undefined;
   /** Whether the job's changes come home. With `--no-return`, no round follows its start. */

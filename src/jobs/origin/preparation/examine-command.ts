@@ -165,9 +165,11 @@ export async function examineCommand(
   if (spec.sync === null && mayRunElsewhere(routing))
     await readUndecidedFiles({ job, spec, environment }, context);
 
-  const tasks = routing.isFreeToChoose
-    ? await examineTasks(read.classified, caller, read.projectLists)
-    : null;
+  // A pass in a comparison counts like that of a first try, so its tasks must be known, too.
+  const tasks =
+    routing.isFreeToChoose || spec.compared
+      ? await examineTasks(read.classified, caller, read.projectLists)
+      : null;
   // A command that the user sends needs no evidence.
   const evidence = leavesOnlyIfWorthIt(spec) ? tasks?.evidence : undefined;
   const checks = await checksOf(command, evidence);
@@ -233,7 +235,10 @@ async function decideRouting(
   // A command that has found nothing to read here was short for that reason.
   const readsElsewhere = states.some(({ elsewhere }) => elsewhere.length > 0);
   const isTooShort =
-    canRunHere && !readsElsewhere && (await isTooShortToSend(spec, classified, context));
+    canRunHere &&
+    !readsElsewhere &&
+    !spec.compared &&
+    (await isTooShortToSend(spec, classified, context));
   const job = { jobClass: classified.class, target: spec.target, mustLeave };
   const mayLeave = isAutomatic(spec) && !isTooShort && whenClassLeaves(job) !== 'never';
 

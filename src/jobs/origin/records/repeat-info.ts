@@ -17,7 +17,8 @@ type RepeatInfo = NonNullable<JobRecord['again']>;
 /** What is needed besides the command; undefined if the job had special variables or options. */
 export function repeatInfoOf({ spec, origin, environment }: JobFacts): RepeatInfo | undefined {
   const { cwd, target } = spec;
-  if (!hasOnlyPlainOptions(spec)) return undefined;
+  // A repeat of a compared run would change the project.
+  if (spec.compared || !hasOnlyPlainOptions(spec)) return undefined;
 
   return {
     cwd,

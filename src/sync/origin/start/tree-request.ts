@@ -34,7 +34,7 @@ const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && 
 
 /** A private tree serves one job alone. All other jobs of a project share one tree on each node. */
 export const needsPrivateTree = (spec: JobSpec, { sync }: JobProject): boolean =>
-  sync.clean || !sync.returns || isSecondCopy(spec);
+  sync.clean || !sync.returns || isSecondCopy(spec) || spec.compared === true;
 
 /** The secrets that the job does not get, for notices. */
 const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
@@ -169,6 +169,8 @@ export function treeJobOf(
     terms,
     isLive,
     ...(isLive && spec.serves !== undefined && { isFollower: true }),
+    // From its start on, so that its changes are held however it ends.
+    ...(spec.compared === true && { isFailedTry: true, isCompared: true }),
     isItemOfBatch: isItemOfBatch(spec),
     purpose: scanned.purpose,
     programUse: scanned.programUse,

@@ -24,6 +24,7 @@ import { describeGitChange } from '../../repository/describe-change.ts';
  */
 const PAGE_BYTES = 64 * KIB;
 const GIT_LINES_MAX = 100;
+const HELD_SOURCES_BYTES_MAX = 256 * KIB;
 
 type ShownFile = ShelfFile & Pick<DiffFile, 'state'>;
 
@@ -43,7 +44,22 @@ export async function diffOf(
   const git = isLaterPage ? [] : await gitLinesOf(store, sets);
 
   const more = remaining.length - files.length;
-  return { job, root: store.project.root, notices: noticesOf(job, sets), git, files, more };
+  const page = { job, root: store.project.root, notices: noticesOf(job, sets), git, files, more };
+  return isLaterPage ? page : { ...page, ...heldSourcesOf(remaining) };
+}
+
+function heldSourcesOf(files: readonly ShownFile[]): Pick<DiffReport, 'held_sources'> {
+  const held = files
+    .filter(({ state, before, after }) => state === 'held' && !isProductEntry(after ?? before))
+    .map(({ path, after }) => [textOfBytes(path), contentNameOf(after)] as const);
+  if (held.length === 0) return {};
+  const fits = Buffer.byteLength(JSON.stringify(held)) <= HELD_SOURCES_BYTES_MAX;
+  return { held_sources: fits ? Object.fromEntries(held) : null };
+}
+
+function contentNameOf(entry: MaybeEntry): string {
+  if (entry?.kind === 'link') return `link ${textOfBytes(entry.target)}`;
+  return entry?.kind === 'file' ? (entry.hash ?? 'unread') : 'deleted';
 }
 
 /** The patches of as many of these files as fit into a page, but of at least one. */

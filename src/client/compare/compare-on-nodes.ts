@@ -1,0 +1,153 @@
+// Runs one command on other nodes and then here, and says whether they agree. The runs take turns,
+// so that they can't meet in a database or a lock.
+import { compareRuns, type Difference } from '../../jobs/verdict/compare-runs.ts';
+import { isUnchanged } from '../../protocol/sync/changes.ts';
+import { namesOf, type NodeId } from '../../util/index.ts';
+import type { ApiClient, JobSpec } from '../types.ts';
+import { causesOf } from './causes.ts';
+import type { ComparedRun, Comparison, ComparisonOptions } from './comparison.ts';
+import {
+  type ComparisonPlan,
+  isOtherPlatform,
+  localSpecOf,
+  planComparison,
+} from './comparison-plan.ts';
+import { changedSince, readSources } from './local-sources.ts';
+import { linesOnlyIn } from './outputs.ts';
+import { runOnce, type SingleRun, specOn, throwIfStopped } from './single-run.ts';
+
+interface Comparing {
+  readonly api: ApiClient;
+  readonly spec: JobSpec;
+  readonly options: ComparisonOptions;
+  readonly plan: ComparisonPlan;
+}
+
+/**
+ * Only the changes of the local run reach the project.
+ * @param asked its target is ignored
+ * @throws MeshError `refused` before anything has run, or `cancelled`
+ */
+export async function compareOnNodes(
+  api: ApiClient,
+  asked: JobSpec,
+  options: ComparisonOptions,
+): Promise<Comparison> {
+  const spec: JobSpec = { ...asked, merge: true, stdin: false, terminal: null, durable: false };
+  const plan = await planComparison(api, spec, options);
+  const { root, self, nodes, leftOut } = plan;
+  throwIfStopped(options);
+  if (nodes.length === 0) return comparisonOf([], leftOut);
+
+  const atStart = await readSources(root);
+  const ofNodes: SingleRun[] = [];
+  for (const node of nodes) ofNodes.push(await runOnce(api, specOn(spec, node), node, options));
+
+  const edited = [...(await changedSince(root, atStart)).keys()];
+  const changedThere = ofNodes.flatMap(({ sources }) => [...sources.keys()]);
+  const before = await readSources(root, changedThere);
+  const ran = await runOnce(api, localSpecOf(spec), self, options);
+  const here = { ...ran, sources: await changedSince(root, before) };
+
+  const ofEdits = edited.length === 0 ? null : `${namesOf(edited)} changed between the runs`;
+  const runs = [rowOf(here, 'local', here.fault)];
+  for (const there of ofNodes) {
+    const fault = there.fault ?? (here.fault && 'the local run has no result') ?? ofEdits;
+    runs.push(
+      fault === null
+        ? await judge({ api, spec, options, plan }, here, there)
+        : rowOf(there, 'not compared', fault),
+    );
+  }
+  return comparisonOf(runs, leftOut);
+}
+
+async function judge(
+  comparing: Comparing,
+  here: SingleRun,
+  there: SingleRun,
+): Promise<ComparedRun> {
+  const { plan } = comparing;
+  const differences = compareRuns(here, there);
+  if (differences.length === 0) {
+    const hadNothingToDo = plan.isBuild && there.exitCode === 0 && isUnchanged(there.job.changes);
+    return hadNothingToDo
+      ? rowOf(there, 'not compared', 'the build had nothing to do. Clean it, and compare again')
+      : rowOf(there, 'same');
+  }
+
+  return {
+    ...rowOf(there, 'differs'),
+    differences,
+    causes: causesOf(here, there, plan.secrets),
+    output: {
+      here: linesOnlyIn(here.output, there.output),
+      there: linesOnlyIn(there.output, here.output),
+    },
+    ...(speaksAgainstNode(differences, here, there) && (await confirm(comparing, here, there))),
+  };
+}
+
+function speaksAgainstNode(
+  differences: readonly Difference[],
+  here: SingleRun,
+  there: SingleRun,
+): boolean {
+  if (here.exitCode !== 0) return false;
+  if (differences.some(({ kind }) => kind !== 'tests')) return true;
+  // Who lets a command go to another platform accepts that its tests skip themselves there.
+  if (isOtherPlatform(there.node, here.node)) return false;
+  return skipsMore(there, here) || (there.tests?.passed ?? 0) < (here.tests?.passed ?? 0);
+}
+
+const skipsMore = (there: SingleRun, here: SingleRun): boolean =>
+  (there.tests?.skipped ?? 0) > (here.tests?.skipped ?? 0);
+
+/** Has the node avoided, unless a second run shows that a test is flaky. */
+async function confirm(
+  { api, spec, options }: Comparing,
+  here: SingleRun,
+  there: SingleRun,
+): Promise<Partial<ComparedRun>> {
+  const { node } = there;
+  // Once the local run has changed sources, the same files are not to be had again.
+  if (here.sources.size === 0) {
+    const again = await runOnce(api, specOn(spec, node), node, options);
+    if (again.fault === null && compareRuns(here, again).length === 0) return { verdict: 'flaky' };
+  }
+
+  const { avoided } = await api.call('node_differs', {
+    spec: specOn(spec, node),
+    node: node.id as NodeId,
+    has_skipped: there.exitCode === 0 && skipsMore(there, here),
+  });
+  return avoided ? { avoided } : {};
+}
+
+const rowOf = (
+  { node, job, exitCode, tests, sources }: SingleRun,
+  verdict: ComparedRun['verdict'],
+  cause: string | null = null,
+): ComparedRun => ({
+  node: node.name,
+  node_id: node.id,
+  job_id: job.job_id,
+  return_code: exitCode,
+  tests: tests ?? null,
+  changed: [...sources.keys()],
+  duration_ms: job.duration_ms,
+  verdict,
+  differences: [],
+  causes: cause === null ? [] : [cause],
+});
+
+function comparisonOf(runs: readonly ComparedRun[], leftOut: Comparison['left_out']): Comparison {
+  const compared = runs.filter(({ verdict }) => verdict !== 'not compared');
+  const hasPair = compared.length > 1;
+  const agree = hasPair && compared.every(({ differences }) => differences.length === 0);
+  const haveAllFailed = compared.every(({ return_code: code }) => code !== 0);
+
+  const ifAnyPass = agree ? 'all pass' : 'differ';
+  const outcome = haveAllFailed ? 'all fail' : ifAnyPass;
+  return { agree, outcome: hasPair ? outcome : 'not compared', runs, left_out: leftOut };
+}

@@ -1,0 +1,81 @@
+// Decides before a comparison whether it may run, and on which nodes.
+import { homedir } from 'node:os';
+import { nothingRun } from '../../util/index.ts';
+import { requireNode } from '../nodes.ts';
+import { projectRootAround } from '../project-root.ts';
+import type { ApiClient, JobSpec, NodeReport, SecretsReport } from '../types.ts';
+import type { ComparisonOptions, LeftOutNode } from './comparison.ts';
+import { specOn } from './single-run.ts';
+
+export interface ComparisonPlan {
+  readonly root: string;
+  readonly self: NodeReport;
+  readonly nodes: readonly NodeReport[];
+  readonly leftOut: readonly LeftOutNode[];
+  readonly secrets: SecretsReport;
+  readonly isBuild: boolean;
+}
+
+/** @throws MeshError `refused` */
+export async function planComparison(
+  api: ApiClient,
+  spec: JobSpec,
+  { nodes: named = [], consent }: ComparisonOptions,
+): Promise<ComparisonPlan> {
+  // Without a tree of its own, a node would run the command in a real folder.
+  const root = spec.sync === null ? null : projectRootAround(spec.cwd, homedir());
+  if (root === null)
+    throw nothingRun('refused', 'a comparison needs a project: run it in a git work tree');
+
+  const asRouted: JobSpec = { ...localSpecOf(spec), target: { kind: 'bash' }, compared: true };
+  const terms = await api.call('comparison_terms', { spec: asRouted });
+  if (terms.refusal !== null)
+    throw nothingRun('refused', `the command is not compared, since ${terms.refusal}`);
+
+  const status = await api.call('status', {});
+  const self = requireNode(status.local_node, status);
+  const isNamed = named.length > 0;
+  const wanted = new Set(isNamed ? named.map((one) => requireNode(one, status)) : status.nodes);
+  const others = [...wanted].filter(({ id, state }) => id !== self.id && state !== 'left');
+
+  const nodes: NodeReport[] = [];
+  const leftOut: LeftOutNode[] = [];
+  for (const node of others) {
+    const isUnasked = !isNamed && spec.requires.os === null && isOtherPlatform(node, self);
+    const reasons = isUnasked
+      ? [`is ${node.os}/${node.arch}: \`--os any\` compares it, too`]
+      : await reasonsAgainst(api, spec, node);
+    if (reasons.length === 0) nodes.push(node);
+    else leftOut.push({ node: node.name, node_id: node.id, reasons });
+  }
+
+  const secrets = await api.call('secrets', { cwd: spec.cwd, decision: 'ask', files: [] });
+  const why = terms.why_local ?? whySecretsNeedConsent(secrets);
+  if (nodes.length > 0 && why !== null && !(await consent({ why, runs: nodes.length + 1 })))
+    throw nothingRun('refused', 'the comparison was declined');
+  return { root, self, nodes, leftOut, secrets, isBuild: terms.is_build };
+}
+
+/** `--os` chooses the other nodes, and does not rule this one out. */
+export const localSpecOf = (spec: JobSpec): JobSpec => ({
+  ...spec,
+  target: { kind: 'local' },
+  requires: { ...spec.requires, os: null, arch: null },
+});
+
+export const isOtherPlatform = (node: NodeReport, self: NodeReport): boolean =>
+  node.os !== null && (node.os !== self.os || node.arch !== self.arch);
+
+async function reasonsAgainst(api: ApiClient, spec: JobSpec, node: NodeReport): Promise<string[]> {
+  const { error, rejected } = await api.call('explain', { spec: specOn(spec, node) });
+  if (error === undefined) return [];
+  const reasons = rejected.find(({ id }) => id === node.id)?.reasons ?? [];
+  return reasons.length === 0 ? [error.message] : reasons.map(({ text }) => text);
+}
+
+/** With a secret, each run may act on a real service. */
+function whySecretsNeedConsent({ files, variables }: SecretsReport): string | null {
+  const sent = [...files, ...variables].find(({ decision }) => decision === 'send');
+  if (sent === undefined) return null;
+  return `each run gets the secret ${'path' in sent ? sent.path : sent.name}`;
+}

@@ -1,0 +1,264 @@
+/** `meshwork compare` on `desk`, with differences that are planted on `tower`. */
+import { execFileSync } from 'node:child_process';
+import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it } from 'vitest';
+import type { Comparison } from '../../src/client/compare/comparison.ts';
+import type { ExplainReport, JobsReport } from '../../src/protocol/control-reports.ts';
+import { barePath } from '../fixtures/bare-machine.ts';
+import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+import { until } from '../fixtures/until.ts';
+
+let mesh: TestMesh;
+let desk: TestNode;
+let projects = 0;
+
+beforeAll(async () => {
+  mesh = await TestMesh.start(['desk', 'tower'], {
+    env: { desk: { MESHWORK_CLASSES_HEAVY: 'node check.cjs' } },
+    facts: { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } },
+  });
+  desk = mesh.node('desk');
+});
+
+afterAll(() => mesh.stop());
+
+const prelude = (notes: string): string => `
+const fs = require('node:fs');
+const { execSync } = require('node:child_process');
+const node = /tower$/.test(process.env.MESHWORK_HOME ?? '') ? 'tower' : 'desk';
+const notes = ${JSON.stringify(notes)};
+const summary = (passed, skipped) => console.log(passed + ' passed, ' + skipped + ' skipped in 1s');
+const waitFor = (name) => { while (!fs.existsSync(notes + '/' + name)) execSync('sleep 0.05'); };
+fs.appendFileSync(notes + '/ran', node + '\\n');
+`;
+
+/** A project whose `make check` runs this program. */
+function project(program: string, env: Readonly<Record<string, string>> = {}) {
+  const cwd = mesh.folder(`projects/${++projects}`);
+  const notes = mesh.folder(`notes/${projects}`);
+  const git = (...words: string[]): string => execFileSync('git', words, { cwd }).toString();
+  writeTree(cwd, {
+    Makefile: `check build:\n\t@node check.cjs\n`,
+    'check.cjs': prelude(notes) + program,
+    'kept.txt': 'as it was',
+    '.gitignore': '*.log\nout/\n',
+  });
+  git('init', '-q');
+  git('add', '.');
+  git('-c', 'user.name=a', '-c', 'user.email=a@example.org', 'commit', '-qm', 'first');
+
+  const options = { cwd, env };
+  const note = (name: string): string =>
+    existsSync(join(notes, name)) ? readFileSync(join(notes, name), 'utf8').trim() : '';
+  const run = (...words: string[]) => desk.run(['compare', ...words], options);
+  return {
+    cwd,
+    git,
+    note,
+    options,
+    run,
+    signal: (name: string): void => writeFileSync(join(notes, name), ''),
+    ran: (): string[] => note('ran').split('\n').filter(Boolean),
+    compare: async (line = 'make check', ...flags: string[]) => {
+      const { code, stdout } = await run('--json', ...flags, '--', line);
+      const comparison = JSON.parse(stdout.toString()) as Comparison;
+      return { code, ...comparison, tower: comparison.runs?.[1] };
+    },
+    placeOfNextRun: async (): Promise<string | null> => {
+      const report = await desk.must(['explain', '--json', '--', 'make check'], options);
+      return (JSON.parse(report) as ExplainReport).would_run_on;
+    },
+  };
+}
+
+function pathWith(name: string, script: string): { readonly PATH: string } {
+  const bin = mesh.folder(`bin-${name}`);
+  writeFileSync(join(bin, name), `#!/bin/sh\n${script}\n`);
+  chmodSync(join(bin, name), 0o755);
+  return { PATH: `${bin}:${barePath}` };
+}
+
+it('runs on the node and then here, and exits with 0 if both pass alike', async () => {
+  const { run, ran } = project('summary(412, 3);');
+  const { code, stdout } = await run('--', 'make', 'check');
+
+  expect(stdout.toString()).toMatch(/^tower +0 +412 passed, 3 skipped +– .* the same$/m);
+  expect({ code, ran: ran() }).toEqual({ code: 0, ran: ['tower', 'desk'] });
+});
+
+it('teaches the pass and the skips, so that the next run needs no second try', async () => {
+  const { compare, options, ran } = project('summary(412, 3);');
+  await compare();
+  await desk.must(['run', '--', 'make check'], options);
+
+  expect(ran()).toEqual(['tower', 'desk', 'tower']);
+});
+
+it('exits with 2 if all fail', async () => {
+  const { code, outcome } = await project('process.exit(1);').compare();
+  expect({ code, outcome }).toEqual({ code: 2, outcome: 'all fail' });
+});
+
+it('finds tests that skip for a missing tool, and avoids the node after a second run', async () => {
+  const program = `try { execSync('own-encoder 2>&1'); summary(17, 0); }
+    catch (error) { console.log(error.stdout.toString()); summary(3, 14); }`;
+  const { run, ran, placeOfNextRun } = project(program, pathWith('own-encoder', 'true'));
+  const { code, stdout } = await run('--', 'make check');
+
+  expect(code).toBe(1);
+  expect(stdout.toString()).toContain('differs: 14 more skipped');
+  expect(stdout.toString()).toMatch(/missing on tower: .*own-encoder/);
+  expect(ran()).toEqual(['tower', 'desk', 'tower']);
+  expect(await placeOfNextRun()).toBe('desk');
+});
+
+it('names a file in the home that the node lacks', async () => {
+  const home = mesh.folder('own-home');
+  writeFileSync(join(home, '.fixture-data'), '');
+  const program = "fs.readFileSync(process.env.HOME + '/.fixture-data');";
+  const { code, tower } = await project(program, { HOME: home }).compare('make check', '--yes');
+
+  expect(code).toBe(1);
+  expect(tower?.causes.join('\n')).toMatch(/missing on tower: .*\.fixture-data/);
+});
+
+it('names a withheld variable', async () => {
+  const program = 'process.env.SHOP_API_TOKEN ? summary(2, 0) : summary(1, 1);';
+  const { compare } = project(program, { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  const { code, tower } = await compare('make check', '--yes');
+
+  expect(code).toBe(1);
+  expect(tower?.causes.join('\n')).toContain('tower did not get SHOP_API_TOKEN');
+});
+
+it('names the source that another version of a generator writes otherwise', async () => {
+  const generator = `[ "$1" = --version ] && echo v20.1.0 && exit; OLD=1 exec '${process.execPath}' "$@"`;
+  const program = "fs.writeFileSync('made.txt', process.env.OLD ? 'old' : 'new');";
+  const { compare } = project(program, pathWith('node', generator));
+  const { code, tower } = await compare('node check.cjs', '--yes');
+
+  expect(code).toBe(1);
+  expect(tower?.differences).toMatchObject([{ kind: 'source', path: 'made.txt' }]);
+  expect(tower?.causes.join('\n')).toMatch(/tower has node \d.*, and this machine 20\.1\.0/);
+});
+
+it('finds no difference in sources that both change alike', async () => {
+  const program = `fs.writeFileSync('made.txt', 'same'); fs.rmSync('kept.txt');
+    fs.symlinkSync('made.txt', 'link'); fs.writeFileSync('run.log', node);`;
+  const { code, tower } = await project(program).compare();
+
+  expect(tower?.changed).toEqual(['kept.txt', 'link', 'made.txt']);
+  expect(code).toBe(0);
+});
+
+it('does not avoid a node that agrees in its second run', async () => {
+  const program = "if (fs.readFileSync(notes + '/ran', 'utf8') === 'tower\\n') process.exit(1);";
+  const { compare, placeOfNextRun } = project(program);
+
+  expect((await compare()).tower?.verdict).toBe('flaky');
+  expect(await placeOfNextRun()).toBe('tower');
+});
+
+it('uses an avoided node again once it compares as the same', async () => {
+  const program = "if (node === 'tower' && !fs.existsSync(notes + '/mended')) process.exit(1);";
+  const { compare, placeOfNextRun, signal } = project(program);
+  expect((await compare()).tower?.avoided).toBe(true);
+
+  signal('mended');
+  expect((await compare()).code).toBe(0);
+  expect(await placeOfNextRun()).toBe('tower');
+});
+
+it("lets none of a node's changes reach the project, even beside another job there", async () => {
+  const program = `if (node === 'tower') {
+    fs.writeFileSync('kept.txt', 'changed'); fs.writeFileSync('new.txt', 'new');
+    fs.writeFileSync('run.log', 'a line'); fs.mkdirSync('out'); fs.writeFileSync('out/app', 'built');
+    execSync('git -c user.name=a -c user.email=a@example.org commit -qam second');
+    fs.writeFileSync(notes + '/written', 'yes'); waitFor('go');
+  }`;
+  const { compare, git, note, options, signal } = project(program);
+  const comparing = compare('make check', '--yes');
+  await until('tower has written its files', () => note('written') !== '');
+  await desk.must(['run', '--on', 'tower', '--', 'true'], options);
+  signal('go');
+  const { tower } = await comparing;
+  await desk.must(['run', '--on', 'tower', '--', 'true'], options);
+
+  expect(tower?.changed).toEqual(['kept.txt', 'new.txt']);
+  expect(git('status', '--porcelain', '--ignored')).toBe('');
+  expect(git('log', '--all', '--format=%s')).toBe('first\n');
+});
+
+it('ends the job at Ctrl-C, starts no other, and leaves the project as it was', async () => {
+  const program = `fs.writeFileSync('new.txt', 'new');
+    fs.writeFileSync(notes + '/pid', String(process.pid)); waitFor('never');`;
+  const { git, note, options, ran } = project(program);
+  const started = desk.start(['compare', '--', 'make check'], options);
+  await until('the command runs', () => note('pid') !== '');
+  started.child.kill('SIGINT');
+  await started.done;
+
+  const { jobs } = JSON.parse(await desk.must(['jobs', '--json'])) as JobsReport;
+  expect(jobs.filter(({ state }) => state !== 'finished')).toEqual([]);
+  expect(isAlive(Number(note('pid')))).toBe(false);
+  expect(ran()).toEqual(['tower']);
+  expect(git('status', '--porcelain', '--ignored')).toBe('');
+});
+
+it('does not compare runs between which a source was edited', async () => {
+  const { compare, cwd, ran, signal } = project("waitFor('go');");
+  const comparing = compare();
+  await until('tower has begun', () => ran().length > 0);
+  writeFileSync(join(cwd, 'kept.txt'), 'edited');
+  signal('go');
+
+  const { code, tower } = await comparing;
+  expect(tower?.causes).toEqual(['kept.txt changed between the runs']);
+  expect(code).toBe(125);
+});
+
+it.each([
+  { what: 'had nothing to do', program: '', verdict: 'not compared' },
+  {
+    what: 'has made a product',
+    program: "fs.mkdirSync('out'); fs.writeFileSync('out/app', node);",
+    verdict: 'same',
+  },
+])('calls a build that $what "$verdict"', async ({ program, verdict }) => {
+  const { tower } = await project(program).compare('make build', '--yes');
+  expect(tower?.verdict).toBe(verdict);
+});
+
+it.each([
+  { words: ['--yes', '--', 'node check.cjs && git push'], says: 'bound to this machine' },
+  { words: ['--yes', '--', 'make check | tail'], says: 'hides the exit code' },
+  { words: ['--', 'node ./check.cjs --migrate && ./other'], says: 'run the command 2 times' },
+])('runs nothing for $words, and says why', async ({ words, says }) => {
+  const { run, ran } = project('');
+  const { code, stderr } = await run(...words);
+
+  expect(stderr.toString()).toContain(says);
+  expect({ code, ran: ran() }).toEqual({ code: 125, ran: [] });
+});
+
+it('needs a yes for a command that gets a secret', async () => {
+  const { options, run } = project('', { SHOP_API_TOKEN: 'made-up-for-this-test' });
+  await desk.must(['secrets', 'send', 'SHOP_API_TOKEN'], options);
+
+  const { stderr } = await run('--', 'make check');
+  expect(stderr.toString()).toContain('each run gets the secret SHOP_API_TOKEN');
+});
+
+it('gives the reasons of a node that cannot take the command, and runs nothing', async () => {
+  const { compare, ran } = project('');
+  const { code, left_out: leftOut } = await compare(
+    'make check',
+    '--os',
+    process.platform === 'linux' ? 'darwin' : 'linux',
+  );
+
+  expect(leftOut).toMatchObject([{ node: 'tower', reasons: [expect.stringMatching(/linux/i)] }]);
+  expect({ code, ran: ran() }).toEqual({ code: 125, ran: [] });
+});
