@@ -161,6 +161,13 @@ it('does not avoid a node that agrees in its second run', async () => {
   expect(await placeOfNextRun()).toBe('tower');
 });
 
+it('avoids a node that passes what fails here', async () => {
+  const { compare, placeOfNextRun } = project("if (node === 'desk') process.exit(1);");
+
+  expect((await compare()).code).toBe(1);
+  expect(await placeOfNextRun()).toBe('desk');
+});
+
 it('uses an avoided node again once it compares as the same', async () => {
   const program = "if (node === 'tower' && !fs.existsSync(notes + '/mended')) process.exit(1);";
   const { compare, placeOfNextRun, signal } = project(program);

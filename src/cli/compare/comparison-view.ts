@@ -1,6 +1,5 @@
 // Words a comparison for people: a row for each run, and then what is known of each difference.
 import type { ComparedRun, Comparison } from '../../client/compare/comparison.ts';
-import type { Difference } from '../../jobs/verdict/compare-runs.ts';
 import {
   cliCommand,
   escapeControls,
@@ -60,7 +59,7 @@ function rowOf(run: ComparedRun): Cell[] {
 }
 
 /** Names only the weightiest difference, since the other columns show the rest. */
-function summaryOf(differences: readonly Difference[]): string {
+function summaryOf(differences: ComparedRun['differences']): string {
   const [first] = differences;
   if (first?.kind === 'exit code') return `exit code ${first.second}, not ${first.first}`;
 
@@ -82,7 +81,7 @@ function detailsOf(run: ComparedRun, here: ComparedRun): string[] {
     ...output.there.map((line) => `only on ${node}: ${line}`),
     ...causes,
     `both outputs: ${logs.join(', ')}`,
-    ...(run.avoided ? [`${node} is avoided for this command until it compares as the same`] : []),
+    ...(run.avoided ? [`automatic routing now avoids ${node} for this command`] : []),
   ];
   return ['', `${node}:`, ...lines.map((line) => `  ${line}`)];
 }

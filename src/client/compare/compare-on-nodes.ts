@@ -93,7 +93,7 @@ function speaksAgainstNode(
   here: SingleRun,
   there: SingleRun,
 ): boolean {
-  if (here.exitCode !== 0) return false;
+  if (here.exitCode !== 0 && there.exitCode !== 0) return false;
   if (differences.some(({ kind }) => kind !== 'tests')) return true;
   // Who lets a command go to another platform accepts that its tests skip themselves there.
   if (isOtherPlatform(there.node, here.node)) return false;
