@@ -62,7 +62,8 @@ async function compareCommand(context: CliContext, flags: CompareFlags): Promise
 const askingConsent =
   (json: boolean, signal: AbortSignal): Consent =>
   async ({ why, runs }) => {
-    const text = `would run the command ${runs} times, and once more on each node that differs. That needs a yes, since ${why}`;
-    if (canAsk(json)) return saysYes(escapeControls(`This ${text}. Run it?`), signal);
-    throw nothingRun('refused', `this ${text}. \`--yes\` agrees`);
+    const cause = `the comparison needs your consent, since ${why}`;
+    const plan = `run the command ${runs} times, and once more on each node that differs`;
+    if (canAsk(json)) return saysYes(`${escapeControls(cause)}.\nMay it ${plan}?`, signal);
+    throw nothingRun('refused', `${cause}. With \`--yes\`, it will ${plan}`);
   };

@@ -37,6 +37,8 @@ export async function planComparison(
   const isNamed = named.length > 0;
   const wanted = new Set(isNamed ? named.map((one) => requireNode(one, status)) : status.nodes);
   const others = [...wanted].filter(({ id, state }) => id !== self.id && state !== 'left');
+  if (isNamed && others.length === 0)
+    throw nothingRun('bad_argument', 'the command runs here in any case: name another node');
 
   const nodes: NodeReport[] = [];
   const leftOut: LeftOutNode[] = [];
