@@ -223,11 +223,9 @@ const EXPECTED_CAUSES: ReadonlySet<string> = new Set([
 const EXPLAINED_MS_MIN = 1000;
 
 /** Why a command was not offloaded, such as `: tower has no pnpm`, or ''. */
-function causeOf({ local_cause: cause, duration_ms: ms, notices }: RunObject): string {
+function causeOf({ local_cause: cause, duration_ms: ms }: RunObject): string {
   if (cause === undefined || EXPECTED_CAUSES.has(cause.code) || ms < EXPLAINED_MS_MIN) return '';
-
-  const text = firstSentenceOf(cause.text);
-  return notices.some((notice) => notice.includes(text)) ? '' : `: ${escapeControls(text)}`;
+  return `: ${escapeControls(firstSentenceOf(cause.text))}`;
 }
 
 /** How a command ended, as the summary begins, such as `ran`, `exit 1` or `timed out`. */

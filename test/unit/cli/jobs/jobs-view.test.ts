@@ -286,7 +286,6 @@ describe('the last line of a run on a terminal', () => {
 
   test.each([
     { what: 'the user has asked for it', local_cause: { code: 'asked', text: 'you asked' } },
-    { what: 'a notice has it', local_cause: LACKS, notices: [`ran here: ${LACKS.text}`] },
     { what: 'it took no time', local_cause: LACKS, duration_ms: 200 },
   ])('the last line does not say why a command ran here if $what', (facts) => {
     expect(summaryOf(ran(facts), 'laptop')).toMatch(/^ran here in [\d.]+ m?s$/);
