@@ -238,6 +238,8 @@ export const cargo: Toolchain = {
   logins: { secretFiles: '.cargo/credentials .cargo/credentials.toml' },
   family: {
     name: 'rustc',
+    title: 'Rust',
+    installs: ['rustup toolchain install ', 'mise install rust@', 'asdf install rust latest:'],
     programs: 'rustc cargo',
     plugin: 'rust',
     alsoPins: 'cargo',

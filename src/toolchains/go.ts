@@ -153,6 +153,8 @@ export const go: Toolchain = {
   },
   family: {
     name: 'go',
+    title: 'Go',
+    installs: ['mise install go@', 'asdf install golang latest:'],
     programs: 'go',
     companions: 'gofmt',
     plugin: 'golang',

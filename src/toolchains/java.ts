@@ -39,6 +39,9 @@ export const java: Toolchain = {
   variables: { settings: 'JAVA_* JDK_* CLASSPATH', ofPlatform: 'JAVA_HOME' },
   family: {
     name: 'java',
+    title: 'Java',
+    // asdf's versions begin with a vendor, which only the user can choose.
+    installs: ['mise install java@'],
     programs: 'java javac',
     companions: 'jar',
     plugin: 'openjdk',

@@ -365,6 +365,14 @@ export const node: Toolchain = {
   },
   family: {
     name: 'node',
+    title: 'Node.js',
+    // `volta install` would also change the node's default version.
+    installs: [
+      'fnm install ',
+      'volta fetch node@',
+      'mise install node@',
+      'asdf install nodejs latest:',
+    ],
     programs: 'node',
     companions: 'npm npx',
     plugin: 'nodejs',

@@ -320,6 +320,8 @@ export const python: Toolchain = {
   logins: { variablePrefixes: 'pip pipenv', maybeSecret: 'pip.conf' },
   family: {
     name: 'python',
+    title: 'Python',
+    installs: ['pyenv install ', 'mise install python@', 'asdf install python latest:'],
     programs: 'python3 python',
     companions: 'pip pip3',
     alsoPins: 'python3',

@@ -104,6 +104,8 @@ export const ruby: Toolchain = {
   logins: { variablePrefixes: 'bundle' },
   family: {
     name: 'ruby',
+    title: 'Ruby',
+    installs: ['mise install ruby@', 'asdf install ruby latest:'],
     programs: 'ruby',
     companions: 'gem bundle',
     pinFiles: '.ruby-version',

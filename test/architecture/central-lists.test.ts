@@ -26,6 +26,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'commands/rules/environment/server-tools.ts': LOADED_BY_RUNNER,
   'platform/system/macos.ts XCODE_STUBS': LOADED_BY_RUNNER,
   protocol: 'it comes before the toolchains in the order of subjects',
+  'util/package-stores.ts VOLTA': 'it says how meshwork itself is installed',
 
   'agents/claude-permissions.ts KEPT_IN_AUTO': 'it notes what Claude Code was seen to do',
   'jobs/rules/history/command-key.ts': 'its keys lie on the disks of users, so it may not change',
@@ -49,6 +50,7 @@ const EXCEPTIONS: Readonly<Record<string, string>> = {
   'commands/tools/tool-stores.ts STORES': KEYS_OF_CODE,
 
   'platform/machine/tool-versions.ts MANAGER_VARIABLE rustup': ONE_TOOL,
+  'platform/machine/tool-versions.ts SHIM': ONE_TOOL,
   'platform/service/lasting-path.ts LINKS': ONE_TOOL,
   'sync/rules/sent-dependencies.ts PNPM_OFFLINE': ONE_TOOL,
   'sync/rules/tool-config-files.ts HARMLESS_NAMES npm': ONE_TOOL,

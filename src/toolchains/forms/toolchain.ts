@@ -200,6 +200,10 @@ interface Logins {
 /** The programs that a version manager, such as mise, installs together. */
 export interface Family {
   readonly name: string;
+  /** What messages call it. */
+  readonly title: string;
+  /** The lines that install a version, up to its number. The first whose program a node has is shown. */
+  readonly installs: readonly string[];
   /** They share the version number. */
   readonly programs: string;
   /** They come along, and have versions of their own or none. */

@@ -3,45 +3,11 @@
 import type { Facts } from '../../../protocol/mesh/facts.ts';
 import { FAMILIES, familyOf, managedVersions } from '../../../toolchains/tables/managed-tools.ts';
 
-const TITLES: ReadonlyMap<string, string> = new Map([
-  ['node', 'Node.js'],
-  ['python', 'Python'],
-  ['rustc', 'Rust'],
-  ['go', 'Go'],
-  ['java', 'Java'],
-  ['ruby', 'Ruby'],
-]);
-
-interface Installer {
-  readonly manager: string;
-  readonly family: string;
-  /** The words before the version. */
-  readonly start: string;
-}
-
-/** The first one that a node has is named. */
-const INSTALLERS: readonly Installer[] = [
-  { manager: 'fnm', family: 'node', start: 'fnm install ' },
-  // `volta install` would also change the node's default version.
-  { manager: 'volta', family: 'node', start: 'volta fetch node@' },
-  { manager: 'pyenv', family: 'python', start: 'pyenv install ' },
-  { manager: 'rustup', family: 'rustc', start: 'rustup toolchain install ' },
-  ...FAMILIES.map(({ name }) => ({
-    manager: 'mise',
-    family: name,
-    start: `mise install ${name === 'rustc' ? 'rust' : name}@`,
-  })),
-  // asdf's versions of Java begin with a vendor, which only the user can choose.
-  ...FAMILIES.filter(({ name }) => name !== 'java').map(({ name, plugin = name }) => ({
-    manager: 'asdf',
-    family: name,
-    start: `asdf install ${plugin} latest:`,
-  })),
-];
+const familyWith = (tool: string) => FAMILIES.find(({ name }) => name === familyOf(tool));
 
 /** Such as `Node.js 20` or `ffmpeg`. */
 export function toolTitle(tool: string, version?: string): string {
-  const title = TITLES.get(familyOf(tool)) ?? tool;
+  const title = familyWith(tool)?.title ?? tool;
   return version === undefined ? title : `${title} ${version}`;
 }
 
@@ -56,16 +22,16 @@ export function installAdvice(
 ): string {
   if (version === undefined) return `install ${tool} on ${name}`;
 
-  const start = installerStartOf(tools, familyOf(tool));
+  const start = installerStartOf(tools, tool);
   const advice = `install ${toolTitle(tool, version)} on ${name}`;
   return start === undefined ? advice : `${advice} with \`${start}${version}\``;
 }
 
-function installerStartOf(tools: Facts['tools'], family: string): string | undefined {
-  const installer = INSTALLERS.find(
-    (one) => one.family === family && Object.hasOwn(tools, one.manager),
+function installerStartOf(tools: Facts['tools'], tool: string): string | undefined {
+  const start = familyWith(tool)?.installs.find((line) =>
+    Object.hasOwn(tools, line.slice(0, line.indexOf(' '))),
   );
   // nvm is a function of the shell, so only the versions that it has installed show it.
-  const hasNvm = family === 'node' && managedVersions(tools, family).length > 0;
-  return installer?.start ?? (hasNvm ? 'nvm install ' : undefined);
+  const hasNvm = tool === 'node' && managedVersions(tools, tool).length > 0;
+  return start ?? (hasNvm ? 'nvm install ' : undefined);
 }
