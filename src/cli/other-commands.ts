@@ -12,6 +12,7 @@ import { groupCommands } from './help/help-texts.ts';
 import { addMeshCommands } from './mesh/mesh-commands.ts';
 import { addAttachCommand } from './attach/attach-command.ts';
 import { addShellCommand } from './attach/shell-command.ts';
+import { addStatsCommand } from './jobs/stats-command.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
 import { addProjectCommands } from './project/project-commands.ts';
 import { addPruneCommand } from './project/prune-command.ts';
@@ -43,6 +44,7 @@ export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints):
   addShellCommand(program);
   addAttachCommand(program);
   addPortsCommand(program);
+  addStatsCommand(program);
   addCopyCommand(program);
   addProjectCommands(program);
   addPruneCommand(program);

@@ -49,7 +49,6 @@ export function doctorReportOf(services: NodeServices): DoctorReport {
     audit_last: audit.lastHash(),
     local_network: services.facts().os === 'darwin' ? permissionAdvice(process.execPath) : null,
     network: mesh.missingLinks.ownNetwork,
-    confirming_tries: services.track.confirmingTries,
     peers: others.map((id) => peerFindings(mesh, id)),
     unanswered: failedDialsOf(config.peers, mesh),
   };

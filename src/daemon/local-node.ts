@@ -12,6 +12,7 @@ import type { StatusReport } from '../protocol/control-reports.ts';
 import type { ApiHandlers } from './control/server.ts';
 import { avoidDifferingNode, comparisonTermsOf } from './control/comparison-requests.ts';
 import { classOf, newJobId, type PreparedJob, recordWorkWithoutJob } from '../jobs/index.ts';
+import { statsOf } from '../jobs/rules/stats/stats.ts';
 import { nodesWithNames, statusReport } from './node-views.ts';
 import { refuseToLoseOnlyCopies } from './data-left-behind.ts';
 import { doctorReportOf } from './doctor-report.ts';
@@ -233,7 +234,7 @@ export class LocalNode {
   }
 
   #jobHandlers() {
-    const { originJobs, jobs, ports } = this.#services;
+    const { originJobs, jobs, ports, history } = this.#services;
     return {
       submit: ({ spec }, streams, onEvent, parent, environment) => {
         this.#requireRoomForJob();
@@ -262,6 +263,11 @@ export class LocalNode {
       job: ({ job }, signal) => jobs.directory.find(job, signal),
       wait: ({ job, wait_ms: waitMs }, signal) => jobs.directory.wait(job, waitMs, signal),
       watch: (params, signal) => jobs.watch(params, signal),
+      stats: async ({ cwd, period_ms: periodMs }) => {
+        if (cwd !== null) await history.loadProject(cwd);
+        const repository = cwd === null ? null : history.placeOf(cwd).id;
+        return statsOf(originJobs.records(), { repository, periodMs, nowMs: Date.now() });
+      },
       logs: (params, to, signal) => jobs.logs(params, to, signal),
       ports: ({ close }) =>
         ports.origin.report(close, (job) => originJobs.record(job)?.command ?? ''),

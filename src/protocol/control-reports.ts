@@ -9,6 +9,7 @@ import type { Upkeep } from './mesh/upkeep.ts';
 import type { DoctorReport } from './doctor.ts';
 import type { LoadHistoryReport, LogRead } from './jobs/job-query.ts';
 import type { NodeAway, JobPort, JobRecord } from './jobs/job-record.ts';
+import type { StatsReport } from './jobs/stats-report.ts';
 import type { Reason } from './jobs/jobs.ts';
 import type { Load, ReportedLoadName } from './mesh/load-fields.ts';
 import type { Steered } from './jobs/steering.ts';
@@ -532,6 +533,7 @@ export interface ApiResults {
     readonly now_ms: number;
     readonly load?: LoadHistoryReport;
   };
+  readonly stats: StatsReport;
   readonly job: JobRecord;
   readonly wait: JobRecord;
   readonly logs: LogRead & {

@@ -166,6 +166,11 @@ export const apiRequestSchema = z.discriminatedUnion('method', [
   request('ports', { close: portSchema.optional() }),
   /** Asks one node, maybe this one, for its unfinished and recently ended jobs. */
   request('watch', { node: z.string().max(64), ...watchShape }),
+  /** Counts this node's ended jobs in the repository of `cwd`; with null, in all projects. */
+  request('stats', {
+    period_ms: z.number().positive(),
+    cwd: z.string().max(PATH_CHARS_MAX).nullable(),
+  }),
   request('job', { job: jobName }),
   /** Answered when the job has finished, or after `wait_ms` with the state it has then. */
   request('wait', { job: jobName, wait_ms: z.int().min(0).nullable() }),

@@ -74,12 +74,6 @@ export interface PeerFindings {
   readonly overloaded_ms: number | null;
 }
 
-/** The second tries of checks that have failed here too, since the last one that passed. */
-export interface ConfirmingTries {
-  readonly count: number;
-  readonly total_ms: number;
-}
-
 /**
  * The daemon's report, which the client of `doctor` evaluates. A nullable text says what is wrong,
  * if anything.
@@ -115,7 +109,6 @@ export interface DoctorReport {
   /** On a Mac: what to allow if connections to the local network fail. */
   readonly local_network: string | null;
   readonly network: OwnNetwork;
-  readonly confirming_tries?: ConfirmingTries | undefined;
   readonly peers: readonly PeerFindings[];
   /** Addresses of `--peer` at which no member has answered yet. */
   readonly unanswered: readonly DialAnswer[];

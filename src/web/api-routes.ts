@@ -13,6 +13,7 @@ import {
 import type { ApiClient, ApplyReport, Check, JobRecord, Target } from '../client/types.ts';
 import { environmentOf, jobTemplateOf } from '../client/job-spec.ts';
 import { NO_IO } from '../client/job-session.ts';
+import { STATS_PERIOD_MS } from '../jobs/rules/stats/stats-text.ts';
 import { Feed } from './feed.ts';
 import type { Output, Requests, Act, ActResult, Invite, JobDetails } from './api-types.ts';
 import { rowOf, escapeDeep } from './job-row.ts';
@@ -83,6 +84,8 @@ export function createHandlers(
     diff: checked(z.object({ job }), async (question) => diffOf(await api(), question.job)),
     act: checked(actSchema, async (question) => escapeDeep(await act(await api(), question))),
     invite: async () => invite(await api()),
+    stats: async () =>
+      escapeDeep(await (await api()).call('stats', { period_ms: STATS_PERIOD_MS, cwd: null })),
     health: async () => ({ checks: escapeDeep(await freshChecks()) }),
   };
 }

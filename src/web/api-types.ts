@@ -1,5 +1,6 @@
 // The messages between the server of `meshwork ui` and its page. The server escapes control
 // characters in texts.
+import type { StatsReport } from '../protocol/jobs/stats-report.ts';
 import type { Check } from '../protocol/doctor.ts';
 import type { DiffReport, NodeReport } from '../protocol/control-reports.ts';
 import type { JobRecord } from '../protocol/jobs/job-record.ts';
@@ -131,5 +132,6 @@ export interface Requests {
   readonly diff: Exchange<{ readonly job: string }, DiffReport>;
   readonly act: Exchange<Act, ActResult>;
   readonly invite: Exchange<object, Invite>;
+  readonly stats: Exchange<object, StatsReport>;
   readonly health: Exchange<object, { readonly checks: readonly Check[] }>;
 }

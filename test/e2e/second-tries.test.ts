@@ -11,7 +11,9 @@ import { spawn } from '@lydell/node-pty';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
-import { MIB } from '../../src/util/index.ts';
+import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
+import type { StatsReport } from '../../src/protocol/jobs/stats-report.ts';
+import { MIB, sumOf } from '../../src/util/index.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
 import { McpSession } from '../fixtures/mcp-client.ts';
@@ -1233,5 +1235,74 @@ describe('restarts and settings', () => {
       return_code: 2,
       executed_on: 'tower',
     });
+  });
+});
+
+describe('`stats` and `jobs`', () => {
+  /** Two checks are offloaded, one is sent here, and a red one in a linked work tree runs twice. */
+  const day = sharedRun(async () => {
+    const made = project("if (fs.existsSync('red')) fail();");
+    const git = (line: string) =>
+      execFileSync('sh', ['-c', line], { cwd: made.cwd, stdio: 'pipe' });
+    const workTree = `${made.cwd}-linked`;
+    git('git add -A && git -c user.name=a -c user.email=a@b commit -qm start');
+    git(`git worktree add -q '${workTree}'`);
+    writeTree(workTree, { red: '' });
+
+    await made.run();
+    await made.run();
+    await made.run('--local');
+    await desk.run(['run', '--local', '--', 'ls'], made.options);
+    await desk.run(['run', '--auto', '--', 'make lint | tail'], { cwd: workTree, env });
+    return made;
+  });
+
+  it('the figures of `stats` equal a count of `jobs --all --json`', async () => {
+    const { cwd, options } = await day();
+    const { jobs } = (await desk.json(['jobs', '--all'])) as { jobs: JobRecord[] };
+    const checks = jobs.filter(
+      ({ project: top, command }) =>
+        [cwd, `${cwd}-linked`].includes(top ?? '') && command.startsWith('make'),
+    );
+    const offloaded = checks.filter((job) => job.executed_on === 'tower');
+    const twice = checks.filter((job) => job.attempts === 2);
+    const timeOf = (some: JobRecord[]): number => sumOf(some, (job) => job.duration_ms);
+
+    expect([checks.length, offloaded.length, twice.length]).toEqual([4, 2, 1]);
+    expect(await desk.json(['stats'], options)).toMatchObject({
+      commands: checks.length,
+      offloaded: offloaded.length,
+      local: checks.length - offloaded.length,
+      ran_twice: twice.length,
+      offloaded_ms: timeOf(offloaded),
+      second_tries_ms: timeOf(twice),
+      confirming_tries: { commands: 1 },
+    });
+  });
+
+  it('`stats` names what kept commands here', async () => {
+    const { causes } = (await desk.json(['stats'], (await day()).options)) as StatsReport;
+    expect(causes.map(({ code }) => code).toSorted()).toEqual(['asked', 'second_try']);
+  });
+
+  it('`stats` says which period it covers, and what it does not count', async () => {
+    expect(await desk.must(['stats', '--since', '30d'], (await day()).options)).toMatch(
+      /^4 heavy commands in .* since .*tower +2 .*without a job/s,
+    );
+  });
+
+  it('`stats` refuses a period that it cannot read', async () => {
+    const { code, stderr } = await desk.run(['stats', '--since', 'monday']);
+    expect({ code, stderr: stderr.toString() }).toMatchObject({
+      code: 125,
+      stderr: expect.stringContaining('"monday" is not a period'),
+    });
+  });
+
+  it('`jobs` shows the failed check and the second try of a line that ends in `tail`', async () => {
+    await day();
+    expect(await desk.must(['jobs'])).toMatch(
+      /exit 0 \(check failed\) +desk \(second try\) .* make lint \| tail/,
+    );
   });
 });

@@ -989,7 +989,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
       'the page adds up the work done elsewhere',
       step(async () => {
         await reads(region('What it brings')).toMatch(
-          /\d (?:s|min) of work were done on other machines.* shop .* 1\d\d jobs/,
+          /heavy commands? in all projects since .* Offloaded: \d+, which ran for /,
         );
       }),
     );
@@ -1093,7 +1093,7 @@ describe.skipIf(lacks('chromium'))('the page', () => {
         await page.setViewportSize(PHONE);
         await page.reload();
         await reads(card('laptop')).toContain('this machine');
-        await reads(region('What it brings')).toContain('customer-portal');
+        await reads(region('What it brings')).toContain('heavy command');
       }),
     );
 

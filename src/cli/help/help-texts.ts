@@ -18,6 +18,7 @@ const GROUPS: Readonly<Record<string, readonly string[]>> = {
     'wait',
     'cancel',
     'ports',
+    'stats',
     'ui',
   ],
   'Machines:': [

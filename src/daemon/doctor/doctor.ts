@@ -18,7 +18,7 @@ import {
 } from './check.ts';
 import { claudeFinding } from './claude-code.ts';
 import { clusterFinding, controlGroupFinding, loginFindings, ownPathFinding } from './commands.ts';
-import { costlyFindings, secondTriesFinding } from './costly-commands.ts';
+import { costlyFindings } from './costly-commands.ts';
 import { diskFindings } from './disks.ts';
 import { groupedByNode, nameFindings } from './namesakes.ts';
 import {
@@ -99,8 +99,7 @@ async function machineFindings(
     ['home', () => homeFindings(home)],
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
-    ['time here', () => api && report && costlyFindings(api, report.id, home.config)],
-    ['second tries', () => secondTriesFinding(report?.confirming_tries)],
+    ['time here', () => api && report && costlyFindings(api, config)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],

@@ -8,7 +8,7 @@ import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
 import type { Config } from '../../settings/config-schema.ts';
 import { checkProjectSettings, PROJECT_SETTINGS_NAME } from '../../sync/origin/project-settings.ts';
-import { countOf } from '../../util/index.ts';
+import { cliCommand, countOf } from '../../util/index.ts';
 import { advice, type Finding } from './check.ts';
 import { currentProjectRoot } from './stored-files.ts';
 
@@ -34,7 +34,7 @@ export async function unprovenScriptsFinding(
   const list = lines.map((line) => JSON.stringify(line)).join(', ');
   return advice(
     'own scripts',
-    `${root} has ${countOf(unproven.length, 'script')} that only a name calls a check or a build. Such a script runs here until it has computed. List those that don't act on this machine, and they may leave at once`,
+    `${root} has ${countOf(unproven.length, 'script')} that only a name calls a check or a build. Such a script runs here until it has computed. List those that don't act on this machine, and they may leave at once. \`${cliCommand('init')}\` tries and lists them for you, and \`${cliCommand('stats')}\` shows how long they ran here`,
     `under [classes] in ${join(root, PROJECT_SETTINGS_NAME)}: heavy = [${list}]`,
   );
 }

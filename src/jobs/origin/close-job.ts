@@ -95,7 +95,7 @@ function completeRecord(
 
   const record = {
     ...withNotices(draft, [...stateNotices, ...verdict.notices, ...markNotices, ...lateNotices]),
-    ...outcomeFieldsOf(shared, active, result),
+    ...outcomeFieldsOf(shared, active, result, verdict),
     trace: active.stepTimes?.trace(nowMs()),
     // Nobody is to be reminded of its held changes.
     ...(compared && { all_applied: compared }),

@@ -132,7 +132,8 @@ export function learn({ track }: SharedState, active: ActiveJob, lesson: Lesson)
     case 'failure here':
       return track.noteFailureHere(line);
     case 'confirming try':
-      return track.noteConfirmingTry(Math.round(lesson.tookMs));
+      // Only the job's record keeps this, as `confirms_failure`.
+      return;
     case 'agreement':
       return track.noteAgreement(line, lesson.node, lesson.paths);
     case 'mark':

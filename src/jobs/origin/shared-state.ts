@@ -114,7 +114,6 @@ export interface OriginServiceOptions extends ThisNode {
     | 'notePass'
     | 'noteWrongFailure'
     | 'noteFailureOnFullDisk'
-    | 'noteConfirmingTry'
     | 'noteFailureHere'
     | 'noteStates'
     | 'statesElsewhere'

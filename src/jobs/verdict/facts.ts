@@ -125,8 +125,7 @@ interface OnNode {
 export type Lesson =
   | ({ readonly kind: 'pass'; readonly variables: readonly string[] } & OnNode)
   | ({ readonly kind: 'wrong failure' | 'more skips' | 'failure on full disk' } & OnNode)
-  | { readonly kind: 'failure here' }
-  | { readonly kind: 'confirming try'; readonly tookMs: number }
+  | { readonly kind: 'failure here' | 'confirming try' }
   | { readonly kind: 'agreement'; readonly node: NodeId; readonly paths: readonly string[] }
   | { readonly kind: 'mark'; readonly why: string }
   | { readonly kind: 'skips here'; readonly count: number; readonly isComplete: boolean }

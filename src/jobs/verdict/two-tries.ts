@@ -87,7 +87,7 @@ export function whatOutcomesShow(
 }
 
 function failsHereToo(
-  { line, tookMs, root }: AttemptEnd,
+  { line, root }: AttemptEnd,
   { failed, mayAwaitOwnModule, signs }: SecondTry,
   { output }: Findings,
 ): Learned {
@@ -102,7 +102,7 @@ function failsHereToo(
     return onlyRerunCounts(failed, ...ofSigns);
 
   const wasAvoidable = line.isRunToCheck === true && failed.outcome.mishap === undefined;
-  const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try', tookMs }] : [];
+  const lessons: Lesson[] = wasAvoidable ? [{ kind: 'confirming try' }] : [];
   if (mayAwaitOwnModule === true) return onlyRerunCounts(failed, ...lessons);
 
   const text = `${failureText(failed)} and then here too, so this is the local result. It runs locally until it passes`;

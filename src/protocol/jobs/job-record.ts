@@ -216,6 +216,8 @@ export const jobRecordSchema = z.object({
   local_cause: localCauseSchema.optional(),
   /** For a job that has ended with a second try: the name of the node of its first. */
   first_try_on: z.string().max(63).optional(),
+  /** That second try has only confirmed a failure, and `jobs.second_try` could have spared it. */
+  confirms_failure: z.literal(true).optional(),
   /** The exit code of a failed check in a line that has exited with 0, as `pytest | tail` does. */
   check_code: z.int().optional(),
   /** The nodes that could run a job that waits. */

@@ -1,26 +1,16 @@
-// The sections of the page that are short lists: the queue, the work done elsewhere, and health.
+// The sections of the page that are short lists: the queue and health.
 import type { JSX } from 'preact';
-import { useMemo, useState } from 'preact/hooks';
-import { formatDuration, groupedCountOf, sumOf } from '../../util/index.ts';
+import { useState } from 'preact/hooks';
+import { groupedCountOf } from '../../util/index.ts';
 import type { Row } from '../api-types.ts';
 import { blockersOf } from '../../jobs/rules/blockers.ts';
-import { type Mesh, offloadedTimesOf } from './mesh.ts';
-import {
-  Copyable,
-  JobLink,
-  Message,
-  nameOfFolder,
-  Section,
-  Sign,
-  tookText,
-  Paragraph,
-} from './elements.tsx';
+import type { Mesh } from './mesh.ts';
+import { Copyable, JobLink, Message, Section, Sign, tookText, Paragraph } from './elements.tsx';
 import { callApi, usePolling } from './server.tsx';
 import type { Check } from '../../protocol/doctor.ts';
 
 const WAITING_SHOWN_MAX = 6;
 const BLOCKERS_SHOWN_MAX = 3;
-const TIMES_SHOWN_MAX = 30;
 
 export function Queue({
   mesh,
@@ -75,44 +65,6 @@ const WaitingJob = ({ row, blockers, nowMs }: WaitingJobProps): JSX.Element => (
     )}
   </div>
 );
-
-export function OffloadedTimes({ rows }: { readonly rows: readonly Row[] }): JSX.Element {
-  const times = useMemo(() => offloadedTimesOf(rows), [rows]);
-  const longestMs = Math.max(1, ...times.map(({ ms }) => ms));
-  const totalMs = sumOf(times, ({ ms }) => ms);
-
-  return (
-    <Section id="gains" title="What it brings">
-      <div class="box">
-        <p>
-          {times.length === 0 ? (
-            'No job has ended on another machine than its own yet.'
-          ) : (
-            <>
-              <b>{formatDuration(totalMs)}</b> of work were done on other machines: the measured
-              time for which the commands ran there.
-            </>
-          )}
-        </p>
-        <table class="gains">
-          <tbody>
-            {times.slice(0, TIMES_SHOWN_MAX).map(({ day, project, jobs, ms }, at) => (
-              <tr>
-                <th scope="row">{day === times[at - 1]?.day ? '' : day}</th>
-                <td title={project}>{nameOfFolder(project)}</td>
-                <td>
-                  <span class="share" style={{ width: `${(ms / longestMs) * 100}%` }} />
-                </td>
-                <td>{formatDuration(ms)}</td>
-                <td class="dim">{groupedCountOf(jobs, 'job')}</td>
-              </tr>
-            ))}
-          </tbody>
-        </table>
-      </div>
-    </Section>
-  );
-}
 
 const Finding = ({
   check: { ok, node, name, found, remedy },

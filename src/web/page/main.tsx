@@ -3,7 +3,8 @@ import { type JSX, render } from 'preact';
 import { useEffect, useMemo, useRef, useState } from 'preact/hooks';
 import type { Row } from '../api-types.ts';
 import { Job } from './job.tsx';
-import { OffloadedTimes, Health, Queue } from './lists.tsx';
+import { Gains } from './gains.tsx';
+import { Health, Queue } from './lists.tsx';
 import { type Mesh, NO_MESH, withChanges } from './mesh.ts';
 import { Now } from './now.tsx';
 import { Alert, Paragraph } from './elements.tsx';
@@ -92,7 +93,7 @@ function Page(): JSX.Element {
           <Queue mesh={mesh} unfinished={unfinished} />
           <Jobs mesh={mesh} filter={filter} setFilter={setFilter} />
           <div class="pair">
-            <OffloadedTimes rows={mesh.rows} />
+            <Gains />
             <Health changed={`${reachability} ${fault === null}`} />
           </div>
         </main>

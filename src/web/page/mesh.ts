@@ -87,36 +87,6 @@ export function failuresOf(rows: readonly Row[], sinceMs: number): Row[] {
     .sort((a, b) => (b.endMs ?? 0) - (a.endMs ?? 0));
 }
 
-const DAY_FORMAT = { weekday: 'short', day: 'numeric', month: 'short' } as const;
-
-interface OffloadedTime {
-  readonly day: string;
-  readonly project: string;
-  readonly jobs: number;
-  readonly ms: number;
-}
-
-/**
- * How long ended commands ran on other machines than their own, by day and project. The newest day
- * comes first.
- */
-export function offloadedTimesOf(rows: readonly Row[]): OffloadedTime[] {
-  const times = new Map<string, OffloadedTime & { readonly dayMs: number }>();
-  for (const { node, origin, startMs, endMs, project } of rows.filter(isWork)) {
-    if (node === origin || startMs === null || endMs === null) continue;
-    const date = new Date(endMs);
-    const dayMs = date.setHours(0, 0, 0, 0);
-    const key = `${dayMs} ${project}`;
-
-    const sumSoFar = times.get(key);
-    const day = sumSoFar?.day ?? date.toLocaleDateString('en', DAY_FORMAT);
-    const jobs = (sumSoFar?.jobs ?? 0) + 1;
-    const ms = (sumSoFar?.ms ?? 0) + endMs - startMs;
-    times.set(key, { dayMs, day, project, jobs, ms });
-  }
-  return [...times.values()].sort((a, b) => b.dayMs - a.dayMs || b.ms - a.ms);
-}
-
 /**
  * A split test suite gets the first of these results that any of its jobs has, and otherwise `ok`.
  */

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import type { JobId, NodeId } from '../../../src/util/ids.ts';
 import { Feed, type FeedApi } from '../../../src/web/feed.ts';
 import { barsOf } from '../../../src/web/page/lanes.ts';
-import { offloadedTimesOf, NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
+import { NO_MESH, withChanges } from '../../../src/web/page/mesh.ts';
 import { watchedPage } from '../../../src/jobs/queries/merge-lists.ts';
 import type { WatchQuestion } from '../../../src/protocol/jobs/job-query.ts';
 import type { JobRecord } from '../../../src/protocol/jobs/job-record.ts';
@@ -245,18 +245,6 @@ it('the page separates short jobs when the user zooms in', () => {
   // Twenty jobs of 100 ms fill the view. The first begins at its edge, and is not counted.
   const ofOneJob = bars.filter(({ left, rows }) => left > 0 && left < 990 && rows.length === 1);
   expect(ofOneJob).toHaveLength(19);
-});
-
-it('the page adds up only what has run on other machines than its own', () => {
-  const there = { executed_on_id: 'b', project: '/p' };
-  const here = { executed_on_id: 'a', project: '/p' };
-  const rows = [
-    rowAt(1, 9000, 1000, there),
-    rowAt(2, 9000, 2000, there),
-    rowAt(3, 9000, 4000, here),
-    rowAt(4, 9000, 0, { executed_on_id: null }),
-  ];
-  expect(offloadedTimesOf(rows)).toMatchObject([{ project: '/p', jobs: 2, ms: 3000 }]);
 });
 
 it('the page replaces the row of a group by its items once it has ended', async () => {

@@ -7,7 +7,6 @@ import type { ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { ThisNode } from '../../../mesh/index.ts';
 import { readJsonFile, writeJsonFile } from '../../../platform/files/json-file.ts';
 import type { ApiResults } from '../../../protocol/control-reports.ts';
-import type { ConfirmingTries } from '../../../protocol/doctor.ts';
 import { isInheritedVariable } from '../../../protocol/jobs/inherited-variables.ts';
 import type { JobSpec } from '../../../protocol/jobs/job-spec.ts';
 import { reasonOf } from '../../../protocol/jobs/refusal-reasons.ts';
@@ -67,7 +66,6 @@ export type LeftState = z.infer<typeof leftStateSchema>;
 const storedSchema = trackSnapshotSchema.extend({
   /** The oldest comes first. */
   left_states: z.array(leftStateSchema).optional(),
-  confirming_tries: z.object({ count: z.number(), total_ms: z.number() }).optional(),
 });
 
 interface TrackStoreOptions extends Pick<
@@ -90,7 +88,6 @@ export class TrackStore {
   readonly #options: TrackStoreOptions;
   readonly #path: string;
   readonly #record: TrackRecord;
-  #confirmingTries: ConfirmingTries | undefined;
   #leftStates: readonly LeftState[];
   #writeTimer: NodeJS.Timeout | null = null;
   #hasUnwrittenNews = false;
@@ -108,19 +105,12 @@ export class TrackStore {
     const stored: z.infer<typeof storedSchema> = (read.ok ? read.value : null) ?? NO_TRACK;
     const marks = stored.marks ?? separateMarksIn(options.home.jobs);
     this.#record = new TrackRecord({ ...stored, marks });
-    this.#confirmingTries = stored.confirming_tries;
     this.#leftStates = stored.left_states ?? [];
   }
 
   /** If not, a failure counts wherever it happens, and earlier ones keep nothing from a node. */
   get isRuleOn(): boolean {
     return this.#options.config.jobs.second_try !== false;
-  }
-
-  /** Undefined if there are none, or if the user has chosen another rule than the default. */
-  get confirmingTries(): ConfirmingTries | undefined {
-    const isDefault = this.#options.config.jobs.second_try === true && !this.isIfLacking;
-    return isDefault ? this.#confirmingTries : undefined;
   }
 
   get isIfLacking(): boolean {
@@ -322,7 +312,6 @@ export class TrackStore {
     if (how.hasSkipped) for (const key of this.#ownKeys(spec)) this.#record.noteDoubt(key, node);
     for (const id of this.#partsKeys(spec, spec.tests?.wholes))
       this.#record.voidPass(id, node, lockfiles);
-    this.#confirmingTries = undefined;
     this.#write();
   }
 
@@ -343,15 +332,7 @@ export class TrackStore {
   noteFailureOnFullDisk(spec: CommandInFolder, node: NodeId, lockfiles: string): void {
     const circumstances = this.#circumstancesOf(node, lockfiles) ?? { tools: {}, lockfiles };
     this.#record.leaveOutUntilRoom(this.idOf(spec), node, circumstances);
-    this.#confirmingTries = undefined;
     this.#write();
-  }
-
-  /** A second try has only confirmed a failure, and a setting would have spared it. */
-  noteConfirmingTry(tookMs: number): void {
-    const { count = 0, total_ms: totalMs = 0 } = this.#confirmingTries ?? {};
-    this.#confirmingTries = { count: count + 1, total_ms: totalMs + tookMs };
-    this.#writeThrottled();
   }
 
   noteFailureHere(spec: CommandInFolder): void {
@@ -488,7 +469,6 @@ export class TrackStore {
     this.#hasUnwrittenNews = false;
     const stored = {
       ...this.#record.snapshot(),
-      confirming_tries: this.#confirmingTries,
       ...(this.#leftStates.length > 0 && { left_states: this.#leftStates }),
     };
     tryOrWarn(this.#options.log, 'where commands have passed cannot be written', {}, () =>

@@ -6,6 +6,7 @@ import {
 } from '../../../protocol/jobs/job-record.ts';
 import { bounded } from '../../../util/index.ts';
 import type { JobResult } from '../../rules/scheduling/origin-job.ts';
+import type { Verdict } from '../../verdict/facts.ts';
 import { whySecondTryStays } from '../../verdict/two-tries.ts';
 import type { ActiveJob } from '../active-job.ts';
 import { outcomeOfTry } from '../job-tries.ts';
@@ -13,13 +14,14 @@ import type { SharedState } from '../shared-state.ts';
 
 type OutcomeFields = Pick<
   JobRecord,
-  'class' | 'repository' | 'local_cause' | 'first_try_on' | 'check_code'
+  'class' | 'repository' | 'local_cause' | 'first_try_on' | 'confirms_failure' | 'check_code'
 >;
 
 export function outcomeFieldsOf(
   { history, self }: SharedState,
   active: ActiveJob,
   result: JobResult,
+  { lessons }: Verdict,
 ): OutcomeFields {
   const { id, root } = history.placeOf(active.spec.cwd);
   const jobClass = countedClassOf(active);
@@ -30,16 +32,22 @@ export function outcomeFieldsOf(
     repository: id === root ? undefined : id,
     local_cause: cause && boundedCause(cause),
     first_try_on: active.secondTry?.failed.name,
+    confirms_failure: lessons.some(({ kind }) => kind === 'confirming try') || undefined,
     check_code: hiddenFailureOf(active, result),
   };
 }
 
-/** Servers, shells, groups and the jobs that do meshwork's own work have no class in their record. */
+/** Servers, shells, groups, compared runs and meshwork's own work have no class in their record. */
 function countedClassOf({ spec, prepared }: ActiveJob): JobRecord['class'] {
   const isCommand = spec.serves === undefined && spec.shell !== true && spec.group === undefined;
-  if (!isCommand || prepared === null || prepared.placement.slotless === true) return undefined;
-  return prepared.placement.jobClass;
+  if (!isCommand || spec.compared || prepared === null || prepared.placement.slotless === true)
+    return undefined;
+  return isHostOfSplitRun(spec) ? undefined : prepared.placement.jobClass;
 }
+
+/** That job only waits here for the parts, which count by themselves. */
+const isHostOfSplitRun = ({ batch, command }: ActiveJob['spec']): boolean =>
+  batch !== undefined && command.kind === 'line' && command.line.includes(`--split-id=${batch}`);
 
 const causeOf = ({ secondTry }: ActiveJob, { localCause }: JobResult): LocalCause | undefined =>
   secondTry === null

@@ -1,6 +1,8 @@
 // Finds the one cause for which a job runs on its origin, as data for its record. `routes.ts` tells
 // the same decision as a sentence.
+import { asObjection, type ReasonToStay } from '../../../commands/rules/reasons-to-stay.ts';
 import type { LocalCause } from '../../../protocol/jobs/job-record.ts';
+import { isEndedByListing } from '../stats/remedies.ts';
 import type { Rejection } from './candidate.ts';
 import { objectionText } from './route-text.ts';
 import type { Findings } from './routes.ts';
@@ -10,12 +12,9 @@ export const ASKED_FOR: LocalCause = { code: 'asked', text: 'you asked for this 
 
 /** Why an automatically placed job runs here, if it comes to that. */
 export function localCauseOf(findings: Findings): LocalCause {
-  const { choice, ranked, missingCopies, nodes } = findings;
+  const { choice, ranked, missingCopies } = findings;
   const { keptHereBy, explanation } = choice;
-  if (keptHereBy !== undefined) {
-    const { kind, text, step } = keptHereBy;
-    return { code: kind.replaceAll(' ', '_'), text, remedy: step };
-  }
+  if (keptHereBy !== undefined) return causeOfReason(keptHereBy, findings);
   if (explanation.kind === 'rule') return { code: explanation.code, text: explanation.why };
 
   const [best] = ranked;
@@ -27,10 +26,28 @@ export function localCauseOf(findings: Findings): LocalCause {
   if (ranked.length > 1)
     return { code: 'best_here', text: 'no other node was expected to finish it sooner' };
 
-  const others = findings.rejected.filter(
+  return causeAmong(otherNodesOf(findings), findings);
+}
+
+const otherNodesOf = ({ rejected, nodes }: Findings): Rejection[] =>
+  rejected.filter(
     ({ id }) => !nodes.some((node) => node.id === id && (node.isSelf || node.state === 'left')),
   );
-  return causeAmong(others, findings);
+
+/** If the user can end the reason, the remedy also has the steps that a node would then need. */
+function causeOfReason(reason: ReasonToStay, findings: Findings): LocalCause {
+  const { kind, text, step } = reason;
+  const code = kind.replaceAll(' ', '_');
+  if (step === undefined && !isEndedByListing(code)) return { code, text };
+
+  const objection = asObjection(reason).text;
+  const withoutReason = otherNodesOf(findings).map((node) => ({
+    ...node,
+    reasons: node.reasons.filter((one) => one.text !== objection),
+  }));
+  const steps = stepsToLeave(findings.request, withoutReason, findings.nodes);
+  const all = step === undefined ? steps : [step, ...steps];
+  return { code, text, remedy: all.join('; and ') || undefined };
 }
 
 /** The cause against the node that is nearest to taking the job. */

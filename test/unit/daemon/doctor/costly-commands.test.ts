@@ -1,90 +1,58 @@
 import { expect, test } from 'vitest';
 import type { ApiClient } from '../../../../src/client/api-client.ts';
 import { costlyFindings } from '../../../../src/daemon/doctor/costly-commands.ts';
-import type { ExplainReport } from '../../../../src/protocol/control-reports.ts';
 import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
-import type { JobSpec } from '../../../../src/protocol/jobs/job-spec.ts';
-import type { NodeId } from '../../../../src/util/index.ts';
-import { ended, jobRecord } from '../../../fixtures/job-record.ts';
+import { configSchema } from '../../../../src/settings/config-schema.ts';
+import { ago, counted, keptBy, ON_TOWER, ran } from '../../../fixtures/counted-jobs.ts';
 
-const HERE = jobRecord().origin_id;
-const STAYS = {
-  class: 'heavy',
-  route: 'here: the reason',
-  candidates: [{ id: HERE }],
-  rejected: [{ id: 'tower' }],
-};
-const LEAVES = { candidates: [{ id: 'tower' }] };
-
-const ran = (command: string, seconds: number, more: Partial<JobRecord> = {}): JobRecord =>
-  jobRecord({
-    ...ended,
-    command,
-    duration_ms: seconds * 1000,
-    auto_routed: true,
-    again: { cwd: '/app', node: null, timeout_ms: null },
-    ...more,
-  });
-
-type Answer = Partial<Record<keyof ExplainReport, unknown>>;
-
-/** @param ifListed what `explain` says besides under the target `any` */
-function findings(records: JobRecord[], automatic: Answer = {}, ifListed: Answer = {}) {
-  const call = async (method: string, { spec }: { spec: JobSpec }) =>
-    method === 'watch'
-      ? { records }
-      : { ...STAYS, ...automatic, ...(spec.target.kind === 'any' && ifListed) };
-  return costlyFindings({ call } as unknown as ApiClient, HERE, 'config.toml');
+function findings(records: JobRecord[], jobs: object = {}) {
+  const api = { call: () => Promise.resolve(counted(records)) } as unknown as ApiClient;
+  return costlyFindings(api, configSchema.parse({ jobs }));
 }
 
-test('`doctor` names the three commands that took most time here in all their runs', async () => {
-  const records = [ran('a', 10), ran('b', 20), ran('c', 30), ran('d', 25), ran('d', 25)];
-  expect((await findings(records)).map(({ found }) => found)).toEqual([
-    expect.stringMatching(/^`d` in \/app took 50.* in 2 runs: the reason$/),
-    expect.stringMatching(/^`c`/),
-    expect.stringMatching(/^`b`/),
+test('`doctor` names the three causes that kept most time here, as advice', async () => {
+  const records = [10, 20, 30, 40].map((s) => ran(`make ${s}`, s, keptBy('os', `step ${s}`)));
+  expect(await findings(records)).toMatchObject([
+    {
+      name: 'time here',
+      ok: true,
+      found: expect.stringMatching(/^40.0 s in 1 run of `make 40` in \/app: .*meshwork stats/),
+      remedy: 'step 40',
+    },
+    { remedy: 'step 30' },
+    { remedy: 'step 20' },
   ]);
 });
 
-test.each<{ what: string; record?: Partial<JobRecord>; answer?: Answer }>([
-  { what: 'was short', record: { duration_ms: 900 } },
-  { what: 'ran on another node', record: { executed_on_id: 'b'.repeat(52) as NodeId } },
-  { what: 'the user placed here', record: { auto_routed: false } },
-  { what: 'may leave by now', answer: LEAVES },
-  { what: 'only sleeps', answer: { class: 'light' } },
-  { what: 'is a server', answer: { slotless: true } },
-  { what: 'has no other node', answer: { rejected: [] } },
-])('`doctor` does not name a command that $what', async ({ record, answer }) => {
-  expect(await findings([ran('a', 60, record)], answer)).toEqual([]);
+test.each([
+  { what: 'was short', records: [ran('a', 1, keptBy('os'))] },
+  { what: 'the user placed here', records: [ran('a', 60, keptBy('asked'))] },
+  { what: 'was fastest here', records: [ran('a', 60, keptBy('best_here'))] },
+  { what: 'has no other node', records: [ran('a', 60, keptBy('no_other_node'))] },
+  {
+    what: 'has been offloaded since',
+    records: [ran('a', 60, keptBy('os')), ran('a', 60, { ...ON_TOWER, ...ago(1000) })],
+  },
+])('`doctor` does not name a command that $what', async ({ records }) => {
+  expect(await findings(records)).toEqual([]);
 });
 
-test.each<{ line: string; automatic: Answer; ifListed?: Answer; remedy: RegExp | null }>([
-  { line: 'make test', automatic: { steps: ['the step'] }, remedy: /^the step$/ },
-  {
-    line: 'cd a && ./render.sh --fast | tail',
-    automatic: { class: 'other' },
-    ifListed: LEAVES,
-    remedy: /add "render.sh" to \[classes\] heavy/,
-  },
-  {
-    line: 'make report plots',
-    automatic: { kept_here_by: 'a task' },
-    ifListed: { ...LEAVES, kept_here_by: undefined },
-    remedy: /add "make report", "make plots" to/,
-  },
-  {
-    line: './render.sh',
-    automatic: { class: 'other', steps: ['the step'] },
-    remedy: /^the step; and .*"render.sh"/,
-  },
-  { line: './uses-a-local-socket', automatic: { class: 'other' }, remedy: null },
-  { line: 'python -c "print(1)"', automatic: { class: 'other' }, ifListed: LEAVES, remedy: null },
-  { line: 'npm install', automatic: { class: 'bound' }, remedy: null },
+const CONFIRMING = ran('a', 2, {
+  ...keptBy('second_try'),
+  first_try_on: 'tower',
+  return_code: 1,
+  confirms_failure: true,
+});
+
+test.each([
+  { tries: 10, rule: true, names: ['second tries'] },
+  { tries: 9, rule: true, names: [] },
+  { tries: 10, rule: 'if_lacking', names: [] },
 ])(
-  '`doctor` finds no fault in `$line`, and advises $remedy',
-  async ({ line, automatic, ifListed, remedy }) => {
-    expect(await findings([ran(line, 60)], automatic, ifListed)).toMatchObject([
-      { ok: true, remedy: remedy && expect.stringMatching(remedy) },
-    ]);
+  'after $tries confirmed failures under the rule $rule, `doctor` advises in $names',
+  async ({ tries, rule, names }) => {
+    const records = Array.from({ length: tries }, () => CONFIRMING);
+    const found = await findings(records, { second_try: rule });
+    expect(found.map(({ name }) => name)).toEqual(names);
   },
 );

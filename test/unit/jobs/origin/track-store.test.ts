@@ -215,17 +215,6 @@ it('a failure on a nearly full disk is forgotten once the node passes the comman
   expect(await store.leftOutNodes(CHECK, [CRAMPED])).toEqual(new Map());
 });
 
-it('the second tries that have confirmed a failure are summed up since the last wrong failure', () => {
-  const jobs = folder();
-  const store = storeIn(jobs);
-  store.noteConfirmingTry(1000);
-  store.noteWrongFailure(CHECK, TOWER, '');
-  store.noteConfirmingTry(2000);
-  store.noteConfirmingTry(3000);
-  store.close();
-  expect(storeIn(jobs).confirmingTries).toEqual({ count: 2, total_ms: 5000 });
-});
-
 function unfitFor(store: TrackStore, text: string): NodeId[] {
   return [...store.nodesUnfitForFirstTry(lineChecksOf(commandOf(text).command)).keys()];
 }
