@@ -1,7 +1,7 @@
 // The demo's story; `scripts/demo` installs and builds first. Ends with 0 only if every step did
 // what it should and nothing was left behind.
 import { join } from 'node:path';
-import { LoopbackMesh, leaveCleanly, processesOf } from './loopback-mesh.mjs';
+import { CLI_PATH, LoopbackMesh, leaveCleanly, processesOf, runProgram } from './loopback-mesh.mjs';
 import { McpSession } from './demo-mcp.mjs';
 import { buildJob, testsProject } from './demo-project.mjs';
 import { PlainSurroundings, replaceEnvironment } from './plain-surroundings.mjs';
@@ -20,6 +20,7 @@ const LEAST_LOADED = 'tower';
 const PASSED_OVER_AFTER_MS = 2000;
 /** Whatever this machine's cores: else the freest node could take all tests. */
 const SLOTS = 2;
+const INIT_TIMEOUT_MS = 240_000;
 
 const started = performance.now();
 const seconds = (ms) => `${(ms / 1000).toFixed(1)} s`;
@@ -41,6 +42,16 @@ async function startNodes(mesh) {
   await mesh.linked();
   heading('meshwork status (desk says that it is busy: 95 % CPU)');
   process.stdout.write(await mesh.cliOrFail('desk', 'status'));
+}
+
+async function makeReady(mesh, { cwd }) {
+  heading('meshwork init --yes: finds the tests of a project, and compares them on each node');
+  const options = { cwd, env: mesh.environmentOf('desk'), timeout: INIT_TIMEOUT_MS };
+  const words = [CLI_PATH, 'init', '--yes'];
+  const { code, stdout, stderr } = await runProgram(process.execPath, words, options);
+  process.stdout.write(stdout);
+  check(code === 0, `init ended with ${code}: ${stderr}`);
+  check(stdout.includes('Is offloaded to'), 'after init, the tests are not offloaded');
 }
 
 async function runBuild(mcp, job) {
@@ -202,6 +213,7 @@ try {
   const tests = await testsProject(projects);
   const build = await buildJob(projects, tests);
   await startNodes(mesh);
+  await makeReady(mesh, tests);
   heading('Connecting a real MCP client to `meshwork mcp` on desk');
   console.log(`tools: ${(await mcp.connect(mesh.environmentOf('desk'), projects)).join(', ')}`);
   await runBuild(mcp, build);

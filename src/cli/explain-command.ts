@@ -38,7 +38,8 @@ export async function explainCommand(
       ? await explainWithOpenFiles(connect, spec, openFds)
       : await askDaemon(connect, 'explain', { spec });
 
-  if (json) printJson({ ...report, kept_here_by: undefined, steps: undefined });
+  if (json)
+    printJson({ ...report, kept_here_by: undefined, steps: undefined, installs: undefined });
   else printLine(explainView(report));
   return report.error === undefined ? 0 : EXIT_MESHWORK;
 }

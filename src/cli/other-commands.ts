@@ -15,6 +15,7 @@ import { addShellCommand } from './attach/shell-command.ts';
 import { addStatsCommand } from './jobs/stats-command.ts';
 import { addPortsCommand } from './transfer/ports-command.ts';
 import { addProjectCommands } from './project/project-commands.ts';
+import { addInitCommand } from './init/init-command.ts';
 import { addPruneCommand } from './project/prune-command.ts';
 import { addShelfCommands } from './project/shelf-commands.ts';
 import { addServiceCommand } from './mesh/service-command.ts';
@@ -46,6 +47,7 @@ export function addOtherCommands(program: CliCommand, entryPoints: EntryPoints):
   addPortsCommand(program);
   addStatsCommand(program);
   addCopyCommand(program);
+  addInitCommand(program);
   addProjectCommands(program);
   addPruneCommand(program);
   addShelfCommands(program);

@@ -263,8 +263,10 @@ export interface ExplainReport {
    * this field.
    */
   readonly kept_here_by?: string | undefined;
-  /** What would let one of the rejected nodes take the command. Only `doctor` shows it. */
+  /** What would let one of the rejected nodes take the command. Only `doctor` and `init` show it. */
   readonly steps?: readonly string[] | undefined;
+  /** By the id of a rejected node, how to install the tools that it lacks. Only `init` shows it. */
+  readonly installs?: Readonly<Record<string, readonly string[]>> | undefined;
   /**
    * Expected duration on this node when idle, from earlier runs or by its class; null if no node
    * can run it.

@@ -6,6 +6,7 @@ import { type Command, type CommanderError, Help, type HelpConfiguration } from 
  */
 const GROUPS: Readonly<Record<string, readonly string[]>> = {
   'Daily use:': [
+    'init',
     'run',
     'shell',
     'map',
@@ -110,6 +111,7 @@ const EQUIVALENTS: ReadonlyMap<string, string> = new Map([
 /** What `meshwork` alone prints. */
 export const DAILY_HELP = `Usage: meshwork COMMAND
 
+  init              make this project ready for offloading
   run -- COMMAND    run a command on the best node, in this project
   shell [NODE]      open your shell on another node
   status [NODE]     show the nodes and their load

@@ -8,6 +8,8 @@ import { printError, printLine } from '../output/print.ts';
 import { canAsk, saysYes } from '../output/questions.ts';
 
 const SETTING = '[route] os = "any"';
+export const EFFECT_OF_ANY_OS =
+  'lets tests and checks go to any node, but a pass on another system, or with other versions of tools, does not prove a pass here';
 
 const say = (text: string): void => void printLine(escapeControls(text));
 const listed = (nodes: readonly NodeReport[]): string =>
@@ -43,7 +45,7 @@ async function offer({ connect, home }: CliContext, added: string | null): Promi
   if (offered.length === 0) return;
   say(
     `This machine's commands keep to its own platform, so none goes to ${listed(offered)}. ` +
-      `${SETTING} lets tests and checks go to any node, but a pass on another system, or with other versions of tools, does not prove a pass here.`,
+      `${SETTING} ${EFFECT_OF_ANY_OS}.`,
   );
   if (!(await saysYes('Set it for the commands that are given on this machine?')))
     return say(

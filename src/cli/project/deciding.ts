@@ -49,7 +49,7 @@ const isUndecided = ({ decision }: { readonly decision: SecretDecision | null })
  * One request decides about all names, so that it changes all or nothing.
  * @returns the daemon's notices
  */
-async function decideEach(
+export async function decideEach(
   api: ApiCaller,
   cwd: string,
   decision: SecretDecision,
@@ -103,8 +103,10 @@ const awaitedBy = async (api: ApiCaller, spec: JobSpec): Promise<AwaitedSecrets 
   spec.sync === null ? null : (await api.call('awaited_secrets', { spec })).awaited;
 
 /** Neither a coding agent nor a job may decide, although either may have a terminal. */
-const mayAsk = (json: boolean): boolean =>
-  !hasAsked && canAsk(json) && isUserTyped() && process.env['MESHWORK_JOB_ID'] === undefined;
+export const isUserAtTerminal = (json: boolean): boolean =>
+  canAsk(json) && isUserTyped() && process.env['MESHWORK_JOB_ID'] === undefined;
+
+const mayAsk = (json: boolean): boolean => !hasAsked && isUserAtTerminal(json);
 
 async function askAndStore(api: ApiCaller, awaited: AwaitedSecrets): Promise<void> {
   hasAsked = true;

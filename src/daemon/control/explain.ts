@@ -17,7 +17,7 @@ import {
 } from '../../jobs/rules/scheduling/placement.ts';
 import { isKnownReason } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
-import { stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
+import { installStepsOf, stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { AwaitedSecrets, ExplainReport } from '../../protocol/control-reports.ts';
@@ -255,6 +255,7 @@ function reportOf(
     route: withCandidates?.route ?? '',
     ...(chosen?.keptHereBy && { kept_here_by: asObjection(chosen.keptHereBy).text }),
     steps: stepsToLeave(submission.placement, placement.rejected, nodes),
+    installs: installStepsOf(submission.placement, placement.rejected, nodes),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: withCandidates && expectedOf(withCandidates.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({

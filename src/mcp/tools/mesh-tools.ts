@@ -159,6 +159,7 @@ export function explainDocument(report: ExplainReport, charsMax: number): JsonDo
     notices,
     kept_here_by: _keptHereBy,
     steps: _steps,
+    installs: _installs,
     ...rest
   } = report;
   return asManyAsFit([...candidates, ...rejected], charsMax, ({ length: shownCount }) => {

@@ -24,35 +24,67 @@ export function stepsToLeave(
   return possible.toSorted((one, other) => one.length - other.length)[0] ?? [];
 }
 
+/** By the id of each node, the steps that install the tools and versions that it lacks. */
+export function installStepsOf(
+  request: PlacementRequest,
+  rejected: readonly Rejection[],
+  nodes: readonly NodeView[],
+): Record<string, string[]> {
+  const installsOn = (rejection: Rejection): string[] => {
+    const reasons = rejection.reasons.filter(({ tool }) => tool !== undefined);
+    const steps = reasons.map((reason) => installStepOf(request, reason, rejection, nodes));
+    return [...new Set(steps)].filter((step) => step !== null);
+  };
+  return Object.fromEntries(rejected.map((one) => [one.id, installsOn(one)]));
+}
+
 /** One step for each reason against a node; null where there is none. */
 function stepsFor(
   request: PlacementRequest,
-  { id, name, reasons }: Rejection,
+  rejection: Rejection,
   nodes: readonly NodeView[],
 ): (string | null)[] {
-  const { reasonToStay: stays, pins } = request;
+  const { reasonToStay: stays } = request;
   const setting = request.workspace?.routeSetting;
-  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
-  const there = { name, tools: nodes.find((node) => node.id === id)?.facts.tools ?? {} };
 
-  const pinOf = (tool: string) => (Object.hasOwn(pins, tool) ? pins[tool] : undefined);
   const isInstallable = ({ tool }: Reason): boolean =>
-    tool !== undefined && (pinOf(tool) !== undefined || MANAGED_TOOLS.has(familyOf(tool)));
+    tool !== undefined && (pinOf(request, tool) !== undefined || MANAGED_TOOLS.has(familyOf(tool)));
   // The setting allows any version, so a node that needs it anyway needs no other version.
-  const needsSetting = reasons.some(
+  const needsSetting = rejection.reasons.some(
     (reason) => LIFTED_BY_ROUTE_OS.has(reason.code) && !isInstallable(reason),
   );
 
-  return reasons.map(({ code, text, tool }) => {
-    if (needsSetting && LIFTED_BY_ROUTE_OS.has(code))
+  return rejection.reasons.map((reason) => {
+    if (needsSetting && LIFTED_BY_ROUTE_OS.has(reason.code))
       return setting === undefined ? null : `set ${setting}`;
-    if (tool === undefined)
-      return stays !== undefined && text === asObjection(stays).text ? (stays.step ?? null) : null;
-    if (code === 'tool_version')
-      return installAdvice(there, tool, pinOf(tool) ?? (here && versionHere(request, here, tool)));
-
-    // A missing npx comes with the Node.js that the project pins.
-    const pinned = Object.keys(pins).find((one) => companionsOf(one).includes(tool)) ?? tool;
-    return installAdvice(there, pinned, pinOf(pinned));
+    const isWhatKeepsHere = stays !== undefined && reason.text === asObjection(stays).text;
+    return isWhatKeepsHere
+      ? (stays.step ?? null)
+      : installStepOf(request, reason, rejection, nodes);
   });
+}
+
+const pinOf = ({ pins }: PlacementRequest, tool: string): string | undefined =>
+  Object.hasOwn(pins, tool) ? pins[tool] : undefined;
+
+/** Null unless the reason is about a tool. */
+function installStepOf(
+  request: PlacementRequest,
+  { code, tool }: Reason,
+  { id, name }: Rejection,
+  nodes: readonly NodeView[],
+): string | null {
+  if (tool === undefined) return null;
+  const here = nodes.find(({ isSelf }) => isSelf)?.facts;
+  const there = { name, tools: nodes.find((node) => node.id === id)?.facts.tools ?? {} };
+  if (code === 'tool_version')
+    return installAdvice(
+      there,
+      tool,
+      pinOf(request, tool) ?? (here && versionHere(request, here, tool)),
+    );
+
+  // A missing npx comes with the Node.js that the project pins.
+  const pinned = Object.keys(request.pins).find((one) => companionsOf(one).includes(tool)) ?? tool;
+  return installAdvice(there, pinned, pinOf(request, pinned));
 }

@@ -1,0 +1,93 @@
+// Compares one command for `init`, and lists it as heavy if only that keeps it from leaving.
+import { compareOnNodes } from '../../client/compare/compare-on-nodes.ts';
+import type { Comparison, Consent } from '../../client/compare/comparison.ts';
+import { listingOf } from '../../client/project/this-project.ts';
+import { cliCommand, MeshError, namesOf, withShortIds } from '../../util/index.ts';
+import { comparisonView } from '../compare/comparison-view.ts';
+import { type Choice, isUnproven } from './choices.ts';
+import { mayBeOffloaded, mayLeaveIfListed } from './outlook.ts';
+import { changeSetting, confirms, say, type Session, show, specOf } from './session.ts';
+
+export interface CompareTerms {
+  readonly sendsSecrets: boolean;
+  /** The ids of the nodes of other platforms on which checks are compared, too. */
+  readonly otherPlatforms: readonly string[];
+}
+
+/** Null if the command was refused, which the user is told. */
+export async function compareChoice(
+  session: Session,
+  choice: Choice,
+  terms: CompareTerms,
+): Promise<Comparison | null> {
+  const isForAnyOs = choice.isCheck && terms.otherPlatforms.length > 0;
+  const spec = specOf(session, choice.line, isForAnyOs ? { os: 'any', arch: 'any' } : {});
+  try {
+    const comparison = await compareOnNodes(session.api, spec, {
+      consent: consentFor(session, choice, terms),
+      onProgress: ({ text }) => say(session, `  ${text}`),
+      signal: session.signal,
+    });
+    show(session, comparisonView(comparison));
+    if (comparison.outcome === 'all fail') say(session, aboutFailure(comparison));
+    if (isUnproven(choice)) await listIfAgreed(session, choice.line, comparison, terms);
+    return comparison;
+  } catch (error) {
+    if (!(error instanceof MeshError && error.code === 'refused')) throw error;
+    say(session, `  ${error.message}`);
+    return null;
+  }
+}
+
+function aboutFailure({ runs: [local] }: Comparison): string {
+  const logs = withShortIds(cliCommand(`logs ${local?.job_id}`));
+  return `It fails here, too, so no node was shown to pass it. \`${logs}\` has the output.`;
+}
+
+/**
+ * A tick is consent to unknown programs, but not to other reasons to stay. `--yes` covers those only
+ * for a given command.
+ */
+function consentFor(session: Session, choice: Choice, { sendsSecrets }: CompareTerms): Consent {
+  return async ({ why, runs }) => {
+    const { line, isGiven } = choice;
+    const needsOnlyTick = isUnproven(choice) && !sendsSecrets;
+    if (needsOnlyTick && (await mayLeaveIfListed(session, line))) return true;
+
+    say(session, `It would run ${runs} times. That needs a yes, since ${why.replace(/\.$/, '')}.`);
+    if (session.mode === 'ask') return confirms(session, 'Compare it?');
+    return isGiven || mayBeOffloaded(session, line);
+  };
+}
+
+/** The ids of the nodes on which it has passed as it has here. */
+export function passedAlikeOn({ runs: [local, ...others] }: Comparison): string[] {
+  if (local?.return_code !== 0) return [];
+  return others.filter(({ verdict }) => verdict === 'same').map(({ node_id: id }) => id);
+}
+
+export const differedOn = ({ runs }: Comparison): string[] =>
+  runs.filter(({ verdict }) => verdict === 'differs').map(({ node_id: id }) => id);
+
+async function listIfAgreed(
+  session: Session,
+  line: string,
+  comparison: Comparison,
+  { otherPlatforms }: CompareTerms,
+): Promise<void> {
+  const hasAgreed =
+    passedAlikeOn(comparison).length > 0 &&
+    differedOn(comparison).every((id) => otherPlatforms.includes(id));
+  if (!hasAgreed || (await mayBeOffloaded(session, line))) return;
+
+  const changed = comparison.runs[0]?.changed ?? [];
+  if (changed.length > 0)
+    return say(
+      session,
+      `It is not listed under [classes] heavy, since it has changed ${namesOf(changed)}.`,
+    );
+
+  const listing = await listingOf(session.root, line);
+  if (listing === null) say(session, 'It is not listed under [classes] heavy, since that is full.');
+  else changeSetting(session, listing);
+}

@@ -1,0 +1,141 @@
+// `meshwork init`: takes a project through the steps after which its checks and builds are offloaded.
+import type { Comparison } from '../../client/compare/comparison.ts';
+import { openProject } from '../../client/project/this-project.ts';
+import type { SecretsReport } from '../../client/types.ts';
+import { currentFolder } from '../../platform/files/current-folder.ts';
+import { signalExitCode } from '../../platform/shared-signals.ts';
+import { cliCommand, hasCode } from '../../util/index.ts';
+import { type CliContext, withApi } from '../command-context.ts';
+import { printError, printJson } from '../output/print.ts';
+import { isUserAtTerminal } from '../project/deciding.ts';
+import { onSignal } from '../run/exit-code.ts';
+import { type Choice, choicesOf, confirmChoices } from './choices.ts';
+import { compareChoice } from './compare-step.ts';
+import { nodesOfOtherPlatforms, offerAnyOs, offerSplit } from './offers.ts';
+import { type Outlook, outlookLines, outlookOf, whatNodesLack } from './outlook.ts';
+import { decideSecrets } from './secrets-step.ts';
+import { type Mode, say, type Session } from './session.ts';
+
+/** The form of `--json`. */
+interface CommandReport extends Outlook {
+  readonly command: string;
+  readonly runs: readonly string[];
+  readonly ticked: boolean;
+  readonly comparison: Comparison | null;
+}
+
+export async function makeReady(
+  context: CliContext,
+  words: readonly string[],
+  saysYes: boolean,
+): Promise<number> {
+  const { json, home, connect } = context;
+  const cwd = currentFolder();
+  const project = await openProject(cwd, home);
+  const choices = await choicesOf(project, words, cwd);
+  const modeWithoutYes: Mode = isUserAtTerminal(json) ? 'ask' : 'plan';
+  const mode = saysYes ? 'yes' : modeWithoutYes;
+
+  const ended = new AbortController();
+  const firstSignal = onSignal(() => ended.abort());
+  try {
+    const commands = await withApi(connect, async (api) => {
+      const { nodes, local_node: ownId } = await api.call('status', {});
+      const session = {
+        api,
+        program: context,
+        root: project.root,
+        ownId,
+        mode,
+        json,
+        signal: ended.signal,
+      } as const;
+      const isAlone = nodes.every(({ id, state }) => id === ownId || state === 'left');
+      return isAlone ? explainBeingAlone(session) : takeSteps(session, choices);
+    });
+    if (json) printJson({ root: project.root, only_planned: mode === 'plan', commands });
+    return 0;
+  } catch (error) {
+    if (!hasCode(error, 'cancelled')) throw error;
+    printError(
+      `init has stopped. What it has learned and set stays, and \`${cliCommand('init')}\` starts again`,
+    );
+    return signalExitCode(firstSignal() ?? 'SIGINT');
+  }
+}
+
+function explainBeingAlone(session: Session): CommandReport[] {
+  say(
+    session,
+    'This machine is the only node of its mesh, so nothing can be offloaded yet.',
+    `Add a machine with \`${cliCommand('add USER@HOST')}\`, or without ssh by \`${cliCommand('invite')}\` here and \`meshwork join\` there. Then run \`${cliCommand('init')}\` again.`,
+  );
+  return [];
+}
+
+async function takeSteps(session: Session, offered: readonly Choice[]): Promise<CommandReport[]> {
+  const secrets = await decideSecrets(session);
+  if (offered.length === 0) {
+    const init = cliCommand("init 'COMMAND'");
+    say(session, `No check or build was found in ${session.root}. Name one: \`${init}\`.`);
+    return [];
+  }
+
+  const choices = await confirmChoices(session, offered);
+  const ticked = choices.filter(({ isTicked }) => isTicked);
+  const lacks = await whatNodesLack(
+    session,
+    ticked.map(({ line }) => line),
+  );
+  if (lacks.length > 0) say(session, '', ...lacks);
+
+  const isPlan = session.mode === 'plan';
+  const comparisons = await compareAll(session, isPlan ? [] : ticked, secrets);
+
+  say(session, '', isPlan ? 'As things are now:' : 'From now on:');
+  const reports: CommandReport[] = [];
+  for (const choice of choices) {
+    const { line: command, runs, isTicked } = choice;
+    const outlook = await outlookOf(session, choice);
+    say(session, ...outlookLines(command, outlook));
+    reports.push({
+      command,
+      runs,
+      ticked: isTicked,
+      comparison: comparisons.get(choice) ?? null,
+      ...outlook,
+    });
+  }
+  if (isPlan) {
+    const how = `Run \`${cliCommand('init')}\` at a terminal, or add --yes to compare the ticked commands on each node`;
+    say(session, '', `This is only the plan: nothing was run or changed. ${how}.`);
+  }
+  return reports;
+}
+
+async function compareAll(
+  session: Session,
+  ticked: readonly Choice[],
+  { files, variables }: SecretsReport,
+): Promise<ReadonlyMap<Choice, Comparison | null>> {
+  const unlike = await nodesOfOtherPlatforms(session);
+  const terms = {
+    sendsSecrets: [...files, ...variables].some(({ decision }) => decision === 'send'),
+    otherPlatforms: unlike.map(({ id }) => id),
+  };
+
+  const comparisons = new Map<Choice, Comparison | null>();
+  for (const [at, choice] of ticked.entries()) {
+    say(session, '', `Comparing \`${choice.line}\` (${at + 1} of ${ticked.length})`);
+    comparisons.set(choice, await compareChoice(session, choice, terms));
+  }
+
+  const checks = ticked.filter(({ isCheck }) => isCheck);
+  await offerAnyOs(
+    session,
+    unlike,
+    checks.map((one) => comparisons.get(one) ?? null),
+  );
+  await offerSplit(session, comparisons);
+  return comparisons;
+}

@@ -1,0 +1,72 @@
+// Asks the daemon where a command would run, and words that for `init`.
+import type { ExplainReport } from '../../client/types.ts';
+import { cliCommand, namesOf, quoteWord } from '../../util/index.ts';
+import { type Choice, isUnproven } from './choices.ts';
+import { type Session, specOf } from './session.ts';
+
+const LACKS: readonly string[] = ['tool_missing', 'tool_version'];
+
+/** The form of `--json`. */
+export interface Outlook {
+  /** The other nodes to which automatic routing may send it. */
+  readonly offloaded_to: readonly string[];
+  /** Null if it may be offloaded. */
+  readonly why_not: string | null;
+  readonly step: string | null;
+}
+
+const otherCandidates = ({ ownId }: Session, { candidates }: ExplainReport): string[] =>
+  candidates.filter(({ id }) => id !== ownId).map(({ name }) => name);
+
+const explain = (session: Session, line: string, auto: boolean): Promise<ExplainReport> =>
+  session.api.call('explain', { spec: specOf(session, line, { auto }) });
+
+export const mayBeOffloaded = async (session: Session, line: string): Promise<boolean> =>
+  otherCandidates(session, await explain(session, line, true)).length > 0;
+
+/** Whether it may be offloaded once `[classes] heavy` has it. Plain `run` asks for no evidence either. */
+export const mayLeaveIfListed = async (session: Session, line: string): Promise<boolean> =>
+  otherCandidates(session, await explain(session, line, false)).length > 0;
+
+/** A sentence for each node that lacks a tool for these lines, with the way to install it. */
+export async function whatNodesLack(session: Session, lines: readonly string[]): Promise<string[]> {
+  const sentences = new Set<string>();
+  for (const line of lines) {
+    const { rejected, installs = {} } = await explain(session, line, false);
+    for (const { id, name, reasons } of rejected) {
+      // No install lets a command go to another platform.
+      if (reasons.some(({ code }) => code === 'os' || code === 'arch')) continue;
+
+      const lacks = reasons.filter(({ code }) => LACKS.includes(code)).map(({ text }) => text);
+      const steps = installs[id] ?? [];
+      if (steps.length > 0)
+        sentences.add(`${name} ${lacks.join(', and ')}: ${steps.join('; and ')}.`);
+    }
+  }
+  return [...sentences];
+}
+
+export async function outlookOf(session: Session, choice: Choice): Promise<Outlook> {
+  const report = await explain(session, choice.line, true);
+  const nodes = otherCandidates(session, report);
+  if (nodes.length > 0) return { offloaded_to: nodes, why_not: null, step: null };
+
+  if (!choice.isTicked && isUnproven(choice)) {
+    const init = cliCommand(`init ${quoteWord(choice.line)}`);
+    const step = `if it changes nothing outside the project, run \`${init}\``;
+    return { offloaded_to: [], why_not: 'Runs locally: it has unknown programs', step };
+  }
+  const { error, route, steps = [] } = report;
+  const step = steps.length === 0 ? null : steps.join('; and ');
+  return { offloaded_to: [], why_not: error?.message ?? route, step };
+}
+
+export function outlookLines(line: string, outlook: Outlook): string[] {
+  const { offloaded_to: nodes, why_not: whyNot, step } = outlook;
+  const where = whyNot ?? `Is offloaded to ${namesOf(nodes)} whenever that is quicker`;
+  return [
+    `  ${line}`,
+    `    ${where.replace(/\.$/, '')}.`,
+    ...(step === null ? [] : [`    → ${step}`]),
+  ];
+}

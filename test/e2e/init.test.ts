@@ -1,0 +1,175 @@
+import { existsSync, readFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import type { ExplainReport, SecretsReport } from '../../src/protocol/control-reports.ts';
+import { atTerminal } from '../fixtures/at-terminal.ts';
+import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
+import { TestMesh } from '../fixtures/nodes.ts';
+import { sharedRun } from '../fixtures/shared-run.ts';
+import { writeTree } from '../fixtures/temporary-folder.ts';
+
+/** `desk` is busy, so whatever may leave runs on `tower`. `builder` has another platform. */
+let mesh: TestMesh;
+let projects = 0;
+
+beforeAll(async () => {
+  const arch = process.arch === 'x64' ? 'arm64' : 'x64';
+  const facts = {
+    desk: { cpu_percent: 99 },
+    tower: { cpu_percent: 1 },
+    builder: { cpu_percent: 1, arch },
+  };
+  mesh = await TestMesh.start(['desk', 'tower', 'builder'], { facts });
+});
+afterAll(() => mesh.stop());
+
+const LIST = 'Enter compares the ticked ones';
+const SAME_OS = '# ours\n[route]\nos = "same"\n';
+
+/** Its `test` has a known tool, and its `lint` an unknown program. */
+function shop(files: Readonly<Record<string, string>> = {}, desk = mesh.node('desk')) {
+  projects += 1;
+  const cwd = mesh.folder(`shop${projects}`);
+  const scripts = { test: 'node --test', lint: 'node rules.js', deploy: 'node ship.js' };
+  writeTree(cwd, {
+    'package.json': JSON.stringify({ scripts }),
+    'a.test.js': "require('node:test')('adds', (t, done) => void setTimeout(done, 1100));",
+    'rules.js': 'setTimeout(() => {}, 1100);',
+    ...files,
+  });
+  gitRunner(gitEnvironment(cwd))(cwd, 'init', '-q');
+
+  const file = join(cwd, '.meshwork.toml');
+  return {
+    cwd,
+    settings: (): string | null => (existsSync(file) ? readFileSync(file, 'utf8') : null),
+    async init(...words: string[]) {
+      const { code, stdout } = await desk.run(['init', ...words], { cwd });
+      return { code, shown: stdout.toString() };
+    },
+    atTerminal: (...dialogue: NonNullable<Parameters<typeof atTerminal>[2]>) =>
+      atTerminal(desk, ['init'], dialogue, { cwd }),
+    async nodeOf(line: string): Promise<string | null> {
+      const report = await desk.json(['explain', '--auto', line], { cwd });
+      return (report as ExplainReport).would_run_on;
+    },
+    async decisions() {
+      const { files: secrets } = (await desk.json(['secrets'], { cwd })) as SecretsReport;
+      return Object.fromEntries(secrets.map(({ path, decision }) => [path, decision]));
+    },
+  };
+}
+
+async function jobsOfDesk(...options: string[]): Promise<readonly unknown[]> {
+  const { jobs } = (await mesh.node('desk').json(['jobs', ...options])) as { jobs: unknown[] };
+  return jobs;
+}
+
+it('without a terminal, `init` prints its plan, and runs and changes nothing', async () => {
+  const project = shop();
+  const before = await jobsOfDesk('--all');
+  const { code, shown } = await project.init();
+
+  expect(shown).toMatch(/\[x\] npm run test\n +runs node --test\n +2 \[ \] npm run lint/);
+  expect(shown).toContain('This is only the plan');
+  expect({ code, settings: project.settings() }).toEqual({ code: 0, settings: null });
+  expect(await jobsOfDesk('--all')).toHaveLength(before.length);
+});
+
+it('`init` names the version that a node lacks, and the line that installs it there', async () => {
+  const tools = { node: '18.20.0', npm: '10.0.0', fnm: '' };
+  const pair = await TestMesh.start(['here', 'old'], { facts: { old: { tools } } });
+  onTestFinished(() => pair.stop());
+  const [major] = process.versions.node.split('.');
+
+  const { shown } = await shop({ '.nvmrc': `${major}\n` }, pair.node('here')).init();
+  expect(shown).toMatch(new RegExp(`^old has no Node.js ${major}.*\`fnm install ${major}\``, 'm'));
+});
+
+it('`init --yes` compares only the known tools, and sets nothing', async () => {
+  const project = shop();
+  const { shown } = await project.init('--yes');
+
+  expect(shown.match(/^Comparing .*/gm)).toEqual(['Comparing `npm run test` (1 of 1)']);
+  expect(shown).toContain('npm run test\n    Is offloaded to tower');
+  expect(project.settings()).toBeNull();
+});
+
+it('`init --yes` decides no secret', async () => {
+  const project = shop({ '.gitignore': '.env\n', '.env': 'A=b\n', 'package.json': '{}' });
+  await project.init('--yes');
+  expect(await project.decisions()).toEqual({ '.env': null });
+});
+
+it('a given script that changes a source is not listed as heavy', async () => {
+  const rules = "require('node:fs').writeFileSync('made.txt', 'x')";
+  const project = shop({
+    'package.json': '{"scripts":{"lint":"node rules.js"}}',
+    'rules.js': rules,
+  });
+  const { shown } = await project.init('--yes', 'npm run lint');
+
+  expect(shown).toContain('since it has changed made.txt');
+  expect(project.settings()).toBeNull();
+});
+
+const answered = sharedRun(async () => {
+  const project = shop({
+    '.gitignore': '.env\n*.key\n',
+    '.env': 'A=b\n',
+    'server.key': 'x',
+    '.meshwork.toml': SAME_OS,
+    'package.json': '{"scripts":{"lint":"node rules.js"}}',
+  });
+  await project.atTerminal(
+    ['Which may be sent', '1\r'],
+    [LIST, '1\r'],
+    ['[x] npm run lint', '\r'],
+    ['Compare it?', 'y\r'],
+  );
+  return project;
+});
+
+it('one answer sends the chosen secrets, and skips the others', async () => {
+  expect(await (await answered()).decisions()).toEqual({ '.env': 'send', 'server.key': 'skip' });
+});
+
+it('a ticked script that has agreed is listed as heavy, beside the comments', async () => {
+  expect((await answered()).settings()).toBe(`${SAME_OS}\n[classes]\nheavy = ["npm run lint"]\n`);
+});
+
+it('such a script is offloaded from the next line on', async () => {
+  expect(await (await answered()).nodeOf('npm run lint')).toBe('tower');
+});
+
+it('a second `init` leaves the settings as they are', async () => {
+  const project = await answered();
+  const before = project.settings();
+  expect(await project.init('--yes', 'npm run lint')).toMatchObject({ code: 0 });
+  expect(project.settings()).toBe(before);
+});
+
+it('`os = "any"` is offered once all checks have agreed on another platform', async () => {
+  const project = shop();
+  const { shown } = await project.atTerminal([LIST, '\r'], ['Set it?', 'y\r']);
+
+  expect(shown).toContain('All checks have passed alike on builder');
+  expect(project.settings()).toBe('[route]\nos = "any"\n');
+});
+
+it('Ctrl-C during a comparison ends `init` with 130, and leaves no job', async () => {
+  const project = shop({ 'a.test.js': 'setInterval(() => {}, 1000);', '.meshwork.toml': SAME_OS });
+  const { code } = await project.atTerminal([LIST, '\r'], ['running on tower', '\x03']);
+
+  expect(code).toBe(130);
+  expect(await jobsOfDesk('--all')).not.toContainEqual(expect.objectContaining({ reason: null }));
+});
+
+it('in a mesh of one, `init` says how to add a machine', async () => {
+  const alone = await TestMesh.start(['solo']);
+  onTestFinished(() => alone.stop());
+  expect(await shop({}, alone.node('solo')).init('--yes')).toEqual({
+    code: 0,
+    shown: expect.stringMatching(/Add a machine with `meshwork add USER@HOST/),
+  });
+});
