@@ -47,7 +47,6 @@ const USES: Readonly<Record<string, string>> = {
   'split/project-split.ts': 'asks whether it exists',
   'toolchains/cargo.ts': 'means the config.toml of Cargo',
   'daemon/daemon.ts': 'has it parsed',
-  'daemon/doctor/doctor.ts': 'names it in advice',
   'daemon/own-load.ts': 'has it parsed',
   'daemon/doctor/stored-files.ts': 'has it parsed',
   'daemon/doctor/trial.ts': 'writes an empty one',
