@@ -13,6 +13,7 @@ import { STDOUT_WAIT_BYTES_MAX } from '../../src/jobs/rules/tries/first-try.ts';
 import type { ExplainReport, RunObject } from '../../src/protocol/control-reports.ts';
 import type { JobRecord } from '../../src/protocol/jobs/job-record.ts';
 import type { StatsReport } from '../../src/protocol/jobs/stats-report.ts';
+import { LONG_WORK_S } from '../../src/protocol/limits.ts';
 import { MIB, sumOf } from '../../src/util/index.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { barePath, MACHINE_TOOLS } from '../fixtures/bare-machine.ts';
@@ -286,6 +287,16 @@ describe('what is learned', () => {
     expect(nodesWhileRed).toEqual(['tower', 'desk', 'desk', 'desk']);
     expect(firstGreen).toMatchObject({ return_code: 0, executed_on: 'desk' });
     expect(secondGreen).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
+  });
+
+  it('a session is told once of init if the long checks of a new project fail twice', async () => {
+    const made = project(`setTimeout(fail, node === 'desk' ? ${LONG_WORK_S * 1000} : 0);`);
+    const told = expect.arrayContaining([
+      expect.stringMatching(/meshwork init.*propose it to your user/),
+    ]);
+    expect(await made.call('make check')).toMatchObject({ notices: told });
+    expect(await made.call('make lint')).not.toMatchObject({ notices: told });
+    expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'desk']);
   });
 
   it('a build that has changed nothing earns its node no trust', async () => {

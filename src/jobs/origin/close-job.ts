@@ -17,6 +17,7 @@ import { takeLateResultNotices } from './late-ends.ts';
 import { learnStates } from './left-states.ts';
 import { keepStopSignal } from './outgoing-messages.ts';
 import type { SharedState } from './shared-state.ts';
+import { takeInitNotices } from './records/init-notices.ts';
 import { outcomeFieldsOf } from './records/outcome-fields.ts';
 import { withNotices } from './records/record-notices.ts';
 import { withoutRepeatInfo } from './records/repeat-info.ts';
@@ -92,9 +93,16 @@ function completeRecord(
   const { compared } = active.spec;
   const stateNotices =
     hasRun && !compared ? learnStates(shared, active, result, draft.changes) : [];
+  const initNotices = hasRun && !compared ? takeInitNotices(shared, active, result) : [];
 
   const record = {
-    ...withNotices(draft, [...stateNotices, ...verdict.notices, ...markNotices, ...lateNotices]),
+    ...withNotices(draft, [
+      ...stateNotices,
+      ...verdict.notices,
+      ...markNotices,
+      ...initNotices,
+      ...lateNotices,
+    ]),
     ...outcomeFieldsOf(shared, active, result, verdict),
     trace: active.stepTimes?.trace(nowMs()),
     // Nobody is to be reminded of its held changes.

@@ -14,7 +14,7 @@ import {
   type TerminalSize,
 } from '../../protocol/jobs/job-spec.ts';
 import type { JobMessage, StopSignal } from '../../protocol/jobs/jobs.ts';
-import type { SentFiles } from '../../sync/index.ts';
+import { RepeatedNotices, type SentFiles } from '../../sync/index.ts';
 import {
   isJobId,
   type JobId,
@@ -103,6 +103,7 @@ export class OriginService {
       jobs: this.#jobs,
       acks: new Acknowledgements(options),
       copyLeases: new CopyLeases(this.send, newJobId),
+      toldOfInit: new RepeatedNotices(Infinity),
       post: this.post,
       isDaemonEnding: () => this.#isDaemonEnding,
       answerWaits: (ended) => this.#waits.settleAll(null, (job) => job === ended),

@@ -6,7 +6,13 @@ import type { LogRead, ReadQuestion } from '../../protocol/jobs/job-query.ts';
 import type { ClientEnvironment, JobSpec } from '../../protocol/jobs/job-spec.ts';
 import type { OpenEntry } from '../../protocol/jobs/journal-entries.ts';
 import type { Upkeep } from '../../protocol/mesh/upkeep.ts';
-import type { FirstCopies, JobEnds, JobStarts, Project } from '../../sync/index.ts';
+import type {
+  FirstCopies,
+  JobEnds,
+  JobStarts,
+  Project,
+  RepeatedNotices,
+} from '../../sync/index.ts';
 import type { AttemptKey, JobId, NodeId, Result } from '../../util/index.ts';
 import type { FollowedContainers } from '../containers/followed-containers.ts';
 import type { JobLinks } from '../job-links.ts';
@@ -140,6 +146,7 @@ export interface SharedState extends OriginServiceOptions {
   readonly jobs: Map<JobId, ActiveJob>;
   readonly acks: Acknowledgements;
   readonly copyLeases: CopyLeases;
+  readonly toldOfInit: RepeatedNotices;
   readonly followed: FollowedContainers;
   readonly post: (input: OriginInput) => void;
   /**
