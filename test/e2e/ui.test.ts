@@ -988,8 +988,9 @@ describe.skipIf(lacks('chromium'))('the page', () => {
     it(
       'the page adds up the work done elsewhere',
       step(async () => {
+        await desk.must(['run', '--on', 'tower', '--', 'node', '-e', '0'], { cwd });
         await reads(region('What it brings')).toMatch(
-          /heavy commands? in all projects since .* Offloaded: \d+, which ran for /,
+          /heavy commands? in all projects .* Offloaded: [1-9].* tower .* commands?/,
         );
       }),
     );
