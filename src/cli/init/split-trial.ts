@@ -37,10 +37,16 @@ export async function paysToSplit(
     tests !== undefined &&
     tests.passed === whole.tests?.passed &&
     tests.skipped === (whole.tests.skipped ?? 0);
+  if (!isSame) {
+    say(session, '  It did not give the same counts, so the suite stays whole.');
+    return false;
+  }
+
+  const isQuicker = run.duration_ms <= whole.duration_ms * TIME_SHARE_MAX;
   const times = `${formatDuration(run.duration_ms)} instead of ${formatDuration(whole.duration_ms)}`;
   say(
     session,
-    isSame ? `  It gave the same counts, in ${times}.` : '  It did not give the same counts.',
+    `  It gave the same counts, in ${times}.${isQuicker ? '' : ' That gains too little.'}`,
   );
-  return isSame && run.duration_ms <= whole.duration_ms * TIME_SHARE_MAX;
+  return isQuicker;
 }
