@@ -2,7 +2,7 @@
 import { compareOnNodes } from '../../client/compare/compare-on-nodes.ts';
 import type { Comparison, Consent } from '../../client/compare/comparison.ts';
 import { listingOf } from '../../client/project/this-project.ts';
-import { cliCommand, MeshError, namesOf, withShortIds } from '../../util/index.ts';
+import { cliCommand, MeshError, namesOf } from '../../util/index.ts';
 import { comparisonView } from '../compare/comparison-view.ts';
 import { type Choice, isUnproven } from './choices.ts';
 import { mayBeOffloaded, mayLeaveIfListed } from './outlook.ts';
@@ -40,7 +40,7 @@ export async function compareChoice(
 }
 
 function aboutFailure({ runs: [local] }: Comparison): string {
-  const logs = withShortIds(cliCommand(`logs ${local?.job_id}`));
+  const logs = cliCommand(`logs ${local?.job_id}`);
   return `It fails here, too, so no node was shown to pass it. \`${logs}\` has the output.`;
 }
 

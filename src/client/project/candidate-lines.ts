@@ -20,17 +20,21 @@ export async function namedLinesOf(root: string, reader: SmallFileReader): Promi
   return [...(await namedTasksOf(root, reader)), ...namedFilesOf(root)];
 }
 
-/** The usual lines of the project's toolchains, as far as this machine has their programs. */
-export function usualLinesOf(root: string, searchPath: string): string[] {
+/** The project's own lines, and then the usual ones of its toolchains, as far as they can start here. */
+export async function runnableLinesOf(
+  root: string,
+  reader: SmallFileReader,
+  searchPath: string,
+): Promise<string[]> {
   const hasProgram = (line: string): boolean => {
     const [program = ''] = wordsIn(line);
     const folders = program.includes('/') ? ['.'] : searchPath.split(delimiter);
     return folders.some((folder) => isProgram(resolve(root, folder, program)));
   };
-  const lines = fromToolchains(({ usualLines }) => usualLines)
-    .filter((usual) => fitsProject(usual, root))
-    .flatMap((usual) => linesAsStarted(usual, root));
-  return [...new Set(lines)].filter(hasProgram);
+  const usual = fromToolchains(({ usualLines }) => usualLines)
+    .filter((one) => fitsProject(one, root))
+    .flatMap((one) => linesAsStarted(one, root));
+  return [...new Set([...(await namedLinesOf(root, reader)), ...usual])].filter(hasProgram);
 }
 
 function fitsProject({ files, holding }: UsualLines, root: string): boolean {

@@ -10,7 +10,7 @@ import {
 } from '../../jobs/origin/preparation/command-in-project.ts';
 import { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { jobTemplateOf } from '../job-spec.ts';
-import { namedLinesOf, usualLinesOf } from './candidate-lines.ts';
+import { runnableLinesOf } from './candidate-lines.ts';
 
 /** Each line costs the reading of all that it runs. */
 export const EXAMINED_MAX = 64;
@@ -46,8 +46,7 @@ export interface ProjectLine {
 /** The project's tests, linters, type checks and builds. Of lines that run the same, the first counts. */
 export async function findLines(root: string, lists: MachineLists): Promise<ProjectLine[]> {
   const reader = new SmallFileReader();
-  const usual = usualLinesOf(root, process.env['PATH'] ?? '');
-  const candidates = [...(await namedLinesOf(root, reader)), ...usual];
+  const candidates = await runnableLinesOf(root, reader, process.env['PATH'] ?? '');
 
   const byWork = new Map<string, ProjectLine>();
   for (const line of candidates.slice(0, EXAMINED_MAX)) {

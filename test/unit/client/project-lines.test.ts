@@ -1,10 +1,11 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { usualLinesOf } from '../../../src/client/project/candidate-lines.ts';
+import { runnableLinesOf } from '../../../src/client/project/candidate-lines.ts';
 import { findLines, type ProjectLine } from '../../../src/client/project/project-lines.ts';
 import { listingOf, saveChange } from '../../../src/client/project/this-project.ts';
 import { defaultClassLists } from '../../../src/commands/rules/classes/class-lists.ts';
+import { SmallFileReader } from '../../../src/platform/files/small-file-reader.ts';
 import { temporaryFolders, writeScript, writeTree } from '../../fixtures/temporary-folder.ts';
 
 const folder = temporaryFolders();
@@ -57,10 +58,10 @@ it.each([
   { files: { 'pytest.ini': '', 'uv.lock': '' }, lines: ['uv run pytest'] },
   { files: { 'app.csproj': '' }, lines: ['dotnet test'] },
   { files: { 'Cargo.toml': '' }, lines: [] },
-])('on a machine without Cargo, the usual lines of $files are $lines', ({ files, lines }) => {
+])('on a machine without Cargo, the usual lines of $files are $lines', async ({ files, lines }) => {
   const programs = folder();
   for (const name of ['go', 'pytest', 'uv', 'dotnet']) writeScript(join(programs, name), ':');
-  expect(usualLinesOf(projectOf(files), programs)).toEqual(lines);
+  expect(await runnableLinesOf(projectOf(files), new SmallFileReader(), programs)).toEqual(lines);
 });
 
 async function listAsHeavy(root: string, line: string): Promise<string> {
@@ -80,4 +81,11 @@ it('new settings get the mode of any other new file', async () => {
   const root = projectOf({ other: '' });
   const file = await listAsHeavy(root, 'bin/lint');
   expect(statSync(file).mode).toBe(statSync(join(root, 'other')).mode);
+});
+
+it('a script file that is not executable is not offered', async () => {
+  const root = projectOf({ 'scripts/build.mjs': '' });
+  writeScript(join(root, 'scripts/lint'), './own-linter');
+  const lines = await findLines(root, defaultClassLists);
+  expect(lines.map(({ line }) => line)).toEqual(['scripts/lint']);
 });
