@@ -33,9 +33,9 @@ async function said(...args: readonly string[]) {
 const here = async (line: string): Promise<string> =>
   (await startProgram('sh', ['-c', line], { cwd }).done).stdout.toString();
 
-it('meshwork alone shows ten commands, and how to see all', async () => {
+it('meshwork alone shows eleven commands, and how to see all', async () => {
   const { err } = await said();
-  expect(err.match(/^ {2}\w+/gm)).toHaveLength(10);
+  expect(err.match(/^ {2}\w+/gm)).toHaveLength(11);
   expect(err).toContain('meshwork --help');
 });
 
