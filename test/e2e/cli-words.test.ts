@@ -127,7 +127,7 @@ describe('a mesh that stays as it is', () => {
   });
 
   it('the CLI suggests a harmless command for a typo', async () => {
-    expect((await said(desk, 'stauts')).err).toContain('(Did you mean status?)');
+    expect((await said(desk, 'stauts')).err).toContain('(Did you mean stats or status?)');
   });
 
   it('the CLI points out an option that stands behind the program', async () => {
