@@ -52,6 +52,14 @@ export const cmake: Toolchain = {
       },
     },
   },
+  usualLines: [
+    { files: 'CMakeLists.txt', lines: ['cmake -B build && cmake --build build'] },
+    {
+      files: 'CMakeLists.txt',
+      holding: /^[ \t]*(?:enable_testing\s*\(|include\s*\(\s*CTest\b)/im,
+      lines: ['ctest --test-dir build'],
+    },
+  ],
   commands: {
     builds: ['ctest', 'cpack', 'ccmake'],
     checks: ['ctest', 'ninja test'],

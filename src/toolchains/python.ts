@@ -144,6 +144,12 @@ export const python: Toolchain = {
     pythonTool('pytest', 'pytest', 'pytest.ini conftest.py tests/conftest.py'),
     pythonTool('ruff', 'ruff check', 'ruff.toml .ruff.toml'),
     pythonTool('mypy', 'mypy .', 'mypy.ini .mypy.ini'),
+    // A noxfile is code, and its other sessions often format.
+    ['test', 'tests'].map((name) => ({
+      files: 'noxfile.py',
+      holding: new RegExp(String.raw`^def ${name}\(`, 'm'),
+      lines: [`nox -s ${name}`],
+    })),
   ].flat(),
   commands: {
     builds: [

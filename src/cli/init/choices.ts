@@ -1,6 +1,7 @@
 // The list of commands that `init` compares, and how the user changes it.
 import { realpathSync } from 'node:fs';
 import { relative } from 'node:path';
+import { inFolder } from '../../client/project/candidate-lines.ts';
 import { findLines, type ProjectLine, readLine } from '../../client/project/project-lines.ts';
 import type { ThisProject } from '../../client/project/this-project.ts';
 import { bounded, quoteWord } from '../../util/index.ts';
@@ -26,7 +27,7 @@ export function givenLines(words: readonly string[], folder: string): string[] {
   const lines = isOneCommand ? [words.map(quoteWord).join(' ')] : words;
   return [...new Set(lines)]
     .filter((line) => line.trim() !== '')
-    .map((line) => (folder === '' ? line : `cd ${quoteWord(folder)} && ${line}`));
+    .map((line) => inFolder(folder, line));
 }
 
 /** The given commands come first, and replace those of the project that run the same. */
@@ -37,9 +38,9 @@ export async function choicesOf(
 ): Promise<Choice[]> {
   const lines = givenLines(words, relative(root, realpathSync(cwd)));
   const given = await Promise.all(lines.map((line) => readLine(line, root, machineLists)));
-  const givenWork = new Set(given.map(({ runs }) => runs.join('\n')));
+  const givenWork = new Set(given.map(({ workKey }) => workKey));
   const found = (await findLines(root, machineLists)).filter(
-    ({ runs }) => !givenWork.has(runs.join('\n')),
+    ({ workKey }) => !givenWork.has(workKey),
   );
   return [
     ...given.map((one) => ({ ...one, isGiven: true, isTicked: true })),

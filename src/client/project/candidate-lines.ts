@@ -1,41 +1,86 @@
 // Finds the lines by which a project may be checked or built, from names alone.
-import { existsSync } from 'node:fs';
+import { existsSync, lstatSync } from 'node:fs';
 import { delimiter, join, resolve } from 'node:path';
 import { classOfFileName, VERBS } from '../../commands/rules/classes/names.ts';
-import { namesCheckOrBuild } from '../../commands/rules/classes/tasks.ts';
-import { readData, textsOf, valueAt } from '../../commands/tasks/task-call.ts';
+import { PYTHON_VERSION } from '../../commands/rules/classes/tasks.ts';
 import { namesIn, textIfReadable, UNREADABLE } from '../../platform/files/if-there.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isProgram } from '../../platform/pass-through.ts';
 import type { UsualLines } from '../../toolchains/forms/commands.ts';
 import { fromToolchains } from '../../toolchains/tables/collect.ts';
-import { isTable, quoteWord, wordsIn } from '../../util/index.ts';
+import { quoteWord, wordSet, wordsIn } from '../../util/index.ts';
+import { taskLinesOf } from './task-lines.ts';
 
 const SCRIPT_FOLDERS = ['.', 'bin', 'script', 'scripts'];
 const SCRIPT_FILE = /^(.+)\.(?:sh|py|rb|[cm]?[jt]s)$/;
-const MAKE_TARGET = /^\w[\w-]*(?=:(?!=))/gm;
+/** Such folders hold what is built, borrowed or only shown, so they are no parts of the project. */
+const NO_PARTS = wordSet(`build dist out target node_modules vendor third_party third-party external
+  deps doc docs example examples sample samples template templates test tests fixtures tmp`);
 
 /** The project's own scripts and tasks that are named as checks or builds. */
 export async function namedLinesOf(root: string, reader: SmallFileReader): Promise<string[]> {
-  return [...(await namedTasksOf(root, reader)), ...namedFilesOf(root)];
+  return [...(await taskLinesOf(root, root, reader)), ...namedFilesOf(root)];
 }
 
-/** The project's own lines, and then the usual ones of its toolchains, as far as they can start here. */
+/**
+ * The project's own lines, the usual ones of its toolchains, and then those of its parts one folder
+ * down, as far as they can start here.
+ */
 export async function runnableLinesOf(
   root: string,
   reader: SmallFileReader,
   searchPath: string,
 ): Promise<string[]> {
-  const hasProgram = (line: string): boolean => {
-    const [program = ''] = wordsIn(line);
-    const folders = program.includes('/') ? ['.'] : searchPath.split(delimiter);
-    return folders.some((folder) => isProgram(resolve(root, folder, program)));
-  };
-  const usual = fromToolchains(({ usualLines }) => usualLines)
-    .filter((one) => fitsProject(one, root))
-    .flatMap((one) => linesAsStarted(one, root));
-  return [...new Set([...(await namedLinesOf(root, reader)), ...usual])].filter(hasProgram);
+  const runnableIn = (folder: string, own: string[], usual: readonly UsualLines[]): string[] =>
+    [
+      ...new Set([
+        ...own.map(withOnePython),
+        ...usual.flatMap((one) => linesAsStarted(one, folder)),
+      ]),
+    ].filter((line) => hasProgram(line, folder, searchPath));
+  const usualOfRoot = usualLinesIn(root);
+  const lines = runnableIn(root, await namedLinesOf(root, reader), usualOfRoot);
+
+  // What Cargo, CMake or make do in the root, they do for the folders below it, too.
+  const covered = new Set(usualOfRoot.flatMap((one) => one.lines));
+  const hasMakefile = lines.includes('make');
+  for (const part of partsOf(root)) {
+    const folder = join(root, part);
+    const tasks = await taskLinesOf(folder, root, reader);
+    const own = tasks.filter((line) => !hasMakefile || wordsIn(line)[0] !== 'make');
+    const usual = usualLinesIn(folder).filter(
+      (one) => !one.lines.some((line) => covered.has(line)),
+    );
+    lines.push(...runnableIn(folder, own, usual).map((line) => inFolder(part, line)));
+  }
+  return lines;
 }
+
+/** @param folder relative to the project's root */
+export const inFolder = (folder: string, line: string): string =>
+  folder === '' ? line : `cd ${quoteWord(folder)} && ${line}`;
+
+/** Few machines have each Python that a project lists for tox. `py` is the one that tox runs on. */
+const withOnePython = (line: string): string =>
+  line.replace(/(?<=^tox -e ).*/, (name) => name.replace(PYTHON_VERSION, 'py'));
+
+function partsOf(root: string): string[] {
+  const isPart = (name: string): boolean =>
+    !/^[._-]/.test(name) &&
+    !NO_PARTS.has(name) &&
+    lstatSync(join(root, name), { throwIfNoEntry: false })?.isDirectory() === true &&
+    !['.git', 'CMakeCache.txt'].some((mark) => existsSync(join(root, name, mark)));
+  return namesIn(root, UNREADABLE).filter(isPart).toSorted();
+}
+
+function hasProgram(line: string, cwd: string, searchPath: string): boolean {
+  const [program = ''] = wordsIn(line);
+  const folders = program.includes('/') ? ['.'] : searchPath.split(delimiter);
+  return folders.some((folder) => isProgram(resolve(cwd, folder, program)));
+}
+
+const usualLinesIn = (folder: string): UsualLines[] =>
+  fromToolchains(({ usualLines }) => usualLines).filter((one) => fitsProject(one, folder));
 
 function fitsProject({ files, holding }: UsualLines, root: string): boolean {
   const endingIn = (end: string): string[] =>
@@ -49,35 +94,6 @@ function fitsProject({ files, holding }: UsualLines, root: string): boolean {
 function linesAsStarted({ lines, startedBy = {} }: UsualLines, root: string): readonly string[] {
   const [, start] = Object.entries(startedBy).find(([file]) => existsSync(join(root, file))) ?? [];
   return start === undefined ? lines : lines.map((line) => line.replace(/^\S+/, start));
-}
-
-/** The lines that call the package scripts and tasks which are named as checks or builds. */
-async function namedTasksOf(root: string, reader: SmallFileReader): Promise<string[]> {
-  /** The keys of a table, or the items of a list. */
-  const namesAt = async (file: string, ...path: string[]): Promise<string[]> => {
-    const value = valueAt(await readData(join(root, file), reader), ...path);
-    return isTable(value) ? Object.keys(value) : textsOf(value);
-  };
-  const makefile = await reader.text(join(root, 'Makefile'));
-
-  const namesByRunner = {
-    [`${managerOf(root)} run`]: await namesAt('package.json', 'scripts'),
-    composer: await namesAt('composer.json', 'scripts'),
-    poe: await namesAt('pyproject.toml', 'tool', 'poe', 'tasks'),
-    task: await namesAt('Taskfile.yml', 'tasks'),
-    'tox -e': await namesAt('tox.toml', 'env_list'),
-    make: [...new Set(makefile?.match(MAKE_TARGET))],
-  };
-  const lines = Object.entries(namesByRunner).flatMap(([runner, names]) =>
-    names.filter(namesCheckOrBuild).map((name) => `${runner} ${quoteWord(name)}`),
-  );
-  return makefile === null ? lines : [...lines, 'make'];
-}
-
-function managerOf(root: string): string {
-  if (existsSync(join(root, 'pnpm-lock.yaml'))) return 'pnpm';
-  if (existsSync(join(root, 'bun.lock'))) return 'bun';
-  return existsSync(join(root, 'yarn.lock')) ? 'yarn' : 'npm';
 }
 
 /** A file's line also holds if an interpreter runs it, as in `python build.py`. */

@@ -37,6 +37,8 @@ export interface ProjectLine {
   readonly line: string;
   /** The commands that it comes to, through its scripts and recipes. */
   readonly runs: readonly string[];
+  /** Is the same for lines that run the same commands in the same folders. */
+  readonly workKey: string;
   readonly standing: Standing;
   readonly isCheck: boolean;
   /** It serves, formats or measures, or does no work. */
@@ -52,7 +54,7 @@ export async function findLines(root: string, lists: MachineLists): Promise<Proj
   for (const line of candidates.slice(0, EXAMINED_MAX)) {
     const read = await readLine(line, root, lists, reader);
     const isOffered = read.standing !== 'stays' && !read.hasOtherPurpose;
-    if (isOffered) byWork.getOrInsert(read.runs.join('\n'), read);
+    if (isOffered) byWork.getOrInsert(read.workKey, read);
   }
   return [...byWork.values()];
 }
@@ -76,10 +78,13 @@ export async function readLine(
     reached.map(({ invocation }) => invocation),
     projectLists,
   ).filter(({ invocation }) => !invocation.onlyRunsOthers);
+  const folders = new Map(reached.map(({ invocation, folder }) => [invocation, folder]));
+  const placedWork = work.map((one) => `${folders.get(one.invocation)} ${wordsOf(one)}`);
 
   return {
     line,
     runs: [...new Set(work.map(wordsOf))],
+    workKey: [...new Set(placedWork)].join('\n'),
     standing: standingOf(read, findings),
     isCheck: classified.purpose === 'check',
     hasOtherPurpose:

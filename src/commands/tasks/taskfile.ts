@@ -28,7 +28,7 @@ import {
   withWords,
 } from './task-call.ts';
 
-const TASKFILES = ['', '.dist'].flatMap((dist) =>
+export const TASKFILES = ['', '.dist'].flatMap((dist) =>
   ['yml', 'yaml'].flatMap((end) => [`Taskfile${dist}.${end}`, `taskfile${dist}.${end}`]),
 );
 /** With any other option, Task may read another file, or run nothing. */

@@ -1,6 +1,7 @@
 // Reads the commands of tox's environments, in tox.ini, tox.toml or pyproject.toml. What tox installs
 // for them goes into its own folder, and does not count.
 import { dirname, join, resolve } from 'node:path';
+import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
 import { isTable, splitAtEquals, wordSet } from '../../util/index.ts';
 import { UNREAD_CHOICES, valuesOf } from '../rules/classes/task-tools.ts';
 import {
@@ -61,7 +62,7 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   if (path === null || !runs || isChosenElsewhere) return [];
 
   const folder = dirname(path);
-  const config = await readConfig(folder, call);
+  const config = await readConfig(folder, call.reader);
   if (config === null) return [];
 
   const named = valuesOf(/^-[qrv]*e=?/, invocation.args).join(',');
@@ -110,6 +111,12 @@ export async function stepsOfTox(call: TaskCall): Promise<readonly TaskStep[]> {
   return Promise.all(steps);
 }
 
+/** The environments that a plain `tox` runs in this folder. */
+export const environmentsOfTox = async (
+  folder: string,
+  reader: SmallFileReader,
+): Promise<string[]> => (await readConfig(folder, reader))?.listed.flatMap(expandNames) ?? [];
+
 interface Config {
   /** The entries of `env_list`. */
   readonly listed: readonly string[];
@@ -119,7 +126,7 @@ interface Config {
   readonly keysOf: (environment: string) => readonly string[];
 }
 
-async function readConfig(folder: string, { reader }: TaskCall): Promise<Config | null> {
+async function readConfig(folder: string, reader: SmallFileReader): Promise<Config | null> {
   const ofProject = valueAt(await readData(join(folder, 'pyproject.toml'), reader), 'tool', 'tox');
   const [ini] = textsOf(
     (await reader.text(join(folder, 'tox.ini'))) ?? valueAt(ofProject, 'legacy_tox_ini'),

@@ -182,7 +182,7 @@ export function sourceOf(call: ToolCall, search: FileSearch): Promise<Source | n
   return call.program === 'just' ? justfileOf(call, search) : scriptOf(call, search.reader);
 }
 
-const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
+export const JUSTFILES = ['justfile', 'Justfile', '.justfile'];
 
 async function justfileOf(call: ToolCall, search: FileSearch): Promise<Source | null> {
   const named = plainOptionValue(call.words, /^(?:-f|--justfile)$/);
@@ -201,7 +201,7 @@ async function justfileOf(call: ToolCall, search: FileSearch): Promise<Source | 
   return null;
 }
 
-const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
+export const MAKEFILES = ['GNUmakefile', 'makefile', 'Makefile'];
 
 async function makefileOf(call: ToolCall, search: FileSearch): Promise<Source> {
   const { words, operands, folder } = call;

@@ -29,7 +29,7 @@ export const includedPath = (folder: string, name: string, { env }: FileSearch):
 /** Puts each included file in the place of its `include`. A name that can't be known is left out. */
 export async function withIncludes(
   own: string,
-  call: ToolCall,
+  call: Pick<ToolCall, 'folder' | 'operands'> & Partial<Pick<ToolCall, 'variables'>>,
   search: FileSearch,
 ): Promise<Expanded> {
   if (!INCLUDE.test(own)) return { text: own, includes: [] };

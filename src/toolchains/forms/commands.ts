@@ -42,7 +42,7 @@ export const INSTALL = /(?:^| )(?:un)?install\b/;
 
 /** The checks and builds that people run in a project with certain files. `init` offers them. */
 export interface UsualLines {
-  /** One of these lies in the project's root. A name may begin with `*`. */
+  /** One of these lies in the project's root, or in that of a part. A name may begin with `*`. */
   readonly files: string;
   /** If given, that file's text must match. */
   readonly holding?: RegExp;

@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
 import { runnableLinesOf } from '../../../src/client/project/candidate-lines.ts';
 import { findLines, type ProjectLine } from '../../../src/client/project/project-lines.ts';
 import { listingOf, saveChange } from '../../../src/client/project/this-project.ts';
@@ -41,6 +41,7 @@ it.each([
   { name: 'test:watch', text: 'vitest --watch' },
   { name: 'build', text: 'tsc && git push' },
   { name: 'deploy', text: 'tsc' },
+  { name: 'clean', text: 'tsc --build --clean' },
   { name: 'test', text: 'echo "no tests" && exit 1' },
 ])('a script $name that runs `$text` is not offered', async ({ name, text }) => {
   expect(await linesOfScripts({ [name]: text })).toEqual([]);
@@ -64,6 +65,104 @@ it.each([
   expect(await runnableLinesOf(projectOf(files), new SmallFileReader(), programs)).toEqual(lines);
 });
 
+const PROGRAMS = 'just task tox nox make cmake ctest cargo gradle go npm pnpm uv';
+
+/** What `init` offers on a machine that has all these programs. */
+async function offeredIn(files: Record<string, string>): Promise<string[]> {
+  const programs = folder();
+  for (const name of PROGRAMS.split(' ')) writeScript(join(programs, name), ':');
+  vi.stubEnv('PATH', programs);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  return (await findLines(projectOf(files), defaultClassLists)).map(({ line }) => line);
+}
+
+const CMAKE_BUILD = 'cmake -B build && cmake --build build';
+const CARGO = ['cargo test', 'cargo clippy', 'cargo build'];
+const VITEST = '{"scripts":{"test":"vitest run"}}';
+
+it.each<{ of: string; files: Record<string, string>; lines: string[] }>([
+  {
+    of: 'a justfile and its import',
+    files: {
+      justfile:
+        'import "more.just"\ndefault:\n  just --list\ntest *args:\n  pytest {{args}}\n_check:\n  mypy .\nfmt:\n  black .\n',
+      'more.just': 'lint:\n  ruff check\n',
+    },
+    lines: ['just test', 'just lint'],
+  },
+  {
+    of: 'a Taskfile.yaml',
+    files: {
+      'Taskfile.yaml':
+        'version: 3\ntasks:\n  test: go test ./...\n  lint:\n    internal: true\n    cmd: go vet ./...\n',
+    },
+    lines: ['task test'],
+  },
+  {
+    of: 'a tox.ini, with one Python',
+    files: {
+      'tox.ini':
+        '[tox]\nenvlist = py{312,313}, lint\n[testenv]\ncommands = pytest\n[testenv:lint]\ncommands = ruff check\n',
+    },
+    lines: ['tox -e py', 'tox -e lint'],
+  },
+  { of: 'nox', files: { 'noxfile.py': 'def tests(session):' }, lines: ['nox -s tests'] },
+  {
+    of: 'a GNUmakefile and its include',
+    files: {
+      GNUmakefile: 'include more.mk\ntest check:\n\tpytest\nclean:\n\tcargo clean\n',
+      'more.mk': 'lint:\n\truff check\n',
+    },
+    lines: ['make lint', 'make test'],
+  },
+  { of: 'CMake', files: { 'CMakeLists.txt': 'project(a)' }, lines: [CMAKE_BUILD] },
+  {
+    of: 'CMake with tests',
+    files: { 'CMakeLists.txt': 'include(CTest)', 'src/CMakeLists.txt': '' },
+    lines: [CMAKE_BUILD, 'ctest --test-dir build'],
+  },
+  {
+    of: 'Gradle',
+    files: { 'settings.gradle': '', 'app/build.gradle': '' },
+    lines: ['gradle test'],
+  },
+  { of: 'a workspace of Cargo', files: { 'Cargo.toml': '', 'core/Cargo.toml': '' }, lines: CARGO },
+  {
+    of: 'a front end and a back end',
+    files: {
+      'frontend/package.json': VITEST,
+      'backend/pyproject.toml': '[tool.pytest.ini_options]',
+      'backend/uv.lock': '',
+    },
+    lines: ['cd backend && uv run pytest', 'cd frontend && npm run test'],
+  },
+  {
+    of: 'two parts that run the same words',
+    files: { 'pnpm-lock.yaml': '', 'a/package.json': VITEST, 'b c/package.json': VITEST },
+    lines: ['cd a && pnpm run test', "cd 'b c' && pnpm run test"],
+  },
+  {
+    of: 'a part that a script of the root runs',
+    files: {
+      'package.json': '{"scripts":{"test":"cd web && npm test"}}',
+      'web/package.json': VITEST,
+    },
+    lines: ['npm run test'],
+  },
+  {
+    of: 'examples, submodules and hidden folders',
+    files: {
+      'examples/package.json': VITEST,
+      'lib/package.json': VITEST,
+      'lib/.git': '',
+      '.cache/package.json': VITEST,
+    },
+    lines: [],
+  },
+])('the offered lines of $of are $lines', async ({ files, lines }) => {
+  expect(await offeredIn(files)).toEqual(lines);
+});
+
 async function listAsHeavy(root: string, line: string): Promise<string> {
   const change = await listingOf(root, line);
   if (change !== null) saveChange(root, change);
@@ -75,6 +174,12 @@ it('a line is added to `heavy`, and the comments of the settings stay', async ()
   expect(readFileSync(await listAsHeavy(root, 'bin/lint'), 'utf8')).toBe(
     '# ours\n[classes]\nheavy = ["a", "bin/lint"] # slow\n',
   );
+});
+
+it('settings with a byte order mark and CRLF keep both', async () => {
+  const before = '\ufeff# ours\r\n[route]\r\nos = "same"\r\n';
+  const file = await listAsHeavy(projectOf({ '.meshwork.toml': before }), 'bin/lint');
+  expect(readFileSync(file, 'utf8')).toBe(`${before}\r\n[classes]\r\nheavy = ["bin/lint"]\r\n`);
 });
 
 it('new settings get the mode of any other new file', async () => {
