@@ -289,13 +289,18 @@ describe('what is learned', () => {
     expect(secondGreen).toMatchObject({ return_code: 0, stdout: 'on tower\n' });
   });
 
-  it('a session is told once of init if the long checks of a new project fail twice', async () => {
+  it('a session is told of init once for all work trees, if the long checks of a new project fail twice', async () => {
     const made = project(`setTimeout(fail, node === 'desk' ? ${LONG_WORK_S * 1000} : 0);`);
     const told = expect.arrayContaining([
       expect.stringMatching(/meshwork init.*propose it to your user/),
     ]);
     expect(await made.call('make check')).toMatchObject({ notices: told });
-    expect(await made.call('make lint')).not.toMatchObject({ notices: told });
+
+    const cwd = `${made.cwd}-linked`;
+    const commit = 'git add -A && git -c user.name=a -c user.email=a@b commit -qm start';
+    execFileSync('sh', ['-c', `${commit} && git worktree add -q '${cwd}'`], { cwd: made.cwd });
+    const inWorkTree = await agent.call('cluster_bash', { command: 'make lint', cwd });
+    expect(inWorkTree.document).not.toMatchObject({ notices: told });
     expect(made.ran()).toEqual(['tower', 'desk', 'tower', 'desk']);
   });
 
@@ -1293,7 +1298,7 @@ describe('`stats` and `jobs`', () => {
 
   it('`stats` names what kept commands here', async () => {
     const { causes } = (await desk.json(['stats'], (await day()).options)) as StatsReport;
-    expect(causes.map(({ code }) => code).toSorted()).toEqual(['asked', 'second_try']);
+    expect(causes.map(({ code }) => code)).toEqual(['second_try']);
   });
 
   it('`stats` says which period it covers, and what it does not count', async () => {

@@ -99,7 +99,7 @@ async function machineFindings(
     ['home', () => homeFindings(home)],
     ['audit log', () => auditFinding(home, report)],
     ['admins', () => report && adminFinding(report)],
-    ['time here', () => api && report && costlyFindings(api, config)],
+    ['time here', () => api && report && costlyFindings(api, report.id, config)],
     ['own scripts', () => unprovenScriptsFinding(config)],
     ['Claude Code', () => claudeFinding(process.env['HOME'] ?? '', process.env['PATH'] ?? '')],
     ['agents', checkAgents],

@@ -12,6 +12,8 @@ export interface CauseTotal {
   /** The line that this cause has kept here for the longest time in all. */
   readonly command: string;
   readonly project: string;
+  /** The folder in which `command` last stayed. */
+  readonly cwd: string;
   /** Each of its lines has been offloaded since it last stayed. */
   readonly offloaded_since: boolean;
 }

@@ -25,11 +25,14 @@ export function takeInitNotices(
   });
   if (!wouldHelp || isItemOfBatch(spec)) return [];
 
-  const { root } = history.placeOf(spec.cwd);
-  const earlierJobs = [...store.finished.values()].filter(({ project }) => project === root);
+  // A new work tree is no new project.
+  const { id } = history.placeOf(spec.cwd);
+  const earlierJobs = [...store.finished.values()].filter(
+    ({ repository, project }) => (repository ?? project) === id,
+  );
   const isAlone = origin.candidates().every(({ isSelf }) => isSelf);
   if (isAlone || earlierJobs.length >= FIRST_JOBS_MAX) return [];
 
   const notice = `\`${cliCommand('init')}\` prepares this project, so that fewer commands stay here or run twice. If you are an agent, propose it to your user`;
-  return toldOfInit.takeDue(job, { submitter: spec.submitter }, root, [notice], nowMs());
+  return toldOfInit.takeDue(job, { submitter: spec.submitter }, id, [notice], nowMs());
 }

@@ -8,7 +8,7 @@ const LINE_CHARS_MAX = 80;
 /** A line of these causes stays until `[classes]` lists it, whatever else would have to change. */
 const UNLISTED = ['not_overloaded', 'only_a_name', 'unknown_program', 'unknown_task'];
 /** With these causes, meshwork has worked as it should. */
-const NO_OBSTACLES = ['asked', 'short', 'best_here', 'full', 'no_copy', 'no_other_node', 'unknown'];
+const NO_OBSTACLES = ['short', 'best_here', 'full', 'no_copy', 'no_other_node', 'unknown'];
 
 export const isEndedByListing = (code: string): boolean => UNLISTED.includes(code);
 export const isObstacle = (code: string): boolean => !NO_OBSTACLES.includes(code);
@@ -33,8 +33,6 @@ function generalRemedyFor(code: string, word: string): string {
     case 'secret_variable':
     case 'skipped_file':
       return `run ${typed('secrets')} to see and decide which secrets are sent`;
-    case 'asked':
-      return 'leave out --local where any node will do';
     case 'no_other_node':
     case 'best_here':
     case 'full':
@@ -42,7 +40,7 @@ function generalRemedyFor(code: string, word: string): string {
     case 'state':
     case 'unreachable':
     case 'draining':
-      return `run ${typed('doctor')} to see why that node takes no jobs`;
+      return `run ${typed('status')} to see why that node takes no jobs`;
     case 'short':
       return 'nothing needs to change, since sending these would save no time';
     case 'no_copy':

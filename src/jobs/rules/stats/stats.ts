@@ -6,6 +6,7 @@ import { LONG_WORK_S } from '../../../protocol/limits.ts';
 import { assert, largestOf, MS_PER_SECOND, sumOf } from '../../../util/index.ts';
 import { listedCommand } from '../part-title.ts';
 import { hasSucceeded } from '../run-object.ts';
+import { firstSentenceOf } from '../scheduling/route-text.ts';
 import { remedyFor } from './remedies.ts';
 
 const CAUSES_MAX = 16;
@@ -27,11 +28,14 @@ const endOf = (job: JobRecord): number => job.finished_ms ?? 0;
 const timeOf = (jobs: Jobs): number => sumOf(jobs, (job) => job.duration_ms);
 const totalOf = (jobs: Jobs) => ({ commands: jobs.length, ms: timeOf(jobs) });
 
-/** A command that no list knows counts if it was offloaded, or if it took long. */
+/** A command that no list knows counts if it took long, so that all nodes are counted alike. */
 function isHeavy(job: JobRecord): boolean {
   if (job.class !== 'other') return job.class === 'heavy';
-  return !hasRunHere(job) || job.duration_ms >= LONG_WORK_S * MS_PER_SECOND;
+  return job.duration_ms >= LONG_WORK_S * MS_PER_SECOND;
 }
+
+/** Split runs and `compare` ask for this machine, too, so such a job shows nothing to change. */
+const wasKeptHere = (job: JobRecord): boolean => job.local_cause?.code !== 'asked';
 
 /** @param records of the jobs that were submitted at this node */
 export function statsOf(records: Jobs, { repository, periodMs, nowMs }: StatsScope): StatsReport {
@@ -56,7 +60,7 @@ export function statsOf(records: Jobs, { repository, periodMs, nowMs }: StatsSco
     local_ms: timeOf(local),
     second_tries_ms: timeOf(secondTries),
     confirming_tries: totalOf(confirmingTriesOf(secondTries)),
-    causes: causesOf(local, offloaded),
+    causes: causesOf(local.filter(wasKeptHere), offloaded),
     nodes: groupsByTime(counted, (job) => job.executed_on_id).map(nodeTotalOf),
     repository,
     from_ms: fromMs,
@@ -107,9 +111,10 @@ function causesOf(local: Jobs, offloaded: Jobs): CauseTotal[] {
         code: cause.code,
         ...totalOf(jobs),
         remedy: remedyFor(cause, example.command),
-        text: cause.text,
+        text: firstSentenceOf(cause.text),
         command: listedCommand(example.command),
         project: example.project ?? '',
+        cwd: example.again?.cwd ?? example.project ?? '',
         offloaded_since: lines.every(isOffloadedSince),
       };
     });

@@ -3,11 +3,14 @@ import type { ApiClient } from '../../../../src/client/api-client.ts';
 import { costlyFindings } from '../../../../src/daemon/doctor/costly-commands.ts';
 import type { JobRecord } from '../../../../src/protocol/jobs/job-record.ts';
 import { configSchema } from '../../../../src/settings/config-schema.ts';
+import { MeshError } from '../../../../src/util/index.ts';
 import { ago, counted, keptBy, ON_TOWER, ran } from '../../../fixtures/counted-jobs.ts';
 
-function findings(records: JobRecord[], jobs: object = {}) {
-  const api = { call: () => Promise.resolve(counted(records)) } as unknown as ApiClient;
-  return costlyFindings(api, configSchema.parse({ jobs }));
+const STAYS = { candidates: [{ id: 'here' }] };
+
+function findings(records: JobRecord[], jobs: object = {}, explain = (): object => STAYS) {
+  const call = async (method: string) => (method === 'stats' ? counted(records) : explain());
+  return costlyFindings({ call } as unknown as ApiClient, 'here', configSchema.parse({ jobs }));
 }
 
 test('`doctor` names the three causes that kept most time here, as advice', async () => {
@@ -35,6 +38,18 @@ test.each([
   },
 ])('`doctor` does not name a command that $what', async ({ records }) => {
   expect(await findings(records)).toEqual([]);
+});
+
+test.each([
+  { what: 'may be offloaded by now', explain: () => ({ candidates: [{ id: 'tower' }] }) },
+  {
+    what: 'ran in a folder that is gone',
+    explain: () => {
+      throw new MeshError('bad_argument', 'no such folder');
+    },
+  },
+])('`doctor` gives no advice on a command that $what', async ({ explain }) => {
+  expect(await findings([ran('a', 60, keptBy('secret_file'))], {}, explain)).toEqual([]);
 });
 
 const CONFIRMING = ran('a', 2, {

@@ -32,12 +32,23 @@ test.each<{ what: string; job: Partial<JobRecord>; commands: number }>([
   { what: 'is unknown and short', job: { class: 'other', duration_ms: 900 }, commands: 0 },
   { what: 'is unknown and long', job: { class: 'other' }, commands: 1 },
   {
-    what: 'is unknown and was offloaded',
+    what: 'is unknown and short, and was offloaded',
     job: { class: 'other', duration_ms: 900, ...ON_TOWER },
-    commands: 1,
+    commands: 0,
   },
 ])('a command that $what counts as $commands in its repository', ({ job, commands }) => {
   expect(counted([ran('a', 60, job)], { repository: '/app' }).commands).toBe(commands);
+});
+
+test('a job that was sent to this machine, as by a split run or `compare`, was not kept here', () => {
+  expect(counted([ran('a', 60, keptBy('asked'))])).toMatchObject({ local: 1, causes: [] });
+});
+
+test('a cause is told without the hints that its remedy would repeat', () => {
+  const cause = { code: 'secret_file', text: 'nobody has decided about .env. Ask your user' };
+  expect(counted([ran('a', 9, { local_cause: cause })]).causes).toMatchObject([
+    { text: 'nobody has decided about .env' },
+  ]);
 });
 
 test.each([
@@ -66,6 +77,7 @@ test.each([
   { code: 'second_try', remedy: '`meshwork init`' },
   { code: 'only_a_name', remedy: "`meshwork init 'bin/ci -q'`" },
   { code: 'secret_file', remedy: '`meshwork secrets`' },
+  { code: 'draining', remedy: '`meshwork status`' },
   { code: 'file_lock', remedy: "`meshwork explain --auto -- 'bin/ci -q'`" },
 ])('the remedy for $code names $remedy', ({ code, remedy }) => {
   expect(counted([ran('bin/ci -q', 9, keptBy(code))]).causes[0]?.remedy).toContain(remedy);
