@@ -100,6 +100,8 @@ export const cargo: Toolchain = {
         prints:
           /^(?:--|-q|-v+|--(?:quiet|verbose|no-?capture|show-output|no-fail-fast|color[= ]\w+))$/,
         namesTests: /^--exact$/,
+        namesTargets:
+          /^--(?:lib|doc|bins|tests|examples|benches|all-targets|(?:bin|test|example|bench)[= ].+)$/,
         operands: 'names',
       },
     },

@@ -120,6 +120,7 @@ export const node: Toolchain = {
         prints:
           /^(?:--(?:run|silent|hideSkippedTests|(?:no-)?color|bail[= ]\d+)|--reporter[= ](?:default|verbose|dot|basic|json|tap))$/,
         namesTests: /^(?:-t|--testNamePattern)[= ]/,
+        measures: /^--coverage$/,
         operands: 'paths',
       },
       hasBrowserOption: true,
@@ -130,6 +131,7 @@ export const node: Toolchain = {
       tests: {
         prints: /^(?:-b|--(?:bail(?:=\d+)?|verbose|silent|noStackTrace|(?:no-)?colors?))$/,
         namesTests: /^(?:-t|--testNamePattern)[= ]/,
+        measures: /^--coverage$/,
         operands: 'paths',
         hasListOptions: true,
       },

@@ -8,7 +8,8 @@ import { byNames } from '../../util/index.ts';
 import type { TestSyntax } from '../../toolchains/forms/commands.ts';
 import { fromPrograms } from '../../toolchains/tables/collect.ts';
 import type { ClassLists } from './classes/class-lists.ts';
-import { classifyInvocation } from './classes/invocation-class.ts';
+import { classifyInvocation, workIn } from './classes/invocation-class.ts';
+import { isLinter, isToolchain } from './purpose.ts';
 import type { Invocation } from './shell/command-walk.ts';
 import { scriptCallOf } from './shell/package-scripts.ts';
 import { isOuterWrapper } from './work-form.ts';
@@ -23,6 +24,11 @@ interface SelectedTests {
 }
 
 export interface TestSelection extends SelectedTests {
+  /**
+   * `own` without linters and options that only measure, if it has any. Tests need neither, so a
+   * pass also holds for these words. The reverse is not true.
+   */
+  readonly plain?: Words | undefined;
   /** The same without the launchers and other commands of the line, which skip no test. */
   readonly ofRunner: SelectedTests & Pick<RunnerCall, 'isAlone'>;
 }
@@ -46,6 +52,8 @@ export interface RunnerCall {
   readonly call: Invocation;
   /** The words of the line's other commands, and its variables. */
   readonly around: Words;
+  /** The same without the linters of its package scripts. */
+  readonly aroundWithoutLinters: Words;
   /** For a line such as `npx vitest`, the `around` of an `npm test` that starts only that runner. */
   readonly aroundInScript: Words | null;
   /** The runner with its folder, and the variables of the line. */
@@ -79,18 +87,41 @@ export function runnerCallOf(
   );
   if (counted.some(hasUnknownWords)) return null;
 
-  const around = counted.flatMap((one, at) => [
-    folderOf(one),
-    ...Object.entries(one.assigned).flat(),
-    ...(one === call ? textsOf(call.argv).slice(0, 1) : ownWordsOf(one, counted[at + 1])),
-    ';',
-  ]);
-  const aroundInScript = aroundInTestScript(counted, folderOf(call));
+  const wordsOf = (some: readonly Invocation[]): Words =>
+    some.flatMap((one, at) => [
+      folderOf(one),
+      ...Object.entries(one.assigned).flat(),
+      ...(one === call ? textsOf(call.argv).slice(0, 1) : ownWordsOf(one, some[at + 1])),
+      ';',
+    ]);
   const variables = counted.flatMap((one) => Object.entries(one.assigned).flat());
-  const start = ['only', call.program, folderOf(call), ...variables, ';'];
-  const isAlone = counted.every((one) => one === call || one.onlyRunsOthers);
-  const args = argsOf(call, syntax);
-  return { runner: call.program, call, around, aroundInScript, start, isAlone, syntax, args };
+  return {
+    runner: call.program,
+    call,
+    around: wordsOf(counted),
+    aroundWithoutLinters: wordsOf(withoutLinters(counted, call, lists)),
+    aroundInScript: aroundInTestScript(counted, folderOf(call)),
+    start: ['only', call.program, folderOf(call), ...variables, ';'],
+    isAlone: counted.every((one) => one === call || one.onlyRunsOthers),
+    args: argsOf(call, syntax),
+    syntax,
+  };
+}
+
+/** A call of another script goes, too, since what that runs is among the calls. */
+function withoutLinters(
+  calls: readonly Invocation[],
+  runner: Invocation,
+  lists: ClassLists,
+): readonly Invocation[] {
+  // An inner script may hide the runner's exit code, and `hasPlainTestScript` would not see that.
+  if (runner.scripts.length !== 1) return calls;
+
+  const onlyLints = (call: Invocation): boolean =>
+    call.onlyRunsOthers
+      ? scriptCallOf(call.program, call.args) !== null
+      : !isToolchain(call) && workIn([call], lists).some(isLinter);
+  return calls.filter((call) => call.scripts.length === 0 || !onlyLints(call));
 }
 
 function argsOf({ program, args }: Invocation, { subcommand }: TestSyntax): Words {
@@ -152,6 +183,7 @@ function sortWords(
   { args, syntax }: Pick<RunnerCall, 'args' | 'syntax'>,
   takesValue: boolean,
 ): SortedWords {
+  const { prints, namesTests, namesTargets } = syntax;
   const sorted: SortedWords = { others: [], paths: [], names: [] };
   let isValue = false;
   for (let at = 0; at < args.length; at++) {
@@ -162,12 +194,13 @@ function sortWords(
       continue;
     }
 
-    const known = [word, args.slice(at, at + 2).join(' ')].find(
-      (option) => syntax.prints.test(option) || syntax.namesTests.test(option),
+    const known = [word, args.slice(at, at + 2).join(' ')].find((option) =>
+      [prints, namesTests, namesTargets].some((pattern) => pattern?.test(option)),
     );
     isValue = known === undefined && takesValue && !word.includes('=');
     if (known === undefined) sorted.others.push(word);
-    else if (syntax.namesTests.test(known)) sorted.names.push(known);
+    else if (namesTests.test(known)) sorted.names.push(known);
+    else if (namesTargets?.test(known)) sorted.paths.push(known);
     if (known !== undefined && known !== word) at += 1;
   }
   return sorted;
@@ -210,8 +243,14 @@ export function selectionOf(
   const starts = aroundInScript === null ? [around] : [around, aroundInScript];
   const ownArgs = [...withValues.others, ...withValues.paths, ...withValues.names];
   const wholesAfter = (start: Words): Words[] => widerArgs.map((args) => [...start, ...args]);
+  const own = [...around, ...ownArgs];
+  const plain = [
+    ...call.aroundWithoutLinters,
+    ...ownArgs.filter((word) => syntax.measures?.test(word) !== true),
+  ];
   return {
-    own: [...around, ...ownArgs],
+    own,
+    plain: plain.length < own.length ? plain : undefined,
     wholes: starts.flatMap(wholesAfter),
     ofRunner: {
       own: [...call.start, ...ownArgs],

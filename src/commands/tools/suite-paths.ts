@@ -1,5 +1,5 @@
-// vitest and jest only look for a path among the files of their suite. pytest and Go also run a path
-// that their suite leaves out, and a pass of the suite says nothing about such a one.
+// vitest and jest only look for a path among the files of their suite. pytest, Go and Cargo also run a
+// path or target that their suite leaves out, and a pass of the suite says nothing about such a one.
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { PYTEST_INI } from '../../toolchains/python.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
@@ -19,6 +19,11 @@ import { type Caller, directoryOf } from './tool-calls.ts';
 
 /** `./...` leaves out `vendor`, `testdata`, and folders that begin with a dot or an underscore. */
 const GO_PACKAGE = /^\.(?:\/(?![._]|vendor\b|testdata\b)[\w-]+)*(?:\/|\/\.\.\.)?$/;
+/** `cargo test` runs no tests of examples and benchmarks. */
+const TESTED_TARGET = /^--(?:lib|doc|bins?|tests?)\b/;
+/** A manifest may leave a target out, and so may that of a workspace's member, which is not read. */
+const MAY_LEAVE_OUT_TARGETS = /test["']?\s*=\s*false|\[workspace\b/;
+const OTHER_PACKAGE = /^(?:-p|--(?:package|workspace|all$|manifest-path))/;
 /** With these options, pytest runs in another folder or has other settings than those read here. */
 const OTHER_SETTINGS = /^(?:-[Cco]|--(?:directory|config-file|override-ini|rootdir))/;
 const NAMES_TESTS = /[\s"']-k/;
@@ -45,6 +50,10 @@ export async function testSelectionOf(
   const fitsScript = found.aroundInScript !== null && (await hasPlainTestScript(folder, reader));
   const call = fitsScript ? found : { ...found, aroundInScript: null };
   if (call.runner === 'pytest') return pytestSelectionOf(call, folder, reader);
+  if (call.runner === 'cargo') {
+    const testsAll = await testsAllTargets(call, folder, reader);
+    return selectionOf(call, (target) => testsAll && TESTED_TARGET.test(target));
+  }
   if (call.runner === 'go') {
     const patternsOf = (path: string) => foldersDownTo(path, folder).map((one) => `${one}/...`);
     return selectionOf(call, (path) => GO_PACKAGE.test(path), patternsOf);
@@ -59,7 +68,17 @@ export async function testSelectionOf(
 /** A script such as `vitest run || true` passes whatever its tests do. */
 async function hasPlainTestScript(folder: string, reader: SmallFileReader): Promise<boolean> {
   if (!(await reader.exists(join(folder, 'package.json')))) return false;
-  return /^[^;&|\n]+$/.test((await readScripts(folder, reader))['test'] ?? '');
+  return /^(?:[^;&|\n]|&&)+$/.test((await readScripts(folder, reader))['test'] ?? '');
+}
+
+async function testsAllTargets(
+  { args }: RunnerCall,
+  folder: string,
+  reader: SmallFileReader,
+): Promise<boolean> {
+  if (args.some((word) => OTHER_PACKAGE.test(word))) return false;
+  const manifest = (await reader.text(join(folder, 'Cargo.toml'))) ?? '';
+  return manifest !== '' && !MAY_LEAVE_OUT_TARGETS.test(manifest);
 }
 
 /** For `a/b`, these are `.`, `./a` and `./a/b`. There are none for a path outside of the folder. */

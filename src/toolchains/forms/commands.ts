@@ -94,6 +94,10 @@ export interface TestSyntax {
   /** These options only change what is printed, or when the run stops. */
   readonly prints: RegExp;
   readonly namesTests: RegExp;
+  /** These options choose tests as a path does. */
+  readonly namesTargets?: RegExp;
+  /** These options of one word only measure. A pass with them also holds without them. */
+  readonly measures?: RegExp;
   readonly operands: 'paths' | 'names';
   /** The paths that stand for the whole suite. */
   readonly allPaths?: readonly string[];

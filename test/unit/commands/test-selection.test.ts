@@ -24,7 +24,11 @@ async function isPartOf(
   known = SCRIPTS,
 ): Promise<boolean> {
   const cwd = folder();
-  writeTree(cwd, { 'package.json': JSON.stringify({ scripts: known }), ...files });
+  const manifests = {
+    'package.json': JSON.stringify({ scripts: known }),
+    'Cargo.toml': '[package]',
+  };
+  writeTree(cwd, { ...manifests, ...files });
   const scripts = (name: string): string | null => known[name] ?? null;
   const selectionOf = (text: string) => {
     const command = { kind: 'line', line: text.replaceAll('PROJECT', cwd) } as const;
@@ -34,8 +38,10 @@ async function isPartOf(
     });
     return testSelectionOf(invocations, { cwd, reader: new SmallFileReader() }, defaultClassLists);
   };
-  const passed = (await selectionOf(whole))?.own.join(' ');
-  return (await selectionOf(line))?.wholes.some((words) => words.join(' ') === passed) === true;
+  const ofWhole = await selectionOf(whole);
+  const passed = [ofWhole?.own, ofWhole?.plain].map((words) => words?.join(' '));
+  const wholes = (await selectionOf(line))?.wholes ?? [];
+  return wholes.some((words) => passed.includes(words.join(' ')));
 }
 
 it.each([
@@ -89,6 +95,11 @@ it.each([
   ['pnpm exec vitest run x.test.ts', 'pnpm test'],
   ['pnpm vitest run x.test.ts', 'pnpm test'],
   ['yarn vitest run x.test.ts', 'yarn test'],
+  ['npx vitest run x.test.ts', 'npx vitest run --coverage'],
+  ['npx jest x.test.js', 'npx jest --coverage'],
+  ['cargo test --test api adds', 'cargo test'],
+  ['cargo test --lib -- --nocapture', 'cargo test'],
+  ['cargo test --test api adds', 'cargo test --test api'],
 ])('`%s` is a part of `%s`', async (line, whole) => {
   expect(await isPartOf(line, whole)).toBe(true);
 });
@@ -155,6 +166,12 @@ it.each([
   ['npx vitest run --browser x.test.ts', 'npm test'],
   ['npx -p vitest@1 vitest run x.test.ts', 'npm test'],
   ['npx tsc && npx vitest run x.test.ts', 'npm test'],
+  ['npx vitest run --coverage x.test.ts', 'npx vitest run'],
+  ['cargo test --test api', 'cargo test --lib'],
+  ['cargo test --lib --examples', 'cargo test --examples'],
+  ['cargo test --bench sorts', 'cargo test'],
+  ['cargo test --all-targets', 'cargo test'],
+  ['cargo test --manifest-path api/Cargo.toml --lib', 'cargo test --manifest-path api/Cargo.toml'],
 ])('`%s` is no part of `%s`', async (line, whole) => {
   expect(await isPartOf(line, whole)).toBe(false);
 });
@@ -212,6 +229,18 @@ it.each<{ scripts: typeof SCRIPTS; isPart: boolean }>([
   { scripts: { test: 'MOCK=1 vitest run' }, isPart: false },
   { scripts: { test: 'vitest run || true' }, isPart: false },
   { scripts: { test: 'vitest run', pretest: 'mkdir -p out' }, isPart: false },
+  { scripts: { test: 'vitest run --coverage' }, isPart: true },
+  { scripts: { test: 'vitest run', pretest: 'npm run -s lint', lint: 'eslint .' }, isPart: true },
+  { scripts: { test: 'tsc --noEmit && vitest run && prettier --check .' }, isPart: true },
+  { scripts: { test: 'eslint . && vitest run || true' }, isPart: false },
+  { scripts: { test: 'vitest run; eslint .' }, isPart: false },
+  { scripts: { test: 'vitest run & eslint .' }, isPart: false },
+  { scripts: { test: 'eslint . && MOCK=1 vitest run' }, isPart: false },
+  { scripts: { test: 'eslint . && dotenv -e .env.test -- vitest run' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'npm run seed', seed: 'node db.js' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'npm run unknown' }, isPart: false },
+  { scripts: { test: 'vitest run', pretest: 'cargo build' }, isPart: false },
+  { scripts: { test: 'npm run unit', unit: 'vitest run || true' }, isPart: false },
 ])('with $scripts, `npm test` covers `npx vitest run FILE`: $isPart', async (row) => {
   const line = 'npx vitest run src/x.test.ts';
   expect(await isPartOf(line, 'npm test', {}, row.scripts)).toBe(row.isPart);
@@ -223,4 +252,13 @@ it.each([
 ])('by the settings in api, `pytest $path` is a part of `pytest api`: $isPart', async (row) => {
   const files = { 'api/pytest.ini': '[pytest]\nnorecursedirs = e2e\n' };
   expect(await isPartOf(`pytest ${row.path}`, 'pytest api', files)).toBe(row.isPart);
+});
+
+it.each([
+  { manifest: '[[test]]\nname = "e2e"\ntest = false\n' },
+  { manifest: '[workspace]\nmembers = ["api"]\n' },
+  { manifest: '' },
+])('with $manifest in Cargo.toml, a target is no part of `cargo test`', async ({ manifest }) => {
+  const files = { 'Cargo.toml': manifest };
+  expect(await isPartOf('cargo test --test e2e', 'cargo test', files)).toBe(false);
 });

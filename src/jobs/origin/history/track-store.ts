@@ -428,7 +428,11 @@ export class TrackStore {
   }
 
   #ownPartsKeys(spec: CommandInFolder): PartsKey[] {
-    return this.#partsKeys(spec, spec.tests && [spec.tests.own]);
+    const { own, plain } = spec.tests ?? {};
+    return this.#partsKeys(
+      spec,
+      [own, plain].filter((words) => words !== undefined),
+    );
   }
 
   /**

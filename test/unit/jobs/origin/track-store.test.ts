@@ -108,6 +108,15 @@ it.each([
   expect(withPassedSuite().hasPassedWholeOn(part, node, lockfiles)).toBe(false);
 });
 
+it('a suite that also lints or measures vouches for the parts of its plain form', () => {
+  const measured = testsOf('pytest --cov', ['pytest', '--cov'], [['pytest', '--cov']]);
+  const suite = { ...measured, tests: { ...measured.tests, plain: ['pytest'] } };
+  const store = storeIn(folder());
+  store.notePass(suite, TOWER, 'lockfiles');
+  store.close();
+  expect(store.hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(true);
+});
+
 it('with second_try = "exact", no node is trusted with a part', () => {
   expect(withPassedSuite('exact').hasPassedWholeOn(PART, TOWER, 'lockfiles')).toBe(false);
 });
