@@ -10,18 +10,13 @@ import { environmentsOfTox } from '../../commands/tasks/tox.ts';
 import { JUSTFILES, MAKEFILES } from '../../commands/tools/followed-calls.ts';
 import { withImports, withIncludes } from '../../commands/tools/included-files.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
+import { fromToolchains } from '../../toolchains/tables/collect.ts';
 import { quoteWord } from '../../util/index.ts';
 
 /** Other targets are files, patterns, or private recipes of just. */
 const PLAIN_TARGET = /^[a-z][\w-]*$/i;
 /** Routing takes these for harmless, but they only remove what a build has made. */
 const CLEANS = /^(?:dist)?clean$/;
-const MANAGERS = {
-  'pnpm-lock.yaml': 'pnpm',
-  'bun.lock': 'bun',
-  'yarn.lock': 'yarn',
-  'package-lock.json': 'npm',
-};
 
 /**
  * Only those that are named as checks or builds.
@@ -58,8 +53,13 @@ export async function taskLinesOf(
 const firstIn = (folder: string, names: readonly string[]): string | undefined =>
   names.map((name) => join(folder, name)).find((path) => existsSync(path));
 
-const managerOf = (folder: string): string | undefined =>
-  Object.entries(MANAGERS).find(([lockfile]) => existsSync(join(folder, lockfile)))?.[1];
+/** Beside the lockfile of another package manager, that of npm is mostly a leftover. */
+function managerOf(folder: string): string | undefined {
+  const tools = fromToolchains(({ dependencies }) => dependencies)
+    .filter(({ inputs, locks }) => inputs.includes('package.json') && firstIn(folder, locks))
+    .map(({ tool }) => tool);
+  return tools.find((tool) => tool !== 'npm') ?? tools[0];
+}
 
 async function tasksOfTaskfile(folder: string, reader: SmallFileReader): Promise<string[]> {
   const path = firstIn(folder, TASKFILES);
