@@ -1,4 +1,4 @@
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ExplainReport, SecretsReport } from '../../src/protocol/control-reports.ts';
@@ -95,6 +95,43 @@ it('`init --yes` compares only the known tools, and sets nothing', async () => {
   expect(project.settings()).toBeNull();
 });
 
+const red = sharedRun(async () => {
+  const { cwd } = shop({ 'a.test.js': 'process.exit(1);' });
+  const { stdout } = await mesh.node('desk').run(['init', '--yes', '--json'], { cwd });
+  return { cwd, report: JSON.parse(stdout.toString()) as { commands: unknown[] } };
+});
+
+it('`init --json` prints one document, with each command and its comparison', async () => {
+  const { cwd, report } = await red();
+  expect(report).toMatchObject({
+    root: realpathSync(cwd),
+    only_planned: false,
+    commands: [
+      { command: 'npm run test', runs: ['node --test'], comparison: { outcome: 'all fail' } },
+      { command: 'npm run lint', ticked: false, comparison: null },
+    ],
+  });
+});
+
+it('a check that fails on every node is not called offloaded, and has a step', async () => {
+  expect((await red()).report.commands[0]).toMatchObject({
+    offloaded_to: [],
+    why_not: expect.stringContaining('it fails here'),
+    step: expect.stringMatching(/^make it pass here .*`meshwork logs /),
+  });
+});
+
+it('a check that has differed on a node is offloaded after the step that `init` names', async () => {
+  // A file in `.git` does not travel.
+  const project = shop({ 'a.test.js': "require('node:fs').readFileSync('.git/mark');" });
+  writeTree(project.cwd, { '.git/mark': '' });
+  const { shown } = await project.init('--yes');
+  expect(shown).toContain("→ mend what differs on tower, and run `meshwork init 'npm run test'");
+
+  writeTree(project.cwd, { 'a.test.js': 'setTimeout(() => {}, 1100);' });
+  expect((await project.init('--yes', 'npm run test')).shown).toContain('Is offloaded to tower');
+});
+
 it('`init --yes` decides no secret', async () => {
   const project = shop({ '.gitignore': '.env\n', '.env': 'A=b\n', 'package.json': '{}' });
   await project.init('--yes');
@@ -147,6 +184,13 @@ it('a second `init` leaves the settings as they are', async () => {
   const before = project.settings();
   expect(await project.init('--yes', 'npm run lint')).toMatchObject({ code: 0 });
   expect(project.settings()).toBe(before);
+});
+
+it('another name for a script that has agreed is offloaded, too', async () => {
+  const scripts = { lint: 'node rules.js', check: 'node rules.js' };
+  const project = shop({ 'package.json': JSON.stringify({ scripts }), '.meshwork.toml': SAME_OS });
+  await project.atTerminal([LIST, '1\r'], ['[x] npm run lint, or npm run check', '\r']);
+  expect(await project.nodeOf('npm run check')).toBe('tower');
 });
 
 it('`os = "any"` is offered once all checks have agreed on another platform', async () => {

@@ -11,7 +11,7 @@ const RUNS_CHARS_MAX = 1000;
 const QUESTION =
   'Enter compares the ticked ones on each node. Type numbers to tick or untick, or `none`: ';
 const ABOUT_UNKNOWN =
-  'Tick a script with unknown programs only if it changes nothing outside the project. If it passes alike on another node, it is listed under [classes] heavy in .meshwork.toml.';
+  'Tick a script with unknown programs only if it changes nothing outside the project. If it passes alike on another node and would still stay here, it is listed under [classes] heavy in .meshwork.toml.';
 
 export interface Choice extends ProjectLine {
   readonly isGiven: boolean;
@@ -51,13 +51,14 @@ export async function choicesOf(
 export const isUnproven = ({ standing }: ProjectLine): boolean =>
   standing === 'only a name' || standing === 'unknown';
 
-function rowsOf(choices: readonly Choice[]): string[] {
+function rowsOf(choices: readonly Choice[], { showsRuns = true } = {}): string[] {
   const digits = String(choices.length).length;
   return choices.flatMap((choice, at) => {
     const start = `  ${String(at + 1).padStart(digits)} [${choice.isTicked ? 'x' : ' '}] `;
-    const row = `${start}${choice.line}${isUnproven(choice) ? '  (has unknown programs)' : ''}`;
+    const also = choice.synonyms.map((line) => `, or ${line}`).join('');
+    const row = `${start}${choice.line}${also}${isUnproven(choice) ? '  (has unknown programs)' : ''}`;
     const runs = choice.runs.join('; ');
-    if (runs === '' || runs === choice.line) return row;
+    if (!showsRuns || runs === '' || runs === choice.line) return row;
     return [row, `${' '.repeat(start.length)}runs ${bounded(runs, RUNS_CHARS_MAX)}`];
   });
 }
@@ -78,6 +79,6 @@ export async function confirmChoices(
 
     const named = indexesIn(answer, choices.length) ?? [];
     choices = choices.map((one, at) => ({ ...one, isTicked: one.isTicked !== named.includes(at) }));
-    say(session, ...rowsOf(choices));
+    say(session, ...rowsOf(choices, { showsRuns: false }));
   }
 }

@@ -2,7 +2,7 @@
 import { compareOnNodes } from '../../client/compare/compare-on-nodes.ts';
 import type { Comparison, Consent } from '../../client/compare/comparison.ts';
 import { listingOf } from '../../client/project/this-project.ts';
-import { cliCommand, MeshError, namesOf } from '../../util/index.ts';
+import { MeshError, namesOf } from '../../util/index.ts';
 import { comparisonView } from '../compare/comparison-view.ts';
 import { type Choice, isUnproven } from './choices.ts';
 import { mayBeOffloaded, mayLeaveIfListed } from './outlook.ts';
@@ -29,19 +29,13 @@ export async function compareChoice(
       signal: session.signal,
     });
     show(session, comparisonView(comparison));
-    if (comparison.outcome === 'all fail') say(session, aboutFailure(comparison));
-    if (isUnproven(choice)) await listIfAgreed(session, choice.line, comparison, terms);
+    if (isUnproven(choice)) await listIfAgreed(session, choice, comparison, terms);
     return comparison;
   } catch (error) {
     if (!(error instanceof MeshError && error.code === 'refused')) throw error;
     say(session, `  ${error.message}`);
     return null;
   }
-}
-
-function aboutFailure({ runs: [local] }: Comparison): string {
-  const logs = cliCommand(`logs ${local?.job_id}`);
-  return `It fails here, too, so no node was shown to pass it. \`${logs}\` has the output.`;
 }
 
 /**
@@ -71,14 +65,20 @@ export const differedOn = ({ runs }: Comparison): string[] =>
 
 async function listIfAgreed(
   session: Session,
-  line: string,
+  { line, synonyms }: Choice,
   comparison: Comparison,
   { otherPlatforms }: CompareTerms,
 ): Promise<void> {
   const hasAgreed =
     passedAlikeOn(comparison).length > 0 &&
     differedOn(comparison).every((id) => otherPlatforms.includes(id));
-  if (!hasAgreed || (await mayBeOffloaded(session, line))) return;
+  if (!hasAgreed) return;
+
+  // What a run has shown counts only for the words that were typed.
+  const staying: string[] = [];
+  for (const one of [line, ...synonyms])
+    if (!(await mayBeOffloaded(session, one))) staying.push(one);
+  if (staying.length === 0) return;
 
   const changed = comparison.runs[0]?.changed ?? [];
   if (changed.length > 0)
@@ -87,7 +87,7 @@ async function listIfAgreed(
       `It is not listed under [classes] heavy, since it has changed ${namesOf(changed)}.`,
     );
 
-  const listing = await listingOf(session.root, line);
+  const listing = await listingOf(session.root, ...staying);
   if (listing === null) say(session, 'It is not listed under [classes] heavy, since that is full.');
   else changeSetting(session, listing);
 }

@@ -96,15 +96,10 @@ async function takeSteps(session: Session, offered: readonly Choice[]): Promise<
   const reports: CommandReport[] = [];
   for (const choice of choices) {
     const { line: command, runs, isTicked } = choice;
-    const outlook = await outlookOf(session, choice);
+    const comparison = comparisons.get(choice) ?? null;
+    const outlook = await outlookOf(session, choice, comparison);
     say(session, ...outlookLines(command, outlook));
-    reports.push({
-      command,
-      runs,
-      ticked: isTicked,
-      comparison: comparisons.get(choice) ?? null,
-      ...outlook,
-    });
+    reports.push({ command, runs, ticked: isTicked, comparison, ...outlook });
   }
   if (isPlan) {
     const how = `Run \`${cliCommand('init')}\` at a terminal, or add --yes to compare the ticked commands on each node`;

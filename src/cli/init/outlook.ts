@@ -1,14 +1,17 @@
 // Asks the daemon where a command would run, and words that for `init`.
+import type { Comparison } from '../../client/compare/comparison.ts';
 import type { ExplainReport } from '../../client/types.ts';
 import { cliCommand, namesOf, quoteWord } from '../../util/index.ts';
 import { type Choice, isUnproven } from './choices.ts';
 import { type Session, specOf } from './session.ts';
 
 const LACKS: readonly string[] = ['tool_missing', 'tool_version'];
+const FAILS_HERE =
+  'Is not ready: it fails here. Until it passes, a run on another node may be repeated here';
 
 /** The form of `--json`. */
 export interface Outlook {
-  /** The other nodes to which automatic routing may send it. */
+  /** The other nodes to which automatic routing may send it. None count if it has failed here. */
   readonly offloaded_to: readonly string[];
   /** Null if it may be offloaded. */
   readonly why_not: string | null;
@@ -46,20 +49,40 @@ export async function whatNodesLack(session: Session, lines: readonly string[]):
   return [...sentences];
 }
 
-export async function outlookOf(session: Session, choice: Choice): Promise<Outlook> {
+/** @param comparison null if it was not compared */
+export async function outlookOf(
+  session: Session,
+  choice: Choice,
+  comparison: Comparison | null,
+): Promise<Outlook> {
   const report = await explain(session, choice.line, true);
   const nodes = otherCandidates(session, report);
+  const route = report.error?.message ?? report.route;
+  const runInit = `run \`${cliCommand(`init ${quoteWord(choice.line)}`)}\``;
+
+  const [local, ...others] = comparison?.runs ?? [];
+  if (local?.verdict === 'local' && local.return_code !== 0) {
+    const logs = cliCommand(`logs ${local.job_id}`);
+    const step = `make it pass here (\`${logs}\` has the output), and ${runInit}`;
+    return stays(nodes.length > 0 ? FAILS_HERE : route, step);
+  }
   if (nodes.length > 0) return { offloaded_to: nodes, why_not: null, step: null };
 
   if (!choice.isTicked && isUnproven(choice)) {
-    const init = cliCommand(`init ${quoteWord(choice.line)}`);
-    const step = `if it changes nothing outside the project, run \`${init}\``;
-    return { offloaded_to: [], why_not: 'Runs locally: it has unknown programs', step };
+    const step = `if it changes nothing outside the project, ${runInit}`;
+    return stays('Runs locally: it has unknown programs', step);
   }
-  const { error, route, steps = [] } = report;
-  const step = steps.length === 0 ? null : steps.join('; and ');
-  return { offloaded_to: [], why_not: error?.message ?? route, step };
+  const differing = others.filter(({ verdict }) => verdict === 'differs').map(({ node }) => node);
+  if (differing.length > 0)
+    return stays(route, `mend what differs on ${namesOf(differing)}, and ${runInit}`);
+  return stays(route, report.steps?.join('; and ') || null);
 }
+
+const stays = (why: string, step: string | null): Outlook => ({
+  offloaded_to: [],
+  why_not: why,
+  step,
+});
 
 export function outlookLines(line: string, outlook: Outlook): string[] {
   const { offloaded_to: nodes, why_not: whyNot, step } = outlook;

@@ -5,7 +5,7 @@ import { decideAll, decideEach } from '../project/deciding.ts';
 import { ask, indexesIn, say, type Session } from './session.ts';
 
 const QUESTION =
-  'Which may be sent to other nodes? Type their numbers, `all` or `none`; Enter decides nothing: ';
+  'Which may be sent to other nodes? Commands run there without the others. Type their numbers, `all` or `none`; Enter decides nothing: ';
 
 interface Secret {
   readonly shown: string;
@@ -63,7 +63,7 @@ export async function decideSecrets(session: Session): Promise<SecretsReport> {
   say(
     session,
     ...allNotices,
-    `The project keeps that; \`${cliCommand('secrets')}\` shows and changes it.`,
+    `This project now sends ${sent.length} of them, and skips the others. \`${cliCommand('secrets')}\` shows and changes that.`,
     '',
   );
   return decided;

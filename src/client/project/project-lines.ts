@@ -39,6 +39,8 @@ export interface ProjectLine {
   readonly runs: readonly string[];
   /** Is the same for lines that run the same commands in the same folders. */
   readonly workKey: string;
+  /** Other lines of the project with the same key, as `make` is for `make all`. */
+  readonly synonyms: readonly string[];
   readonly standing: Standing;
   readonly isCheck: boolean;
   /** It serves, formats or measures, or does no work. */
@@ -50,13 +52,14 @@ export async function findLines(root: string, lists: MachineLists): Promise<Proj
   const reader = new SmallFileReader();
   const candidates = await runnableLinesOf(root, reader, process.env['PATH'] ?? '');
 
-  const byWork = new Map<string, ProjectLine>();
+  const offered: ProjectLine[] = [];
   for (const line of candidates.slice(0, EXAMINED_MAX)) {
     const read = await readLine(line, root, lists, reader);
-    const isOffered = read.standing !== 'stays' && !read.hasOtherPurpose;
-    if (isOffered) byWork.getOrInsert(read.workKey, read);
+    if (read.standing !== 'stays' && !read.hasOtherPurpose) offered.push(read);
   }
-  return [...byWork.values()];
+  return [...Map.groupBy(offered, ({ workKey }) => workKey).values()].flatMap(([first, ...rest]) =>
+    first === undefined ? [] : { ...first, synonyms: rest.map(({ line }) => line) },
+  );
 }
 
 export async function readLine(
@@ -85,6 +88,7 @@ export async function readLine(
     line,
     runs: [...new Set(work.map(wordsOf))],
     workKey: [...new Set(placedWork)].join('\n'),
+    synonyms: [],
     standing: standingOf(read, findings),
     isCheck: classified.purpose === 'check',
     hasOtherPurpose:

@@ -47,9 +47,12 @@ export async function settingsOf(root: string): Promise<ProjectSettings> {
   throw new MeshError('bad_config', `${settings.error} ${SETTINGS_REMEDY}`);
 }
 
-/** The change that adds a line to `[classes] heavy`; null if that list is full. */
-export async function listingOf(root: string, line: string): Promise<SettingChange | null> {
-  const heavy = [...new Set([...(await settingsOf(root)).classes.heavy, line])];
+/** The change that adds lines to `[classes] heavy`; null if that list is full. */
+export async function listingOf(
+  root: string,
+  ...lines: readonly string[]
+): Promise<SettingChange | null> {
+  const heavy = [...new Set([...(await settingsOf(root)).classes.heavy, ...lines])];
   return heavy.length > PROJECT_CLASSES_MAX ? null : { path: ['classes', 'heavy'], value: heavy };
 }
 
