@@ -10,7 +10,7 @@ import { environmentsOfTox } from '../../commands/tasks/tox.ts';
 import { JUSTFILES, MAKEFILES } from '../../commands/tools/followed-calls.ts';
 import { withImports, withIncludes } from '../../commands/tools/included-files.ts';
 import type { SmallFileReader } from '../../platform/files/small-file-reader.ts';
-import { fromToolchains } from '../../toolchains/tables/collect.ts';
+import { fromToolchains, programsWith } from '../../toolchains/tables/collect.ts';
 import { quoteWord } from '../../util/index.ts';
 
 /** Other targets are files, patterns, or private recipes of just. */
@@ -55,8 +55,9 @@ const firstIn = (folder: string, names: readonly string[]): string | undefined =
 
 /** Beside the lockfile of another package manager, that of npm is mostly a leftover. */
 function managerOf(folder: string): string | undefined {
+  const runners = programsWith('packageScripts');
   const tools = fromToolchains(({ dependencies }) => dependencies)
-    .filter(({ inputs, locks }) => inputs.includes('package.json') && firstIn(folder, locks))
+    .filter(({ tool, locks }) => runners.includes(tool) && firstIn(folder, locks) !== undefined)
     .map(({ tool }) => tool);
   return tools.find((tool) => tool !== 'npm') ?? tools[0];
 }

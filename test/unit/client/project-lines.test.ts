@@ -106,6 +106,7 @@ it.each<{ of: string; files: Record<string, string>; lines: string[] }>([
     },
     lines: ['tox -e py', 'tox -e lint'],
   },
+  { of: 'Deno', files: { 'package.json': VITEST, 'deno.lock': '' }, lines: ['npm run test'] },
   { of: 'nox', files: { 'noxfile.py': 'def tests(session):' }, lines: ['nox -s tests'] },
   {
     of: 'a GNUmakefile and its include',
