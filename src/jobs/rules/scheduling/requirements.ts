@@ -157,11 +157,12 @@ export function missingToolReasons(
  * version.
  */
 export function toolDifferences(
-  request: Pick<PlacementRequest, 'tools' | 'versionsHere'>,
+  request: Pick<PlacementRequest, 'tools' | 'innerTools' | 'versionsHere'>,
   here: Facts,
   there: Facts,
 ): Record<string, { readonly here: string; readonly there: string }> {
-  const both = request.tools.map(
+  const inner = (request.innerTools ?? []).filter((tool) => versionOf(there, tool) !== '');
+  const both = [...request.tools, ...inner].map(
     (tool) =>
       [tool, { here: versionHere(request, here, tool), there: versionOf(there, tool) }] as const,
   );
