@@ -500,6 +500,10 @@ export interface ApiResults {
     /** Why automatic routing would not offload it; null if it may. */
     readonly why_local: string | null;
     readonly is_build: boolean;
+    /** Runs on two nodes could meet in a lock or a database. */
+    readonly may_meet: boolean;
+    /** Some of the programs that the command calls. */
+    readonly programs: readonly string[];
   };
   /** `avoided` is false if `jobs.second_try` is off. */
   readonly node_differs: { readonly avoided: boolean };

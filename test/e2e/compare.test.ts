@@ -2,7 +2,7 @@
 import { execFileSync } from 'node:child_process';
 import { chmodSync, existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Comparison } from '../../src/client/compare/comparison.ts';
 import type { ExplainReport, JobsReport } from '../../src/protocol/control-reports.ts';
 import { barePath } from '../fixtures/bare-machine.ts';
@@ -10,16 +10,24 @@ import { isAlive, TestMesh, type TestNode } from '../fixtures/nodes.ts';
 import { writeTree } from '../fixtures/temporary-folder.ts';
 import { until } from '../fixtures/until.ts';
 
+const IGNORED_FILES_MAX = 20;
+
 let mesh: TestMesh;
 let desk: TestNode;
 let projects = 0;
 
 beforeAll(async () => {
-  mesh = await TestMesh.start(['desk', 'tower'], {
-    env: { desk: { MESHWORK_CLASSES_HEAVY: 'node check.cjs' } },
+  mesh = await TestMesh.start(['desk', 'tower', 'laptop'], {
+    env: {
+      desk: {
+        MESHWORK_CLASSES_HEAVY: 'node check.cjs',
+        MESHWORK_SYNC_IGNORED_FILES_MAX: String(IGNORED_FILES_MAX),
+      },
+    },
     facts: { desk: { cpu_percent: 99 }, tower: { cpu_percent: 1 } },
   });
   desk = mesh.node('desk');
+  await mesh.node('laptop').must(['drain']);
 });
 
 afterAll(() => mesh.stop());
@@ -27,7 +35,7 @@ afterAll(() => mesh.stop());
 const prelude = (notes: string): string => `
 const fs = require('node:fs');
 const { execSync } = require('node:child_process');
-const node = /tower$/.test(process.env.MESHWORK_HOME ?? '') ? 'tower' : 'desk';
+const node = /(tower|laptop)$/.exec(process.env.MESHWORK_HOME ?? '')?.[0] ?? 'desk';
 const notes = ${JSON.stringify(notes)};
 const summary = (passed, skipped) => console.log(passed + ' passed, ' + skipped + ' skipped in 1s');
 const waitFor = (name) => { while (!fs.existsSync(notes + '/' + name)) execSync('sleep 0.05'); };
@@ -66,6 +74,8 @@ function project(program: string, env: Readonly<Record<string, string>> = {}) {
       const comparison = JSON.parse(stdout.toString()) as Comparison;
       return { code, ...comparison, tower: comparison.runs?.[1] };
     },
+    explain: async (line: string): Promise<ExplainReport> =>
+      JSON.parse(await desk.must(['explain', '--json', '--', line], options)) as ExplainReport,
     placeOfNextRun: async (): Promise<string | null> => {
       const report = await desk.must(['explain', '--json', '--', 'make check'], options);
       return (JSON.parse(report) as ExplainReport).would_run_on;
@@ -109,9 +119,115 @@ it('finds tests that skip for a missing tool, and avoids the node after a second
 
   expect(code).toBe(1);
   expect(stdout.toString()).toContain('differs: 14 more skipped');
-  expect(stdout.toString()).toMatch(/missing on tower: .*own-encoder/);
+  expect(stdout.toString()).toContain('tower lacks own-encoder');
   expect(ran()).toEqual(['tower', 'desk', 'tower']);
   expect(await placeOfNextRun()).toBe('desk');
+});
+
+it('names a missing tool that only the makefile calls', async () => {
+  const { compare, cwd } = project('', pathWith('own-linter', 'true'));
+  writeTree(cwd, { Makefile: 'check:\n\t@own-linter 2>/dev/null || touch unlinted\n' });
+
+  expect((await compare('make check', '--yes')).tower?.causes).toContain('tower lacks own-linter');
+});
+
+it.each(['tail -1', 'grep broken'])('compares the exit code that `| %s` hides', async (filter) => {
+  const { runs } = await project("if (node === 'tower') process.exit(1);").compare(
+    `make check 2>&1 | ${filter}`,
+  );
+  expect(runs.map(({ return_code: code }) => code)).toEqual([0, 2]);
+});
+
+it('runs in the tree that later jobs use', async () => {
+  const { compare, note, options } = project(`const { ino, ctimeMs } = fs.statSync('kept.txt');
+    if (node === 'tower') fs.appendFileSync(notes + '/files', ino + ' ' + ctimeMs + '\\n');`);
+  await compare();
+  await desk.must(['run', '--on', 'tower', '--', 'make check'], options);
+
+  const [inComparison, inLaterJob] = note('files').split('\n');
+  expect(inLaterJob).toBe(inComparison);
+});
+
+it('runs in a snapshot while the usual tree is in use, and learns nothing from that', async () => {
+  const { compare, git, note, options, ran, signal } = project(
+    `if (process.argv[2]) { fs.writeFileSync(notes + '/began', 'yes'); waitFor('go'); fs.writeFileSync('own.txt', ''); }
+    else if (node === 'tower') { fs.writeFileSync('new.txt', 'new'); process.exit(1); }`,
+  );
+  const other = desk.must(['run', '--on', 'tower', '--', 'node check.cjs other'], options);
+  await until('the other job runs', () => note('began') !== '');
+  const { tower } = await compare();
+  signal('go');
+  await other;
+
+  expect(tower).toMatchObject({ verdict: 'differs', changed: ['new.txt'] });
+  expect(tower?.avoided).toBeUndefined();
+  expect(ran()).toEqual(['tower', 'tower', 'desk']);
+  expect(git('status', '--porcelain')).toBe('?? own.txt\n');
+});
+
+// Only the node passes. It runs once more, unless the local run has changed a source.
+it.each([
+  { what: 'a check', line: 'make check', madeHere: 'made.txt', source: 'history' },
+  { what: 'a first build', line: 'make build', madeHere: 'made.txt', source: 'class' },
+  { what: 'a second build', line: 'make build', madeHere: 'made.log', source: 'history' },
+])('after $what, the expected time is from the $source', async ({ line, madeHere, source }) => {
+  const { compare, explain } = project(`
+    if (node === 'desk') { fs.writeFileSync('${madeHere}', ''); process.exit(1); }
+    fs.mkdirSync('out', { recursive: true }); fs.writeFileSync('out/app', node);`);
+  await compare(line, '--yes');
+
+  expect((await explain(line)).expected?.source).toBe(source);
+});
+
+it.each(['make check', 'make build'])(
+  'leaves the large cache of `%s` on the node, and brings none of it home',
+  async (line) => {
+    const { compare, git, note, options } = project(`if (node === 'tower') {
+    fs.appendFileSync(notes + '/cache', fs.existsSync('out/0') ? 'warm ' : 'cold ');
+    fs.mkdirSync('out', { recursive: true });
+    for (let name = 0; name <= ${IGNORED_FILES_MAX}; name++) fs.writeFileSync('out/' + name, node);
+  }`);
+    expect((await compare(line, '--yes')).tower?.verdict).toBe('same');
+    await compare(line, '--yes');
+    await desk.must(['run', '--on', 'tower', '--', 'true'], options);
+
+    expect(note('cache')).toBe('cold warm');
+    expect(git('status', '--porcelain', '--ignored')).toBe('');
+  },
+);
+
+describe('with two other nodes', () => {
+  beforeAll(() => mesh.node('laptop').must(['undrain']));
+  afterAll(() => mesh.node('laptop').must(['drain']));
+
+  it('runs on both at once', async () => {
+    const program = `fs.writeFileSync('made.txt', 'same'); fs.writeFileSync(notes + '/' + node, '');
+      waitFor('tower'); waitFor('laptop');`;
+    const { runs } = await project(program).compare();
+    expect(runs.map(({ verdict }) => verdict)).toEqual(['local', 'same', 'same']);
+  });
+
+  it('ends both jobs at Ctrl-C', async () => {
+    const program = "fs.writeFileSync(notes + '/' + node, String(process.pid)); waitFor('never');";
+    const { note, options } = project(program);
+    const started = desk.start(['compare', '--', 'make check'], options);
+    await until('both run', () => note('tower') !== '' && note('laptop') !== '');
+    started.child.kill('SIGINT');
+    await started.done;
+
+    const { jobs } = JSON.parse(await desk.must(['jobs', '--json'])) as JobsReport;
+    expect(jobs.filter(({ state }) => state !== 'finished')).toEqual([]);
+    expect(['tower', 'laptop'].filter((name) => isAlive(Number(note(name))))).toEqual([]);
+  });
+
+  it('takes turns if the command has a lock', async () => {
+    const program = `fs.mkdirSync(notes + '/taken'); execSync('sleep 1'); fs.rmdirSync(notes + '/taken');`;
+    const { compare, cwd } = project(program);
+    writeTree(cwd, { '.meshwork.toml': '[locks]\ndb = ["make check"]\n' });
+
+    const { runs } = await compare();
+    expect(runs.map(({ verdict }) => verdict)).toEqual(['local', 'same', 'same']);
+  });
 });
 
 it('names a file in the home that the node lacks', async () => {
@@ -178,7 +294,7 @@ it('uses an avoided node again once it compares as the same', async () => {
   expect(await placeOfNextRun()).toBe('tower');
 });
 
-it("lets none of a node's changes reach the project, even beside another job there", async () => {
+it("lets none of a node's changes reach the project, though another job comes there meanwhile", async () => {
   const program = `if (node === 'tower') {
     fs.writeFileSync('kept.txt', 'changed'); fs.writeFileSync('new.txt', 'new');
     fs.writeFileSync('run.log', 'a line'); fs.mkdirSync('out'); fs.writeFileSync('out/app', 'built');
@@ -188,14 +304,30 @@ it("lets none of a node's changes reach the project, even beside another job the
   const { compare, git, note, options, signal } = project(program);
   const comparing = compare('make check', '--yes');
   await until('tower has written its files', () => note('written') !== '');
-  await desk.must(['run', '--on', 'tower', '--', 'true'], options);
+  await desk.must(['run', '--local', '--', 'true'], options);
+  const other = desk.must(['run', '--on', 'tower', '--', 'cat kept.txt'], options);
+  await until('the other job waits', async () =>
+    (await desk.must(['jobs', '--json'])).includes('waits until a comparison has ended'),
+  );
   signal('go');
   const { tower } = await comparing;
+  expect(await other).toContain('as it was');
   await desk.must(['run', '--on', 'tower', '--', 'true'], options);
 
   expect(tower?.changed).toEqual(['kept.txt', 'new.txt']);
   expect(git('status', '--porcelain', '--ignored')).toBe('');
   expect(git('log', '--all', '--format=%s')).toBe('first\n');
+});
+
+it('has an automatically routed command run here while the node compares', async () => {
+  const { compare, options, ran, signal } = project("if (node === 'tower') waitFor('go');");
+  const comparing = compare();
+  await until('tower has begun', () => ran().length > 0);
+  await desk.must(['run', '--', 'make check'], options);
+  signal('go');
+
+  expect((await comparing).code).toBe(0);
+  expect(ran()).toEqual(['tower', 'desk', 'desk']);
 });
 
 it('ends the job at Ctrl-C, starts no other, and leaves the project as it was', async () => {
@@ -211,6 +343,7 @@ it('ends the job at Ctrl-C, starts no other, and leaves the project as it was', 
   expect(jobs.filter(({ state }) => state !== 'finished')).toEqual([]);
   expect(isAlive(Number(note('pid')))).toBe(false);
   expect(ran()).toEqual(['tower']);
+  await desk.must(['run', '--on', 'tower', '--', 'true'], options);
   expect(git('status', '--porcelain', '--ignored')).toBe('');
 });
 
@@ -240,7 +373,7 @@ it.each([
 
 it.each([
   { words: ['--yes', '--', 'node check.cjs && git push'], says: 'bound to this machine' },
-  { words: ['--yes', '--', 'make check | tail'], says: 'hides the exit code' },
+  { words: ['--yes', '--', "bash -c 'make check | tail'"], says: 'hides the exit code' },
   { words: ['--', 'node ./check.cjs --migrate && ./other'], says: 'run the command 2 times' },
 ])('runs nothing for $words, and says why', async ({ words, says }) => {
   const { run, ran } = project('');
@@ -266,6 +399,7 @@ it('gives the reasons of a node that cannot take the command, and runs nothing',
     process.platform === 'linux' ? 'darwin' : 'linux',
   );
 
-  expect(leftOut).toMatchObject([{ node: 'tower', reasons: [expect.stringMatching(/linux/i)] }]);
+  const { reasons } = leftOut.find(({ node }) => node === 'tower') ?? {};
+  expect(reasons).toEqual([expect.stringMatching(/linux/i)]);
   expect({ code, ran: ran() }).toEqual({ code: 125, ran: [] });
 });

@@ -233,7 +233,7 @@ export function notYetText(record: JobRecord): string {
 }
 
 function endText(record: JobRecord): string {
-  if (record.check_code !== undefined) return 'exit 0 (check failed)';
+  if (record.check_code !== undefined && hasSucceeded(record)) return 'exit 0 (check failed)';
   if (record.reason === 'exited') return `exit ${record.return_code ?? '?'}`;
   if (record.reason === 'signaled') return record.signal ?? 'signal';
   if (record.reason === 'lost' && endedByShutdown(record)) return 'node went down';

@@ -7,7 +7,13 @@ import type { SingleRun } from './single-run.ts';
 
 const TOOL = 'tool:';
 
-export function causesOf(here: SingleRun, there: SingleRun, secrets: SecretsReport): string[] {
+/** @param lookedUp the tools that a lookup has not found on that node */
+export function causesOf(
+  here: SingleRun,
+  there: SingleRun,
+  secrets: SecretsReport,
+  lookedUp: readonly string[] = [],
+): string[] {
   const { name } = there.node;
   const { notices, notice_facts: facts, tools } = there.job;
   const words = new Set(`${here.output} ${there.output}`.split(/[^\w+-]+/));
@@ -15,9 +21,10 @@ export function causesOf(here: SingleRun, there: SingleRun, secrets: SecretsRepo
   const likeliest = (names: readonly string[]): readonly string[] =>
     names.some((one) => words.has(one)) ? names.filter((one) => words.has(one)) : names;
 
-  const lacked = here.node.capabilities
+  const unreported = here.node.capabilities
     .filter((one) => one.startsWith(TOOL) && !there.node.capabilities.includes(one))
     .map((one) => one.slice(TOOL.length));
+  const lacked = lookedUp.length > 0 ? lookedUp : likeliest(unreported);
   const withheld = [
     ...secrets.files.filter(({ decision }) => decision !== 'send').map(({ path }) => path),
     ...secrets.variables.filter(({ decision }) => decision !== 'send').map((one) => one.name),
@@ -29,7 +36,7 @@ export function causesOf(here: SingleRun, there: SingleRun, secrets: SecretsRepo
   );
   return [
     missing === undefined ? [] : `a file or program is missing on ${name}: ${missing}`,
-    lacked.length === 0 ? [] : `${name} lacks ${namesOf(likeliest(lacked))}`,
+    lacked.length === 0 ? [] : `${name} lacks ${namesOf(lacked)}`,
     versions,
     withheld.length === 0
       ? []

@@ -1,9 +1,8 @@
-// Runs one command on other nodes and then here, and says whether they agree. The runs take turns,
-// so that they can't meet in a database or a lock.
+// Runs one command on other nodes and then here, and says whether they agree.
 import { compareRuns, type Difference } from '../../jobs/verdict/compare-runs.ts';
 import { isUnchanged } from '../../protocol/sync/changes.ts';
 import { namesOf, type NodeId } from '../../util/index.ts';
-import type { ApiClient, JobSpec } from '../types.ts';
+import type { ApiClient, JobSpec, NodeReport } from '../types.ts';
 import { causesOf } from './causes.ts';
 import type { ComparedRun, Comparison, ComparisonOptions } from './comparison.ts';
 import {
@@ -13,8 +12,12 @@ import {
   planComparison,
 } from './comparison-plan.ts';
 import { changedSince, readSources } from './local-sources.ts';
+import { toolsLackedBy } from './missing-tools.ts';
 import { linesOnlyIn } from './outputs.ts';
 import { runOnce, type SingleRun, specOn, throwIfStopped } from './single-run.ts';
+
+const IN_SNAPSHOT =
+  'it ran in a snapshot, since the usual copy of the project is in use, so nothing was learned';
 
 interface Comparing {
   readonly api: ApiClient;
@@ -40,8 +43,8 @@ export async function compareOnNodes(
   if (nodes.length === 0) return comparisonOf([], leftOut);
 
   const atStart = await readSources(root);
-  const ofNodes: SingleRun[] = [];
-  for (const node of nodes) ofNodes.push(await runOnce(api, specOn(spec, node), node, options));
+  const comparing = { api, spec, options, plan };
+  const ofNodes = await runOnNodes(comparing);
 
   const edited = [...(await changedSince(root, atStart)).keys()];
   const changedThere = ofNodes.flatMap(({ sources }) => [...sources.keys()]);
@@ -54,12 +57,20 @@ export async function compareOnNodes(
   for (const there of ofNodes) {
     const fault = there.fault ?? (here.fault && 'the local run has no result') ?? ofEdits;
     runs.push(
-      fault === null
-        ? await judge({ api, spec, options, plan }, here, there)
-        : rowOf(there, 'not compared', fault),
+      fault === null ? await judge(comparing, here, there) : rowOf(there, 'not compared', fault),
     );
   }
   return comparisonOf(runs, leftOut);
+}
+
+async function runOnNodes({ api, spec, options, plan }: Comparing): Promise<SingleRun[]> {
+  const runOn = (node: NodeReport) => runOnce(api, specOn(spec, node), node, options);
+  if (plan.takesTurns) return Array.fromAsync(plan.nodes, runOn);
+
+  const runs = plan.nodes.map(runOn);
+  // No job is left running when one has thrown.
+  await Promise.allSettled(runs);
+  return Promise.all(runs);
 }
 
 async function judge(
@@ -67,24 +78,27 @@ async function judge(
   here: SingleRun,
   there: SingleRun,
 ): Promise<ComparedRun> {
-  const { plan } = comparing;
+  const { api, spec, options, plan } = comparing;
+  const ofSnapshot = there.isInSnapshot ? IN_SNAPSHOT : null;
   const differences = compareRuns(here, there);
   if (differences.length === 0) {
     const hadNothingToDo = plan.isBuild && there.exitCode === 0 && isUnchanged(there.job.changes);
     return hadNothingToDo
       ? rowOf(there, 'not compared', 'the build had nothing to do. Clean it, and compare again')
-      : rowOf(there, 'same');
+      : rowOf(there, 'same', ofSnapshot);
   }
 
+  const lacked = await toolsLackedBy(api, spec, { there, programs: plan.programs }, options);
+  const mayAvoid = !there.isInSnapshot && speaksAgainstNode(differences, here, there);
   return {
     ...rowOf(there, 'differs'),
     differences,
-    causes: causesOf(here, there, plan.secrets),
+    causes: causesOf(here, there, plan.secrets, lacked).concat(ofSnapshot ?? []),
     output: {
       here: linesOnlyIn(here.output, there.output),
       there: linesOnlyIn(there.output, here.output),
     },
-    ...(speaksAgainstNode(differences, here, there) && (await confirm(comparing, here, there))),
+    ...(mayAvoid && (await confirm(comparing, here, there))),
   };
 }
 

@@ -14,6 +14,9 @@ export interface ComparisonPlan {
   readonly leftOut: readonly LeftOutNode[];
   readonly secrets: SecretsReport;
   readonly isBuild: boolean;
+  /** The nodes run one after the other, since they might meet in a database or a lock. */
+  readonly takesTurns: boolean;
+  readonly programs: readonly string[];
 }
 
 /** @throws MeshError `refused` */
@@ -55,7 +58,11 @@ export async function planComparison(
   const why = terms.why_local ?? whySecretsNeedConsent(secrets);
   if (nodes.length > 0 && why !== null && !(await consent({ why, runs: nodes.length + 1 })))
     throw nothingRun('refused', 'the comparison was declined');
-  return { root, self, nodes, leftOut, secrets, isBuild: terms.is_build };
+
+  // What needs consent may act on anything.
+  const takesTurns = terms.may_meet || why !== null;
+  const { is_build: isBuild, programs } = terms;
+  return { root, self, nodes, leftOut, secrets, isBuild, takesTurns, programs };
 }
 
 /** `--os` chooses the other nodes, and does not rule this one out. */

@@ -5,7 +5,7 @@ export interface ComparedRun {
   readonly node: string;
   readonly node_id: string;
   readonly job_id: string;
-  /** Null unless it has exited, or a signal has killed it. */
+  /** That of the checks, if the line hides it. Null unless it has exited, or a signal has killed it. */
   readonly return_code: number | null;
   /** Null without a summary of tests. */
   readonly tests: NonNullable<Run['tests']> | null;
@@ -53,6 +53,6 @@ export interface ComparisonOptions {
   readonly consent: Consent;
   /** Is called when a run begins, and when it has to wait. */
   readonly onProgress?: (step: { readonly node: string; readonly text: string }) => void;
-  /** Cancels the running job. The comparison rejects with `cancelled` once that has ended. */
+  /** Cancels the running jobs. The comparison rejects with `cancelled` once they have ended. */
   readonly signal?: AbortSignal;
 }

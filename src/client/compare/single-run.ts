@@ -15,6 +15,8 @@ export interface SingleRun extends Run {
   /** Without escape sequences. */
   readonly output: string;
   readonly tests: NonNullable<ComparedRun['tests']> | undefined;
+  /** The node's shared tree was in use, so nothing is learned from this run. */
+  readonly isInSnapshot: boolean;
   /** Why it can't be compared; null if it can. */
   readonly fault: string | null;
 }
@@ -60,11 +62,13 @@ export async function runOnce(
   const output = stripVTControlCharacters(parts.join(''));
   const fault = faultOf(job);
   const held = spec.compared && fault === null ? await heldSourcesOf(api, job, spec.cwd) : {};
+  const record = fault === null ? await api.call('job', { job: job.job_id }) : null;
   return {
     node,
     job,
     output,
-    exitCode: job.return_code,
+    exitCode: record?.check_code ?? job.return_code,
+    isInSnapshot: record?.in_snapshot === true,
     tests: testsIn(output) ?? undefined,
     sources: new Map(Object.entries(held ?? {})),
     fault: held === null ? 'it has changed too many sources to compare them' : fault,

@@ -7,6 +7,7 @@ import type { ApiParams } from '../../protocol/control-requests.ts';
 
 /** With these, a run on another node would act on that machine. */
 const BINDING: readonly ReasonToStay['kind'][] = ['outside change', 'bound recipe'];
+const PROGRAMS_MAX = 64;
 
 /** @param prepared as for `run --auto` */
 export function comparisonTermsOf(prepared: PreparedJob): ApiResults['comparison_terms'] {
@@ -19,16 +20,19 @@ export function comparisonTermsOf(prepared: PreparedJob): ApiResults['comparison
     refusal: refusalOf(prepared),
     why_local: reason?.text ?? byClass,
     is_build: prepared.isRunToBuild === true,
+    may_meet: prepared.forComparison?.mayMeet !== false,
+    programs: [...new Set(prepared.forComparison?.programs)].slice(0, PROGRAMS_MAX),
   };
 }
 
-function refusalOf({ placement, checks }: PreparedJob): string | null {
+function refusalOf({ placement, checks, forComparison }: PreparedJob): string | null {
   const { jobClass, classReason, reasonToStay, mustLeave } = placement;
   if (jobClass === 'bound') return `it is bound to this machine (${classReason})`;
   if (reasonToStay !== undefined && BINDING.includes(reasonToStay.kind))
     return `it is bound to this machine (${reasonToStay.text})`;
   if (mustLeave !== undefined) return 'it cannot run on this machine';
   if (checks === undefined || checks.codes === 'shown') return null;
+  if (checks.codes === 'noted' && forComparison?.hasKnownChecks === true) return null;
   return 'the line hides the exit code of its check. Compare the check alone, without a pipe or a command behind it';
 }
 

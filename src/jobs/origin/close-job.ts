@@ -34,6 +34,8 @@ export function closeJob(
   }),
 ): void {
   const { job, streams, client } = active;
+  // This is asked before the job's own pass is noted.
+  const isUntimed = isFirstComparedBuild(shared, active, result);
   const record = completeRecord(shared, active, draft, result, verdict);
   if (verdict.showsFirstEnding) streams?.sendEndings();
 
@@ -53,7 +55,19 @@ export function closeJob(
   if (result.kind === 'unknown' && active.stopSignal === 'SIGINT') streams?.discardOutput();
   streams?.finish();
   client?.resolve(answerOf(shared, active, record, result));
-  onRecorded(shared, active, record, placeOfRun ?? undefined);
+  onRecorded(shared, active, record, placeOfRun ?? undefined, isUntimed);
+}
+
+/** A build that its node has not passed before has begun without a cache there. */
+function isFirstComparedBuild(
+  { track }: SharedState,
+  active: ActiveJob,
+  result: JobResult,
+): boolean {
+  const { spec, prepared } = active;
+  if (!spec.compared || result.kind !== 'ended') return false;
+  const builds = prepared === null || prepared.isRunToBuild === true || prepared.compiles === true;
+  return builds && !track.hasPassedOn(trackedOf(active), result.place.node, prepared?.lockfiles);
 }
 
 /** Writes the records of a group's items, and tells the client. An item keeps its first record. */
@@ -88,9 +102,11 @@ function completeRecord(
   const hasRun = result.kind === 'ended';
   const lateNotices =
     hasRun && active.client !== null ? takeLateResultNotices(draft.project, shared.store) : [];
-  for (const lesson of verdict.lessons) learn(shared, active, lesson);
-  const markNotices = hasRun ? learnWhetherToStay(shared, active, result) : [];
   const { compared } = active.spec;
+  // A snapshot lacks what has gathered in the shared tree, so it tells nothing of later runs.
+  const isInSnapshot = compared === true && shared.projects.returns.isInPrivateTree(draft);
+  if (!isInSnapshot) for (const lesson of verdict.lessons) learn(shared, active, lesson);
+  const markNotices = hasRun && !isInSnapshot ? learnWhetherToStay(shared, active, result) : [];
   const stateNotices =
     hasRun && !compared ? learnStates(shared, active, result, draft.changes) : [];
   const initNotices = hasRun && !compared ? takeInitNotices(shared, active, result) : [];
@@ -107,6 +123,7 @@ function completeRecord(
     trace: active.stepTimes?.trace(nowMs()),
     // Nobody is to be reminded of its held changes.
     ...(compared && { all_applied: compared }),
+    ...(isInSnapshot && { in_snapshot: isInSnapshot }),
   };
   return hadPipedInput(active) ? withoutRepeatInfo(record) : record;
 }
@@ -194,11 +211,12 @@ function onRecorded(
   { spec, streams }: ActiveJob,
   record: JobRecord,
   place: AttemptPlace | undefined,
+  isUntimed = false,
 ): void {
   const hadInput = streams?.hasReceivedInput === true;
   // The items of a group enter the history one by one, so the group itself does not.
-  // A compared run has begun in a new tree, so its time is not the usual one.
-  if (spec.group === undefined && !spec.compared) history.onFinished(record, spec, hadInput, place);
+  if (spec.group === undefined && !isUntimed && record.in_snapshot !== true)
+    history.onFinished(record, spec, hadInput, place);
 
   answerWaits(record.job);
 }

@@ -43,6 +43,7 @@ export interface ProjectSync {
     | 'bringBack'
     | 'bringBackSoFar'
     | 'sharesTree'
+    | 'isInPrivateTree'
     | 'abandon'
     | 'holdLateChanges'
     | 'noticesOnUnknownOutcome'

@@ -218,8 +218,10 @@ export const jobRecordSchema = z.object({
   first_try_on: z.string().max(63).optional(),
   /** That second try has only confirmed a failure, and `jobs.second_try` could have spared it. */
   confirms_failure: z.literal(true).optional(),
-  /** The exit code of a failed check in a line that has exited with 0, as `pytest | tail` does. */
+  /** The exit code of a line's checks, if the line has another one, as `pytest | tail` may. */
   check_code: z.int().optional(),
+  /** This run of `compare` could not have the shared tree, so nothing was learned from it. */
+  in_snapshot: z.literal(true).optional(),
   /** The nodes that could run a job that waits. */
   waits_at: z.array(nodeIdSchema).max(WAITS_AT_MAX).optional(),
   /** The queued job waits for a node that is drained or away, which `detail` names. */

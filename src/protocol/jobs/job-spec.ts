@@ -311,7 +311,7 @@ export const jobSpecSchema = z.object({
   of_map: z.literal(true).optional(),
   /** It is of a split run, which keeps the parts here that need a withheld variable. */
   of_split: z.literal(true).optional(),
-  /** It is a run of `compare` on another node. It gets a private tree, and all its changes are held. */
+  /** It is a run of `compare` on another node. It has its tree to itself, and all its changes are held. */
   compared: z.literal(true).optional(),
   /**
    * Which ports are tunnelled: none, or only those that lead back to the origin. Absent: both

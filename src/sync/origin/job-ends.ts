@@ -12,6 +12,7 @@ import { nowMs } from '../../platform/machine-loop.ts';
 import { pause } from '../../platform/pause.ts';
 import { endedByItself, hasPassed, type JobEnded, type Outcome } from '../../protocol/jobs/jobs.ts';
 import { type Changes, NO_CHANGES } from '../../protocol/sync/changes.ts';
+import { SHARED_TREE } from '../../protocol/sync/tree-session.ts';
 import { CHANGES_WAIT_MS } from '../../protocol/timings.ts';
 import { namesOfPaths } from '../round/notices/report.ts';
 import type { RoundFault, RoundOutcome } from '../thread/origin-interface.ts';
@@ -123,6 +124,10 @@ export class JobEnds {
   sharesTree(key: AttemptKey): boolean {
     const job = this.#jobs.get(key);
     return job !== null && this.#rounds.jobsIn(job.terms).length > 1;
+  }
+
+  isInPrivateTree(key: AttemptKey): boolean {
+    return (this.#jobs.get(key)?.terms.tree ?? SHARED_TREE) !== SHARED_TREE;
   }
 
   notStarted(key: AttemptKey): void {
@@ -456,8 +461,8 @@ const withDoubt = (result: ReturnResult, doubt: Doubt): ReturnResult => ({
 });
 
 /** The exit code of a check, of a live job such as a shell, and of a failure stands without them. */
-const needsProducts = ({ purpose, isLive }: TreeJob, outcome: Outcome): boolean =>
-  hasPassed(outcome) && purpose !== 'check' && !isLive;
+const needsProducts = ({ purpose, isLive, isCompared }: TreeJob, outcome: Outcome): boolean =>
+  hasPassed(outcome) && purpose !== 'check' && !isLive && isCompared !== true;
 
 /** Says in a result where the job's changes are, after the round for them has failed. */
 function withFault(

@@ -125,13 +125,15 @@ export class LiveRounds {
     void this.#runRound({ terms, why: 'tick' }, schedule);
   }
 
-  /** The closing round of a batch waits until all ended items have had their own. */
+  /** The closing round of a batch waits until all ended items, and a compared run, have had their own. */
   #closeIfDue(terms: TreeTerms): void {
     const { rounds, isOpen } = this.#options;
     const schedule = this.#ensureSchedule(terms);
     const awaitsItems = rounds
       .jobsIn(terms)
-      .some(({ job, stage }) => stage === 'done' && isOpen(job));
+      .some(
+        ({ job, stage, isCompared }) => (stage === 'done' || isCompared === true) && isOpen(job),
+      );
     if (awaitsItems || schedule.dueAtMs > nowMs()) return;
 
     rounds.needingClosingRound.delete(treeIdOf(terms));

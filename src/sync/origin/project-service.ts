@@ -155,7 +155,7 @@ export class ProjectService {
     if (!scanned.ok) return { terms: NEUTRAL_TERMS, reasonToStay: cannotBeSent(scanned.error) };
     this.#options.registry.noteRepository(project, linkedRepositoryOf(scanned.value.survey));
     // The user has not named the node of a job that meshwork submits for itself.
-    const getsAll = isPlacedByUser && spec.serves === undefined;
+    const getsAll = isPlacedByUser && spec.serves === undefined && !spec.compared;
     this.#jobs.set(job, getsAll ? this.#withLargeProducts(scanned.value) : scanned.value);
 
     return this.#placementTerms(scanned.value, submission);

@@ -90,7 +90,8 @@ export async function describeUnscanned(
     goals: goalsOf(classified),
     sync,
     item: spec.batch === undefined ? undefined : { batch: spec.batch, submittedMs },
-    budget: budgetOf(sync, config, { isUnlimited: spec.target.kind === 'node' }),
+    // A compared run leaves large folders where they are, as a first try does.
+    budget: budgetOf(sync, config, { isUnlimited: spec.target.kind === 'node' && !spec.compared }),
     isLive: live,
     waitsForInstall: (steps) =>
       spec.shell !== true && needsDependencyInstall(spec.command, classified, steps),

@@ -53,6 +53,16 @@ export function whyLockStays(
   };
 }
 
+/** Whether runs on two nodes could meet in a lock, a server or a container engine, or that is unknown. */
+export function mayMeetAcrossNodes(
+  locks: readonly string[],
+  command: ExaminedCommand,
+  project: ExaminedProject,
+): boolean {
+  if (locks.length > 0 || command.classified.containers !== null) return true;
+  return project.servers === null || sharedServerOf(command, project) !== null;
+}
+
 function sharedServerOf(
   { variables, caller }: ExaminedCommand,
   { servers }: ExaminedProject,

@@ -54,7 +54,7 @@ import {
 } from './examine-command.ts';
 import { type ExaminedProject, examineProject } from './examine-project.ts';
 import { checkItemsAreAlike, checkItemsAreIndependent, nodesUnfitForGroup } from './group-check.ts';
-import { locksOf, whyLockStays } from './job-locks.ts';
+import { locksOf, mayMeetAcrossNodes, whyLockStays } from './job-locks.ts';
 import { readsStateOn, termsWithStates } from './state-needs.ts';
 import { toolNeedsOf } from './tool-needs.ts';
 import { variableUseIn, whyScannedNeedsSecrets } from './variable-needs.ts';
@@ -81,6 +81,14 @@ export interface PreparedJob extends Submission {
   readonly workForm?: ExaminedCommand['workForm'];
   /** Absent unless the command is seen to use containers, or is a shell. */
   readonly containers?: ContainerUse;
+  /** Only for a run of `compare`. */
+  readonly forComparison?: {
+    readonly mayMeet: boolean;
+    /** Its checks are known by their words, so their exit codes are noted wherever it is sent. */
+    readonly hasKnownChecks: boolean;
+    /** The programs that it calls, also through makefiles and scripts. */
+    readonly programs: readonly string[];
+  };
 }
 
 interface Findings {
@@ -163,12 +171,24 @@ export async function prepareJob(
     workForm: command.workForm,
     ...(project.lockfiles !== '' && { lockfiles: project.lockfiles }),
     ...(containers !== null && { containers }),
+    ...(spec.compared && { forComparison: comparisonFactsOf(findings, locks) }),
     leftOut,
     notices,
     silentPorts: project.servers?.silentPorts,
     group,
   };
 }
+
+const comparisonFactsOf = (
+  { command, project }: Findings,
+  locks: readonly string[],
+): NonNullable<PreparedJob['forComparison']> => ({
+  mayMeet: mayMeetAcrossNodes(locks, command, project),
+  hasKnownChecks: command.classified.isCheckOrBuildButForTasks,
+  programs: command.caller.calls.flatMap(({ invocation: { onPath, name } }) =>
+    onPath ? name : [],
+  ),
+});
 
 const isCheckThatCompiles = ({ classified, caller, projectLists }: ExaminedCommand): boolean =>
   classified.purpose === 'check' &&

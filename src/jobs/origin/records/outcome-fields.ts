@@ -33,7 +33,7 @@ export function outcomeFieldsOf(
     local_cause: cause && boundedCause(cause),
     first_try_on: active.secondTry?.failed.name,
     confirms_failure: lessons.some(({ kind }) => kind === 'confirming try') || undefined,
-    check_code: hiddenFailureOf(active, result),
+    check_code: hiddenCodeOf(active, result),
   };
 }
 
@@ -60,11 +60,11 @@ const boundedCause = ({ code, text, remedy }: LocalCause): LocalCause => ({
   remedy: remedy && bounded(remedy, NOTICE_CHARS_MAX),
 });
 
-function hiddenFailureOf(active: ActiveJob, result: JobResult): number | undefined {
+function hiddenCodeOf(active: ActiveJob, result: JobResult): number | undefined {
   if (result.kind !== 'ended') return undefined;
   const { outcome } = result.ended;
-  if (outcome.kind !== 'exited' || outcome.code !== 0) return undefined;
+  if (outcome.kind !== 'exited') return undefined;
 
   const ofChecks = outcomeOfTry(active, result.ended);
-  return ofChecks.kind === 'exited' && ofChecks.code !== 0 ? ofChecks.code : undefined;
+  return ofChecks.kind === 'exited' && ofChecks.code !== outcome.code ? ofChecks.code : undefined;
 }

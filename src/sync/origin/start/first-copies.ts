@@ -134,7 +134,7 @@ export class FirstCopies {
     if (!config.sync.send_ahead || this.#isSending || signal.aborted) return null;
 
     const scanned = projects.scannedFor(job);
-    if (scanned === null || needsPrivateTree(spec, scanned)) return null;
+    if (scanned === null || needsPrivateTree({ spec }, scanned)) return null;
     // A project has one round at a time, and jobs in its other trees need one every second.
     if (jobs.all.some((other) => projectKeyOf(other) === scanned.project.key)) return null;
 

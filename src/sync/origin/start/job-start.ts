@@ -15,6 +15,7 @@ import {
   unreachable,
 } from '../../../util/index.ts';
 import { nowMs } from '../../../platform/machine-loop.ts';
+import { pause } from '../../../platform/pause.ts';
 import { reportAndAnnounceIfBlocked } from '../../../platform/files/user-files.ts';
 import {
   type PrepareStep,
@@ -36,6 +37,7 @@ import type { JobProject } from '../job-project.ts';
 import type { Demand } from '../round-request.ts';
 import { treeIdOf, type TreeJob } from '../tree-jobs.ts';
 import { mayStayHere } from '../wrong-clocks.ts';
+import { isTakenByComparison, needsSnapshot, type WantedTree } from './compared-runs.ts';
 import { arrangeShortcuts, isReadyOnceFilled, noticesOfRound } from './hand-over.ts';
 import { whyOutputsAreRefused } from './linked-outputs.ts';
 import { syncOtherTrees } from './other-trees.ts';
@@ -55,6 +57,8 @@ import { asGranted, needsPrivateTree, treeJobOf, treeMessageOf } from './tree-re
 
 /** How long an install may go on without a new line: as long as executors let a step run. */
 const PREPARE_STALL_MS_MAX = 35 * 60_000;
+const COMPARISON_POLL_MS = 250;
+const IN_COMPARISON = 'its copy of the project is in use by a comparison';
 
 /** What all starts of a daemon have in common. */
 export interface SharedByStarts {
@@ -78,7 +82,7 @@ type Stage =
   | { readonly name: 'awaiting tree' | 'filling' | 'awaiting ready'; readonly scanned: JobProject };
 
 export class JobStart {
-  readonly job: LeasedJob;
+  job: LeasedJob;
   readonly #options: JobStartsOptions;
   readonly #shared: SharedByStarts;
   readonly #progress: StartProgress;
@@ -155,8 +159,13 @@ export class JobStart {
 
   async #sendByRound(asScannedFirst: JobProject): Promise<void> {
     const { pathForSubmitter, receiverOf } = this.#options;
+    if (this.job.spec.compared && needsSnapshot(this.#options, this.#wantedTree(asScannedFirst)))
+      this.job = { ...this.job, getsSnapshot: true };
     this.#stage = { name: 'awaiting tree', scanned: asScannedFirst };
     this.job.link.send(treeMessageOf(this.job, asScannedFirst, pathForSubmitter));
+
+    if (this.#meetsComparison(asScannedFirst)) await this.#giveWayToComparison(asScannedFirst);
+    if (this.#abort.signal.aborted) return;
 
     const scanned = await this.#fetchFromOtherTrees(asScannedFirst);
     if (scanned === null) return;
@@ -173,6 +182,39 @@ export class JobStart {
     await this.#fillTree(scanned, grant);
   }
 
+  #wantedTree(scanned: JobProject): WantedTree {
+    const { node } = this.job;
+    const wantsSameTree = (other: JobStart): boolean =>
+      other !== this &&
+      other.job.node === node &&
+      other.#stage.name !== 'scanning' &&
+      other.#stage.scanned.project.key === scanned.project.key &&
+      !needsPrivateTree(other.job, other.#stage.scanned);
+    const starting = this.#shared.starts.values().filter(wantsSameTree);
+    return { node, scanned, starting: starting.map(({ job }) => job).toArray() };
+  }
+
+  #meetsComparison(scanned: JobProject): boolean {
+    if (needsPrivateTree(this.job, scanned)) return false;
+    return isTakenByComparison(this.#options, this.#wantedTree(scanned));
+  }
+
+  /** Has the job placed again if it can run here, and otherwise waits. */
+  async #giveWayToComparison(scanned: JobProject): Promise<void> {
+    if (this.#canRunHere(scanned)) return this.#fail({ code: 'refused', message: IN_COMPARISON });
+
+    const { signal } = this.#abort;
+    while (!signal.aborted && this.#meetsComparison(scanned)) {
+      this.#reportProgress('syncing', 'waits until a comparison has ended there');
+      await pause(COMPARISON_POLL_MS, signal);
+    }
+  }
+
+  #canRunHere(scanned: JobProject): boolean {
+    const { factsOfNode, self } = this.#options;
+    return mayStayHere(scanned) && factsOfNode(self())?.slots !== 0;
+  }
+
   /**
    * Runs a round with every other node that works on the project. That may bring new dependencies
    * home, so what the job is sent is decided afterwards.
@@ -180,7 +222,7 @@ export class JobStart {
    */
   async #fetchFromOtherTrees(scanned: JobProject): Promise<JobProject | null> {
     const { key, spec, node } = this.job;
-    const isShared = !needsPrivateTree(spec, scanned);
+    const isShared = !needsPrivateTree(this.job, scanned);
     const ownTree = { projectKey: scanned.project.key, node, isShared };
     const notices = await syncOtherTrees(this.#options, ownTree, scanned.item);
     if (notices === null) return scanned;
@@ -201,11 +243,11 @@ export class JobStart {
   }
 
   #onGranted(grant: TreeGrant): void {
-    const { spec, node, nodeName } = this.job;
+    const { node, nodeName } = this.job;
     const stage = this.#stage;
     const isPrivate = grant.tree !== SHARED_TREE;
     const isAwaited = stage.name === 'awaiting tree' && this.#grant.received === null;
-    if (!isAwaited || isPrivate !== needsPrivateTree(spec, stage.scanned)) {
+    if (!isAwaited || isPrivate !== needsPrivateTree(this.job, stage.scanned)) {
       const message = `${nodeName} offered a tree that was not asked for`;
       return this.#fail({ code: 'refused', message });
     }
@@ -281,6 +323,10 @@ export class JobStart {
       return this.#avoidForClock(scanned, outcome.missedForClock);
 
     const otherJobs = rounds.jobsIn(terms);
+    // This round could not hold its changes, as when a lost run goes on.
+    if (otherJobs.some(({ isCompared }) => isCompared === true))
+      return this.#fail({ code: 'refused', message: outcome.fault?.message ?? IN_COMPARISON });
+
     const notices = noticesOfRound(terms, outcome, otherJobs);
     const isOutdated = outcome.isTreeOutdated === true || outcome.fault !== null;
     if (isOutdated && this.#mayPassOverNode) return this.#passOverNode(scanned, notices);
@@ -315,13 +361,12 @@ export class JobStart {
    */
   #passOverNode(scanned: JobProject, notices: readonly string[]): void {
     const { key, node, nodeName } = this.job;
-    const { announce, factsOfNode, self } = this.#options;
+    const { announce } = this.#options;
     const message = 'it does not have the newest files of the project';
     announce(key.job, `${nodeName} is avoided, since ${message}`, 'if placed again');
     for (const notice of notices) announce(key.job, notice);
 
-    const canRunHere = mayStayHere(scanned) && factsOfNode(self())?.slots !== 0;
-    if (canRunHere) return this.#fail({ code: 'refused', message });
+    if (this.#canRunHere(scanned)) return this.#fail({ code: 'refused', message });
     this.#shared.passedOver.set(`${key.job} ${node}`, true);
     this.#fail({ code: 'busy', message }, { isAvoided: true });
   }

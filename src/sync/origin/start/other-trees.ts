@@ -26,8 +26,10 @@ export async function syncOtherTrees(
     scan.project.key === own.projectKey &&
     tree === SHARED_TREE &&
     (node !== own.node || !own.isShared);
+  // Nothing of a compared run is wanted, and a round would take back what it has written so far.
   const jobsElsewhere = jobs.all.filter(
-    ({ terms, stage }) => isOtherSharedTree(terms) && stage !== 'returned',
+    ({ terms, stage, isCompared }) =>
+      isOtherSharedTree(terms) && isCompared !== true && stage !== 'returned',
   );
   const latestTermsByNode = new Map(jobsElsewhere.map(({ terms }) => [terms.node, terms]));
   if (latestTermsByNode.size === 0) return null;

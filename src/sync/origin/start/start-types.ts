@@ -55,4 +55,6 @@ export interface LeasedJob {
   /** When the origin asked for the slot, by the monotonic clock. */
   readonly reservedAtMs: number;
   readonly grantedAtMs: number;
+  /** It is a run of `compare` that can't have the shared tree. */
+  readonly getsSnapshot?: boolean;
 }

@@ -63,13 +63,14 @@ export class LastGrants {
    * several folders.
    */
   guess(
-    { spec, link, node }: LeasedJob,
+    job: LeasedJob,
     scanned: JobProject,
     receiverOf: JobStartsOptions['receiverOf'],
   ): TreeGrant | null {
+    const { link, node } = job;
     const { project, item } = scanned;
     const isPlain =
-      !needsPrivateTree(spec, scanned) && item === undefined && project.parts === undefined;
+      !needsPrivateTree(job, scanned) && item === undefined && project.parts === undefined;
     if (!isPlain) return null;
 
     const guess = this.#grants.get(`${node} ${project.key}`) ?? usualGrant(link);

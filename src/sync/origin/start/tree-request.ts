@@ -33,8 +33,10 @@ const REPOSITORY_KEY_CHARS = 32;
 const isSecondCopy = ({ idempotent, avoid }: JobSpec): boolean => idempotent && avoid.length > 0;
 
 /** A private tree serves one job alone. All other jobs of a project share one tree on each node. */
-export const needsPrivateTree = (spec: JobSpec, { sync }: JobProject): boolean =>
-  sync.clean || !sync.returns || isSecondCopy(spec) || spec.compared === true;
+export const needsPrivateTree = (
+  { spec, getsSnapshot = false }: Pick<LeasedJob, 'spec' | 'getsSnapshot'>,
+  { sync }: JobProject,
+): boolean => sync.clean || !sync.returns || isSecondCopy(spec) || getsSnapshot;
 
 /** The secrets that the job does not get, for notices. */
 const withheldOf = ({ survey, typed, project, folder }: JobProject): string[] =>
@@ -53,10 +55,11 @@ function repositoryKeyOf({ sharedGit }: JobProject['survey']): string | null {
 
 /** Asks for a tree. The install steps follow later, since they depend on the answer. */
 export function treeMessageOf(
-  { key, spec }: LeasedJob,
+  job: LeasedJob,
   scanned: JobProject,
   pathForSubmitter: JobStartsOptions['pathForSubmitter'],
 ): TreeMessageOf<'ws.tree'> {
+  const { key, spec } = job;
   const { project, survey, folder, sync } = scanned;
   const { compiles, home, installed, lockfiles } = survey;
   const repository = repositoryKeyOf(survey);
@@ -84,7 +87,7 @@ export function treeMessageOf(
     umask: spec.umask,
     returns: sync.returns,
     home,
-    is_private: needsPrivateTree(spec, scanned),
+    is_private: needsPrivateTree(job, scanned),
     compiles,
     ...scanned.view,
     ...(scanned.containers?.runsNothingElse === true && { only_containers: true }),

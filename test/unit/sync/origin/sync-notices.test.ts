@@ -25,6 +25,7 @@ function fakeSync({ runsInTree = true, notStarted = [] as string[] }): ProjectSy
       holdLateChanges: () => null,
       resultOfHolding: () => Promise.resolve(null),
       sharesTree: () => false,
+      isInPrivateTree: () => false,
       noteAbandoned: () => undefined,
       cutOffAt: () => [],
       expectEnd: () => undefined,
