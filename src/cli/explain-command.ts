@@ -39,7 +39,13 @@ export async function explainCommand(
       : await askDaemon(connect, 'explain', { spec });
 
   if (json)
-    printJson({ ...report, kept_here_by: undefined, steps: undefined, installs: undefined });
+    printJson({
+      ...report,
+      kept_here_by: undefined,
+      steps: undefined,
+      installs: undefined,
+      programs_to_exclude: undefined,
+    });
   else printLine(explainView(report));
   return report.error === undefined ? 0 : EXIT_MESHWORK;
 }

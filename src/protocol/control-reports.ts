@@ -267,6 +267,8 @@ export interface ExplainReport {
   readonly steps?: readonly string[] | undefined;
   /** By the id of a rejected node, how to install the tools that it lacks. Only `init` shows it. */
   readonly installs?: Readonly<Record<string, readonly string[]>> | undefined;
+  /** A node would take the command if `[ship] exclude` named these. Only `init` shows it. */
+  readonly programs_to_exclude?: readonly string[] | undefined;
   /**
    * Expected duration on this node when idle, from earlier runs or by its class; null if no node
    * can run it.

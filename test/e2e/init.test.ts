@@ -4,9 +4,10 @@ import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import type { ExplainReport, SecretsReport } from '../../src/protocol/control-reports.ts';
 import { atTerminal } from '../fixtures/at-terminal.ts';
 import { gitEnvironment, gitRunner } from '../fixtures/git-repositories.ts';
+import { ImitatedMac } from '../fixtures/imitated-mac.ts';
 import { TestMesh } from '../fixtures/nodes.ts';
 import { sharedRun } from '../fixtures/shared-run.ts';
-import { writeTree } from '../fixtures/temporary-folder.ts';
+import { writeScript, writeTree } from '../fixtures/temporary-folder.ts';
 
 /** `desk` is busy, so whatever may leave runs on `tower`. `builder` has another platform. */
 let mesh: TestMesh;
@@ -199,6 +200,40 @@ it('`os = "any"` is offered once all checks have agreed on another platform', as
 
   expect(shown).toContain('All checks have passed alike on builder');
   expect(project.settings()).toBe('[route]\nos = "any"\n');
+});
+
+/** Leaves what Cargo leaves of a crate with a program. */
+const CARGO = `mkdir -p target/debug; echo {} > target/.rustc_info.json; cp /bin/sh target/debug/app`;
+
+it('between Macs, `[ship] exclude` is offered for the program that keeps `cargo test` here', async () => {
+  const bin = mesh.folder('cargo-bin');
+  writeScript(join(bin, 'cargo'), CARGO);
+  const PATH = `${bin}:${process.env['PATH']}`;
+  const facts = { os: 'darwin', tools: { cargo: '1.0.0', rustc: '1.0.0' } } as const;
+  const envOfMac = () => ({ ...new ImitatedMac().env, PATH });
+  const macs = await TestMesh.start(['mac', 'laptop'], {
+    facts: { mac: { ...facts, cpu_percent: 99 }, laptop: { ...facts, cpu_percent: 1 } },
+    env: { mac: envOfMac(), laptop: envOfMac() },
+  });
+  onTestFinished(() => macs.stop());
+  const { cwd, settings } = shop({
+    'package.json': '{}',
+    '.gitignore': 'target/\n',
+    '.meshwork.toml': '[ship]\nexclude = ["big"]\n',
+    'Cargo.toml': '[package]\nname = "app"\n',
+    'src/main.rs': '',
+    'tests/cli.rs': '',
+  });
+
+  const dialogue = [
+    [LIST, '2 3\r'],
+    ['[ ] cargo build', '\r'],
+    ['Set it?', 'y\r'],
+  ] as const;
+  const { shown } = await atTerminal(macs.node('mac'), ['init'], dialogue, { cwd, env: { PATH } });
+
+  expect(settings()).toBe('[ship]\nexclude = ["big", "target/debug/app"]\n');
+  expect(shown).toMatch(/cargo test\s+Is offloaded to laptop/);
 });
 
 it('Ctrl-C during a comparison ends `init` with 130, and leaves no job', async () => {

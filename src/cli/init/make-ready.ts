@@ -11,7 +11,7 @@ import { isUserAtTerminal } from '../project/deciding.ts';
 import { onSignal } from '../run/exit-code.ts';
 import { type Choice, choicesOf, confirmChoices } from './choices.ts';
 import { compareChoice } from './compare-step.ts';
-import { nodesOfOtherPlatforms, offerAnyOs, offerSplit } from './offers.ts';
+import { nodesOfOtherPlatforms, offerAnyOs, offerExclusion, offerSplit } from './offers.ts';
 import { type Outlook, outlookLines, outlookOf, whatNodesLack } from './outlook.ts';
 import { decideSecrets } from './secrets-step.ts';
 import { type Mode, say, type Session } from './session.ts';
@@ -131,6 +131,7 @@ async function compareAll(
     unlike,
     checks.map((one) => comparisons.get(one) ?? null),
   );
+  for (const check of checks) await offerExclusion(session, check);
   await offerSplit(session, comparisons);
   return comparisons;
 }

@@ -3,6 +3,7 @@ import type { ComparedRun, Comparison } from '../../client/compare/comparison.ts
 import { platformOf, platformsOfMesh } from '../../client/other-platforms.ts';
 import {
   describeChange,
+  exclusionOf,
   type SettingChange,
   settingsOf,
 } from '../../client/project/this-project.ts';
@@ -12,11 +13,14 @@ import { namesOf } from '../../util/index.ts';
 import { EFFECT_OF_ANY_OS } from '../mesh/platform-offer.ts';
 import type { Choice } from './choices.ts';
 import { differedOn, passedAlikeOn } from './compare-step.ts';
+import { programsThatKeepHere } from './outlook.ts';
 import { changeSetting, confirms, say, type Session } from './session.ts';
 import { paysToSplit } from './split-trial.ts';
 
 const EFFECT_OF_SPLIT =
   'shares each long suite among the nodes. That takes their slots, and tests that depend on each other may then fail';
+const EFFECT_OF_EXCLUSION =
+  'lets it be offloaded. The tests then no longer update your own build, so run `cargo build` before you start that';
 
 /** The nodes that `os = "any"` would add. Empty if nobody can be asked, or the project has chosen. */
 export async function nodesOfOtherPlatforms({ api, root, mode }: Session): Promise<NodeReport[]> {
@@ -41,6 +45,17 @@ export async function offerAnyOs(
   const names = namesOf(agreeing.map((node) => `${node.name} (${platformOf(node)})`));
   const change = { path: ['route', 'os'], value: 'any' } as const;
   await offer(session, `All checks have passed alike on ${names}.`, change, EFFECT_OF_ANY_OS);
+}
+
+/** Where each machine keeps its own build, `cargo test` stays for the programs that it also builds. */
+export async function offerExclusion(session: Session, { line }: Choice): Promise<void> {
+  if (session.mode !== 'ask') return;
+  const programs = await programsThatKeepHere(session, line);
+  const change = programs.length === 0 ? null : await exclusionOf(session.root, programs);
+  if (change === null) return;
+
+  const finding = `\`${line}\` runs locally, since it also builds ${namesOf(programs)}.`;
+  await offer(session, finding, change, EFFECT_OF_EXCLUSION);
 }
 
 /** The setting holds for all long suites of the project, so each of them has to gain by it. */

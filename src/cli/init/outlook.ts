@@ -31,6 +31,15 @@ export const mayBeOffloaded = async (session: Session, line: string): Promise<bo
 export const mayLeaveIfListed = async (session: Session, line: string): Promise<boolean> =>
   otherCandidates(session, await explain(session, line, false)).length > 0;
 
+/** Empty unless the line stays here, and `[ship] exclude` would end that. */
+export async function programsThatKeepHere(
+  session: Session,
+  line: string,
+): Promise<readonly string[]> {
+  const report = await explain(session, line, true);
+  return otherCandidates(session, report).length > 0 ? [] : (report.programs_to_exclude ?? []);
+}
+
 /** A sentence for each node that lacks a tool for these lines, with the way to install it. */
 export async function whatNodesLack(session: Session, lines: readonly string[]): Promise<string[]> {
   const sentences = new Set<string>();

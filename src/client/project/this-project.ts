@@ -2,6 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { classListsWith, type MachineLists } from '../../commands/rules/classes/class-lists.ts';
+import { SYNC_GLOBS_MAX } from '../../protocol/jobs/job-spec.ts';
 import { PROJECT_CLASSES_MAX } from '../../protocol/limits.ts';
 import { loadConfig } from '../../settings/load-config.ts';
 import { saveSettings } from '../../settings/save-settings.ts';
@@ -54,6 +55,15 @@ export async function listingOf(
 ): Promise<SettingChange | null> {
   const heavy = [...new Set([...(await settingsOf(root)).classes.heavy, ...lines])];
   return heavy.length > PROJECT_CLASSES_MAX ? null : { path: ['classes', 'heavy'], value: heavy };
+}
+
+/** The change that adds paths to `[ship] exclude`; null if that list is full. */
+export async function exclusionOf(
+  root: string,
+  paths: readonly string[],
+): Promise<SettingChange | null> {
+  const exclude = [...new Set([...(await settingsOf(root)).ship.exclude, ...paths])];
+  return exclude.length > SYNC_GLOBS_MAX ? null : { path: ['ship', 'exclude'], value: exclude };
 }
 
 export const describeChange = ({ path: [section, key], value }: SettingChange): string =>

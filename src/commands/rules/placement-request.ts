@@ -125,7 +125,10 @@ export const optionalTools = (
   there: Facts,
 ): readonly string[] => (sharePlatform(here, there) ? [] : platformTools);
 
-export type WhyAvoided = Pick<Reason, 'text' | 'grammar'>;
+export interface WhyAvoided extends Pick<Reason, 'text' | 'grammar'> {
+  /** The reason ends if `[ship] exclude` names these programs. */
+  readonly programs?: readonly string[];
+}
 
 /** The constraints and costs that a project's files put on the choice of a node. */
 export interface WorkspaceTerms {

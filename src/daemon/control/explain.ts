@@ -17,7 +17,11 @@ import {
 } from '../../jobs/rules/scheduling/placement.ts';
 import { isKnownReason } from '../../protocol/jobs/refusal-reasons.ts';
 import type { Expectation } from '../../jobs/rules/scheduling/score.ts';
-import { installStepsOf, stepsToLeave } from '../../jobs/rules/scheduling/steps-to-leave.ts';
+import {
+  installStepsOf,
+  programsToExclude,
+  stepsToLeave,
+} from '../../jobs/rules/scheduling/steps-to-leave.ts';
 import { pause } from '../../platform/pause.ts';
 import { Pending } from '../../platform/pending-requests.ts';
 import type { AwaitedSecrets, ExplainReport } from '../../protocol/control-reports.ts';
@@ -256,6 +260,7 @@ function reportOf(
     ...(chosen?.keptHereBy && { kept_here_by: asObjection(chosen.keptHereBy).text }),
     steps: stepsToLeave(submission.placement, placement.rejected, nodes),
     installs: installStepsOf(submission.placement, placement.rejected, nodes),
+    programs_to_exclude: programsToExclude(submission.placement, placement.rejected),
     candidates: ordered.map((one) => candidateOf(one, one === chosen, nodes)),
     expected: withCandidates && expectedOf(withCandidates.expected),
     rejected: placement.rejected.map(({ id, name, reasons }) => ({

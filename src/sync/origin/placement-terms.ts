@@ -211,6 +211,7 @@ function whyTestLeavesOldProgram(
   return {
     text: `would build ${names} for the tests, and leave yours outdated (${remedy})`,
     grammar: 'predicate',
+    programs,
   };
 }
 

@@ -152,7 +152,7 @@ function filesReasons(node: Candidate, request: PlacementRequest): Reason[] {
 
   const whyAvoided = workspace?.whyAvoided(node.id) ?? null;
   if (whyAvoided !== null && whyAvoided.text !== reasonToStay?.text)
-    reasons.push({ ...whyAvoided, ...reasonOf('products', whyAvoided.text) });
+    reasons.push({ ...reasonOf('products', whyAvoided.text), grammar: whyAvoided.grammar });
   return reasons;
 }
 

@@ -38,6 +38,17 @@ export function installStepsOf(
   return Object.fromEntries(rejected.map((one) => [one.id, installsOn(one)]));
 }
 
+/** The programs that alone keep the command from a node, until `[ship] exclude` names them. */
+export function programsToExclude(
+  { workspace }: PlacementRequest,
+  rejected: readonly Rejection[],
+): readonly string[] | undefined {
+  return rejected
+    .filter(({ reasons }) => reasons.length === 1 && reasons[0]?.code === 'products')
+    .map(({ id }) => workspace?.whyAvoided(id)?.programs)
+    .find((programs) => programs !== undefined);
+}
+
 /** One step for each reason against a node; null where there is none. */
 function stepsFor(
   request: PlacementRequest,
