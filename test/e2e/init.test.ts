@@ -87,6 +87,13 @@ it('`init` names the version that a node lacks, and the line that installs it th
   expect(shown).toMatch(new RegExp(`^old has no Node.js ${major}.*\`fnm install ${major}\``, 'm'));
 });
 
+it('`init` compares builds before checks, which may need what those make', async () => {
+  const project = shop({ 'package.json': '{}', 'app.c': 'int main(void) { return 0; }\n' });
+  const { shown } = await project.init('--yes', 'node --test', 'cc -c app.c');
+
+  expect(shown.match(/(?<=^Comparing `)[^`]*/gm)).toEqual(['cc -c app.c', 'node --test']);
+});
+
 it('`init --yes` compares only the known tools, and sets nothing', async () => {
   const project = shop();
   const { shown } = await project.init('--yes');

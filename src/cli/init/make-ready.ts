@@ -119,13 +119,16 @@ async function compareAll(
     otherPlatforms: unlike.map(({ id }) => id),
   };
 
+  // A check may need what a build makes, and its pass counts only for the lockfile that it has seen.
+  const checks = ticked.filter(({ isCheck }) => isCheck);
+  const builds = ticked.filter(({ isCheck }) => !isCheck);
+
   const comparisons = new Map<Choice, Comparison | null>();
-  for (const [at, choice] of ticked.entries()) {
+  for (const [at, choice] of [...builds, ...checks].entries()) {
     say(session, '', `Comparing \`${choice.line}\` (${at + 1} of ${ticked.length})`);
     comparisons.set(choice, await compareChoice(session, choice, terms));
   }
 
-  const checks = ticked.filter(({ isCheck }) => isCheck);
   await offerAnyOs(
     session,
     unlike,
