@@ -165,16 +165,22 @@ it('runs in a snapshot while the usual tree is in use, and learns nothing from t
   expect(git('status', '--porcelain')).toBe('?? own.txt\n');
 });
 
-// Only the node passes. It runs once more, unless the local run has changed a source.
+// Only the node passes, so the time is that of its run. An edit meanwhile keeps it from being avoided.
 it.each([
-  { what: 'a check', line: 'make check', madeHere: 'made.txt', source: 'history' },
-  { what: 'a first build', line: 'make build', madeHere: 'made.txt', source: 'class' },
-  { what: 'a second build', line: 'make build', madeHere: 'made.log', source: 'history' },
-])('after $what, the expected time is from the $source', async ({ line, madeHere, source }) => {
-  const { compare, explain } = project(`
-    if (node === 'desk') { fs.writeFileSync('${madeHere}', ''); process.exit(1); }
+  { what: 'a check', line: 'make check', isRepeated: false, source: 'history' },
+  { what: 'a first build', line: 'make build', isRepeated: false, source: 'class' },
+  { what: 'a second build', line: 'make build', isRepeated: true, source: 'history' },
+])('after $what, the expected time is from the $source', async ({ line, isRepeated, source }) => {
+  const { compare, cwd, explain, ran, signal } = project(`
+    if (node === 'desk') process.exit(1);
+    waitFor('go');
     fs.mkdirSync('out', { recursive: true }); fs.writeFileSync('out/app', node);`);
-  await compare(line, '--yes');
+  const comparing = compare(line, '--yes');
+  await until('tower has begun', () => ran().length > 0);
+  writeFileSync(join(cwd, 'kept.txt'), 'edited');
+  signal('go');
+  await comparing;
+  if (isRepeated) await compare(line, '--yes');
 
   expect((await explain(line)).expected?.source).toBe(source);
 });
@@ -275,6 +281,15 @@ it('does not avoid a node that agrees in its second run', async () => {
 
   expect((await compare()).tower?.verdict).toBe('flaky');
   expect(await placeOfNextRun()).toBe('tower');
+});
+
+it('avoids a node where a build fails, though the products of the local run would let it pass', async () => {
+  const { compare, cwd } = project(
+    "if (node === 'tower') process.exit(1); fs.mkdirSync('out'); fs.writeFileSync('out/app', '');",
+  );
+  writeTree(cwd, { Makefile: 'build: out/app\nout/app: kept.txt\n\t@node check.cjs\n' });
+
+  expect((await compare('make build')).tower).toMatchObject({ verdict: 'differs', avoided: true });
 });
 
 it('avoids a node that passes what fails here', async () => {
@@ -381,6 +396,16 @@ it.each([
 
   expect(stderr.toString()).toContain(says);
   expect({ code, ran: ran() }).toEqual({ code: 125, ran: [] });
+});
+
+it('needs a yes for a command that stays here since it starts background processes', async () => {
+  const { options, placeOfNextRun, run } = project(`if (node === 'tower')
+    require('node:child_process').spawn('sleep', ['5'], { stdio: 'ignore' }).unref();`);
+  await desk.must(['run', '--auto', '--', 'make check'], options);
+  expect(await placeOfNextRun()).toBe('desk');
+
+  const { stderr } = await run('--', 'make check');
+  expect(stderr.toString()).toContain('needs your consent, since it starts background processes');
 });
 
 it('needs a yes for a command that gets a secret', async () => {

@@ -119,13 +119,14 @@ const skipsMore = (there: SingleRun, here: SingleRun): boolean =>
 
 /** Has the node avoided, unless a second run shows that a test is flaky. */
 async function confirm(
-  { api, spec, options }: Comparing,
+  { api, spec, options, plan }: Comparing,
   here: SingleRun,
   there: SingleRun,
 ): Promise<Partial<ComparedRun>> {
   const { node } = there;
   // Once the local run has changed sources, the same files are not to be had again.
-  if (here.sources.size === 0) {
+  // And a build would be sent the products of the local run, and pass with nothing to do.
+  if (here.sources.size === 0 && !plan.isBuild) {
     const again = await runOnce(api, specOn(spec, node), node, options);
     if (again.fault === null && compareRuns(here, again).length === 0) return { verdict: 'flaky' };
   }

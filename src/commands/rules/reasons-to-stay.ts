@@ -65,6 +65,7 @@ export const KINDS_OF_REASONS = {
   'large ignored files': { code: 'products' },
   'secret variable': { code: 'secrets' },
   'local server': { code: 'files', warning: missesThere, hint: NAME_NODE },
+  'marked line': { code: 'files' },
   'earlier run': { code: 'files' },
   'outside environment': { code: 'files', warning: missesThere },
 } as const satisfies Record<string, Effects>;

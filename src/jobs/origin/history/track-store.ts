@@ -201,7 +201,7 @@ export class TrackStore {
     const step = cliCommand(`unmark ${id}`);
     if (mark !== undefined)
       return {
-        kind: 'earlier run',
+        kind: 'marked line',
         text: `${mark} (\`${step}\` lets it run elsewhere again)`,
         step,
       };
