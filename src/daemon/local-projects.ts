@@ -5,6 +5,8 @@ import { keptChangesNotices, type OnlyCopies } from '../protocol/sync/only-copie
 import type { PathViews } from '../processes/index.ts';
 import { libraryDifference, runsProgramsOf } from '../sync/rules/machine-fit.ts';
 import type { Receiver } from '../sync/rules/sent-dependencies.ts';
+import { storesIn } from '../sync/round/state/store-paths.ts';
+import { namesIn } from '../platform/files/if-there.ts';
 import { whenResponsive } from '../platform/files/user-files.ts';
 import {
   DependencyInstaller,
@@ -49,6 +51,8 @@ const FIRST_SWEEP_MS = 60_000;
  * each.
  */
 const REMOVED_CHECK_MS = 15_000;
+
+const hasEntries = (folder: string): boolean => namesIn(folder).length > 0;
 
 export interface LocalProjectsOptions extends ThisNode {
   readonly files: ProjectFiles & ExecutorFiles;
@@ -454,10 +458,13 @@ export class LocalProjects implements ProjectSync {
     const stateDays = Math.max(shelfDays, treeDays);
     try {
       this.returns.sweep(Date.now() - stateDays * DAY_MS);
-      for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
-        log.info('the shelf let go of old changes', { jobs });
-      await this.#findOverdueChanges();
-      await files.sweep(treeDays);
+      // Any call of `files` starts the sync thread, and much of its memory is never given back.
+      if (hasEntries(storesIn(home.workspaces))) {
+        for (const jobs of await files.sweepProjects(shelfDays, stateDays, home.conflicts))
+          log.info('the shelf let go of old changes', { jobs });
+        await this.#findOverdueChanges();
+      } else this.notices = [];
+      if (hasEntries(home.trees)) await files.sweep(treeDays);
       if (this.#options.views.isLongUnused) await this.#tidyIfIdle();
       await this.packed.sweep(process.uptime() * 1000);
     } catch (error) {
